@@ -1,4 +1,4 @@
-//! The nemeses by name: what `--nemesis` takes and `list nemeses` shows.
+//! The named nemeses that `--nemesis` accepts and `list nemeses` shows.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,59 +6,59 @@ use std::str::FromStr;
 
 use crate::fault::kinds;
 
-/// One sort of fault that a plan may draw.
+/// A specific type of fault that a plan can contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultSort {
-    /// Two halves that do not hear each other.
+    /// A partition into two halves.
     PartitionHalves,
-    /// One node alone.
+    /// A random node is isolated.
     PartitionOne,
-    /// The leader alone.
+    /// The leader is isolated.
     PartitionLeader,
-    /// The leader with a minority.
+    /// The leader is partitioned into a minority.
     PartitionMinority,
-    /// A majorities ring.
+    /// Each node can reach a different majority.
     PartitionMajoritiesRing,
-    /// A bridge.
+    /// Two sides are partitioned, but one node can reach both.
     PartitionBridge,
-    /// One direction only.
+    /// Links are cut in one direction only.
     PartitionOneWay,
-    /// Cut and healed in quick succession.
+    /// A partition is created and healed in quick succession.
     PartitionFlapping,
-    /// Processes killed.
+    /// Processes are killed.
     Kill,
-    /// Processes frozen.
+    /// Processes are paused.
     Pause,
     /// Wall clocks jump.
     ClockJump,
     /// Clocks run fast or slow.
     ClockDrift,
-    /// Wall clocks flip to and fro.
+    /// Wall clocks alternate between two offsets.
     ClockStrobe,
-    /// Packets delayed.
+    /// Packets are delayed.
     PacketsDelay,
-    /// Packets lost.
+    /// Packets are lost.
     PacketsLoss,
-    /// Packets doubled.
+    /// Packets are duplicated.
     PacketsDuplicate,
-    /// Packets overtaken.
+    /// Packets are reordered.
     PacketsReorder,
-    /// What was not fsynced is lost.
+    /// Writes that were not fsynced are lost.
     DiskLoseUnsynced,
     /// The last write is torn.
     DiskTornWrite,
-    /// Fsyncs take long.
+    /// Fsyncs are slow.
     DiskSlow,
-    /// There is no room left.
+    /// The disk is full.
     DiskFull,
-    /// A bit of what was durable flips.
+    /// A bit flips in data that was already durable.
     DiskFlippedBit,
     /// Nodes leave and join.
     Membership,
 }
 
 impl FaultSort {
-    /// The kind of its faults, as coverage counts it; one of [`kinds::ALL`].
+    /// The kind under which coverage counts this fault; one of [`kinds::ALL`].
     pub fn kind(self) -> &'static str {
         match self {
             FaultSort::PartitionHalves
@@ -85,7 +85,7 @@ impl FaultSort {
         }
     }
 
-    /// How many nodes the cluster needs for it to mean anything.
+    /// The smallest cluster in which this fault is possible.
     pub fn least_nodes(self) -> u16 {
         match self {
             FaultSort::PartitionMajoritiesRing | FaultSort::PartitionBridge => 3,
@@ -96,32 +96,32 @@ impl FaultSort {
     }
 }
 
-/// A nemesis that has a name.
+/// An entry of the [`CATALOGUE`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NamedNemesis {
     /// The name on the command line.
     pub name: &'static str,
     /// A description in one sentence.
     pub about: &'static str,
-    /// The parts that its plans draw from.
+    /// The faults that its plans choose from.
     pub parts: &'static [FaultSort],
 }
 
 impl NamedNemesis {
-    /// How many nodes the cluster needs for any of it to mean anything.
+    /// The smallest cluster in which at least one of its faults is possible.
     pub fn least_nodes(&self) -> u16 {
         let least = self.parts.iter().map(|part| part.least_nodes());
         least.min().unwrap_or(1)
     }
 }
 
-/// Draws a subset of all faults, and how often they come, from the seed.
+/// The nemesis for swarm testing: the seed chooses a subset of all faults, and their frequency.
 pub const SWARM: &str = "swarm";
 
-/// Nodes that lie. No plan has them: who is a traitor is for the whole test.
+/// The nemesis for Byzantine nodes. It adds nothing to the plan, because a node is Byzantine for the whole test.
 pub const TRAITORS: &str = "traitors";
 
-/// Every nemesis that has a name, as `list nemeses` shows them.
+/// All named nemeses, in the order of `list nemeses`.
 pub const CATALOGUE: &[NamedNemesis] = &[
     NamedNemesis {
         name: "none",
@@ -130,7 +130,7 @@ pub const CATALOGUE: &[NamedNemesis] = &[
     },
     NamedNemesis {
         name: "partition",
-        about: "links are cut, in a mix of all the shapes below",
+        about: "network partitions, in a mix of all the shapes below",
         parts: &[
             FaultSort::PartitionHalves,
             FaultSort::PartitionOne,
@@ -144,57 +144,57 @@ pub const CATALOGUE: &[NamedNemesis] = &[
     },
     NamedNemesis {
         name: "partition-halves",
-        about: "two halves do not hear each other: {a,b} | {c,d,e}",
+        about: "split the cluster into two halves: {a,b} | {c,d,e}",
         parts: &[FaultSort::PartitionHalves],
     },
     NamedNemesis {
         name: "partition-one",
-        about: "one node, drawn at random, is alone: {a} | {b,c,d,e}",
+        about: "isolate one random node: {a} | {b,c,d,e}",
         parts: &[FaultSort::PartitionOne],
     },
     NamedNemesis {
         name: "partition-leader",
-        about: "the leader is alone",
+        about: "isolate the leader",
         parts: &[FaultSort::PartitionLeader],
     },
     NamedNemesis {
         name: "partition-minority",
-        about: "the leader is with a minority of the others",
+        about: "partition the leader into a minority",
         parts: &[FaultSort::PartitionMinority],
     },
     NamedNemesis {
         name: "partition-majorities-ring",
-        about: "each node hears a majority, and no two hear the same one",
+        about: "each node sees a majority, but no two see the same one",
         parts: &[FaultSort::PartitionMajoritiesRing],
     },
     NamedNemesis {
         name: "partition-bridge",
-        about: "two sides do not hear each other, one node talks to both",
+        about: "split the cluster in two, with one node that can reach both sides",
         parts: &[FaultSort::PartitionBridge],
     },
     NamedNemesis {
         name: "partition-one-way",
-        about: "a node is heard but hears nobody, or hears but is not heard",
+        about: "drop either the incoming or the outgoing packets of a node",
         parts: &[FaultSort::PartitionOneWay],
     },
     NamedNemesis {
         name: "partition-flapping",
-        about: "links are cut and mended in quick succession",
+        about: "partition and heal in quick succession",
         parts: &[FaultSort::PartitionFlapping],
     },
     NamedNemesis {
         name: "kill",
-        about: "processes are killed and started again; what they had not fsynced is gone",
+        about: "kill and restart processes; unsynced writes are lost",
         parts: &[FaultSort::Kill],
     },
     NamedNemesis {
         name: "pause",
-        about: "processes are frozen and go on later",
+        about: "pause and resume processes",
         parts: &[FaultSort::Pause],
     },
     NamedNemesis {
         name: "clock",
-        about: "nodes' clocks jump, drift and strobe (the machine's clock is never touched)",
+        about: "skew nodes' clocks: jump, drift and strobe (never the machine's clock)",
         parts: &[
             FaultSort::ClockJump,
             FaultSort::ClockDrift,
@@ -203,22 +203,22 @@ pub const CATALOGUE: &[NamedNemesis] = &[
     },
     NamedNemesis {
         name: "clock-jump",
-        about: "wall clocks jump forwards or backwards",
+        about: "move wall clocks forwards or backwards",
         parts: &[FaultSort::ClockJump],
     },
     NamedNemesis {
         name: "clock-drift",
-        about: "wall and monotonic clocks run fast or slow, within what the system claims to bear",
+        about: "run wall and monotonic clocks fast or slow, within the system's tolerance",
         parts: &[FaultSort::ClockDrift],
     },
     NamedNemesis {
         name: "clock-strobe",
-        about: "wall clocks flip to and fro many times a second",
+        about: "switch wall clocks back and forth many times a second",
         parts: &[FaultSort::ClockStrobe],
     },
     NamedNemesis {
         name: "packets",
-        about: "packets between nodes are delayed, lost, doubled and reordered",
+        about: "delay, drop, duplicate and reorder packets between nodes",
         parts: &[
             FaultSort::PacketsDelay,
             FaultSort::PacketsLoss,
@@ -228,27 +228,27 @@ pub const CATALOGUE: &[NamedNemesis] = &[
     },
     NamedNemesis {
         name: "packets-delay",
-        about: "packets are delayed, some for long",
+        about: "delay packets, with a heavy tail",
         parts: &[FaultSort::PacketsDelay],
     },
     NamedNemesis {
         name: "packets-loss",
-        about: "packets are lost",
+        about: "drop packets",
         parts: &[FaultSort::PacketsLoss],
     },
     NamedNemesis {
         name: "packets-duplicate",
-        about: "packets arrive twice",
+        about: "duplicate packets",
         parts: &[FaultSort::PacketsDuplicate],
     },
     NamedNemesis {
         name: "packets-reorder",
-        about: "packets overtake each other",
+        about: "reorder packets",
         parts: &[FaultSort::PacketsReorder],
     },
     NamedNemesis {
         name: "disk",
-        about: "disks lose or tear what was not fsynced, are slow or full, or rot: all of the below",
+        about: "all the disk faults below",
         parts: &[
             FaultSort::DiskLoseUnsynced,
             FaultSort::DiskTornWrite,
@@ -259,52 +259,52 @@ pub const CATALOGUE: &[NamedNemesis] = &[
     },
     NamedNemesis {
         name: "disk-crash",
-        about: "killed nodes lose what they had not fsynced, after fsyncs were slowed down, or find their last write torn",
+        about: "disk-lose-unsynced and disk-torn-write",
         parts: &[FaultSort::DiskLoseUnsynced, FaultSort::DiskTornWrite],
     },
     NamedNemesis {
         name: "disk-lose-unsynced",
-        about: "fsyncs are slowed down, then the node is killed and loses what was not fsynced",
+        about: "slow down fsyncs, then kill the node and discard its unsynced writes",
         parts: &[FaultSort::DiskLoseUnsynced],
     },
     NamedNemesis {
         name: "disk-torn-write",
-        about: "the node is killed and finds its last write torn",
+        about: "kill the node and tear its last write",
         parts: &[FaultSort::DiskTornWrite],
     },
     NamedNemesis {
         name: "disk-slow",
-        about: "fsyncs take long, and the node goes on",
+        about: "slow down fsyncs while the node keeps running",
         parts: &[FaultSort::DiskSlow],
     },
     NamedNemesis {
         name: "disk-full",
-        about: "there is no room: the next write is cut short, and the node stops until there is",
+        about: "fill the disk: the next write is incomplete, and the node stops until healed",
         parts: &[FaultSort::DiskFull],
     },
     NamedNemesis {
         name: "disk-flipped-bit",
-        about: "the node is killed, a bit of its log flips, and it must refuse to start until that is repaired",
+        about: "kill the node and flip a bit in its log; it must refuse to start until healed",
         parts: &[FaultSort::DiskFlippedBit],
     },
     NamedNemesis {
         name: "membership",
-        about: "nodes leave the cluster by its own means and join again; at least three and a majority stay",
+        about: "remove nodes and add them back; a majority and at least three remain",
         parts: &[FaultSort::Membership],
     },
     NamedNemesis {
         name: TRAITORS,
-        about: "nodes lie to the others; for systems that promise to bear it (pbft, om, sm), and with --unsafe for any",
+        about: "Byzantine nodes, for systems that tolerate them (pbft, om, sm); others need --unsafe",
         parts: &[],
     },
     NamedNemesis {
         name: "all",
-        about: "everything above except traitors, in turn and together",
+        about: "all of the above except traitors, in turn and overlapping",
         parts: ALL_PARTS,
     },
     NamedNemesis {
         name: SWARM,
-        about: "each run draws a random subset of the same, how often faults come and how long they last",
+        about: "a random subset of `all` per run, with random frequency and duration",
         parts: ALL_PARTS,
     },
 ];
@@ -335,14 +335,14 @@ const ALL_PARTS: &[FaultSort] = &[
     FaultSort::Membership,
 ];
 
-/// The choice made with `--nemesis`: one name, or several with commas between them.
+/// The value of `--nemesis`: one or more comma-separated names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Nemesis {
     entries: Vec<&'static NamedNemesis>,
 }
 
 impl Nemesis {
-    /// The parts that its plans draw from.
+    /// The faults that its plans choose from.
     pub fn parts(&self) -> BTreeSet<FaultSort> {
         self.entries
             .iter()
@@ -351,24 +351,24 @@ impl Nemesis {
             .collect()
     }
 
-    /// Whether each run draws a subset.
+    /// Whether each run chooses a random subset of the faults.
     pub fn is_swarm(&self) -> bool {
         self.entries.iter().any(|entry| entry.name == SWARM)
     }
 
-    /// Whether nodes are to lie.
+    /// Whether it includes Byzantine nodes.
     pub fn has_traitors(&self) -> bool {
         self.entries.iter().any(|entry| entry.name == TRAITORS)
     }
 
-    /// Whether it asked for everything there is, and so is content with what can be done.
+    /// Whether it is `all` or `swarm`, which skip unsupported faults instead of failing.
     pub fn takes_what_there_is(&self) -> bool {
         self.entries
             .iter()
             .any(|entry| entry.parts.len() == ALL_PARTS.len())
     }
 
-    /// How many nodes the cluster needs for everything that was asked for by name.
+    /// The smallest cluster that supports every nemesis that was named.
     pub fn least_nodes(&self) -> u16 {
         if self.takes_what_there_is() {
             return 1;
@@ -380,7 +380,7 @@ impl Nemesis {
             .unwrap_or(1)
     }
 
-    /// What was asked for by name.
+    /// The nemeses that were named.
     pub fn entries(&self) -> &[&'static NamedNemesis] {
         &self.entries
     }
@@ -393,7 +393,7 @@ impl fmt::Display for Nemesis {
     }
 }
 
-/// A nemesis that cannot be.
+/// An invalid or unsupported nemesis.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NemesisError(pub String);
 
@@ -408,10 +408,10 @@ impl std::error::Error for NemesisError {}
 impl FromStr for Nemesis {
     type Err = NemesisError;
 
-    /// Reads names with commas between them.
+    /// Parses comma-separated names.
     ///
     /// # Errors
-    /// A name that is not on the [`CATALOGUE`], with the closest one that is; `none` or `swarm` beside other names.
+    /// If a name is not in the [`CATALOGUE`], or `none` or `swarm` is combined with another name.
     fn from_str(text: &str) -> Result<Self, NemesisError> {
         let mut entries: Vec<&'static NamedNemesis> = Vec::new();
         for name in text.split(',').map(str::trim) {
@@ -428,7 +428,7 @@ impl FromStr for Nemesis {
             entries.len(),
         ) {
             return Err(NemesisError(format!(
-                "nemesis {:?} stands alone: give it without the others, or leave it out of {text:?}",
+                "nemesis {:?} cannot be combined with others; use it alone, or remove it from {text:?}",
                 alone.name
             )));
         }
@@ -447,10 +447,10 @@ fn unknown_nemesis(name: &str) -> NemesisError {
         }
         _ => {
             let names: Vec<&str> = CATALOGUE.iter().map(|entry| entry.name).collect();
-            format!("there are: {}", names.join(", "))
+            format!("expected one of: {}", names.join(", "))
         }
     };
-    NemesisError(format!("no nemesis is called {name:?}; {hint}"))
+    NemesisError(format!("unknown nemesis {name:?}; {hint}"))
 }
 
 #[cfg(test)]
@@ -472,10 +472,10 @@ mod tests {
         let cases = [
             ("partitoin", "did you mean \"partition\"?"),
             ("kil", "did you mean \"kill\"?"),
-            ("clock-skew,kill", "no nemesis is called \"clock-skew\""),
-            ("", "there are: none, partition"),
-            ("none,kill", "stands alone"),
-            ("kill,swarm", "stands alone"),
+            ("clock-skew,kill", "unknown nemesis \"clock-skew\""),
+            ("", "expected one of: none, partition"),
+            ("none,kill", "cannot be combined"),
+            ("kill,swarm", "cannot be combined"),
         ];
         for (text, expected) in cases {
             let error = Nemesis::from_str(text).expect_err(text).to_string();

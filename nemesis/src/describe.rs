@@ -1,11 +1,13 @@
-//! Faults in words.
+//! Human-readable descriptions of faults.
+//!
+//! These descriptions are the values of the nemesis's events in a history, so changing them changes recorded histories.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use crate::fault::{ClockFault, Crash, DiskFault, Link, Node, Packets, ResolvedFault};
 
-/// `n1, n3`, or `nobody`.
+/// Formats nodes as `n1, n3`, or `nobody` if there are none.
 pub fn list_nodes(nodes: &BTreeSet<Node>) -> String {
     let names: Vec<String> = nodes.iter().map(Node::to_string).collect();
     if names.is_empty() {
@@ -15,8 +17,7 @@ pub fn list_nodes(nodes: &BTreeSet<Node>) -> String {
     }
 }
 
-/// A fault in a few words: `{n1,n2} | {n3,n4,n5}`, `kill n3 (leader)`. `nodes` is how many the
-/// cluster has.
+/// Describes a fault briefly, such as `{n1,n2} | {n3,n4,n5}` or `kill n3 (leader)`. `nodes` is the size of the cluster.
 pub fn describe(fault: &ResolvedFault, leader: Option<Node>, nodes: u16) -> String {
     let name = |set: &BTreeSet<Node>| names(set, leader, nodes);
     match fault {

@@ -1,4 +1,4 @@
-//! Draws single faults: whom they hit and how hard.
+//! Generates individual faults, with random targets and parameters.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,23 +12,23 @@ use crate::catalogue::{FaultSort, NemesisError};
 use crate::fault::{ClockFault, Crash, DiskFault, Fault, Node, Packets, Shape, Target};
 use crate::shapes;
 
-/// How many nodes a fault of processes, clocks or packets hits.
+/// Which nodes a process, clock or packet fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TargetClass {
-    /// One node, drawn at random.
+    /// One random node.
     One,
-    /// Fewer than half, half of the time with the leader among them.
+    /// Fewer than half of the nodes. The leader is explicitly included half of the time.
     Minority,
-    /// More than half, but not all, where there are enough nodes.
+    /// More than half of the nodes, but not all if the cluster is large enough.
     Majority,
     /// The leader.
     Leader,
-    /// Everyone.
+    /// All nodes.
     All,
 }
 
 impl TargetClass {
-    /// All classes, as `--targets` lists them.
+    /// All classes.
     pub const ALL: [TargetClass; 5] = [
         TargetClass::One,
         TargetClass::Minority,
@@ -60,7 +60,7 @@ impl FromStr for TargetClass {
             .find(|class| class.to_string() == text)
             .ok_or_else(|| {
                 NemesisError(format!(
-                    "no targets are called {text:?}; there are: one, minority, majority, leader, all"
+                    "unknown target {text:?}; expected one of: one, minority, majority, leader, all"
                 ))
             })
     }

@@ -1,4 +1,4 @@
-//! The vocabulary of faults.
+//! The types that describe faults and their targets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,8 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A node of the cluster, counted from 1; shown as `n1`, which is also how it stands in JSON (there the bare
-/// number is accepted too).
+/// A node of the cluster, numbered from 1. It is displayed and serialized as `n1`; JSON input may also use the bare number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Node(pub u16);
 
@@ -20,10 +19,10 @@ impl fmt::Display for Node {
 impl FromStr for Node {
     type Err = String;
 
-    /// Reads `n1` or `1`.
+    /// Parses `n1` or `1`.
     ///
     /// # Errors
-    /// If it is neither, with what would be right.
+    /// If the text has neither form.
     fn from_str(text: &str) -> Result<Self, String> {
         let number = text.strip_prefix('n').unwrap_or(text);
         match number.parse() {
@@ -58,7 +57,7 @@ impl<'de> Deserialize<'de> for Node {
                 match u16::try_from(number) {
                     Ok(number) if number > 0 => Ok(Node(number)),
                     _ => Err(E::custom(format!(
-                        "{number} is not a node: nodes are counted from 1"
+                        "{number} is not a node: nodes are numbered from 1"
                     ))),
                 }
             }
@@ -80,64 +79,64 @@ pub struct Link {
     pub to: Node,
 }
 
-/// For each node, those whose packets it drops.
+/// For each node, the nodes whose packets it drops. This is Jepsen's term.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Grudge(pub BTreeMap<Node, BTreeSet<Node>>);
 
-/// The target of a fault. What depends on the run (the leader) is resolved when the fault is injected.
+/// The target of a fault. The leader is resolved when the fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Target {
-    /// Exactly these.
+    /// Exactly these nodes.
     Nodes(BTreeSet<Node>),
-    /// The leader at the time of injection; the node given, if nobody does.
+    /// The leader at the time of injection.
     Leader {
-        /// Hit instead when there is no leader.
+        /// The fallback if there is no leader.
         otherwise: Node,
     },
-    /// The leader, and these besides.
+    /// The leader and some other nodes.
     LeaderAnd {
-        /// Hit instead of the leader when there is none.
+        /// The fallback if there is no leader.
         otherwise: Node,
-        /// Hit too, unless it leads.
+        /// The other nodes. The set may include the leader.
         others: BTreeSet<Node>,
     },
 }
 
-/// A fault, as it is planned.
+/// A planned fault, whose target is not resolved yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Fault {
-    /// Links are cut as the shape says.
+    /// A network partition.
     Partition {
         /// The shape of the partition.
         shape: Shape,
     },
-    /// Processes are killed; healing starts them again.
+    /// Processes are killed; healing restarts them.
     Kill {
         /// The target.
         target: Target,
         /// The part of unsynced writes that the disk keeps.
         crash: Crash,
     },
-    /// Processes are frozen; healing lets them go on.
+    /// Processes are paused; healing resumes them.
     Pause {
         /// The target.
         target: Target,
     },
-    /// Clocks are bent; healing sets them right.
+    /// Clocks are skewed; healing resets them.
     Clock { target: Target, bend: ClockFault },
-    /// Packets on all links from and to the target are mistreated.
+    /// Packets to and from the target are delayed, lost, duplicated or reordered.
     Packets {
-        /// The nodes whose links are hit.
+        /// The nodes whose links are affected.
         target: Target,
         packets: Packets,
     },
-    /// Disks fail their nodes; healing repairs them, and starts again the nodes that stopped for it.
+    /// Disks are faulty; healing repairs them and restarts the nodes that stopped as a result.
     Disk { target: Target, defect: DiskFault },
-    /// Nodes leave the cluster by its own means; healing lets them join again.
+    /// Nodes are removed through the system's own membership protocol; healing adds them back.
     Leave { target: Target },
 }
 
@@ -145,15 +144,15 @@ pub enum Fault {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Shape {
-    /// These node groups cannot talk to each other (halves, one alone). A node in no group talks to all.
+    /// These groups cannot reach each other. A node that is in no group can reach all nodes.
     Groups(Vec<BTreeSet<Node>>),
-    /// The target is alone (the leader).
+    /// The target is isolated.
     Alone(Target),
-    /// The target and these nodes against the rest: a leader in a minority.
+    /// The target's nodes are partitioned from the rest, for example a leader with a minority.
     Minority(Target),
     /// An explicit grudge (majorities ring, bridge, one-way).
     Grudge(Grudge),
-    /// The target hears nobody, or nobody hears it.
+    /// The target receives no packets, or none of its packets arrive.
     OneWay {
         /// The target.
         target: Target,
@@ -166,96 +165,96 @@ pub enum Shape {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Crash {
-    /// Nothing of it, as when the process is killed while its log waits in memory.
+    /// Nothing, as when a process is killed while its log is still buffered in memory.
     Kill,
-    /// Nothing of it, and its fsyncs are slowed down beforehand so that there is something to lose.
+    /// Nothing, and fsyncs are slowed down beforehand so that there is unsynced data to lose.
     LoseUnsynced,
-    /// A prefix of it, the last record torn.
+    /// A prefix, with the last record torn.
     TornWrite,
 }
 
-/// The fault of a disk.
+/// A disk fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case")]
 pub enum DiskFault {
     /// Each fsync takes longer.
     Slow {
-        /// By how much, on average; drawn per fsync, between half and one and a half times as much.
+        /// The mean extra time. Each fsync takes between 0.5 and 1.5 times this much longer.
         fsync_ms: u64,
     },
-    /// There is no room: the next write is cut short, and the node stops.
+    /// The disk is full: the next write is incomplete, and the node stops.
     Full,
-    /// The process is killed, a bit flips in a record that had been durable, and the process is started again: it must
-    /// refuse to start from such a log. Healing flips the bit back.
+    /// The process is killed, a bit flips in a durable record, and the process is restarted. It must refuse to start from
+    /// the corrupt log. Healing restores the bit.
     FlippedBit,
 }
 
 impl DiskFault {
-    /// Whether the node is down while its disk is like this.
+    /// Whether the node is down while this fault is active.
     pub fn stops_node(self) -> bool {
         !matches!(self, DiskFault::Slow { .. })
     }
 }
 
-/// How a clock is bent. A node reads only its own clock; the machine's is never touched.
+/// A clock fault. It affects only the node's own clock, never the machine's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClockFault {
     /// The wall clock jumps once, forwards or backwards.
     Jump {
-        /// By how much.
+        /// The size of the jump.
         offset_ms: i64,
     },
     /// Wall and monotonic clocks run fast or slow.
     Drift {
-        /// Parts per million; 1_000_000 is twice as fast.
+        /// The drift in parts per million; 1_000_000 is twice the normal speed.
         rate_ppm: i64,
     },
-    /// The wall clock flips between right and `offset_ms` ahead.
+    /// The wall clock alternates between the correct time and an offset.
     Strobe {
-        /// By how much.
+        /// The offset.
         offset_ms: i64,
         /// Half the period.
         every_ms: u64,
     },
 }
 
-/// How packets are mistreated. Zero, or leaving it out of the JSON, turns a part off.
+/// The parameters of a packet fault. A field that is zero, or omitted in JSON, has no effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Packets {
-    /// Mean extra delay; drawn per packet, heavy-tailed.
+    /// The mean extra delay. Each packet's delay comes from a heavy-tailed distribution.
     pub delay_ms: u64,
-    /// How many per cent are lost.
+    /// The percentage of packets that are lost.
     pub loss_percent: u8,
-    /// How many per cent arrive twice.
+    /// The percentage of packets that are duplicated.
     pub duplicate_percent: u8,
-    /// How many per cent are overtaken by later ones.
+    /// The percentage of packets that are overtaken by later ones.
     pub reorder_percent: u8,
 }
 
-/// The kinds of faults, as coverage counts them.
+/// The kinds by which coverage counts faults.
 pub mod kinds {
-    /// Links are cut.
+    /// Network partitions.
     pub const PARTITION: &str = "partition";
-    /// Processes are killed; the disk keeps what a killed process leaves.
+    /// Process kills.
     pub const KILL: &str = "kill";
-    /// Processes are frozen.
+    /// Process pauses.
     pub const PAUSE: &str = "pause";
-    /// Clocks are bent.
+    /// Clock skew.
     pub const CLOCK: &str = "clock";
-    /// Packets are mistreated.
+    /// Packet delay, loss, duplication and reordering.
     pub const PACKETS: &str = "packets";
-    /// Disks lose or tear what was not fsynced, are slow or full, or rot.
+    /// Lost or torn unsynced writes, slow or full disks, and corruption.
     pub const DISK: &str = "disk";
-    /// Nodes leave and join.
+    /// Membership changes.
     pub const MEMBERSHIP: &str = "membership";
-    /// All of them.
+    /// All kinds.
     pub const ALL: [&str; 7] = [PARTITION, KILL, PAUSE, CLOCK, PACKETS, DISK, MEMBERSHIP];
 }
 
 impl Fault {
-    /// The kind, as coverage counts it; one of [`kinds::ALL`].
+    /// The kind under which coverage counts this fault; one of [`kinds::ALL`].
     pub fn kind(&self) -> &'static str {
         match self {
             Fault::Partition { .. } => kinds::PARTITION,
@@ -272,7 +271,7 @@ impl Fault {
 }
 
 impl ResolvedFault {
-    /// The kind, as coverage counts it; one of [`kinds::ALL`].
+    /// The kind under which coverage counts this fault; one of [`kinds::ALL`].
     pub fn kind(&self) -> &'static str {
         match self {
             ResolvedFault::Cut { .. } => kinds::PARTITION,
@@ -307,7 +306,7 @@ impl ResolvedFault {
         }
     }
 
-    /// The nodes that it hits; none for faults of links.
+    /// The affected nodes; `None` for a network fault.
     pub fn nodes(&self) -> Option<&BTreeSet<Node>> {
         match self {
             ResolvedFault::Cut { .. } | ResolvedFault::Packets { .. } => None,
@@ -319,7 +318,7 @@ impl ResolvedFault {
         }
     }
 
-    /// The links that it hits; none for faults of nodes.
+    /// The affected links; `None` unless it is a network fault.
     pub fn links(&self) -> Option<&BTreeSet<Link>> {
         match self {
             ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => Some(links),
@@ -327,15 +326,16 @@ impl ResolvedFault {
         }
     }
 
-    /// Whether it hits nothing: every node that was meant is already down, or alone in the cluster.
+    /// Whether it affects nothing, because every target is already down or the cluster has only one node.
     pub fn is_empty(&self) -> bool {
         self.nodes().is_none_or(BTreeSet::is_empty) && self.links().is_none_or(BTreeSet::is_empty)
     }
 }
 
-/// A fault with its targets resolved, as an environment carries it out. Where faults overlap: a link stays cut
-/// while any fault cuts it, and packets on a link are mistreated by every fault that names it. Faults of
-/// processes, clocks and disks never overlap with their like on a node (see [`Situation`](crate::Situation)).
+/// A fault with its targets resolved, ready for an environment to inject.
+///
+/// Network faults may overlap: a link stays cut while any fault cuts it, and every packet fault on a link applies. A node
+/// never has two process faults, two clock faults or two disk faults at once (see [`Situation`](crate::Situation)).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
@@ -344,25 +344,25 @@ pub enum ResolvedFault {
     Cut { links: BTreeSet<Link> },
     /// Kill these nodes.
     Kill {
-        /// The nodes that are hit.
+        /// The affected nodes.
         nodes: BTreeSet<Node>,
         /// The part of unsynced writes that the disk keeps.
         crash: Crash,
     },
-    /// Freeze these nodes.
+    /// Pause these nodes.
     Pause {
-        /// The nodes that are hit.
+        /// The affected nodes.
         nodes: BTreeSet<Node>,
     },
-    /// Bend these nodes' clocks.
+    /// Skew these nodes' clocks.
     Clock { nodes: BTreeSet<Node>, bend: ClockFault },
-    /// Mistreat packets on these links.
+    /// Delay, drop, duplicate or reorder packets on these links.
     Packets { links: BTreeSet<Link>, packets: Packets },
-    /// Break these nodes' disks.
+    /// Inject a fault into these nodes' disks.
     Disk {
         nodes: BTreeSet<Node>,
         defect: DiskFault,
     },
-    /// Make these nodes leave the cluster.
+    /// Remove these nodes from the cluster.
     Leave { nodes: BTreeSet<Node> },
 }

@@ -1,4 +1,5 @@
-//! The messages of the Byzantine generals problem. They are here so that reports can show them without the protocols.
+//! The message types of the Byzantine generals problem. They are defined here so that reports need not depend on the
+//! protocols.
 
 use std::fmt;
 
@@ -6,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::Node;
 
-/// The order that a commander gives. Whoever hears none takes it for [`Order::Retreat`].
+/// A commander's order. A missing order is treated as [`Order::Retreat`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Order {
-    /// The default.
+    /// Retreat, the default.
     #[default]
     Retreat,
-    /// The other one.
+    /// Attack.
     Attack,
 }
 
@@ -39,13 +40,13 @@ impl fmt::Display for Order {
     }
 }
 
-/// How the generals speak.
+/// The message model of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MessageKind {
-    /// Nobody can prove what he was told: OM(m).
+    /// Unsigned messages, as in OM(m): a general cannot prove what it received.
     Oral,
-    /// Everybody signs: SM(m).
+    /// Signed messages, as in SM(m).
     Signed,
 }
 
@@ -58,10 +59,10 @@ pub struct ReportedMessage {
     pub from: Node,
     /// The receiver.
     pub to: Node,
-    /// Whose order it claims to pass on, the commander first; empty if the speaker commands.
+    /// The generals through which the order claims to have passed, commander first; empty if the sender is the commander.
     pub through: Vec<Node>,
-    /// The order; none for silence where something should have been said.
+    /// The order; `None` if a required message was not sent.
     pub order: Option<Order>,
-    /// Whether a traitor says other than the protocol has him say.
+    /// Whether a traitor deviated from the protocol in this message.
     pub lie: bool,
 }

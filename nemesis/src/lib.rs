@@ -1,10 +1,10 @@
-//! Faults as data: the vocabulary, whom they hit, and plans derived from a seed.
+//! Fault types, and fault plans generated from a seed.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!
-//! This crate decides what is to be broken and when; it breaks nothing itself. A [`Plan`] is a list of
-//! [`PlanStep`]s in time; whoever runs it resolves the targets that are only known then (the leader) with a
-//! [`Situation`], carries the faults out, and says whether they bit.
+//! This crate decides which faults to inject and when, but injects nothing itself. A [`Plan`] is a timed list of
+//! [`PlanStep`]s. The runner uses a [`Situation`] to resolve targets that are known only at run time, such as the leader. An
+//! environment then injects each fault and reports whether it took effect.
 //!
 //! ```
 //! use perjury_nemesis::{Nemesis, Options, plan, stream};

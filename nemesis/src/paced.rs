@@ -19,13 +19,13 @@ use crate::fault::{Fault, Node, Shape, Target};
 use crate::plan::{Plan, PlanStep, StepKind};
 use crate::schedule::{Options, draw_subset, plan_rounds, supported_parts};
 
-/// How long a long fault goes on after the system has reacted to it, so that both sides take requests.
+/// How long a long fault continues after the system has reacted to it, so that both sides receive requests.
 pub const DWELL_MS: u64 = 4_000;
 
 /// The shortest quiet period.
 pub const QUIET_MS: u64 = 2_000;
 
-/// A shorter time limit has no room for a long fault.
+/// The shortest time limit that has room for a long fault.
 pub const MIN_PACED_LIMIT_MS: u64 = 10_000;
 
 /// The length of a series of short faults.
@@ -37,13 +37,13 @@ const BURSTS: usize = 3;
 /// A point at which the plan's clock stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wait {
-    /// When, on the plan's clock. Steps of this time come before it.
+    /// The time on the plan's clock. Steps with the same time come before the wait.
     pub at_ms: u64,
-    /// What ends it.
+    /// The condition that ends the wait.
     pub until: Until,
 }
 
-/// What ends a [`Wait`].
+/// The condition that ends a [`Wait`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Until {
@@ -63,14 +63,14 @@ pub struct PacedPlan {
 }
 
 impl PacedPlan {
-    /// The longest that the plan takes if each wait takes at most `wait_limit_ms`.
+    /// The plan's maximum duration if each wait takes at most `wait_limit_ms`.
     pub fn longest_ms(&self, wait_limit_ms: u64) -> u64 {
         let planned_ms = self.waits.last().map_or(0, |wait| wait.at_ms);
         planned_ms + self.waits.len() as u64 * wait_limit_ms
     }
 }
 
-/// What shapes a paced plan, besides the [`Options`].
+/// The parameters of a paced plan, in addition to the [`Options`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pace {
     /// Whether the plan repeats until the time limit. Otherwise the time limit follows from the plan.
@@ -84,7 +84,7 @@ pub struct Pace {
 /// Returns an empty plan if none of the faults can be long.
 ///
 /// # Errors
-/// If a nemesis was named that the environment, the system or so few nodes cannot have.
+/// If a named nemesis is not supported by the environment, the system or the cluster's size.
 pub fn paced_plan(
     nemesis: &Nemesis,
     options: &Options,

@@ -1,4 +1,4 @@
-//! Plans: which fault comes when.
+//! Fault plans: which fault is injected or healed when.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,7 +10,7 @@ use crate::fault::{ClockFault, DiskFault, Fault, Node, Shape, Target};
 /// The longest that a plan may have an fsync take, in milliseconds.
 const LONGEST_FSYNC_MS: u64 = 60_000;
 
-/// A nemesis as data: steps in the order of time. Derived from a seed, stored with the run, and accepted back.
+/// A fault schedule. It is generated from a seed and stored with the run, and `--plan` reads it back.
 ///
 /// ```json
 /// {"steps": [
@@ -20,28 +20,28 @@ const LONGEST_FSYNC_MS: u64 = 60_000;
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// The steps, `at_ms` never falling.
+    /// The steps, sorted by `at_ms`.
     pub steps: Vec<PlanStep>,
 }
 
-/// One thing that a plan does.
+/// One step of a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "RawStep", into = "RawStep")]
 pub struct PlanStep {
-    /// When, in milliseconds since the main phase began.
+    /// The time, in milliseconds since the main phase began.
     pub at_ms: u64,
-    /// Names the fault; a heal carries the id of what it heals.
+    /// The fault's id. A heal has the id of the fault that it heals.
     pub id: u32,
-    /// Break or mend.
+    /// Whether the step injects or heals.
     pub what: StepKind,
 }
 
-/// Break or mend.
+/// The action of a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepKind {
     /// Inject the fault.
     Inject(Fault),
-    /// Heal the fault that this step's id names.
+    /// Heal the fault with this step's id.
     Heal,
 }
 
@@ -79,9 +79,9 @@ impl TryFrom<RawStep> for PlanStep {
         let what = match (raw.inject, raw.heal) {
             (Some(fault), false) => StepKind::Inject(fault),
             (None, true) => StepKind::Heal,
-            (Some(_), true) => return Err("it injects and heals at once: make two steps of it"),
+            (Some(_), true) => return Err("a step cannot both inject and heal; split it into two steps"),
             (None, false) => {
-                return Err("it does nothing: give it \"inject\" with a fault, or \"heal\": true");
+                return Err("a step needs either \"inject\" with a fault, or \"heal\": true");
             }
         };
         Ok(PlanStep {
@@ -92,12 +92,12 @@ impl TryFrom<RawStep> for PlanStep {
     }
 }
 
-/// A mistake in a plan, with its place and its remedy.
+/// An error in a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanError {
-    /// The step, counted from 1; none if it is the plan as a whole.
+    /// The step, counted from 1; `None` if the error concerns the whole plan.
     pub step: Option<usize>,
-    /// The problem, with its remedy.
+    /// The problem, and how to fix it.
     pub problem: String,
 }
 
@@ -105,7 +105,7 @@ impl fmt::Display for PlanError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.step {
             Some(step) => write!(f, "step {step} of the plan: {}", self.problem),
-            None => write!(f, "the plan: {}", self.problem),
+            None => write!(f, "invalid plan: {}", self.problem),
         }
     }
 }
@@ -116,7 +116,7 @@ impl Plan {
     /// Reads a plan from JSON and [validates](Plan::validate) it.
     ///
     /// # Errors
-    /// If it is not a plan, or not one for a cluster of `nodes` nodes.
+    /// If the JSON is not a valid plan for a cluster of `nodes` nodes.
     pub fn parse(json: &str, nodes: u16) -> Result<Plan, PlanError> {
         #[derive(Deserialize)]
         #[serde(deny_unknown_fields)]
@@ -139,11 +139,11 @@ impl Plan {
         Ok(plan)
     }
 
-    /// Checks that the plan can be carried out in a cluster of `nodes` nodes. A fault without a heal is fine:
-    /// it is healed at the end.
+    /// Checks that the plan is valid for a cluster of `nodes` nodes. A fault need not have a heal step: it is then healed at
+    /// the end of the main phase.
     ///
     /// # Errors
-    /// The first step that cannot be, and how to mend it.
+    /// The first invalid step.
     pub fn validate(&self, nodes: u16) -> Result<(), PlanError> {
         let mut last_ms = 0;
         let mut healed: BTreeMap<u32, bool> = BTreeMap::new();
@@ -157,15 +157,13 @@ impl Plan {
             let PlanStep { at_ms, id, what } = step;
             if *at_ms < last_ms {
                 return wrong(format!(
-                    "it comes at {at_ms} ms, before the step above it: sort the steps by \"at_ms\""
+                    "its time, {at_ms} ms, is earlier than that of the previous step; sort the steps by \"at_ms\""
                 ));
             }
             last_ms = *at_ms;
             match (what, healed.get(id)) {
                 (StepKind::Inject(_), Some(_)) => {
-                    return wrong(format!(
-                        "fault {id} was injected before: give this one an \"id\" of its own"
-                    ));
+                    return wrong(format!("fault {id} was already injected; use a unique \"id\""));
                 }
                 (StepKind::Inject(fault), None) => {
                     healed.insert(*id, false);
@@ -177,11 +175,11 @@ impl Plan {
                     healed.insert(*id, true);
                 }
                 (StepKind::Heal, Some(true)) => {
-                    return wrong(format!("fault {id} was healed before: remove this step"));
+                    return wrong(format!("fault {id} was already healed; remove this step"));
                 }
                 (StepKind::Heal, None) => {
                     return wrong(format!(
-                        "it heals fault {id}, which no step above injects: inject it, or remove this"
+                        "no earlier step injects fault {id}; inject it first, or remove this step"
                     ));
                 }
             }
@@ -214,20 +212,18 @@ fn check(fault: &Fault, nodes: u16) -> Result<(), String> {
             check_target(target, nodes)?;
             match bend {
                 ClockFault::Drift { rate_ppm } if *rate_ppm <= -1_000_000 => Err(format!(
-                    "a clock with a rate of {rate_ppm} ppm stands still or runs backwards: stay above -1000000"
+                    "\"rate_ppm\" is {rate_ppm}, which stops or reverses the clock; it must be greater than -1000000"
                 )),
-                ClockFault::Strobe { every_ms: 0, .. } => {
-                    Err("\"every_ms\" is 0: give at least 1".to_owned())
-                }
+                ClockFault::Strobe { every_ms: 0, .. } => Err("\"every_ms\" must be at least 1".to_owned()),
                 _ => Ok(()),
             }
         }
         Fault::Disk { target, defect } => {
             check_target(target, nodes)?;
             match defect {
-                DiskFault::Slow { fsync_ms: 0 } => Err("\"fsync_ms\" is 0: give at least 1".to_owned()),
+                DiskFault::Slow { fsync_ms: 0 } => Err("\"fsync_ms\" must be at least 1".to_owned()),
                 DiskFault::Slow { fsync_ms } if *fsync_ms > LONGEST_FSYNC_MS => Err(format!(
-                    "an fsync that takes {fsync_ms} ms is as good as none: give at most {LONGEST_FSYNC_MS}"
+                    "\"fsync_ms\" is {fsync_ms}; it must be at most {LONGEST_FSYNC_MS}"
                 )),
                 _ => Ok(()),
             }
@@ -240,9 +236,9 @@ fn check(fault: &Fault, nodes: u16) -> Result<(), String> {
                 packets.reorder_percent,
             ];
             match percents.into_iter().find(|percent| *percent > 100) {
-                Some(percent) => Err(format!("{percent} per cent is more than all: give at most 100")),
+                Some(percent) => Err(format!("a percentage is {percent}; it must be at most 100")),
                 None if percents == [0; 3] && packets.delay_ms == 0 => {
-                    Err("packets are not mistreated at all: give a delay or a percentage above 0".to_owned())
+                    Err("the packet fault has no effect; set a delay or a percentage above 0".to_owned())
                 }
                 None => Ok(()),
             }
@@ -253,7 +249,7 @@ fn check(fault: &Fault, nodes: u16) -> Result<(), String> {
 fn check_target(target: &Target, nodes: u16) -> Result<(), String> {
     match target {
         Target::Nodes(targets) if targets.is_empty() => {
-            Err("it hits nobody: name at least one node".to_owned())
+            Err("the target is empty; name at least one node".to_owned())
         }
         Target::Nodes(targets) => check_nodes(targets, nodes),
         Target::Leader { otherwise } => check_nodes([otherwise], nodes),
@@ -266,9 +262,7 @@ fn check_target(target: &Target, nodes: u16) -> Result<(), String> {
 
 fn check_nodes<'a>(targets: impl IntoIterator<Item = &'a Node>, nodes: u16) -> Result<(), String> {
     match targets.into_iter().find(|node| node.0 == 0 || node.0 > nodes) {
-        Some(node) => Err(format!(
-            "there is no {node} in a cluster of {nodes}: name nodes from n1 to n{nodes}"
-        )),
+        Some(node) => Err(format!("unknown node {node}; expected n1 to n{nodes}")),
         None => Ok(()),
     }
 }
@@ -281,7 +275,7 @@ fn check_shape(shape: &Shape, nodes: u16) -> Result<(), String> {
                 check_nodes(group, nodes)?;
                 if let Some(twice) = group.iter().find(|node| !seen.insert(**node)) {
                     return Err(format!(
-                        "{twice} is in two groups: leave it in one (in none, it talks to all)"
+                        "{twice} is in two groups; put it in one, or in none to keep it connected to all nodes"
                     ));
                 }
             }
@@ -299,7 +293,7 @@ fn check_shape(shape: &Shape, nodes: u16) -> Result<(), String> {
                 check_nodes(from, nodes)?;
             }
             if crate::shapes::links(grudge).is_empty() {
-                return Err("nobody drops anybody's packets: add a node to the grudge".to_owned());
+                return Err("the grudge cuts no links; add a node to it".to_owned());
             }
             Ok(())
         }
@@ -334,9 +328,9 @@ mod tests {
             (
                 r#"{"at_ms": 5, "id": 1, "heal": true}"#.to_owned(),
                 "step 1",
-                "inject it, or remove this",
+                "no earlier step injects fault 1",
             ),
-            (format!("{KILL}, {KILL}"), "step 2", "an \"id\" of its own"),
+            (format!("{KILL}, {KILL}"), "step 2", "a unique \"id\""),
             (
                 format!(r#"{KILL}, {{"at_ms": 5, "id": 1, "heal": true}}"#),
                 "step 2",

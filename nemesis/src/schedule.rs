@@ -1,13 +1,13 @@
-//! From names to a plan: rounds of faults with health in between.
+//! Generates a plan from a nemesis: rounds of faults, with fault-free periods in between.
 //!
 //! ```text
 //!        ┌──── round ────┐          ┌─ round ─┐
 //!  ──────┤ partition     ├──────────┤ kill    ├─────────  time
-//!  health│    ┌ pause ┐  │  health  └─────────┘  health
+//!  quiet │    ┌ pause ┐  │  quiet   └─────────┘  quiet
 //! ```
 //!
-//! A round holds one fault, or some that overlap, of different kinds; everything that a round breaks it mends.
-//! The kinds are dealt from a shuffled deck, so that each that was asked for comes up before any comes twice.
+//! A round has one fault, or several overlapping faults of different kinds, and heals all of them. Kinds are taken from a
+//! shuffled list, so every requested kind occurs before any is repeated.
 
 use std::collections::BTreeSet;
 
@@ -26,30 +26,30 @@ pub const MIN_TIME_LIMIT_MS: u64 = 500;
 /// The parameters of a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// How many nodes the cluster has.
+    /// The size of the cluster.
     pub nodes: u16,
-    /// How long the main phase lasts.
+    /// The duration of the main phase.
     pub time_limit_ms: u64,
-    /// Mean time from the start of one round of faults to the start of the next. None chooses one that lets
-    /// every kind come up: up to two seconds.
+    /// The mean time between the starts of two rounds. `None` chooses up to two seconds, short enough for every kind to
+    /// occur.
     pub interval_ms: Option<u64>,
-    /// Mean time that a fault lasts. None: somewhat more than half of the interval.
+    /// The mean duration of a fault. `None` means a little more than half of the interval.
     pub duration_ms: Option<u64>,
-    /// The targets of faults of processes, clocks and packets; empty for a mix that suits each. (Partitions have
-    /// their shapes; from the cluster goes one node at a time.)
+    /// The targets of process, clock and packet faults; empty for each fault's default mix. Partitions follow their shapes,
+    /// and membership faults remove one node at a time.
     pub targets: BTreeSet<TargetClass>,
-    /// The kinds that the environment and the system can do; see [`kinds::ALL`].
+    /// The kinds that the environment and the system support; see [`kinds::ALL`].
     pub supported_kinds: BTreeSet<&'static str>,
-    /// Sorts of faults that it cannot do, though it can do others of their kind.
+    /// Faults that are unsupported although their kind is supported.
     pub unsupported_parts: BTreeSet<FaultSort>,
-    /// The parts that are drawn only if asked for by name: neither by `all` nor by `swarm`.
+    /// Faults that are used only if requested by name, not by `all` or `swarm`.
     pub unless_named: BTreeSet<FaultSort>,
-    /// How fast or slow a clock may run: the error that the system claims to bear.
+    /// The maximum clock drift: the rate that the system claims to tolerate.
     pub drift_limit_ppm: u32,
 }
 
 impl Options {
-    /// For a cluster that can do everything, with the default mix.
+    /// The defaults, for a cluster that supports every fault.
     pub fn new(nodes: u16, time_limit_ms: u64) -> Self {
         Options {
             nodes,
@@ -76,11 +76,11 @@ impl<'a> FaultGenerator<'a> {
     }
 }
 
-/// Makes a plan. The same options and the same state of `rng` make the same plan.
+/// Generates a plan. The same options and the same state of `rng` give the same plan.
 ///
 /// # Errors
-/// If a nemesis was named that the environment, the system or so few nodes cannot have, or the time is too short
-/// for any fault. `all` and `swarm` are content with what there is.
+/// If a named nemesis is not supported by the environment, the system or the cluster's size, or the time limit is too short
+/// for any fault. `all` and `swarm` skip unsupported faults.
 pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Result<Plan, NemesisError> {
     let mut parts = supported_parts(nemesis, options)?;
     if parts.is_empty() {
@@ -88,7 +88,7 @@ pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Resul
     }
     if options.time_limit_ms < MIN_TIME_LIMIT_MS {
         return Err(NemesisError(format!(
-            "no fault fits into {} ms: give a time limit of at least {MIN_TIME_LIMIT_MS} ms, or the nemesis \"none\"",
+            "a time limit of {} ms is too short for faults; use at least {MIN_TIME_LIMIT_MS} ms, or the nemesis \"none\"",
             options.time_limit_ms
         )));
     }
@@ -133,7 +133,7 @@ pub(crate) fn supported_parts(
                 )
             } else {
                 format!(
-                    "nemesis {:?} is not possible here: this environment or system cannot do it",
+                    "nemesis {:?} is not supported by this environment or system",
                     entry.name
                 )
             }));
@@ -507,7 +507,7 @@ mod tests {
         };
         assert!(error("membership,kill", &options).is_err_and(|error| error.contains("at least 4 nodes")));
         options.supported_kinds.remove(kinds::DISK);
-        assert!(error("disk", &options).is_err_and(|error| error.contains("not possible here")));
+        assert!(error("disk", &options).is_err_and(|error| error.contains("not supported")));
         for seed in 0..20 {
             let kinds = made("all", &options, seed).kinds();
             assert!(!kinds.contains(kinds::DISK) && !kinds.contains(kinds::MEMBERSHIP));

@@ -1,28 +1,28 @@
-//! The shapes of partitions, from an order of the nodes that was drawn.
+//! Partition shapes, built from a random order of the nodes.
 //!
 //! ```text
 //! halves      {a,b} | {c,d,e}        one       {a} | {b,c,d,e}
-//! bridge      {a,b} | {d,e}, c talks to both sides
-//! ring        each node hears a majority, and no two hear the same one
+//! bridge      {a,b} | {d,e}, c can reach both sides
+//! ring        each node sees a majority, but no two see the same one
 //! ```
 
 use std::collections::BTreeSet;
 
 use crate::fault::{Grudge, Link, Node};
 
-/// The order cut in two: the smaller half first. Needs two nodes.
+/// Splits the nodes into two halves, the smaller first. Needs two nodes.
 pub fn halves(order: &[Node]) -> Vec<BTreeSet<Node>> {
     let (small, large) = order.split_at(order.len() / 2);
     vec![small.iter().copied().collect(), large.iter().copied().collect()]
 }
 
-/// The first node alone against the rest. Needs two nodes.
+/// Isolates the first node from the rest. Needs two nodes.
 pub fn isolate_first(order: &[Node]) -> Vec<BTreeSet<Node>> {
     let (alone, rest) = order.split_at(1.min(order.len()));
     vec![alone.iter().copied().collect(), rest.iter().copied().collect()]
 }
 
-/// Two sides that do not hear each other, and one node in the middle that talks to both. Needs three nodes.
+/// Partitions the nodes into two sides, with one node in the middle that can reach both. Needs three nodes.
 pub fn bridge(order: &[Node]) -> Grudge {
     let middle = order.len() / 2;
     let (left, right) = (&order[..middle], order.get(middle + 1..).unwrap_or(&[]));
@@ -35,10 +35,9 @@ pub fn bridge(order: &[Node]) -> Grudge {
     grudge
 }
 
-/// A majorities ring: the nodes stand in a circle, and each hears only the window of a bare majority around
-/// itself. No two nodes hear the same majority, so no majority agrees on who belongs to it. With an even
-/// majority (three or seven nodes) a window cannot be symmetric, and some links are cut in one direction only.
-/// Needs three nodes.
+/// A majorities ring: the nodes form a circle, and each receives packets only from the bare majority around it, so no two
+/// nodes see the same majority. If that majority has an even size (with three or seven nodes), it cannot be symmetric, and
+/// some links are cut in one direction only. Needs three nodes.
 pub fn majorities_ring(order: &[Node]) -> Grudge {
     let count = order.len();
     let majority = count / 2 + 1;

@@ -1,16 +1,15 @@
-//! Resolves the targets of faults, by what is known of the cluster when they are injected.
+//! Resolves the targets of faults from the state of the cluster at the time of injection.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::fault::{Fault, Link, Node, ResolvedFault, Shape, Target};
 use crate::shapes;
 
-/// The current faults, and the current leader.
+/// The active faults and the current leader.
 ///
-/// Overlapping faults are well defined because of what is refused here: a node that is killed, frozen, out of the
-/// cluster or stopped by its disk is not hit by a second fault of that sort (nor is one that died by itself), and a
-/// clock that is bent is not bent again, nor is a slow disk slowed down. A fault that would hit nobody resolves to one that [is
-/// empty](ResolvedFault::is_empty) and is not injected.
+/// Resolution keeps overlapping faults well defined. A node that is already stopped (killed, paused, removed, crashed, or
+/// down because of its disk) is not stopped again, a skewed clock is not skewed again, and a slow disk is not slowed again.
+/// A fault with no targets left [is empty](ResolvedFault::is_empty) and is not injected.
 #[derive(Clone, Debug)]
 pub struct Situation {
     nodes: u16,
@@ -20,7 +19,7 @@ pub struct Situation {
 }
 
 impl Situation {
-    /// A healthy cluster of nodes 1 to `nodes`, nobody leading yet.
+    /// A healthy cluster of nodes 1 to `nodes`, without a leader.
     pub fn new(nodes: u16) -> Self {
         Situation {
             nodes,
@@ -35,47 +34,47 @@ impl Situation {
         (1..=self.nodes).map(Node)
     }
 
-    /// The leader, as far as it is known.
+    /// The leader, if known.
     pub fn leader(&self) -> Option<Node> {
         self.leader
     }
 
-    /// Takes note of who leads.
+    /// Records the current leader.
     pub fn see_leader(&mut self, leader: Option<Node>) {
         self.leader = leader;
     }
 
-    /// Takes note that a node ended by itself. It stays down.
+    /// Records that a node crashed unexpectedly. It stays down.
     pub fn see_death(&mut self, node: Node) {
         self.dead.insert(node);
     }
 
-    /// The nodes that ended by themselves.
+    /// The nodes that crashed unexpectedly.
     pub fn dead_nodes(&self) -> &BTreeSet<Node> {
         &self.dead
     }
 
-    /// Takes note that a fault was injected.
+    /// Records that a fault was injected.
     pub fn inject(&mut self, id: u32, fault: ResolvedFault) {
         self.active.insert(id, fault);
     }
 
-    /// Takes note that a fault was healed.
+    /// Records that a fault was healed.
     pub fn heal(&mut self, id: u32) {
         self.active.remove(&id);
     }
 
-    /// The faults in force, by id.
+    /// The active faults, by id.
     pub fn active(&self) -> &BTreeMap<u32, ResolvedFault> {
         &self.active
     }
 
-    /// How many nodes may be out of the cluster at once: the rest is at least three, and a majority of all.
+    /// How many nodes may be removed at once, so that a majority and at least three nodes remain.
     pub fn spare_members(&self) -> usize {
         usize::from(self.nodes).saturating_sub(usize::from(self.nodes / 2 + 1).max(3))
     }
 
-    /// The fault with its targets, as they are now.
+    /// Resolves the fault's targets against the current state.
     pub fn resolve(&self, fault: &Fault) -> ResolvedFault {
         match fault {
             Fault::Partition { shape } => ResolvedFault::Cut {

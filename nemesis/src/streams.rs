@@ -1,14 +1,13 @@
-//! Named random streams: one seed for a whole test, one independent stream for each part of it.
+//! Named random streams: one seed per test, and an independent stream for each component.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-/// The random stream of the part that is called `name` (`nemesis`, `workload/3`, `node/2`) in a test with this
-/// seed.
+/// The random stream of the component `name`, such as `nemesis`, `workload/3` or `node/2`.
 ///
-/// A part that draws more numbers than before does not change what another part draws. The derivation is stable,
-/// so that a seed means the same test tomorrow: the 32 bytes of the ChaCha8 key are the seed, the 64-bit FNV-1a
-/// hash of the name, and their SplitMix64 finalisations, each little-endian.
+/// Streams are independent: if one component consumes more random numbers, the others are unaffected. The derivation is
+/// stable, so a seed keeps its meaning across versions. The 32-byte ChaCha8 key consists of the seed, the 64-bit FNV-1a hash
+/// of the name, and the SplitMix64 finalisation of each, all little-endian.
 pub fn stream(seed: u64, name: &str) -> ChaCha8Rng {
     let hash = fnv1a(name.as_bytes());
     let mut key = [0; 32];

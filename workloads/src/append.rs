@@ -4,8 +4,8 @@
 //! {"f": "append", "key": "k0", "value": 7}      {"f": "read", "key": "k0", "value": [3, 5, 7]}
 //! ```
 //!
-//! One read shows the order of everything before it: an element that is lost, doubled or moved shows at once.
-//! An append whose outcome is unknown is sent again in the same session, and must not be applied twice.
+//! A read shows the order of all earlier appends, so a lost, duplicated or reordered element is visible immediately. An
+//! indeterminate append is retried in the same session, and must not be applied twice.
 
 use perjury_checker::linearizability::{Online, Watch};
 use perjury_checker::models::Cell;
@@ -29,7 +29,7 @@ pub struct AppendWorkload {
 }
 
 impl AppendWorkload {
-    /// An append workload of this shape.
+    /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         AppendWorkload {
             keys: RotatingKeys::new(

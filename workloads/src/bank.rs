@@ -5,8 +5,8 @@
 //! {"f": "txn", "value": [["r", "a0", 5], ["r", "a1", -3], …]}
 //! ```
 //!
-//! Accounts begin empty and may be overdrawn, so together they always hold nothing. A transfer that is applied by half, or
-//! whose halves a read sees apart, changes that; so does one that is applied twice by half.
+//! Accounts start at zero and may be overdrawn, so the total is always zero. The total changes if only half of a transfer is
+//! applied, applied twice, or visible to a read.
 
 use perjury_checker::linearizability::Watch;
 use perjury_checker::{Finding, Function, History, Key, Value, transactions};
@@ -37,7 +37,7 @@ pub struct Bank {
 }
 
 impl Bank {
-    /// A bank with as many accounts as there are keys.
+    /// Creates the workload, with one account per key.
     pub fn new(options: &Options) -> Self {
         let count = options.keys.unwrap_or(ACCOUNTS).max(2);
         Bank {

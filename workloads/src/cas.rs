@@ -1,12 +1,12 @@
-//! Reads, writes and compare-and-sets that fight over a few keys.
+//! Reads, writes and compare-and-sets that contend for a few keys.
 //!
 //! ```text
 //! {"f": "cas", "key": "k0", "value": [7, 8]}      fails with {"error": "precondition-failed", "observed": 5}
 //! ```
 //!
-//! What is expected is mostly what was last seen of the key, and sometimes what was seen before that: such a one
-//! must fail, and where it succeeds, a node believed in a state that was long gone. No value is written twice, so
-//! that each says which operation wrote it; one that failed tells what it saw.
+//! A compare-and-set usually expects the latest value that was seen, and sometimes the one before it. The latter should
+//! fail; a success points to a node with stale state. Values are unique, so each identifies its writer, and a failed
+//! compare-and-set reports the value that it observed.
 
 use perjury_checker::linearizability::{Online, Watch};
 use perjury_checker::models::Cell;
@@ -49,7 +49,7 @@ impl SeenValues {
 }
 
 impl CasWorkload {
-    /// A compare-and-set workload of this shape.
+    /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         let share = if options.values.is_some() { 100 } else { 300 };
         let keys = RotatingKeys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share));

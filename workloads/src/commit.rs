@@ -1,13 +1,13 @@
-//! Transactions over rows of several participants: each takes effect in all of its rows, or in none.
+//! Transactions across rows of several participants. Each must take effect in all of its rows or in none.
 //!
 //! ```text
 //! {"f": "txn", "key": "k0", "value": [["append", "k0.1", 17], ["append", "k0.3", 17]]}
-//! {"f": "txn", "key": "k0", "value": [["append", "k0.2", 18], ["add", "empty.4", -1]]}      must be refused
+//! {"f": "txn", "key": "k0", "value": [["append", "k0.2", 18], ["add", "empty.4", -1]]}      must abort
 //! {"f": "read", "key": "k0.3", "value": [12, 17]}
 //! ```
 //!
-//! Some have to be refused: they would overdraw an account that is empty. [`perjury_checker::commitment`] says what is
-//! judged. Participants that stay silent are the business of faults, and of the system's settings.
+//! Some transactions must abort, because they would overdraw an empty account. [`perjury_checker::commitment`] describes the
+//! checks. Unresponsive participants come from faults and the system's settings, not from this workload.
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::{Finding, Function, History, Value, commitment};
@@ -37,7 +37,7 @@ pub struct CommitWorkload {
 }
 
 impl CommitWorkload {
-    /// A workload of this shape.
+    /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         CommitWorkload {
             keys: RotatingKeys::new(

@@ -4,8 +4,8 @@
 //! {"f": "increment", "key": "k0", "value": 1}      {"f": "read", "key": "k0", "value": 41}
 //! ```
 //!
-//! An increment whose outcome is unknown is sent again in the same session: a store that applies it twice, or
-//! not at all, shows in a read outside the bounds of what was acknowledged and what may have happened.
+//! An indeterminate increment is retried in the same session. Each read must lie between the acknowledged increments and all
+//! increments that may have happened, which detects both duplicated and lost increments.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -47,7 +47,7 @@ fn sum_of(read: &Operation) -> i64 {
 }
 
 impl CounterWorkload {
-    /// A counter workload of this shape.
+    /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         CounterWorkload {
             keys: RotatingKeys::new(

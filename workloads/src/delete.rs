@@ -1,12 +1,12 @@
-//! Reads, writes and removals.
+//! Reads, writes and deletes.
 //!
 //! ```text
 //! {"f": "write", "key": "k0", "value": 7}      {"f": "delete", "key": "k0"}      {"f": "read", "key": "k0", "value": null}
 //! ```
 //!
-//! What was removed must not come back. No other value is written twice, so that a read names the write that it saw, or
-//! tells that it saw none. What is judged is what the system promises of a register ([`perjury_checker::quorum`]): a
-//! removal is a write of nil.
+//! A deleted value must not reappear. Written values are unique, so a read identifies the write that it saw. A delete counts
+//! as a write of nil, and the history is checked against the system's consistency model for registers
+//! ([`perjury_checker::quorum`]).
 
 use perjury_checker::linearizability::Watch;
 use perjury_checker::models::Cell;
@@ -32,7 +32,7 @@ pub struct DeleteWorkload {
 }
 
 impl DeleteWorkload {
-    /// A workload of this shape.
+    /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         let share = options.ops_per_key.unwrap_or(OPS_PER_KEY);
         DeleteWorkload {

@@ -1,4 +1,4 @@
-//! The choice of an operation's key.
+//! Chooses the key of each operation.
 
 use std::ops::Range;
 

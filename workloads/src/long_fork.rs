@@ -5,8 +5,8 @@
 //! {"f": "txn", "value": [["r", "g7-0", null], ["r", "g7-1", 1], ["r", "g7-2", null]]}
 //! ```
 //!
-//! Two reads of one group that each saw a write which the other missed are a long fork. Since every key is written once, that
-//! shows without knowing any order.
+//! Two reads of one group form a long fork if each saw a write that the other missed. Because every key is written once,
+//! this can be detected without knowing any version order.
 
 use perjury_checker::linearizability::Watch;
 use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};
@@ -42,7 +42,8 @@ pub struct LongFork {
 }
 
 impl LongFork {
-    /// Groups of as many keys as a transaction has steps; `keys` are in use at a time.
+    /// Creates the workload. The transaction length is the size of a group, and `keys` is the number of keys in use at a
+    /// time.
     pub fn new(options: &Options) -> Self {
         let size = options
             .txn_length

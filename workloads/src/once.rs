@@ -1,12 +1,11 @@
-//! Registers that are written once: clients fight for each with a compare-and-set from nil, and read it.
+//! Write-once registers. Clients compete to set each register with a compare-and-set from nil, and read it.
 //!
 //! ```text
 //! {"f": "cas", "key": "k0", "value": [null, 8]}    fails with {"error": "precondition-failed", "observed": 5}
 //! ```
 //!
-//! No value is written twice. Whatever is seen of a register once, by a read or by a write that came too late, is what
-//! everybody sees of it from then on. Fresh registers take the place of old ones quickly, since a register that is
-//! decided has little left to get wrong.
+//! Values are unique. Once a read or a failed compare-and-set has observed a value, every later operation must observe the
+//! same one. Keys are replaced quickly, because a register that is already decided can expose few bugs.
 
 use perjury_checker::linearizability::{Online, Watch};
 use perjury_checker::models::Cell;
@@ -30,7 +29,7 @@ pub struct OnceWorkload {
 }
 
 impl OnceWorkload {
-    /// Write-once registers of this shape.
+    /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         OnceWorkload {
             keys: RotatingKeys::new(

@@ -1,12 +1,13 @@
-//! Orders: whoever owns the first row takes them or refuses, and the others hear of those that were taken.
+//! Orders. The participant that owns the first row accepts or rejects an order, and the others are notified of accepted
+//! orders.
 //!
 //! ```text
 //! {"f": "txn", "key": "k0", "value": [["append", "k0.1", 17], ["append", "k0.3", 17]]}
-//! {"f": "txn", "key": "k0", "value": [["append", "k0.2", 18], ["add", "empty.2", -1], ["append", "k0.4", 18]]}      must be refused
+//! {"f": "txn", "key": "k0", "value": [["append", "k0.2", 18], ["add", "empty.2", -1], ["append", "k0.4", 18]]}  must abort
 //! ```
 //!
-//! In the end every order that was taken has had its effect in each of the other rows, once, and in the order in which orders
-//! were taken ([`perjury_checker::commitment`]).
+//! Eventually every accepted order must have taken effect exactly once in each of its other rows, in the order of acceptance
+//! ([`perjury_checker::commitment`]).
 
 use perjury_checker::{Finding, Function, History, Value, commitment};
 use rand::RngExt;
@@ -34,7 +35,7 @@ pub struct OrdersWorkload {
 }
 
 impl OrdersWorkload {
-    /// A workload of this shape.
+    /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         OrdersWorkload {
             keys: RotatingKeys::new(

@@ -1,13 +1,12 @@
-//! Asks every node steadily, whatever it answers: what a partition does to each side shows in who was answered, and with
-//! what.
+//! Sends a steady stream of requests to every node, to show how each side of a partition responds.
 //!
 //! ```text
 //! {"f": "write", "key": "c3-0", "value": 7}      {"f": "read", "key": "c3-0", "value": 7}
 //! ```
 //!
-//! Each client stays at its node, as one that a partition holds there does. It writes to keys of its own, so that nothing
-//! excuses the loss of its last write, and to keys that all share, where both sides of a partition write. Reads go to
-//! everybody's newest keys. A write of unknown outcome is the last to its key: it may take effect at any later time.
+//! Each client stays on one node, as if a partition confined it there. It writes to private keys, where no other write can
+//! explain the loss of its last one, and to shared keys, which both sides of a partition write. Reads go to the newest keys
+//! of all clients. A key is retired after an indeterminate write, because that write may take effect at any later time.
 
 use std::collections::BTreeSet;
 
@@ -84,7 +83,7 @@ impl KeySlot {
 }
 
 impl ProbeWorkload {
-    /// Registers that are written again and again.
+    /// Registers that are overwritten.
     pub fn new(options: &Options) -> Self {
         Self::with(options, ProbeWrite::Write)
     }
@@ -94,7 +93,7 @@ impl ProbeWorkload {
         Self::with(options, ProbeWrite::Once)
     }
 
-    /// Counters that are added to once.
+    /// Counters that are incremented once.
     pub fn adding(options: &Options) -> Self {
         Self::with(
             &Options {

@@ -44,26 +44,28 @@ impl WorkloadModel {
         }
     }
 
-    /// One line on what it checks.
+    /// A one-line description of the check.
     pub fn describe(self) -> &'static str {
         match self {
             Broadcast => {
-                "broadcast, read: the final reads have every acknowledged message, and no read has any other"
+                "broadcast, read: the final reads have every acknowledged message, and no read has an unsent one"
             }
-            GSet => "add, read: the same for an eventually consistent set",
+            GSet => {
+                "add, read: the final reads have every acknowledged element, and no read has one that was never added"
+            }
             GCounter => {
                 "add, read: the final reads count every acknowledged addition; earlier reads may be stale"
             }
-            PnCounter => "the same for a counter that also decreases",
+            PnCounter => "add, read: like g-counter, but additions may be negative",
             Kafka => "send, poll, assign: each message has one offset, and no consumer skips or repeats any",
             TotalQueue => {
-                "enqueue, dequeue, drain: every acknowledged message comes out at least once, in any order"
+                "enqueue, dequeue, drain: every acknowledged message is dequeued at least once, in any order"
             }
             Echo => "echo: every response repeats its request",
         }
     }
 
-    /// The names of the operations that it knows.
+    /// The names of the operations that it supports.
     pub fn functions(self) -> &'static [&'static str] {
         match self {
             Broadcast | GSet => &["broadcast", "add", "read"],
@@ -74,7 +76,7 @@ impl WorkloadModel {
         }
     }
 
-    /// The model that only these operations can belong to.
+    /// Detects the model, if the history's operations fit only one.
     pub fn detect(history: &History) -> Option<Self> {
         let any = |test: fn(&Operation) -> bool| history.operations.iter().any(test);
         let is_addition = |one: &Operation| one.f == Function::Add;

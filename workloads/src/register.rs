@@ -4,10 +4,11 @@
 //! {"f": "write", "key": "k0", "value": 7}      {"f": "read", "key": "k0", "value": 7}
 //! ```
 //!
-//! What is judged is what the system promises: linearizability, or less ([`perjury_checker::quorum`]).
+//! The history is checked against the system's consistency model: linearizability, or a weaker one
+//! ([`perjury_checker::quorum`]).
 //!
-//! No value is written twice, so that a read names the write that it saw and linearizability is decided in
-//! O(n log n) (Gibbons and Korach, Testing Shared Memories, 1997).
+//! Values are unique, so a read identifies the write that it saw, and linearizability can be decided in O(n log n) (Gibbons
+//! and Korach, Testing Shared Memories, 1997).
 
 use perjury_checker::linearizability::Watch;
 use perjury_checker::models::Cell;
@@ -32,7 +33,7 @@ pub struct RegisterWorkload {
 }
 
 impl RegisterWorkload {
-    /// A register workload of this shape.
+    /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         let share = if options.values.is_some() { 100 } else { 300 };
         RegisterWorkload {

@@ -1,11 +1,11 @@
-//! Adds of unique elements, and reads of all.
+//! Adds of unique elements, and reads of the whole set.
 //!
 //! ```text
 //! {"f": "add", "key": "k0", "value": 7}      {"f": "read", "key": "k0", "value": [3, 5, 7]}
 //! ```
 //!
-//! Once everything is healed, every set is read: nothing that was acknowledged is lost, nothing that failed is
-//! there, nothing is there twice. An external system gets time to converge first ([`replicated`]).
+//! After all faults are healed, every set is read. It must contain every acknowledged element, no element whose add failed,
+//! and no duplicates. An external system first gets time to converge ([`replicated`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub struct SetWorkload {
 }
 
 impl SetWorkload {
-    /// A set workload of this shape.
+    /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         SetWorkload {
             keys: RotatingKeys::new(

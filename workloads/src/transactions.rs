@@ -1,12 +1,12 @@
-//! Transactions over several keys: lists that are appended to, or registers.
+//! Multi-key transactions on append-only lists or on registers.
 //!
 //! ```text
 //! {"f": "txn", "value": [["r", "k0", null], ["append", "k1", 7]]}
-//! {"f": "txn", "value": [["r", "k0", [3, 5]], ["append", "k1", 7]]}      what it comes back with
+//! {"f": "txn", "value": [["r", "k0", [3, 5]], ["append", "k1", 7]]}      the completion
 //! ```
 //!
-//! No value is written twice, so whatever is read tells who wrote it. A transaction has several keys and is filed under none.
-//! One whose outcome is unknown is sent again in the same session, and must not be applied twice.
+//! Values are unique, so each value that is read identifies its writer. A transaction has no `key` of its own in the
+//! history. An indeterminate transaction is retried in the same session, and must not be applied twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -5,7 +5,7 @@
 //! {"f": "txn", "key": "k0", "value": [["read", "k0.0", 80], ["read", "k0.1", 95], …]}
 //! ```
 //!
-//! Whoever reads all accounts at once finds what was paid in, and no account is ever overdrawn.
+//! A read of all accounts must return the total that was deposited, and no account may be overdrawn.
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::{Finding, Function, History, Value, commitment};
@@ -42,7 +42,7 @@ pub struct TransfersWorkload {
 }
 
 impl TransfersWorkload {
-    /// A workload of this shape.
+    /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         TransfersWorkload {
             keys: RotatingKeys::new(

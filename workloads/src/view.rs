@@ -1,8 +1,8 @@
-//! The probe's reads and writes at every node, with removals, reads of the members' list, and attempts to take a lock.
+//! The `probe` workload plus deletes, reads of the member list, and attempts to take a lock.
 //!
-//! In the end the cluster is left alone for as long as it may take to agree, and every node is asked for every key
-//! ([`perjury_checker::convergence`]). A store may refuse locks, but must not grant one twice. The lists are judged by whoever
-//! knows the faults ([`perjury_checker::detection`]).
+//! At the end the cluster gets its full convergence time, and then every key is read on every node
+//! ([`perjury_checker::convergence`]). A store may reject locks, but must not grant one twice. The member lists are checked
+//! by the caller, which knows the faults ([`perjury_checker::detection`]).
 
 use perjury_checker::detection::MEMBERS_KEY;
 use perjury_checker::models::Cell;
@@ -29,7 +29,7 @@ pub struct ViewWorkload {
 }
 
 impl ViewWorkload {
-    /// A workload of this shape.
+    /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         ViewWorkload {
             probe: ProbeWorkload::new(options),

@@ -1,4 +1,4 @@
-//! The contract of a workload.
+//! The [`Workload`] trait, and the types for calls and coverage.
 
 use std::collections::BTreeMap;
 
@@ -7,19 +7,19 @@ use perjury_checker::{Finding, Function, History, Key, Operation, Options, Value
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-/// One thing for a client to do.
+/// An operation for a client to invoke.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Call {
     /// The operation's function.
     pub f: Function,
-    /// On which key.
+    /// The key.
     pub key: Key,
-    /// With which argument: `[expected, new]` for a compare-and-set, `Nil` for a read.
+    /// The argument: `[expected, new]` for a compare-and-set, `Nil` for a read.
     pub value: Value,
 }
 
 impl Call {
-    /// Whether it changes anything; a transaction may only read.
+    /// Whether it writes. A read-only transaction does not.
     pub fn writes(&self) -> bool {
         match (&self.f, &self.value) {
             (Function::Txn, Value::List(steps)) => steps
@@ -51,8 +51,8 @@ fn is_read(word: &Value) -> bool {
     matches!(word, Value::Text(name) if matches!(&**name, "read" | "r"))
 }
 
-/// A generator of operations with its judges. Deterministic: the same seed and the same completions in the same
-/// order give the same calls.
+/// A generator of operations, with the checkers for the resulting history. It is deterministic: the same seed and the same
+/// completions in the same order give the same calls.
 pub trait Workload: Send {
     /// The name on the command line.
     fn name(&self) -> &'static str;
@@ -60,10 +60,10 @@ pub trait Workload: Send {
     /// The next call of client `client` (0-based; there are as many as the concurrency) in the main phase.
     fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call;
 
-    /// Tells what came of a call; `operation` has its completion. Most workloads draw the next whatever came of the last.
+    /// Reports a completed operation. Most workloads generate calls independently of earlier results.
     fn on_completed(&mut self, _operation: &Operation) {}
 
-    /// The reads to make once everything is healed. Each is retried until it succeeds, within the limit.
+    /// The reads to run after all faults are healed. Each is retried until it succeeds or the time limit expires.
     fn final_calls(&mut self) -> Vec<Call>;
 
     /// How many writes a successful final read lacks, if the replica may still receive them. Such a read is repeated.
@@ -71,53 +71,53 @@ pub trait Workload: Send {
         0
     }
 
-    /// Whether a call whose outcome is unknown is sent again under the same client and sequence number.
+    /// Whether an indeterminate call is retried with the same client id and sequence number.
     fn retries_unknown(&self) -> bool;
 
-    /// Whether each client stays at one node, whatever this answers, instead of looking for one that serves it. It still
-    /// goes on to the node that this one names, if no partition is between them.
+    /// Whether each client stays on one node instead of looking for an available one. It still follows a redirect, unless a
+    /// partition separates the two nodes.
     fn pins_clients(&self) -> bool {
         false
     }
 
-    /// How long the cluster is left alone before the final calls, in milliseconds: for stores that need time to agree.
+    /// How long the cluster is idle before the final calls, in milliseconds, so that replicas can converge.
     fn rests_ms(&self) -> u64 {
         0
     }
 
-    /// Judges the history. Every property that this workload promises gets one finding.
+    /// Checks the history, and returns one finding per property.
     fn judge(&self, history: &History, options: &Options) -> Vec<Finding>;
 
-    /// An observer of the growing history, so that a run can stop at the first proven violation;
-    /// none if this workload's properties can only be judged in the end.
+    /// A checker that runs while the history grows, so that a run can stop at the first violation; `None` if the properties
+    /// can be checked only at the end.
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
         None
     }
 
-    /// The successes without which a verdict means nothing.
+    /// The number of successful operations that a valid verdict requires.
     fn minimum_coverage(&self) -> MinimumCoverage;
 }
 
-/// The least that a run must have covered.
+/// The coverage that a valid verdict requires.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MinimumCoverage {
-    /// Function → how many must have succeeded (for a compare-and-set, compared and differed counts too).
+    /// The number of successes required, by function. A compare-and-set whose precondition failed counts as a success.
     pub succeeded: BTreeMap<String, u64>,
-    /// How many operations must have succeeded while each kind of fault was active, where such faults left a
-    /// majority and lasted long enough for any to succeed.
+    /// The number of successes required while each kind of fault was active. This applies only if such faults left a
+    /// majority and lasted long enough for operations to succeed.
     pub during_each_fault: u64,
 }
 
 /// The coverage of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
-    /// Function → how many succeeded, failed, and remained unknown.
+    /// The outcomes, by function.
     pub functions: BTreeMap<String, OutcomeCounts>,
-    /// Fault kind → function → how many were invoked and succeeded while such a fault was active.
+    /// The operations that were invoked and succeeded during a fault, by kind of fault and function.
     pub during: BTreeMap<String, BTreeMap<String, u64>>,
-    /// Fault kind → how many were injected, and how many of these bit.
+    /// The faults, by kind.
     pub faults: BTreeMap<String, FaultCounts>,
-    /// Changes of leadership that were seen in the main phase.
+    /// The number of leader changes observed in the main phase.
     pub leader_changes: u64,
     /// Directed links that were cut.
     pub links_cut: u64,
@@ -132,7 +132,7 @@ pub struct Coverage {
     /// For an external cluster whose nodes were isolated or stopped: whether it failed over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failovers: Option<Failovers>,
-    /// The gaps, a sentence each; empty when the coverage is sufficient.
+    /// The coverage gaps, one sentence each; empty if coverage is sufficient.
     pub missing: Vec<String>,
 }
 
@@ -141,20 +141,20 @@ pub struct Coverage {
 pub struct Failovers {
     /// How often another node became the leader, or the only node that accepted writes.
     pub observed: u64,
-    /// Whether the run could tell which node leads.
+    /// Whether the leader could be determined.
     pub leader_known: bool,
     /// The longest time that a minority was isolated or stopped, in nanoseconds.
     pub longest_fault_ns: u64,
 }
 
-/// Outcomes, counted.
+/// The number of operations with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutcomeCounts {
     /// Succeeded.
     pub ok: u64,
-    /// Surely did not happen.
+    /// Definitely failed.
     pub fail: u64,
-    /// Of these, compare-and-sets that compared and differed.
+    /// Of the failures, compare-and-sets whose precondition failed.
     #[serde(default)]
     pub differed: u64,
     /// Unknown.
@@ -162,13 +162,13 @@ pub struct OutcomeCounts {
 }
 
 impl OutcomeCounts {
-    /// How many did what they are for: succeeded, or compared and differed.
+    /// The number that the system executed: successes, and compare-and-sets whose precondition failed.
     pub fn count_succeeded(&self) -> u64 {
         self.ok + self.differed
     }
 }
 
-/// Faults of a kind, counted.
+/// The number of faults of one kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultCounts {
     /// Injected.

@@ -1,4 +1,4 @@
-//! How much of the control node's time the runner itself takes: whole tests against a store that answers at once.
+//! Measures the runner's own overhead, by running tests against a store that responds immediately.
 //!
 //! ```text
 //! cargo run --release -p perjury-runner --example throughput [operations]

@@ -1,4 +1,4 @@
-//! Counts what a run covered, and says what is missing.
+//! Counts a run's coverage and reports the gaps.
 
 use std::collections::BTreeMap;
 
@@ -193,19 +193,19 @@ fn find_gaps(
             .map_or(0, OutcomeCounts::count_succeeded);
         if done < *least {
             missing.push(format!(
-                "{done} operations of kind {function:?} succeeded, at least {least} are needed"
+                "too few successful {function:?} operations: {done}, but the minimum is {least}"
             ));
         }
     }
     for kind in asked {
         let fault_counts = coverage.faults.get(*kind).copied().unwrap_or_default();
         if fault_counts.injected == 0 {
-            missing.push(format!("no {kind} fault took hold"));
+            missing.push(format!("no {kind} fault was injected"));
             continue;
         }
         if fault_counts.bit == 0 {
             missing.push(format!(
-                "none of {} {kind} faults is known to have had an effect",
+                "no {kind} fault is known to have taken effect ({} injected)",
                 fault_counts.injected
             ));
         }
@@ -215,7 +215,7 @@ fn find_gaps(
             .map_or(0, |counts| counts.values().sum());
         if during < minimum.during_each_fault && opportunity_ns(records, kind, nodes) >= OPPORTUNITY_NS {
             missing.push(format!(
-                "{during} operations succeeded while a {kind} fault was in force, at least {} are needed",
+                "too few successful operations during {kind} faults: {during}, but the minimum is {}",
                 minimum.during_each_fault
             ));
         }

@@ -1,21 +1,21 @@
-//! Exit codes of every command that comes to a verdict.
+//! The exit codes of every command that produces a verdict.
 
-/// Every property valid, coverage sufficient.
+/// Every property is valid, and coverage is sufficient.
 pub const VALID: u8 = 0;
-/// A proven violation: of the history, or a node that died by itself, or a cluster that did not recover. Wins
-/// over everything else.
+/// A violation: in the history, a node that crashed unexpectedly, or a cluster that did not recover. It takes precedence
+/// over all other codes.
 pub const VIOLATION: u8 = 1;
-/// Not decided, or too little coverage to say anything.
+/// A check was inconclusive, or coverage was insufficient.
 pub const UNKNOWN: u8 = 2;
-/// Wrong usage.
+/// A usage error.
 pub const USAGE: u8 = 254;
-/// The harness or the cluster's set-up failed.
+/// The harness failed, or the cluster could not be set up.
 pub const HARNESS: u8 = 255;
-/// Interrupted, and nothing proven.
+/// The run was interrupted before a violation was found.
 pub const INTERRUPTED: u8 = 130;
 
-/// The code of several runs together: the one that outweighs the others. A violation outweighs everything, a failed
-/// harness or an interruption outweighs what is undecided, and anything outweighs a clean pass.
+/// The combined exit code of several runs. In order of precedence: violation, harness error, usage error, interruption,
+/// unknown, valid.
 pub fn worst(codes: impl IntoIterator<Item = u8>) -> u8 {
     const BY_WEIGHT: [u8; 6] = [VIOLATION, HARNESS, USAGE, INTERRUPTED, UNKNOWN, VALID];
     let weight = |code: &u8| BY_WEIGHT.iter().position(|one| one == code);

@@ -1,7 +1,8 @@
-//! Observes how an external system reacts to faults: who leads, when it has failed over, and when it has recovered.
+//! Observes how an external system reacts to faults: which node is the leader, when it has failed over, and when it has
+//! recovered.
 //!
-//! The leader is the node that the environment reports. If the system file names none, it is the only node that accepts
-//! writes while others reject them.
+//! The leader is the node that the environment reports. If the system file has no way to find it, it is the only node that
+//! accepts writes while others reject them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -289,7 +290,7 @@ impl FailoverWatch {
     }
 
     fn gap(&self) -> Option<String> {
-        const LONGER: &str = "Leave out --interval, --time-limit and --plan, or raise them";
+        const LONGER: &str = "Omit --interval, --time-limit and --plan, or use longer times";
         let seen = &self.experience;
         if self.failovers > 0 || seen.served_without_leader {
             return None;

@@ -1,4 +1,4 @@
-//! Carries out a plan: which fault comes now, what became of it, and what is still to be mended.
+//! Executes a plan: injects and heals each fault, and records its state and effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -191,7 +191,7 @@ impl FaultSchedule {
             id,
             kind: fault.kind().to_owned(),
             description: if skipped {
-                format!("{}: nobody left to hit", fault.kind())
+                format!("{}: skipped, no target left", fault.kind())
             } else {
                 description
             },
@@ -199,7 +199,9 @@ impl FaultSchedule {
             injected_at: None,
             healed_at: None,
             effect: FaultEffect::default(),
-            error: skipped.then(|| "every target was already down, out of the cluster, or bent".to_owned()),
+            error: skipped.then(|| {
+                "every target was already down, removed, or affected by the same kind of fault".to_owned()
+            }),
         };
         let state = if skipped {
             FaultState::Skipped

@@ -1,4 +1,4 @@
-//! The reads that end a test: which node is asked what, and when a failed one is tried again.
+//! The final reads of a test: which node each goes to, and when a failed read is retried.
 
 use std::collections::{BTreeMap, VecDeque};
 

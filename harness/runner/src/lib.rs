@@ -1,16 +1,16 @@
-//! A test as a deterministic state machine.
+//! A test as a deterministic state machine, without I/O.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!
-//! The [`Runner`] decides what every client does next, which fault comes now, and whether the test is over; it
-//! is fed with completions and time. An environment (real processes, or a simulation) only carries out its
-//! actions. So nothing here knows what a node is made of.
+//! The [`Runner`] decides each client's next operation, when faults are injected, and when the test ends. Its inputs are
+//! responses and the time. An environment (real processes, or the deterministic simulation) executes its actions, so this
+//! crate knows nothing about how nodes are implemented.
 //!
 //! ```text
 //! let mut runner = Runner::new(options, workload, plan)?;
 //! runner.step(now, Input::Started, &mut actions);
 //! while !runner.is_done() {
-//!     // Carry the actions out in order, wait for the next thing that happens, and say so:
+//!     // Execute the actions in order, wait for the next input, and pass it on:
 //!     runner.step(now, input, &mut actions);
 //! }
 //! let summary = runner.finish().judge(&perjury_checker::Options::default());

@@ -1,29 +1,29 @@
-//! Messages between nodes, as an environment saw them pass: what a space-time diagram is drawn from.
+//! The messages between nodes that an environment observed. The report draws its space-time diagram from them.
 
 use std::collections::VecDeque;
 
 use perjury_nemesis::Node;
 use serde::{Deserialize, Serialize};
 
-/// The fate of a message.
+/// What happened to a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {
-    /// It arrived as usual.
+    /// It was delivered normally.
     Delivered,
-    /// It never arrived: a fault or the network took it, or nobody listened any more.
+    /// It never arrived: a fault or the network dropped it, or the receiver was down.
     Dropped,
-    /// It was held back, and may have been overtaken by later ones.
+    /// It was delayed, and may have been overtaken by later messages.
     Delayed,
-    /// It is the second copy of one that was sent once.
+    /// It is an extra copy of another message.
     Duplicated,
 }
 
 impl Fate {
-    /// All of them, in the order in which they are counted.
+    /// All fates, in the order of the counters.
     pub const ALL: [Fate; 4] = [Fate::Delivered, Fate::Dropped, Fate::Delayed, Fate::Duplicated];
 
-    /// The word for it.
+    /// The fate's name in reports.
     pub fn word(self) -> &'static str {
         match self {
             Fate::Delivered => "delivered",
@@ -39,24 +39,24 @@ impl Fate {
 pub struct Message {
     /// When it was sent, in nanoseconds since the start.
     pub at: u64,
-    /// When it arrived; none if it never did.
+    /// When it arrived; `None` if it never did.
     pub arrived: Option<u64>,
     /// The sender.
     pub from: Node,
-    /// To whom.
+    /// The receiver.
     pub to: Node,
-    /// What kind of message, by its place in [`Messages::kinds`].
+    /// The message's kind, as an index into [`Messages::kinds`].
     pub kind: u8,
     /// The fate.
     pub fate: Fate,
 }
 
-/// The messages of a run: all of them counted, the newest ones kept.
+/// The messages of a run. All are counted, and the most recent are kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Messages {
     /// The names of the kinds.
     pub kinds: Vec<String>,
-    /// How many messages of each kind met each fate, in the order of [`Fate::ALL`].
+    /// For each kind, the number of messages with each fate, in the order of [`Fate::ALL`].
     pub counts: Vec<[u64; 4]>,
     kept: VecDeque<Message>,
     capacity: usize,
@@ -64,7 +64,7 @@ pub struct Messages {
 }
 
 impl Messages {
-    /// Nothing yet. At most `most` messages are kept, at 32 bytes each.
+    /// An empty log that keeps at most `most` messages, at 32 bytes each.
     pub fn new(most: usize) -> Self {
         Messages {
             capacity: most,
@@ -72,8 +72,8 @@ impl Messages {
         }
     }
 
-    /// The place of a kind among [`Messages::kinds`]; it is added if it is not there. A system with more than 255
-    /// kinds of messages has the last ones share a place.
+    /// Returns the index of a kind in [`Messages::kinds`], adding it if necessary. Kinds beyond the range of `u8` share the
+    /// last index.
     pub fn intern_kind(&mut self, name: &str) -> u8 {
         let place = self.kinds.iter().position(|known| known == name);
         let place = place.unwrap_or_else(|| {
@@ -85,7 +85,7 @@ impl Messages {
         place as u8
     }
 
-    /// Takes a message; gives its number, by which [`Messages::mark_lost`] knows it.
+    /// Records a message and returns its number, for [`Messages::mark_lost`].
     pub fn push(&mut self, message: Message) -> u64 {
         let kind = usize::from(message.kind);
         if self.counts.len() <= kind {
@@ -100,7 +100,7 @@ impl Messages {
         self.forgotten + self.kept.len() as u64 - 1
     }
 
-    /// A message that was under way did not arrive after all: nobody listened.
+    /// Marks a message in flight as dropped, because the receiver was down.
     pub fn mark_lost(&mut self, number: u64) {
         let Some(place) = number.checked_sub(self.forgotten) else {
             return;
@@ -114,17 +114,17 @@ impl Messages {
         }
     }
 
-    /// Those that are kept, in the order in which they were sent.
+    /// The messages that were kept, in the order in which they were sent.
     pub fn kept(&self) -> impl ExactSizeIterator<Item = &Message> + Clone + '_ {
         self.kept.iter()
     }
 
-    /// How many came before those that are kept.
+    /// The number of older messages that were discarded.
     pub fn count_forgotten(&self) -> u64 {
         self.forgotten
     }
 
-    /// Counts times from `start`, in nanoseconds of the clock that they were taken from, instead of from its zero.
+    /// Makes all times relative to `start`, which is in nanoseconds on the same clock.
     pub fn rebase_times(&mut self, start: u64) {
         for message in &mut self.kept {
             message.at = message.at.saturating_sub(start);

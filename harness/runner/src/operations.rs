@@ -1,4 +1,4 @@
-//! Drives the clients: sends attempts, takes answers, records how operations end.
+//! Drives the clients: sends attempts, handles responses, and records completions.
 
 use std::sync::Arc;
 

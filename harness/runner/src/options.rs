@@ -1,4 +1,4 @@
-//! How a test is to be run.
+//! The options of a test.
 
 use std::fmt;
 
@@ -9,37 +9,36 @@ use serde::{Deserialize, Serialize};
 /// Nanoseconds in a millisecond.
 pub(crate) const MS: u64 = 1_000_000;
 
-/// An operation that is retried has this many request time-outs, all attempts together.
+/// The total timeout of a retried operation, as a multiple of the request timeout.
 pub const RETRIED_TIMEOUTS: u64 = 4;
 
-/// How a test is to be run.
+/// The options of a test.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Options {
-    /// How many nodes the cluster has: n1 to n`nodes`.
+    /// The size of the cluster. The nodes are n1 to n`nodes`.
     pub nodes: u16,
-    /// How many clients work at once.
+    /// The number of concurrent clients.
     pub concurrency: usize,
-    /// Operations a second, all clients together; 0 for as fast as they can.
+    /// Operations per second, for all clients together; 0 for no limit.
     pub rate: f64,
-    /// How long the main phase lasts, in milliseconds.
+    /// The duration of the main phase, in milliseconds.
     pub time_limit_ms: u64,
-    /// How long a client waits for an answer, in milliseconds; also how long it goes on trying other nodes,
-    /// unless the workload retries (then [`RETRIED_TIMEOUTS`] times as long).
+    /// The request timeout, in milliseconds. It also limits how long a client tries other nodes; if the workload retries
+    /// indeterminate operations, that limit is [`RETRIED_TIMEOUTS`] times as long.
     pub request_timeout_ms: u64,
-    /// How long the cluster may take to serve again after everything is healed, in milliseconds. Healing and
-    /// final reads may each take as long again.
+    /// The time that the cluster has to recover after all faults are healed, in milliseconds. Healing and the final reads
+    /// each have the same limit.
     pub recovery_limit_ms: u64,
-    /// How long the cluster may take to serve for the first time, in milliseconds.
+    /// The time that the cluster has to become available at the start, in milliseconds.
     pub start_limit_ms: u64,
-    /// Whether the main phase ends at the first violation that the history proves while it grows.
+    /// Whether the main phase stops as soon as the online checker finds a violation.
     #[serde(default)]
     pub stop_on_violation: bool,
-    /// Whether nothing whose outcome is unknown is ever sent again: the system knows no sessions, and would carry it out
-    /// twice.
+    /// Whether indeterminate operations are never retried. A system without sessions could apply them twice.
     #[serde(default)]
     pub once: bool,
-    /// Whether some nodes lie. They use up the failures that the system tolerates, so coverage does not ask for operations
-    /// that succeed during other faults.
+    /// Whether some nodes are Byzantine. They use up the system's fault tolerance, so coverage does not require operations
+    /// to succeed during other faults.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_traitors: bool,
     /// The seed of all random streams of the test.
@@ -54,7 +53,7 @@ pub struct Options {
 pub struct External {
     /// Whether the environment reports the leader.
     pub reports_leader: bool,
-    /// How long it takes to fail over.
+    /// The system's failover time.
     pub failover: Failover,
     /// Whether it may serve every request on both sides of a partition.
     pub always_available: bool,
@@ -62,11 +61,11 @@ pub struct External {
     pub pins_clients: bool,
     /// How long a final read is repeated while a replica is behind and makes no progress, in milliseconds.
     pub convergence_ms: u64,
-    /// Where the plan's clock stops.
+    /// The points at which the plan's clock stops.
     pub waits: Vec<Wait>,
 }
 
-/// How long a system takes to replace its leader, according to its file.
+/// How long a system takes to replace its leader, according to its system file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Failover {
@@ -80,7 +79,7 @@ pub enum Failover {
 }
 
 impl Failover {
-    /// The time after which a system is assumed to have noticed a fault. Stock timeouts reach 30 s.
+    /// The time after which a system is assumed to have noticed a fault. Default timeouts of real systems reach 30 s.
     pub fn assumed_ms(self) -> u64 {
         match self {
             Failover::Unknown => 40_000,
@@ -89,8 +88,8 @@ impl Failover {
         }
     }
 
-    /// The longest that the plan waits for a reaction or a recovery. A reported leader ends the wait early, so that it
-    /// can be more generous.
+    /// The longest that the plan waits for a reaction or a recovery. The limit is higher if the system reports its leader,
+    /// because a leader change then ends the wait early.
     pub fn wait_limit_ms(self, reports_leader: bool) -> u64 {
         match self {
             Failover::Unknown if reports_leader => 60_000,
@@ -101,7 +100,7 @@ impl Failover {
 }
 
 impl Default for Options {
-    /// Five nodes, ten clients, 200 operations a second for 30 seconds, a second's patience.
+    /// Five nodes, ten clients, 200 operations per second for 30 seconds, and a request timeout of one second.
     fn default() -> Self {
         Options {
             nodes: 5,
@@ -120,14 +119,14 @@ impl Default for Options {
     }
 }
 
-/// Most clients that a test may have.
+/// The maximum number of clients.
 pub const MAX_CONCURRENCY: usize = 100_000;
 
 impl Options {
     /// Checks the options and the plan.
     ///
     /// # Errors
-    /// What cannot be, and what would be right.
+    /// If an option is out of range, or the plan is invalid.
     pub fn validate(&self, plan: &Plan) -> Result<(), OptionsError> {
         let wrong = |problem: String| Err(OptionsError(problem));
         if self.nodes == 0 {
@@ -135,26 +134,26 @@ impl Options {
         }
         if self.concurrency == 0 || self.concurrency > MAX_CONCURRENCY {
             return wrong(format!(
-                "the concurrency is {}: give from 1 to {MAX_CONCURRENCY} clients",
+                "the concurrency is {}; expected 1 to {MAX_CONCURRENCY} clients",
                 self.concurrency
             ));
         }
         if !self.rate.is_finite() || self.rate < 0.0 {
             return wrong(format!(
-                "the rate is {}: give operations a second, or 0 for no limit",
+                "the rate is {}; expected operations per second, or 0 for no limit",
                 self.rate
             ));
         }
         for (name, limit_ms) in [
             ("time limit", self.time_limit_ms),
-            ("request time-out", self.request_timeout_ms),
+            ("request timeout", self.request_timeout_ms),
             ("recovery limit", self.recovery_limit_ms),
             ("start limit", self.start_limit_ms),
         ] {
             const YEAR_MS: u64 = 365 * 24 * 3_600_000;
             if limit_ms == 0 || limit_ms > YEAR_MS {
                 return wrong(format!(
-                    "the {name} is {limit_ms} ms: give at least 1 ms and at most a year"
+                    "the {name} is {limit_ms} ms; expected at least 1 ms and at most a year"
                 ));
             }
         }

@@ -1,11 +1,11 @@
-//! Phases: what each begins with, and what ends it. A violation that the history proves ends the main phase as an
-//! interrupt does, if the options say so.
+//! The phases of a test, and the transitions between them. With `stop_on_violation`, a violation ends the main phase early.
 //!
 //! ```text
-//! start ──all serve──▶ main ──time is up──▶ heal ──all mended──▶ recover ──all serve──▶ final ──all read──▶ done
-//!   │                   │ interrupted,       │ interrupted,       │ too late: a failure    │ too late: a failure
-//!   │                   ▼ trouble, a death   ▼ trouble            ▼ of the system          ▼ of the system
-//!   └─too late───────▶ heal                 done                 final, or done           done
+//! start ──available──▶ main ──time is up──▶ heal ──all healed──▶ recover ──available──▶ final ──all read──▶ done
+//!   │                   │ interrupt, crash,  │ interrupt,         │ timeout: a system      │ timeout: a system
+//!   │                   ▼ harness error      ▼ harness error      ▼ failure                ▼ failure
+//!   ▼ timeout          heal                 done                 final, or done           done
+//! done
 //! ```
 
 use std::collections::BTreeSet;
@@ -358,7 +358,7 @@ impl Runner {
         }
     }
 
-    /// The nodes of the cluster that are not known to have died.
+    /// The nodes that are not known to have crashed.
     pub fn live_nodes(&self) -> Vec<Node> {
         (1..=self.options.nodes)
             .map(Node)

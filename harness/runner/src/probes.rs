@@ -1,4 +1,4 @@
-//! Asks every node whether it serves: before the test, and after everything was healed.
+//! Probes each node for availability, before the test and after all faults are healed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

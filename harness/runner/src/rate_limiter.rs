@@ -1,4 +1,4 @@
-//! Keeps the rate of operations.
+//! Limits the rate of operations.
 
 use perjury_nemesis::stream;
 use rand::RngExt;

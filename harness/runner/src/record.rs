@@ -1,4 +1,4 @@
-//! The recorder: events go out as they happen, and the history grows in memory.
+//! Records the history in memory, and emits each event as it happens.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The runner: one state machine that is fed with inputs and time, and says what is to be done.
+//! The runner's state machine: it receives inputs with their times, and returns actions.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -26,8 +26,8 @@ const HEAL_PAUSE_NS: u64 = 250 * MS;
 
 /// A test as a deterministic state machine: the same inputs at the same times give the same actions.
 ///
-/// Feed it [`Input::Started`] once all nodes were started, and then whatever happens; carry out its actions in
-/// order, until [`Action::Finish`].
+/// Pass [`Input::Started`] once all nodes have been started, and then every later input. Execute the actions in order until
+/// [`Action::Finish`].
 pub struct Runner {
     pub(crate) options: Options,
     pub(crate) workload: Box<dyn Workload>,
@@ -73,10 +73,10 @@ impl fmt::Debug for Runner {
 }
 
 impl Runner {
-    /// A test of this workload under this plan.
+    /// Creates a test of this workload with this fault plan.
     ///
     /// # Errors
-    /// Options or a plan that cannot be.
+    /// If the options or the plan are invalid.
     pub fn new(options: Options, workload: Box<dyn Workload>, plan: Plan) -> Result<Self, OptionsError> {
         options.validate(&plan)?;
         let external = options.external.as_ref();
@@ -120,18 +120,18 @@ impl Runner {
         })
     }
 
-    /// Where the test is.
+    /// The current phase.
     pub fn phase(&self) -> Phase {
         self.phase
     }
 
-    /// Whether the test is over: [`Action::Finish`] was given.
+    /// Whether the test has ended, that is, [`Action::Finish`] was returned.
     pub fn is_done(&self) -> bool {
         self.phase == Phase::Done
     }
 
-    /// Takes an input at a time (nanoseconds since the start, never falling), and adds what is to be done to
-    /// `out`. After the end, inputs change nothing.
+    /// Handles an input and appends the resulting actions to `out`. `now_ns` is the time since the start and must not
+    /// decrease. Inputs after the end are ignored.
     pub fn step(&mut self, now_ns: u64, input: Input, out: &mut Vec<Action>) {
         if self.is_done() {
             return;
@@ -357,8 +357,7 @@ impl Runner {
         }
     }
 
-    /// Everything that the test left behind. May be asked for at any time, also when an environment has failed
-    /// before the end.
+    /// Returns the test's results. This may be called at any time, including after the environment has failed.
     pub fn finish(self) -> FinishedTest {
         let asked = self.faults.due_kinds();
         let mut minimum = self.workload.minimum_coverage();

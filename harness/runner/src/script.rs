@@ -1,4 +1,4 @@
-//! Operations that are written down instead of being drawn.
+//! Scripted operations, which replace the workload's random ones.
 
 use std::collections::VecDeque;
 
@@ -10,38 +10,38 @@ use crate::options::OptionsError;
 use crate::runner::Runner;
 use crate::step::Action;
 
-/// An operation with its time, its client, and the node that is asked first.
+/// An operation with its time, its client, and the node that it is sent to first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ScriptedOperation {
-    /// When, in nanoseconds since the start; later, if the client is busy until then.
+    /// The time in nanoseconds since the start. The operation waits if its client is still busy.
     pub at_ns: u64,
     /// The client, counted from 0.
     pub client: usize,
-    /// The node to ask first.
+    /// The node that it is sent to first.
     pub node: Node,
     /// The call.
     pub call: Call,
 }
 
 impl Runner {
-    /// Has clients do this and nothing else: the workload draws nothing, it only judges. The main phase begins at once,
-    /// without waiting until the cluster serves.
+    /// Runs only these operations; the workload generates none, and only checks the history. The main phase begins
+    /// immediately, without waiting for the cluster to become available.
     ///
     /// # Errors
-    /// If there is no such client or no such node; which operation says so is counted from 1.
+    /// If an operation names a client or node that does not exist.
     pub fn with_operations(mut self, operations: &[ScriptedOperation]) -> Result<Self, OptionsError> {
         for (place, operation) in (1..).zip(operations) {
             let ScriptedOperation { client, node, .. } = operation;
             if *client >= self.options.concurrency {
                 return Err(OptionsError(format!(
-                    "operation {place} of the script is client {client}'s, and there are {} (counted from 0)",
+                    "operation {place} of the script uses client {client}, but the concurrency is {} (clients are numbered from 0)",
                     self.options.concurrency
                 )));
             }
             if node.0 == 0 || node.0 > self.options.nodes {
                 return Err(OptionsError(format!(
-                    "operation {place} of the script asks {node}, and there are {} nodes",
+                    "operation {place} of the script is sent to unknown node {node}; expected n1 to n{}",
                     self.options.nodes
                 )));
             }

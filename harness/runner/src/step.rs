@@ -1,4 +1,4 @@
-//! The runner's vocabulary: inputs in, actions out.
+//! The runner's inputs and actions.
 
 use std::sync::Arc;
 
@@ -7,80 +7,80 @@ use perjury_nemesis::{Node, ResolvedFault};
 use perjury_workloads::Call;
 use serde::{Deserialize, Serialize};
 
-/// One request to one node, to be carried out by the environment.
+/// One request to one node, which the environment sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
-    /// Names it in the answer; unique in the test.
+    /// Identifies the attempt in its response; unique within the test.
     pub id: u64,
-    /// The client connection to use: attempts of one client never overlap, and may share a connection. Clients
-    /// are counted from 0 to the concurrency; those after them (one for each node) only probe.
+    /// The client connection to use. Attempts of one client never overlap, so they may share a connection. Indexes below the
+    /// concurrency are clients; the following ones, one per node, are probes.
     pub client: usize,
-    /// The node to ask.
+    /// The node to send it to.
     pub node: Node,
     /// The call.
     pub call: Call,
-    /// (client, sequence) of the session, unique in the cluster's life; none for a request outside sessions.
-    /// Reads and probes change nothing and have none. A request that was refused for sure is sent again under a
-    /// higher sequence; one of unknown outcome under its own.
+    /// The session's client id and sequence number, unique for the lifetime of the cluster. Reads and probes have none. A
+    /// request that was definitely rejected is retried with a higher sequence number, and an indeterminate one with the
+    /// same.
     pub session: Option<(u64, u64)>,
-    /// How long the environment waits for an answer before it reports [`Answer::Unknown`], in milliseconds.
+    /// How long the environment waits for a response before it reports [`Answer::Unknown`], in milliseconds.
     pub timeout_ms: u64,
 }
 
-/// The answer to an attempt.
+/// The response to an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// It happened.
+    /// The request succeeded.
     Ok {
         /// The result.
         value: Value,
         /// The value's version.
         version: Option<u64>,
-        /// The term, ballot or epoch under which it was answered.
+        /// The term, ballot or epoch of the response.
         term: u64,
         /// The replicas that took part, where the system reports them.
         quorum: Option<Arc<Quorum>>,
     },
-    /// It surely did not happen, and another node would say the same.
+    /// The request definitely failed, and would fail on any other node.
     Failed {
-        /// Why, as a short stable word: `precondition-failed`, `invalid`.
+        /// A short, stable error code, such as `precondition-failed` or `invalid`.
         error: Arc<str>,
         /// The value that a failed compare-and-set saw.
         observed: Option<Value>,
         /// The observed value's version.
         version: Option<u64>,
     },
-    /// This attempt surely did nothing; another node, or the same one later, may do it.
+    /// This attempt definitely had no effect. It may succeed on another node, or later.
     Unavailable {
-        /// Why, as a short stable word: `no-leader`, `not-leader`, `connection-refused`.
+        /// A short, stable error code, such as `no-leader`, `not-leader` or `connection-refused`.
         error: Arc<str>,
-        /// The node that may lead.
+        /// A hint about the leader.
         leader: Option<Node>,
     },
-    /// Nobody knows: a time-out or a reset after the request had left.
+    /// The outcome is indeterminate: the request timed out, or the connection was reset after it was sent.
     Unknown {
-        /// Why, as a short stable word: `timeout`, `connection-reset`, `gave-up`.
+        /// A short, stable error code, such as `timeout`, `connection-reset` or `gave-up`.
         error: Arc<str>,
     },
 }
 
-/// The cluster as the environment sees it from outside; sent when it changes.
+/// The state of the cluster as the environment observes it. It is sent whenever it changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterView {
-    /// The leader of the highest term that a node claims to lead, with the term. The term is 0 if it is unknown.
+    /// The node that claims leadership in the highest term, with that term. The term is 0 if it is unknown.
     pub leader: Option<(Node, u64)>,
-    /// The nodes whose processes run.
+    /// The nodes whose processes are running.
     pub up: Vec<Node>,
 }
 
-/// How an injected or healed fault is known to have had an effect.
+/// Evidence of whether a fault took effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultEffect {
-    /// Whether it did.
+    /// Whether the fault took effect.
     pub bit: bool,
-    /// For cuts and packet faults: directed links with the packets dropped or mistreated on each.
+    /// For partitions and packet faults: the number of affected packets on each directed link.
     pub links: Vec<(perjury_nemesis::Link, u64)>,
-    /// The evidence, for a person: `dropped 312 packets on 6 links`, `lost 14 records`.
+    /// A human-readable summary, such as `dropped 312 packets on 6 links` or `lost 14 records`.
     pub evidence: String,
 }
 
@@ -99,15 +99,15 @@ impl FaultEffect {
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Input {
-    /// All node processes were started: the runner may begin to probe. The first input.
+    /// All node processes have been started, so probing can begin. This is the first input.
     Started,
-    /// An attempt came to its end.
+    /// An attempt completed.
     Answer {
         attempt: u64,
-        /// The answer.
+        /// The response.
         answer: Answer,
     },
-    /// An attempt came to its end at another node than the one that it was sent to.
+    /// An attempt completed on a different node than it was sent to.
     Redirected {
         attempt: u64,
         node: Node,
@@ -115,62 +115,62 @@ pub enum Input {
     },
     /// The time of the last [`Action::Wake`] has come.
     Woke,
-    /// The cluster looks different.
+    /// The state of the cluster changed.
     View(ClusterView),
     /// Whether every node has passed its own readiness check since the last heal. Assumed if it is never sent.
     Ready(bool),
-    /// A fault was carried out, or could not be.
+    /// A fault was injected, or its injection failed.
     Injected {
         id: u32,
-        /// What is known of its effect so far, or why it could not be carried out.
+        /// Its effect so far, or why the injection failed.
         result: Result<FaultEffect, String>,
     },
-    /// A fault was healed, or could not be.
+    /// A fault was healed, or healing failed.
     Healed {
         id: u32,
-        /// What is known of its effect in the end, or why healing failed: a harness failure.
+        /// Its total effect, or why healing failed, which is a harness error.
         result: Result<FaultEffect, String>,
     },
-    /// A node's process ended though nobody asked it to: a failure of the system under test. The main phase ends
-    /// at once; the node is expected to stay down.
+    /// A node's process exited unexpectedly, which is a failure of the system under test. The main phase ends immediately,
+    /// and the node is expected to stay down.
     NodeDied {
         node: Node,
-        /// How, with the last lines that it wrote.
+        /// How it exited, followed by the last lines of its log.
         reason: String,
     },
-    /// The harness itself is in trouble; the test ends as it can.
+    /// A harness error. The test ends as cleanly as it can.
     Trouble(String),
-    /// The user wants it to end: heal, stop, check what there is.
+    /// The user interrupted the test: heal, stop, and check the history so far.
     Interrupt,
 }
 
-/// An action that the runner wants carried out. The environment carries actions out in order.
+/// An action for the environment. Actions must be executed in order.
 #[derive(Clone, Debug)]
 pub enum Action {
-    /// Send a request; answer with [`Input::Answer`], whatever happens.
+    /// Send a request. Always reply with [`Input::Answer`], even on failure.
     Send(Attempt),
-    /// Break something; answer with [`Input::Injected`].
+    /// Inject a fault, and reply with [`Input::Injected`].
     Inject {
-        /// Names it.
+        /// The fault's id.
         id: u32,
         /// The fault, with its targets resolved.
         fault: ResolvedFault,
     },
-    /// Mend it; answer with [`Input::Healed`]. It may come before the injection was answered, also for one that
-    /// failed (whatever part of it took hold is to be mended), and again after it failed itself.
+    /// Heal a fault, and reply with [`Input::Healed`]. This may arrive before the injection has completed, after it has
+    /// failed (any partial effect must be undone), or again after healing failed.
     Heal {
         /// The fault to heal.
         id: u32,
     },
-    /// Call back with [`Input::Woke`] at this time (nanoseconds since the start); replaces the one before.
+    /// Send [`Input::Woke`] at this time, in nanoseconds since the start. This replaces the previous wake-up.
     Wake(u64),
-    /// Tell whoever listens. Nothing depends on it.
+    /// Pass a notice to the listeners. The test does not depend on it.
     Notice(Notice),
     /// The test is over: stop the cluster. The last action.
     Finish,
 }
 
-/// One stream for the terminal, the history file, the report and all other listeners.
+/// An event for listeners such as the terminal, the history file and the report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "notice")]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
@@ -185,26 +185,26 @@ pub enum Notice {
     Event(Event),
     /// A fault's record changed.
     Fault(FaultRecord),
-    /// The cluster looks different.
+    /// The state of the cluster changed.
     View {
         /// When, in nanoseconds since the start.
         at: u64,
         view: ClusterView,
     },
-    /// A node serves again after healing.
+    /// A node is available again after healing.
     Recovered {
         node: Node,
-        /// How long after everything was healed, in nanoseconds.
+        /// The time since all faults were healed, in nanoseconds.
         after: u64,
     },
-    /// A node's process ended though nobody asked it to.
+    /// A node's process exited unexpectedly.
     NodeDied {
         /// When, in nanoseconds since the start.
         at: u64,
         node: Node,
         reason: String,
     },
-    /// The harness itself is in trouble.
+    /// A harness error.
     Trouble {
         /// When, in nanoseconds since the start.
         at: u64,
@@ -212,21 +212,21 @@ pub enum Notice {
     },
 }
 
-/// Where a test is.
+/// The phases of a test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
-    /// Waiting until the cluster serves.
+    /// Waiting for the cluster to become available.
     Start,
-    /// Clients work, the nemesis breaks things.
+    /// Clients run operations while the nemesis injects faults.
     Main,
-    /// Everything is being healed.
+    /// All faults are being healed.
     Heal,
-    /// Waiting until every node serves again.
+    /// Waiting for every node to recover.
     Recover,
     /// Final reads.
     Final,
-    /// Over.
+    /// The test has ended.
     Done,
 }
 
@@ -235,13 +235,13 @@ pub enum Phase {
 pub struct FaultRecord {
     /// The id in the plan.
     pub id: u32,
-    /// The kind, as coverage counts it: `partition`, `kill`, `pause`, `clock`, `packets`, `disk`, `membership`.
+    /// The kind under which coverage counts it: `partition`, `kill`, `pause`, `clock`, `packets`, `disk` or `membership`.
     pub kind: String,
-    /// For a person: `{n1,n2}|{n3,n4,n5}`, `kill n3 (leader)`.
+    /// A human-readable description, such as `{n1,n2} | {n3,n4,n5}` or `kill n3 (leader)`.
     pub description: String,
     /// The fault with its targets.
     pub fault: ResolvedFault,
-    /// When it took hold, in nanoseconds since the start.
+    /// When it was injected, in nanoseconds since the start.
     pub injected_at: Option<u64>,
     /// When it was healed.
     pub healed_at: Option<u64>,
@@ -253,7 +253,7 @@ pub struct FaultRecord {
 }
 
 impl FaultRecord {
-    /// What happens, for a person: `partition {n1,n2} | {n3,n4,n5}`, `kill n3 (leader)`.
+    /// The description with the kind of fault, such as `partition {n1,n2} | {n3,n4,n5}` or `kill n3 (leader)`.
     pub fn in_words(&self) -> String {
         match self.fault {
             ResolvedFault::Cut { .. } => format!("{} {}", self.kind, self.description),

@@ -1,4 +1,4 @@
-//! The summary of a test: what is proven of the system, what was covered, and whether the harness worked.
+//! The results of a test: violations, system failures, coverage and harness errors.
 
 use std::fmt;
 
@@ -10,43 +10,43 @@ use serde::{Deserialize, Serialize};
 use crate::exit;
 use crate::step::{FaultRecord, Phase};
 
-/// A failure of the system under test that no history is needed to prove.
+/// A failure of the system under test that is detected without checking the history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "failure")]
 pub enum Failure {
-    /// A node's process ended though nobody asked it to.
+    /// A node's process exited unexpectedly.
     NodeDied {
         /// The node.
         node: Node,
         /// When, in nanoseconds since the start.
         at: u64,
-        /// How, with the last lines that it wrote.
+        /// How it exited, followed by the last lines of its log.
         reason: String,
     },
-    /// The cluster never served: every node that did not said itself that it could not.
+    /// The cluster never became available, although every unavailable node responded with an error of its own.
     NeverServed {
-        /// Those that did not, each with the last thing that was heard of it.
+        /// The unavailable nodes, each with its last error.
         nodes: Vec<(Node, String)>,
-        /// How long they had, in milliseconds.
+        /// The start limit, in milliseconds.
         limit_ms: u64,
     },
-    /// Nodes did not serve again in time after everything was healed.
+    /// Nodes did not recover in time after all faults were healed.
     DidNotRecover {
-        /// Each with the last thing that was heard of it.
+        /// The nodes, each with its last error.
         nodes: Vec<(Node, String)>,
         /// The limit, in milliseconds.
         limit_ms: u64,
     },
-    /// Nodes that had left could not join again in time.
+    /// Removed nodes could not rejoin in time.
     DidNotRejoin {
         /// The nodes.
         nodes: Vec<Node>,
         /// The limit, in milliseconds.
         limit_ms: u64,
     },
-    /// Final reads did not succeed in time, though everything was healed.
+    /// Final reads did not succeed in time, although all faults were healed.
     FinalReadsFailed {
-        /// How many.
+        /// The number of reads.
         reads: u64,
         /// The limit, in milliseconds.
         limit_ms: u64,
@@ -61,25 +61,25 @@ impl fmt::Display for Failure {
             Failure::NodeDied { node, at, reason } => {
                 write!(
                     f,
-                    "{node} died by itself after {:.1} s: {reason}",
+                    "{node} crashed unexpectedly after {:.1} s: {reason}",
                     *at as f64 / 1e9
                 )
             }
             Failure::NeverServed { nodes, limit_ms } => write!(
                 f,
-                "never served, though nothing was broken and {limit_ms} ms went by: {}",
+                "the cluster did not become available within {limit_ms} ms, although no fault was injected: {}",
                 list_obstacles(nodes)
             ),
             Failure::DidNotRecover { nodes, limit_ms } => write!(
                 f,
-                "not serving after {limit_ms} ms without any active fault: {}",
+                "the cluster did not recover within {limit_ms} ms after all faults were healed: {}",
                 list_obstacles(nodes)
             ),
             Failure::DidNotRejoin { nodes, limit_ms } => {
                 let nodes: Vec<String> = nodes.iter().map(Node::to_string).collect();
                 write!(
                     f,
-                    "could not join the cluster again within {limit_ms} ms: {}",
+                    "could not rejoin the cluster within {limit_ms} ms: {}",
                     nodes.join(", ")
                 )
             }
@@ -88,9 +88,10 @@ impl fmt::Display for Failure {
                 limit_ms,
                 error,
             } => {
+                let noun = if *reads == 1 { "read" } else { "reads" };
                 write!(
                     f,
-                    "{reads} final reads did not succeed within {limit_ms} ms without any active fault: {error}"
+                    "{reads} final {noun} did not succeed within {limit_ms} ms, although no fault was active: {error}"
                 )
             }
         }
@@ -103,16 +104,16 @@ fn list_obstacles(nodes: &[(Node, String)]) -> String {
     nodes.collect::<Vec<_>>().join(", ")
 }
 
-/// How long a node took to serve again.
+/// The time that a node took to recover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
     /// The node.
     pub node: Node,
-    /// How long after everything was healed, in nanoseconds; none if it did not within the limit.
+    /// The time since all faults were healed, in nanoseconds; `None` if the node did not recover within the limit.
     pub after: Option<u64>,
 }
 
-/// Everything that a test left behind.
+/// Everything that a test recorded, before the history is checked.
 pub struct FinishedTest {
     /// The history of clients and nemesis.
     pub history: History,
@@ -120,13 +121,13 @@ pub struct FinishedTest {
     pub faults: Vec<FaultRecord>,
     /// The coverage, and its gaps.
     pub coverage: Coverage,
-    /// Failures of the system that no history is needed to prove.
+    /// Failures of the system that are detected without checking the history.
     pub failures: Vec<Failure>,
-    /// Failures of the harness or of the cluster's set-up.
+    /// Harness errors, including failures to set up the cluster.
     pub trouble: Vec<String>,
-    /// Whether the user ended it.
+    /// Whether the user interrupted the test.
     pub interrupted: bool,
-    /// How long each node took to serve again; empty if it did not come to that.
+    /// Each node's recovery time; empty if the test did not reach that phase.
     pub recovery: Vec<Recovery>,
     /// When each phase began, in nanoseconds since the start.
     pub phases: Vec<(Phase, u64)>,
@@ -151,19 +152,19 @@ impl fmt::Debug for FinishedTest {
 }
 
 impl FinishedTest {
-    /// Has the workload judge the history, and sums up.
+    /// Checks the history with the workload's checkers, and returns the summary.
     pub fn judge(&self, options: &perjury_checker::Options) -> Summary {
         self.judge_with(options, Vec::new())
     }
 
-    /// The same, with findings about what clients cannot see.
+    /// Like [`FinishedTest::judge`], with additional findings that do not come from the client history.
     pub fn judge_with(&self, options: &perjury_checker::Options, more: Vec<Finding>) -> Summary {
         let mut findings = self.workload.judge(&self.history, options);
         findings.extend(more);
         self.sum_up(findings)
     }
 
-    /// Sums up with findings that came from elsewhere.
+    /// Returns the summary for findings that the caller computed.
     pub fn sum_up(&self, findings: Vec<Finding>) -> Summary {
         let mut summary = Summary {
             verdict: Verdict::Valid,
@@ -186,24 +187,24 @@ impl FinishedTest {
 /// The summary of a test.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
-    /// Findings and failures merged: `invalid` if any proves a violation, else `unknown` if any finding is or
-    /// the coverage is insufficient.
+    /// The overall verdict: `invalid` if there is a violation or a system failure, otherwise `unknown` if a finding is
+    /// unknown or coverage is insufficient.
     pub verdict: Verdict,
     /// See [`exit`].
     pub exit_code: u8,
-    /// How many operations the history has.
+    /// The number of operations in the history.
     pub operations: u64,
     /// The findings.
     pub findings: Vec<Finding>,
-    /// Failures of the system that no history is needed to prove.
+    /// Failures of the system that are detected without checking the history.
     pub failures: Vec<Failure>,
     /// The coverage, and its gaps.
     pub coverage: Coverage,
-    /// Failures of the harness or of the cluster's set-up.
+    /// Harness errors, including failures to set up the cluster.
     pub trouble: Vec<String>,
-    /// Whether the user ended it.
+    /// Whether the user interrupted the test.
     pub interrupted: bool,
-    /// How long each node took to serve again.
+    /// Each node's recovery time.
     pub recovery: Vec<Recovery>,
     /// When each phase began, in nanoseconds since the start.
     pub phases: Vec<(Phase, u64)>,

@@ -1,4 +1,4 @@
-//! `g-counter` and `pn-counter`: additions at any node, whose sum every node knows in the end.
+//! `g-counter` and `pn-counter`: additions on any node. Every node must eventually return their sum.
 
 use perjury_checker::{Finding, Function, History, Key, Value};
 use rand::RngExt;
@@ -14,7 +14,7 @@ const READS_PERCENT: u32 = 50;
 /// The most that is added or taken away at once.
 const MAX_AMOUNT: i64 = 5;
 
-/// One counter that converges.
+/// An eventually consistent counter.
 #[derive(Clone, Debug)]
 pub struct Counter {
     name: &'static str,

@@ -1,4 +1,4 @@
-//! `echo`: a node answers what it was sent.
+//! `echo`: a node must return the value that it was sent.
 
 use perjury_checker::words::{sanitize, short_value};
 use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, Verdict, Witness};
@@ -71,10 +71,7 @@ pub(crate) fn check(history: &History) -> Finding {
     let (verdict, sentence) = match (wrong, others.first()) {
         (Some(wrong), _) => {
             let (request, response) = (short_value(&wrong.argument), short_value(&wrong.completion.value));
-            let sentence = format!(
-                "Client {} sent {request} and was answered {response}.",
-                wrong.process
-            );
+            let sentence = format!("Client {} sent {request} and received {response}.", wrong.process);
             (Verdict::Invalid, sentence)
         }
         (None, Some(other)) => {
@@ -90,7 +87,10 @@ pub(crate) fn check(history: &History) -> Finding {
         ),
         _ => (
             Verdict::Valid,
-            format!("All {} answers repeat what was sent.", answered().count()),
+            format!(
+                "Every response repeats its request ({} checked).",
+                answered().count()
+            ),
         ),
     };
     let witness = wrong.map(|operation| Witness {
@@ -100,6 +100,6 @@ pub(crate) fn check(history: &History) -> Finding {
         story: vec![sentence.clone()],
         orders: Vec::new(),
     });
-    Finding::new("echo", verdict, sentence, "one by one")
+    Finding::new("echo", verdict, sentence, "comparison of each response")
         .with_evidence(history.operations.len() as u64, witness.into_iter().collect())
 }

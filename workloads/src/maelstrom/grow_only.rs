@@ -1,4 +1,4 @@
-//! `g-set` and `broadcast`: elements are added at any node, and every node has them all in the end.
+//! `g-set` and `broadcast`: elements are added on any node, and every node must eventually have all of them.
 
 use perjury_checker::recorded::finals::remove_duplicates;
 use perjury_checker::{Finding, Function, History, Key, Value, sets};
@@ -12,7 +12,7 @@ use crate::workload::{Call, MinimumCoverage, Workload};
 /// Reads tell how soon elements arrive everywhere.
 const READS_PERCENT: u32 = 50;
 
-/// One set that only grows.
+/// A grow-only set.
 #[derive(Clone, Debug)]
 pub struct GrowOnly {
     name: &'static str,

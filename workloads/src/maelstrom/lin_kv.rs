@@ -1,4 +1,4 @@
-//! `lin-kv`: the workload `cas`, but for nodes that know no compare-and-set of what is not there.
+//! `lin-kv`: the `cas` workload for Maelstrom nodes, which do not support a compare-and-set on a missing key.
 
 use perjury_checker::linearizability::Watch;
 use perjury_checker::{Finding, Function, History, Operation, Value};

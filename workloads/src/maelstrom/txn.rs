@@ -1,4 +1,5 @@
-//! `txn-list-append` and `txn-rw-register`: the usual transactions, sent once, and judged at the level that was asked for.
+//! `txn-list-append` and `txn-rw-register`: the standard transaction workloads without retries, checked at the requested
+//! isolation level.
 
 use perjury_checker::linearizability::Watch;
 use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};

@@ -1,4 +1,4 @@
-//! `unique-ids`: ids that no node ever gives out twice.
+//! `unique-ids`: nodes generate ids, which must be globally unique.
 
 use perjury_checker::{Finding, Function, History, Key, Value, unique_ids};
 use rand_chacha::ChaCha8Rng;

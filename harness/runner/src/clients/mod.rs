@@ -1,17 +1,15 @@
-//! Clients: whom they ask, and what they make of the answers.
+//! Clients: which node each request goes to, when it is retried, and which outcome is recorded.
 //!
-//! A client keeps its own idea of who leads, as real client libraries do, and follows hints. It also has a home:
-//! a node that it prefers for a share of its operations whatever it believes, so that cut-off nodes are asked
-//! too, and have the opportunity to lie.
+//! Like a real client library, a client tracks the leader and follows redirects. It also sends a share of its operations to
+//! a fixed home node, so that partitioned nodes receive requests and can expose stale state.
 //!
-//! **What an operation may be recorded as.** It is `ok` or `fail` if an answer says so. If every attempt surely
-//! did nothing, it is `fail`. One attempt of unknown outcome makes it `info`, whatever later attempts failed
-//! with; only where all attempts belong to one session, in which the store applies a request at most once, does
-//! a later answer settle it.
+//! **Outcomes.** An operation is `ok` or `fail` if a response says so, and `fail` if every attempt definitely had no effect.
+//! One indeterminate attempt makes it `info`, even if later attempts fail. A later response can resolve it only if all
+//! attempts belong to one session, in which the store applies a request at most once.
 //!
-//! **A refusal is a claim too.** What surely did nothing is sent again as a new request of the session, not as
-//! the same one: a store that refuses and applies all the same cannot hide behind its own deduplication. And when
-//! the node that was believed to lead refuses, some clients leave it at that: their `fail` must never be seen.
+//! **Rejections are checked too.** A rejected request is retried with a new sequence number, so that deduplication cannot
+//! hide a store that rejects a write and applies it anyway. When the presumed leader rejects a write, some clients do not
+//! retry: they record `fail`, and that write must never be read.
 
 use std::ops::Range;
 use std::sync::Arc;

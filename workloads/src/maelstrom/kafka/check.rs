@@ -1,7 +1,8 @@
-//! The checker of logs. Messages are unique and answers name their offsets, so the logs can be rebuilt without a search.
+//! The checker for `kafka`. Messages are unique and responses include their offsets, so the logs can be rebuilt without a
+//! search.
 //!
-//! Offsets may be sparse, and polls may lag for any time. A message is therefore lost only if a poll jumps over it; one that
-//! nobody returns leaves the verdict unknown.
+//! Offsets may be sparse, and polls may lag indefinitely. A message is therefore lost only if a poll skips it; a message
+//! that no poll returns makes the verdict unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,7 @@ use perjury_checker::{Finding, History, Key, Operation, Outcome, Value, Verdict,
 
 use super::{COMMIT, COMMITTED, POLL, SEND, polled_records, requested_offsets};
 
-/// Checks all logs. The finding has the earliest witness of each kind of anomaly.
+/// Checks all logs. The finding has the earliest counterexample of each kind of anomaly.
 pub fn check(history: &History, settle_ms: u64) -> Finding {
     let mut by_key: BTreeMap<&Key, Vec<&Operation>> = BTreeMap::new();
     for operation in &history.operations {
@@ -39,8 +40,10 @@ pub fn check(history: &History, settle_ms: u64) -> Finding {
         (None, None) => (
             Verdict::Valid,
             format!(
-                "{polled} messages were polled from {} logs: each at one offset, in order, with none skipped.",
-                by_key.len()
+                "Polled {polled} {} from {} {}: each at one offset, in order, with none skipped.",
+                if polled == 1 { "message" } else { "messages" },
+                by_key.len(),
+                if by_key.len() == 1 { "log" } else { "logs" }
             ),
         ),
     };
@@ -137,11 +140,11 @@ impl<'h> ObservedLog<'h> {
             let send = sends.get(record.message);
             match send.filter(|send| send.invoked.index < record.source.returned()) {
                 None => {
-                    let reason = format!("{record}, which nobody had sent to this log");
+                    let reason = format!("{record}, which was never sent to this log");
                     anomalies.record("Phantom message", key, &[record.source], &reason);
                 }
                 Some(send) if send.completion.outcome == Outcome::Fail => {
-                    let reason = format!("{record}, though {} had refused it", node(send));
+                    let reason = format!("{record}, although {} had rejected it", node(send));
                     anomalies.record("Aborted read", key, &[send, record.source], &reason);
                 }
                 Some(_) => {}
@@ -243,7 +246,7 @@ impl<'h> ObservedLog<'h> {
                     } else {
                         format!(" after offset {previous}")
                     };
-                    let reason = format!("polled from offset {from}, {record}{after}");
+                    let reason = format!("in a poll from offset {from}, {record}{after}");
                     anomalies.record("Nonmonotonic poll", self.key, &[poll], &reason);
                     // What seemed to be skipped may only be out of order.
                     skip = None;
@@ -260,7 +263,7 @@ impl<'h> ObservedLog<'h> {
                     "Lost write"
                 };
                 let reason = format!(
-                    "{skipped}, but polled from offset {from}, {} jumped over it to offset {reached}",
+                    "{skipped}, but in a poll from offset {from}, {} skipped it and continued at offset {reached}",
                     node(poll)
                 );
                 anomalies.record(kind, self.key, &[skipped.source, poll], &reason);
@@ -283,7 +286,7 @@ impl<'h> ObservedLog<'h> {
             };
             if !self.invocations_of(COMMIT).any(covers) {
                 let reason = format!(
-                    "{passed}, which nobody had committed when {} listed offset {listed} as committed",
+                    "{passed}, which no client had committed when {} listed offset {listed} as committed",
                     node(listing)
                 );
                 anomalies.record("Uncommitted offset", self.key, &[passed.source, listing], &reason);

@@ -105,7 +105,7 @@ fn pairs(value: &Value) -> impl Iterator<Item = (&Value, &Value)> {
     })
 }
 
-/// The keys in the argument of a poll, each with the first offset that is asked for.
+/// The keys in a poll's argument, each with the first offset requested.
 pub fn requested_offsets(argument: &Value) -> impl Iterator<Item = (&Key, i64)> {
     pairs(argument).filter_map(|pair| match pair {
         (Value::Text(key), Value::Int(offset)) => Some((key, *offset)),

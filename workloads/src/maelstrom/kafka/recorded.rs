@@ -1,4 +1,4 @@
-//! Histories of Jepsen's and Maelstrom's kafka tests, translated for the checker of logs.
+//! Translates histories of Jepsen's and Maelstrom's kafka tests for the log checker.
 //!
 //! | function | value |
 //! |---|---|
@@ -6,8 +6,8 @@
 //! | `assign`, `subscribe` | the keys that the consumer polls from now on |
 //! | `crash`, `debug-topic-partitions` | nothing |
 //!
-//! A poll does not say which offset it asked for. A consumer continues after the last message that it got; on a newly
-//! assigned key, and after a rebalance, it may start anywhere.
+//! A recorded poll does not include the offset that it requested. A consumer continues after the last message that it
+//! received; on a newly assigned key, and after a rebalance, it may start anywhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -99,7 +99,7 @@ fn has_own_shape(operation: &Operation) -> bool {
 
 fn describe_shape(operation: &Operation) -> String {
     format!(
-        "operation {} is `{}` of {} and completed with {}, which the model kafka does not have",
+        "operation {} is `{}` of {} and completed with {}, which the kafka model does not support",
         operation.id,
         sanitize(operation.f.name(), 40),
         short_value(&operation.argument),
