@@ -1,12 +1,13 @@
-//! When the parts of a transaction take effect: all at one instant. Everything else here is what planted mistakes make of it.
+//! When the micro-operations of a transaction take effect. Correct systems apply them atomically; the other modes are
+//! for mutants.
 
 use crate::api::{Failure, MicroOp, Reply, Value};
 use crate::kv::{KvStore, Place};
 
-/// When the parts of a transaction take effect.
+/// When the micro-operations of a transaction take effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Atomicity {
-    /// All at one instant.
+    /// Atomically.
     #[default]
     AtOnce,
     /// The second half of the writes waits until the next command has been applied.
@@ -15,15 +16,15 @@ pub enum Atomicity {
     ReadsFirst,
     /// All reads come after all writes.
     ReadsLast,
-    /// Reads come from a copy of the state that is renewed now and then.
+    /// Reads come from a copy of the state that is refreshed only occasionally.
     OldReads,
     /// Every second read comes from that copy.
     HalfOldReads,
-    /// What is added to a number is added to what the copy has of it.
+    /// Additions start from the value in that copy.
     OldSums,
     /// Of several writes to a key only the last takes effect.
     LastWrites,
-    /// The writes take effect from the last to the first.
+    /// The writes take effect in reverse order.
     WritesBackwards,
 }
 

@@ -1,4 +1,4 @@
-//! An immutable value with its hash: nodes share it and compare it often.
+//! An immutable value with a cached hash, for values that nodes share and often compare.
 
 use std::fmt;
 use std::hash::Hash;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::digest::digest;
 
-/// A value with its hash. Encoded, it is the value alone.
+/// A value with its cached hash. Only the value is serialised.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Hashed<T> {
     digest: u64,

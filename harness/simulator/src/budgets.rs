@@ -1,7 +1,7 @@
-//! Budgets for a system's costs: a protocol can be correct and still need ten ballots for a decision, or repair what is whole.
+//! Cost budgets. A protocol can be correct and still need ten ballots per decision, or repair replicas that are up to date.
 //!
-//! One run says little, since some are all faults. So what an operation costs is taken of many runs, and the median of them
-//! is held against a budget, which is several times what the correct system needs.
+//! A single run says little, because some runs consist mostly of faults. The cost per operation is therefore measured
+//! over many runs, and the median is compared with a budget that is several times what the correct system needs.
 
 use perjury_nemesis::catalogue;
 
@@ -43,9 +43,9 @@ impl Cost {
         match self {
             Cost::Messages => "messages per operation".to_owned(),
             Cost::Fsyncs => "fsyncs per operation".to_owned(),
-            Cost::Steps(name) => format!("steps `{name}` per operation"),
-            Cost::Leaderless => "ms without a leader after the heal".to_owned(),
-            Cost::Futile(name, _) => format!("steps `{name}` of which none had an effect"),
+            Cost::Steps(name) => format!("`{name}` steps per operation"),
+            Cost::Leaderless => "ms without a leader after healing".to_owned(),
+            Cost::Futile(name, _) => format!("`{name}` steps that had no effect"),
         }
     }
 }
@@ -56,15 +56,15 @@ pub struct Costs {
     budgets: &'static [Budget],
     /// For each budget, what an operation took in the runs since the last median.
     spent: Vec<Vec<f64>>,
-    /// The greatest median of each so far.
+    /// The highest median so far, for each budget.
     pub medians: Vec<f64>,
-    /// Budgets that were exceeded, a sentence each.
+    /// One sentence for each budget that was exceeded.
     pub overspent: Vec<String>,
 }
 
 impl Costs {
-    /// Nothing was spent yet. Only what campaigns draw by themselves has a budget: under settings, faults or a workload that
-    /// somebody chose, an operation may take as much as it likes.
+    /// Creates empty costs. Budgets apply only to runs that a campaign generates freely: with user-chosen settings,
+    /// faults or workload, there is no limit.
     pub fn new(swarm: &Swarm) -> Self {
         let base = &swarm.base;
         let usual = swarm.nemesis == catalogue::SWARM
@@ -112,7 +112,7 @@ impl Costs {
             if median > limit && worst <= limit {
                 let unit = cost.unit();
                 self.overspent.push(format!(
-                    "{median:.1} {unit} in the median of {RUNS_PER_MEDIAN} runs; the budget is {limit}"
+                    "{median:.1} {unit} (median of {RUNS_PER_MEDIAN} runs); the budget is {limit}"
                 ));
             }
         }

@@ -1,7 +1,8 @@
-//! A workload's call as a request, and a response as what a client may conclude from it: for the simulator and for HTTP alike.
+//! Converts workload calls to requests, and responses to the outcomes that a client may infer. Used by the simulator
+//! and over HTTP.
 //!
-//! Soundness rests on this file, and on what an environment makes of a request without a response:
-//! an operation that may have happened must never be recorded as one that surely did not.
+//! Soundness depends on this file, and on how an environment classifies a request that gets no response: an operation
+//! that may have taken effect must never be recorded as definitely failed.
 
 use std::sync::Arc;
 
@@ -12,10 +13,10 @@ use perjury_systems::api::{self, Command, Failure, MicroOp, Request, RequestOpti
 use perjury_systems::replica::NodeId;
 use perjury_workloads::Call;
 
-/// Translates a call of a client that has `seen` so much ([`Response::position`]).
+/// Converts a workload call to a request. `seen` is the last position that the client has seen ([`Response::position`]).
 ///
 /// # Errors
-/// Why the key-value interface has no such call.
+/// If the key-value interface has no such call.
 pub fn build_request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Request, String> {
     let key = || Arc::clone(&call.key);
     let unknown = || format!("the key-value interface has no {} with {}", call.f, call.value);
@@ -98,7 +99,7 @@ fn from_api(value: &api::Value) -> Value {
     }
 }
 
-/// A system's quorum, as it stands in a history.
+/// Converts a system's quorum to its form in a history.
 pub fn quorum_evidence(quorum: &api::Quorum) -> Quorum {
     let tag = |tag: api::Tag| Tag(tag.counter, tag.node.0, tag.life);
     let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
@@ -127,7 +128,7 @@ pub(crate) fn interpret_response(call: &Call, response: Response) -> Answer {
     }
 }
 
-/// The answer to a call that took effect.
+/// The outcome of a call that took effect.
 pub fn conclude_success(call: &Call, reply: &api::Reply, term: u64, quorum: Option<Quorum>) -> Answer {
     Answer::Ok {
         value: call.completion_value(from_api(&reply.value)),
@@ -138,7 +139,7 @@ pub fn conclude_success(call: &Call, reply: &api::Reply, term: u64, quorum: Opti
     }
 }
 
-/// The answer to a call that a node refused or gave up.
+/// The outcome of a call that a node rejected or abandoned.
 pub fn conclude_failure(failure: &Failure) -> Answer {
     let error = error_name(failure).into();
     match failure {

@@ -1,4 +1,4 @@
-//! Is a run the same every time? And if it is not: which event is the first that differs?
+//! Checks that a run is deterministic and, if it is not, finds the first event that differs.
 
 use std::fmt;
 
@@ -10,27 +10,27 @@ use crate::setup::Setup;
 use crate::systems::{self, Simulated};
 use crate::world::TranscriptLine;
 
-/// Two runs of one setup that were not the same.
+/// The first difference between two runs of one setup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     /// The first event after which their hashes differ, counted from 1.
     pub event: u64,
     /// How many events the runs had.
     pub events: (u64, u64),
-    /// That event, as each of two further runs describes it.
+    /// Descriptions of that event from two further runs.
     pub descriptions: (Vec<String>, Vec<String>),
 }
 
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (one, other) = &self.descriptions;
-        writeln!(f, "the runs differ from event {} on", self.event)?;
+        writeln!(f, "the runs diverge at event {}", self.event)?;
         writeln!(f, "once:\n{}", one.join("\n"))?;
         write!(f, "and then:\n{}", other.join("\n"))
     }
 }
 
-/// Runs a setup twice and compares every event. None if both runs were the same.
+/// Runs a setup twice and compares every event. Returns `None` if the runs are identical.
 ///
 /// # Errors
 /// If the setup cannot be run.
@@ -39,7 +39,7 @@ pub fn compare(setup: &Setup) -> Result<Option<Difference>, ConfigError> {
         .unwrap_or_else(|| Err(systems::unknown_system(&setup.system)))
 }
 
-/// [`compare`], for a system that need not be among the bundled ones.
+/// Like [`compare`], but for any system, bundled or not.
 ///
 /// # Errors
 /// If the setup cannot be run.

@@ -1,4 +1,4 @@
-//! Tells failures apart: the same property broken, by faults of the same shape once they are shrunk, is one failure.
+//! Groups failed runs. Two runs are in one group if they violate the same property and shrink to the same kinds of faults.
 
 use perjury_nemesis::StepKind;
 use perjury_systems::replica::ConfigError;
@@ -13,17 +13,16 @@ use crate::shrink::{ShrinkBudget, shrink};
 pub struct FailureGroup {
     /// The first of them.
     pub found: FailedRun,
-    /// What is left of it: the kinds of its faults, in their order.
+    /// The kinds of faults that remain after shrinking, in order.
     pub shape: Vec<String>,
-    /// How many of the runs that were looked at are alike.
+    /// The number of examined runs in this group.
     pub runs: u64,
 }
 
-/// Shrinks failed runs, and puts those together of which the same is left. `stop` is asked whether to be content with
-/// what is shrunk so far.
+/// Shrinks failed runs and groups those with the same result. `stop` is polled to end shrinking early.
 ///
 /// # Errors
-/// If a run cannot be run any more.
+/// If a run cannot be repeated.
 pub fn group_failures(
     found: &[FailedRun],
     invariants: bool,

@@ -1,4 +1,7 @@
-//! A simulated run, recorded so that real processes can repeat it in lockstep.
+//! Records a simulated run so that real processes can repeat it in lockstep.
+//!
+//! The recording holds every turn of every node and every input of the runner. The processes then take the same turns,
+//! one at a time, and a hash of each turn's effect is compared with the simulation's.
 
 use perjury_runner::Runner;
 use perjury_systems::replica::ConfigError;
@@ -16,7 +19,7 @@ pub struct Lockstep {
     pub unseen: Option<(usize, Violation)>,
 }
 
-/// Simulates a run and records it. The runner that comes with it has the same clients' operations.
+/// Simulates and records a run. Also returns a runner that issues the same client operations.
 ///
 /// # Errors
 /// If the setup cannot be run.

@@ -1,25 +1,25 @@
-//! The planted bugs, as rows of a table.
+//! The table of mutants.
 //!
-//! A row names the bug, its mistake (one of [`Mistake`], which takes the place of one rule), where such a bug was seen or
-//! what forbids it, the number of generals and of traitors that show it, and the finding to expect.
+//! A row gives the mutant's name, the [`Mistake`] that replaces one rule, a source, the numbers of generals and
+//! traitors that expose it, and the expected finding.
 
 use perjury_systems::replica::{Difficulty, MutantInfo};
 
 use crate::agreement::MessageKind;
 use crate::rules::Mistake::{self, *};
 
-/// A planted bug with the war in which it shows.
+/// A mutant, with the configuration that exposes it.
 #[derive(Clone, Copy, Debug)]
 pub struct PlantedBug {
     /// The description that `list mutants` shows.
     pub info: MutantInfo,
-    /// How the generals speak.
+    /// Whether messages are oral or signed.
     pub messages: MessageKind,
-    /// The mistake.
+    /// The mutation.
     pub mistake: Mistake,
-    /// How many generals it takes.
+    /// The number of generals needed.
     pub generals: u16,
-    /// How many traitors.
+    /// The number of traitors needed.
     pub traitors: usize,
 }
 
@@ -43,23 +43,23 @@ use Difficulty::{Easy, Hard, Medium};
 #[rustfmt::skip]
 const ROWS: [Row; 20] = [
     ("B01", "om/one-round-less", OmOneRoundLess, (4, 1), "ends after m rounds", LSP, "agreement (IC1)", Easy, true),
-    ("B02", "om/trusts-commander-at-last-level", TrustsCommander, (4, 1), "takes the commander's word in the innermost instances, instead of a majority", LSP, "agreement (IC1)", Easy, true),
-    ("B03", "om/own-value-excluded", OwnValueExcluded, (4, 1), "counts only what others relay, not what it was told itself", LSP, "agreement (IC1), obedience (IC2)", Easy, true),
-    ("B04", "om/flat-majority", FlatMajority, (7, 2), "takes one majority over everything it heard, instead of one in each instance", LSP, "agreement (IC1), obedience (IC2)", Medium, true),
-    ("B05", "om/tie-keeps-own", TieKeepsOwn, (5, 1), "resolves a tie by what it was told itself, instead of by the default", LSP, "agreement (IC1)", Medium, true),
-    ("B06", "om/relays-own-opinion", RelaysOwnOpinion, (4, 1), "relays what it would do itself, instead of what it was told", LSP, "obedience (IC2)", Easy, true),
-    ("B07", "om/no-default-blocks", NoDefault, (4, 1), "waits for a message that never comes", "assumption A3 of Lamport, Shostak and Pease 1982", "termination", Easy, true),
-    ("B08", "om/path-not-checked", PathNotChecked, (4, 1), "believes whoever claims to relay a value, whoever is on its path", "assumption A2 of Lamport, Shostak and Pease 1982", "obedience (IC2)", Easy, true),
-    ("B09", "om/last-value-wins", LastValueWins, (4, 1), "lets a second value take the place of the one that it has relayed", LSP, "agreement (IC1)", Medium, false),
-    ("B10", "om/late-values-accepted", OmLateAccepted, (4, 1), "counts a value that comes in a later round", "assumption A3 of Lamport, Shostak and Pease 1982", "agreement (IC1)", Medium, false),
+    ("B02", "om/trusts-commander-at-last-level", TrustsCommander, (4, 1), "uses the commander's order in the innermost instances instead of a majority", LSP, "agreement (IC1)", Easy, true),
+    ("B03", "om/own-value-excluded", OwnValueExcluded, (4, 1), "counts only relayed values, not the one that it received directly", LSP, "agreement (IC1), obedience (IC2)", Easy, true),
+    ("B04", "om/flat-majority", FlatMajority, (7, 2), "takes one majority over all messages instead of one per instance", LSP, "agreement (IC1), obedience (IC2)", Medium, true),
+    ("B05", "om/tie-keeps-own", TieKeepsOwn, (5, 1), "breaks a tie with the value that it received directly instead of the default", LSP, "agreement (IC1)", Medium, true),
+    ("B06", "om/relays-own-opinion", RelaysOwnOpinion, (4, 1), "relays its own decision instead of the value that it received", LSP, "obedience (IC2)", Easy, true),
+    ("B07", "om/no-default-blocks", NoDefault, (4, 1), "waits for a message that never arrives", "assumption A3 of Lamport, Shostak and Pease 1982", "termination", Easy, true),
+    ("B08", "om/path-not-checked", PathNotChecked, (4, 1), "accepts a relayed value without checking the sender against its path", "assumption A2 of Lamport, Shostak and Pease 1982", "obedience (IC2)", Easy, true),
+    ("B09", "om/last-value-wins", LastValueWins, (4, 1), "lets a second value replace the one that it relayed", LSP, "agreement (IC1)", Medium, false),
+    ("B10", "om/late-values-accepted", OmLateAccepted, (4, 1), "counts a value that arrives in a later round", "assumption A3 of Lamport, Shostak and Pease 1982", "agreement (IC1)", Medium, false),
     ("B11", "om/guard-3m-missing", GuardMissing, (3, 1), "accepts three generals for one traitor", LSP, "obedience (IC2)", Easy, true),
-    ("B13", "sm/signatures-not-verified", SignaturesNotVerified, (4, 1), "believes signatures unseen", LSP, "obedience (IC2)", Easy, true),
+    ("B13", "sm/signatures-not-verified", SignaturesNotVerified, (4, 1), "does not verify signatures", LSP, "obedience (IC2)", Easy, true),
     ("B14", "sm/chain-not-from-commander", ChainNotFromCommander, (5, 2), "follows orders that the commander did not sign first", LSP, "obedience (IC2)", Medium, true),
     ("B15", "sm/duplicate-signers", DuplicateSigners, (4, 1), "counts one general's signature twice", LSP, "agreement (IC1)", Hard, true),
     ("B16", "sm/any-round-accepted", AnyRoundAccepted, (4, 1), "does not compare the number of signatures with the round", LSP, "agreement (IC1)", Medium, true),
-    ("B17", "sm/late-accept", SmLateAccepted, (4, 1), "counts what comes after the last round", LSP, "agreement (IC1)", Medium, false),
+    ("B17", "sm/late-accept", SmLateAccepted, (4, 1), "counts messages that arrive after the last round", LSP, "agreement (IC1)", Medium, false),
     ("B18", "sm/one-round-less", SmOneRoundLess, (4, 1), "ends after m rounds", LSP, "agreement (IC1)", Medium, true),
-    ("B19", "sm/relays-only-first-value", RelaysOnlyFirst, (4, 1), "passes on the first order only", LSP, "agreement (IC1)", Easy, true),
+    ("B19", "sm/relays-only-first-value", RelaysOnlyFirst, (4, 1), "relays only the first order", LSP, "agreement (IC1)", Easy, true),
     ("B20", "sm/choice-depends-on-order", ChoiceDependsOnOrder, (4, 1), "follows the first of several orders", LSP, "agreement (IC1)", Easy, true),
     ("B21", "sm/signature-not-bound-to-instance", NotBoundToInstance, (4, 1), "accepts signatures of an earlier agreement", "Lamport, Shostak and Pease 1982; replay attacks", "obedience (IC2)", Easy, false),
 ];
@@ -92,7 +92,7 @@ const fn from_row(row: &Row) -> PlantedBug {
     }
 }
 
-/// Every planted bug.
+/// All mutants.
 pub const PLANTED: [PlantedBug; ROWS.len()] = {
     let mut all = [from_row(&ROWS[0]); ROWS.len()];
     let mut place = 0;

@@ -1,4 +1,4 @@
-//! How traitors lie. They know the protocol, the order and each other.
+//! The traitors' strategies. Traitors know the protocol, the commander's order and each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,48 +13,48 @@ use crate::rounds::{MessageSlot, Traitors};
 use crate::signed::SigningKey;
 use crate::{oral, signed};
 
-/// A way to lie.
+/// A traitor's strategy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Strategy {
-    /// Says nothing.
+    /// Sends nothing.
     Silent,
-    /// Says nothing to half of the others.
+    /// Sends nothing to half of the others.
     SilentHalf,
-    /// Says the opposite.
+    /// Sends the opposite order.
     Flip,
-    /// Tells generals with even numbers to attack and the others to retreat.
+    /// Sends attack to even-numbered generals and retreat to the others.
     SplitParity,
-    /// Tells the first half to attack and the others to retreat.
+    /// Sends attack to the first half and retreat to the others.
     SplitHalf,
-    /// Says attack, whatever he was told.
+    /// Always sends attack.
     AlwaysAttack,
-    /// Says retreat, whatever he was told.
+    /// Always sends retreat.
     AlwaysRetreat,
     /// Is honest in the first round and lies in the others.
     TruthThenFlip,
-    /// All traitors say the opposite of what the commander ordered.
+    /// All traitors send the opposite of the commander's order.
     Collude,
-    /// Draws what he says to whom, silence included.
+    /// Sends each general a random order, or nothing.
     Random,
-    /// Claims to pass on what somebody else should have.
+    /// Claims to relay a value that another general should relay.
     RelayForgery,
-    /// Says both, in another order to each.
+    /// Sends both orders, in a different sequence to each general.
     Contradict,
-    /// Tells half of the others one round too late.
+    /// Sends to half of the others one round late.
     Late,
-    /// Shows a second order to one general at once.
+    /// Sends a second order to one general in the first round.
     Whisper,
-    /// Keeps a second order back, and shows it to one general in the last round.
+    /// Withholds a second order, and sends it to one general in the last round.
     Withhold,
     /// The same, after the last round.
     AfterTheEnd,
-    /// The same, with his own signature repeated until there are enough.
+    /// The same, with his own signature repeated until the chain is long enough.
     ChainPadding,
-    /// Signs for the commander.
+    /// Forges the commander's signature.
     ForgedCommander,
     /// Gives an order of his own.
     Usurp,
-    /// Shows an order that the commander gave in an earlier instance.
+    /// Replays an order that the commander gave in an earlier instance.
     Replay,
 }
 
@@ -63,40 +63,34 @@ use Strategy::*;
 impl Strategy {
     /// Every strategy with its name, what it does, and whether it works with oral and with signed messages.
     pub const ALL: [(Strategy, &'static str, &'static str, bool, bool); 20] = [
-        (Silent, "silent", "says nothing", true, true),
+        (Silent, "silent", "sends nothing", true, true),
         (
             SilentHalf,
             "silent-half",
-            "says nothing to half of the others",
+            "sends nothing to half of the others",
             true,
             true,
         ),
-        (Flip, "flip", "says the opposite of what it should", true, true),
+        (Flip, "flip", "sends the opposite order", true, true),
         (
             SplitParity,
             "split-parity",
-            "says attack to even nodes, retreat to odd ones",
+            "sends attack to even nodes, retreat to odd ones",
             true,
             true,
         ),
         (
             SplitHalf,
             "split-half",
-            "says attack to the first half, retreat to the second",
+            "sends attack to the first half, retreat to the second",
             true,
             true,
         ),
-        (
-            AlwaysAttack,
-            "always-attack",
-            "says attack whatever it was told",
-            true,
-            false,
-        ),
+        (AlwaysAttack, "always-attack", "always sends attack", true, false),
         (
             AlwaysRetreat,
             "always-retreat",
-            "says retreat whatever it was told",
+            "always sends retreat",
             true,
             false,
         ),
@@ -110,70 +104,70 @@ impl Strategy {
         (
             Collude,
             "collude",
-            "all traitors say the opposite of the order",
+            "all traitors send the opposite of the commander's order",
             true,
             true,
         ),
         (
             Random,
             "random",
-            "draws what it says to whom, or says nothing",
+            "sends each node a random order, or nothing",
             true,
             true,
         ),
         (
             RelayForgery,
             "relay-forgery",
-            "claims to pass on what another one should",
+            "claims to relay a value that another node should relay",
             true,
             false,
         ),
         (
             Contradict,
             "contradict",
-            "says both, in another order to each",
+            "sends both orders, in a different sequence to each node",
             true,
             true,
         ),
         (
             Late,
             "late",
-            "tells half of the others a round too late",
+            "sends to half of the others one round late",
             true,
             true,
         ),
         (
             Whisper,
             "whisper",
-            "shows a second order to one node in the first round",
+            "sends a second order to one node in the first round",
             false,
             true,
         ),
         (
             Withhold,
             "withhold",
-            "shows a second order to one node in the last round",
+            "sends a second order to one node in the last round",
             false,
             true,
         ),
         (
             AfterTheEnd,
             "after-the-end",
-            "shows a second order after the last round",
+            "sends a second order after the last round",
             false,
             true,
         ),
         (
             ChainPadding,
             "chain-padding",
-            "repeats its signature until there are enough",
+            "repeats its signature until the chain is long enough",
             false,
             true,
         ),
         (
             ForgedCommander,
             "forged-commander",
-            "signs for the commander",
+            "forges the commander's signature",
             false,
             true,
         ),
@@ -181,7 +175,7 @@ impl Strategy {
         (
             Replay,
             "replay",
-            "shows an order of an earlier agreement",
+            "replays an order from an earlier agreement",
             false,
             true,
         ),
@@ -217,7 +211,7 @@ impl FromStr for Strategy {
         found.map(|row| row.0).ok_or_else(|| {
             let names: Vec<&str> = Self::ALL.iter().map(|row| row.1).collect();
             format!(
-                "no strategy of traitors is called {name:?}; there are: {}",
+                "unknown traitor strategy {name:?}; expected one of: {}",
                 names.join(", ")
             )
         })
@@ -274,7 +268,7 @@ impl Liars<'_> {
     }
 }
 
-/// Oral messages, rewritten, with what was held back from the round before.
+/// Rewrites oral messages, and keeps those that were delayed from the previous round.
 #[derive(Debug)]
 pub struct OralLiars<'a> {
     pub(crate) liars: Liars<'a>,
@@ -342,7 +336,7 @@ fn forged_relays(liars: &Liars<'_>, slot: MessageSlot, honest: &[oral::Message])
     forged
 }
 
-/// Signed messages, rewritten as far as traitors can sign them.
+/// Rewrites signed messages, as far as the traitors' keys allow.
 #[derive(Debug)]
 pub struct SignedLiars<'a> {
     pub(crate) liars: Liars<'a>,

@@ -1,4 +1,4 @@
-//! The options, as `name=value`. Each scheme has some of them.
+//! The settings, as `name=value`. Each scheme has a subset of them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::replica::ConfigError;
 use crate::skeleton::settings::{Setting, refuse_unknown, setting, settings, shared};
 
-/// How a transaction comes to one outcome.
+/// The commit protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
     /// Two-phase commit.
@@ -17,57 +17,57 @@ pub enum Scheme {
     Tcc,
     /// Steps and compensations.
     Saga,
-    /// Events in a table of the transaction that they tell of.
+    /// Events are written to a table in the same transaction as their cause.
     Outbox,
-    /// Messages that count once their transaction has committed.
+    /// Messages become visible once their transaction has committed.
     Mq,
 }
 
-/// The termination protocol of a participant that voted yes and has heard no more.
+/// The termination protocol: which nodes an in-doubt participant asks for the outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Termination {
     /// The coordinator and the other participants, one of which may know.
     Cooperative,
     /// The coordinator.
     Coordinator,
-    /// Nobody: it waits until it is told.
+    /// None: it waits for the decision.
     Wait,
 }
 
-/// The option that says which scheme it is. Nobody gives it: the system's name does.
+/// The setting that selects the scheme. It is derived from the system's name, not set by users.
 pub const SCHEME: &str = "scheme";
 
 settings! { "2pc":
     scheme: Scheme = setting!("scheme", "2pc",
         words("2pc" = Scheme::TwoPhase, "3pc" = Scheme::ThreePhase, "tcc" = Scheme::Tcc, "saga" = Scheme::Saga,
             "outbox" = Scheme::Outbox, "mq" = Scheme::Mq),
-        "How a transaction comes to one outcome.");
+        "The commit protocol.");
     presume_abort: bool = setting!("presume", "abort", words("abort" = true, "nothing" = false),
-        "What it means that the coordinator knows nothing of a transaction: that it was aborted, so that it writes down \
-         only what it commits; or nothing, so that it writes down everything and repeats also that it aborts.");
+        "What the coordinator presumes about a transaction that it has no record of: abort, so that it logs only commits; \
+         or nothing, so that it logs every transaction and also resends aborts.");
     termination: Termination = setting!("termination", "cooperative",
         words("cooperative" = Termination::Cooperative, "coordinator" = Termination::Coordinator,
             "wait" = Termination::Wait),
-        "Whom a participant asks that voted yes and has heard no more: everybody, the coordinator, or nobody, where the \
-         coordinator presumes nothing and repeats what it decided.");
+        "Which nodes an in-doubt participant asks for the outcome: all, only the coordinator, or none. With none, the \
+         coordinator must presume nothing and resends its decision.");
     doubt_timeout: Duration = setting!("doubt-timeout-ms", 100, parse_milliseconds(1, 60_000),
-        "How long a participant that voted yes waits to be told the outcome before it asks.");
+        "How long a participant that voted yes waits for the outcome before it asks.");
     vote_timeout: Duration = setting!("vote-timeout-ms", 200, parse_milliseconds(1, 60_000),
-        "How long the coordinator waits for participants to answer.");
+        "How long the coordinator waits for participants to respond.");
     retry: Duration = setting!("retry-ms", 40, parse_milliseconds(1, 60_000),
-        "Between two attempts to tell somebody, or to ask.");
+        "The interval between retries of a message.");
     attempts: u64 = setting!("attempts", 3, parse_number(1, 100),
-        "How often something is tried that others were in the way of, or to which somebody did not answer.");
+        "The maximum number of attempts in case of lock conflicts or timeouts.");
     silence_percent: u64 = setting!("silence-percent", 0, parse_number(0, 90),
-        "How many of a hundred requests participants leave unanswered, as if they were overloaded.");
+        "The percentage of requests that participants ignore, as if overloaded.");
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
     snapshot_every: u64 = setting!("snapshot-every", 20_000, parse_number(0, 1_000_000_000),
-        "The whole state is written anew after so many records; 0 for never.");
+        "The number of log records between snapshots; 0 for no snapshots.");
     work: Duration = setting!("work-ms", 5, parse_milliseconds(0, 60_000),
-        "How long a local transaction takes at most.");
+        "The maximum duration of a local transaction.");
     quorum: bool = setting!("quorum", "on", words("on" = true, "off" = false),
-        "Whether a majority of the participants has to be ready to commit, so that partitions cannot contradict each \
-         other; or, as in the textbook, all that answer, the others being taken for crashed.");
+        "On: committing needs a majority of pre-committed participants, which is safe under partitions. Off: as in the \
+         textbook, the participants that respond decide, and the others are presumed crashed.");
 }
 
 /// Those that all schemes have.
@@ -117,7 +117,7 @@ impl Scheme {
         }
     }
 
-    /// Its options.
+    /// Its settings.
     pub const fn settings(self) -> &'static [Setting] {
         match self {
             Scheme::TwoPhase => SETTINGS.split_at(1).1.split_at(9).0,
@@ -129,10 +129,10 @@ impl Scheme {
 }
 
 impl Settings {
-    /// Reads the options that were given; those that were not have their defaults.
+    /// Parses the given settings, with defaults for the others.
     ///
     /// # Errors
-    /// An unknown option or a value out of range, with what would be right; or options that do not go together.
+    /// If a setting is unknown, a value is out of range, or settings conflict. The error says what is expected.
     pub fn parse(given: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let named = given.get(SCHEME).map_or("2pc", String::as_str);
         let mut own = given.clone();
@@ -144,7 +144,7 @@ impl Settings {
             Settings::read(given).map_err(|error| ConfigError(error.0.replacen("2pc", named, 1)))?;
         if settings.termination == Termination::Wait && settings.presume_abort {
             return Err(ConfigError(
-                "2pc: with termination=wait participants would never hear of an abort that is presumed: add presume=nothing"
+                "2pc: with termination=wait, participants would never learn of a presumed abort; add presume=nothing"
                     .to_owned(),
             ));
         }
@@ -156,7 +156,7 @@ impl Settings {
         self.scheme == Scheme::TwoPhase && self.presume_abort
     }
 
-    /// Whether nobody sees a transaction half done.
+    /// Whether transactions are isolated, so that no client sees partial effects.
     pub fn isolates(&self) -> bool {
         matches!(self.scheme, Scheme::TwoPhase | Scheme::ThreePhase)
     }
@@ -174,8 +174,8 @@ mod tests {
                 ("termination=wait", "presume=nothing"),
                 ("presume=commit", "abort, nothing"),
                 ("silence-percent=100", "0 to 90"),
-                ("scheme=saga,presume=nothing", "saga has no setting `presume`"),
-                ("quorum=off", "2pc has no setting `quorum`"),
+                ("scheme=saga,presume=nothing", "unknown saga setting `presume`"),
+                ("quorum=off", "unknown 2pc setting `quorum`"),
             ],
         );
     }

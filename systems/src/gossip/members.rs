@@ -1,7 +1,7 @@
-//! Membership: MEET admits a node, FORGET removes one, and gossip carries both to everybody.
+//! Membership: MEET admits a node, FORGET removes one, and gossip spreads both.
 //!
-//! Only a node itself raises its admission number, when it is met. Forgetting blacklists the admission that is known, so
-//! that stale gossip cannot bring the node back and a later MEET always can.
+//! Only a node itself raises its admission number, when it receives a MEET. FORGET blacklists the known admission
+//! number, so stale gossip cannot bring the node back but a later MEET always can.
 
 use std::time::Duration;
 
@@ -16,10 +16,10 @@ use crate::digest::digest;
 use crate::observation::Health;
 use crate::replica::{Cluster, NodeId, RequestId};
 
-/// A node's entry in a roster; the greater one is the newer.
+/// A node's entry in a roster. The greater one is newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Admission {
-    /// How often the node was met.
+    /// The number of times that the node was admitted by MEET.
     pub number: u32,
     /// Whether it was forgotten since.
     pub forgotten: bool,

@@ -1,5 +1,5 @@
-//! Paxos, twice: [`basic`] decides one value for each key, once and for all; [`multi`] decides a log of commands, and
-//! so replicates the whole store.
+//! Two variants of Paxos: [`basic`] chooses one value for each key, and [`multi`] chooses a log of commands that
+//! replicates the whole store.
 //!
 //! "Paxos Made Simple" is Lamport, ACM SIGACT News 32 (2001); "Voting" is the specification of that name in Lamport's
 //! TLA+ proof of Paxos; "Paxos Made Live" is Chandra, Griesemer and Redstone, PODC 2007; "PMMC" is van Renesse and
@@ -22,14 +22,10 @@ use crate::replica::{Cluster, ConfigError, NodeId};
 fn members_are_nodes(system: &str, cluster: &Cluster) -> Result<(), ConfigError> {
     let nodes: BTreeSet<NodeId> = cluster.nodes.iter().copied().collect();
     if cluster.members.is_empty() {
-        return Err(ConfigError(format!(
-            "{system} needs at least one member to begin with"
-        )));
+        return Err(ConfigError(format!("{system} needs at least one initial member")));
     }
     match cluster.members.iter().find(|member| !nodes.contains(member)) {
-        Some(stranger) => Err(ConfigError(format!(
-            "the member {stranger} is not one of the nodes"
-        ))),
+        Some(stranger) => Err(ConfigError(format!("member {stranger} is not one of the nodes"))),
         None => Ok(()),
     }
 }

@@ -1,5 +1,5 @@
-//! Invariants of the correct replicas, whatever the traitors do (Castro and Liskov 2002, §4.3 to §4.5). They need only
-//! traces, so runs of real processes are judged too.
+//! The invariants that correct replicas keep whatever the Byzantine nodes do (Castro and Liskov 2002, §4.3 to §4.5).
+//! They need only traces, so they are also checked for real processes.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ impl SequenceHistory {
     }
 }
 
-/// The observer of a cluster's traces.
+/// Checks a cluster's invariants from its traces.
 #[derive(Clone, Debug, Default)]
 pub struct TraceJudge {
     traitors: Vec<NodeId>,
@@ -54,7 +54,7 @@ pub struct TraceJudge {
 }
 
 impl TraceJudge {
-    /// Watches a cluster that has not started.
+    /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
         // Worked out apart from the protocol's formula: the smallest sets of which any two share more than f nodes.
         let nodes = cluster.nodes.len();
@@ -120,7 +120,7 @@ impl TraceJudge {
                 let (first, known) = *self.history_mut(seq).executed.get_or_insert((node, digest));
                 if known != digest {
                     let what = format!(
-                        "it executed digest {digest:?} at seq {seq}, and {first} executed digest {known:?}"
+                        "it executed digest {digest:?} at seq {seq}, but {first} executed digest {known:?}"
                     );
                     return Err((AGREEMENT, what));
                 }

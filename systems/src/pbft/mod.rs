@@ -1,14 +1,19 @@
-//! PBFT: a replicated store that stays linearizable although f of 3f + 1 nodes lie.
+//! PBFT: a replicated store that stays linearizable with up to f Byzantine nodes out of 3f + 1.
 //!
-//! This is the variant without signatures (Castro and Liskov, Practical Byzantine Fault Tolerance and Proactive Recovery,
-//! TOCS 2002). A node knows the sender of a message from its link. What is passed on needs more: a client's request carries a
-//! MAC for each replica, and a view-change message is believed if enough replicas acknowledge it.
+//! This is the variant without signatures (Castro and Liskov, Practical Byzantine Fault Tolerance and Proactive
+//! Recovery, TOCS 2002). A link identifies the sender of a message. Forwarded messages need more proof: a client
+//! request carries a MAC for each replica, and a view-change message is accepted if enough replicas acknowledge it.
 //!
 //! The paper counts a crashed replica among the f faulty ones. Here any number may crash and restart, so every vote and
-//! every checkpoint is durable before another replica hears of it.
+//! checkpoint is durable before it is sent.
 //!
-//! [`Pbft`] is one node; its parts are methods on it, a file each. [`rules`] has the decisions that the proof rests on,
-//! [`mutants`] the planted bugs, [`invariants`] what must always hold.
+//! [`Pbft`] is one node, which is both a replica (`ordering.rs`, `execution.rs`, `checkpoints.rs`) and the protocol's
+//! client (`client.rs`). `views.rs` authenticates view-change messages, and `decision.rs` computes the new view from
+//! them. `status.rs` retransmits lost messages in response to heartbeats. `forgery.rs` has the Byzantine behaviour that
+//! needs knowledge of the protocol.
+//!
+//! [`rules`] has the decisions that the proof depends on, [`mutants`] the bugs that can replace them, and
+//! [`invariants`] the properties that must always hold.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -59,7 +64,7 @@ use types::{NewView, Timestamp, Vote};
 
 type Cx = Context<Pbft>;
 
-/// The number of traitors that a cluster of this size tolerates: f.
+/// The number of Byzantine nodes that a cluster of this size tolerates: f.
 pub fn max_traitors(nodes: u16) -> u16 {
     nodes.saturating_sub(1) / 3
 }
@@ -137,7 +142,7 @@ impl Replica for Pbft {
         mutants::find(cluster.mutant.as_deref())?;
         if cluster.members.len() < cluster.nodes.len() {
             return Err(ConfigError(
-                "the members of pbft do not change: all nodes have to be members".to_owned(),
+                "pbft has no membership changes, so all nodes must be members".to_owned(),
             ));
         }
         Ok(())
@@ -194,7 +199,7 @@ impl Replica for Pbft {
     fn obstacle(&self) -> Option<String> {
         let (view, next) = (self.view, self.executed + 1);
         if !self.hears_quorum() {
-            Some(format!("it hears fewer than {} nodes", self.quorum))
+            Some(format!("it can reach fewer than {} nodes", self.quorum))
         } else if !self.active {
             Some(format!("it waits for view {view} to begin"))
         } else {

@@ -1,8 +1,9 @@
-//! Raft (Ongaro and Ousterhout 2014), complete: elections with PreVote and CheckQuorum, pipelined replication,
-//! linearizable reads, client sessions, snapshots, membership changes, leadership transfer.
+//! A complete Raft (Ongaro and Ousterhout 2014): elections with PreVote and CheckQuorum, pipelined replication,
+//! linearizable reads, client sessions, snapshots, membership changes and leadership transfer.
 //!
-//! [`Raft`] is one node. Its parts are methods on it, a file each; what the proof rests on is gathered in
-//! [`rules`], what can be planted in [`mutants`], what must always hold in [`invariants`].
+//! [`Raft`] is one node, with one file of methods for each part of the protocol. [`rules`] has the decisions that the
+//! proof depends on, [`mutants`] the bugs that can replace them, and [`invariants`] the properties that must always
+//! hold.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -172,12 +173,10 @@ impl Replica for Raft {
         mutants::find(cluster.mutant.as_deref())?;
         let nodes: BTreeSet<NodeId> = cluster.nodes.iter().copied().collect();
         if cluster.members.is_empty() {
-            return Err(ConfigError("raft needs at least one member to begin with".into()));
+            return Err(ConfigError("raft needs at least one initial member".into()));
         }
         match cluster.members.iter().find(|member| !nodes.contains(member)) {
-            Some(stranger) => Err(ConfigError(format!(
-                "the member {stranger} is not one of the nodes"
-            ))),
+            Some(stranger) => Err(ConfigError(format!("member {stranger} is not one of the nodes"))),
             None => Ok(()),
         }
     }
@@ -198,10 +197,10 @@ impl Replica for Raft {
         match &self.state {
             State::PreCandidate(tally) | State::Candidate(tally) => Some(self.lacks_votes(tally)),
             State::Follower if !self.configs.latest().is_voter(self.me) => {
-                Some("it is no voter, and hears no leader".to_owned())
+                Some("it is not a voter and has not heard from a leader".to_owned())
             }
             State::Follower if self.leader.is_none() && !self.has_a_vote() => {
-                Some("it has no vote until the others know its disk".to_owned())
+                Some("it cannot vote until its disk is registered with the other nodes".to_owned())
             }
             _ => None,
         }
@@ -360,7 +359,7 @@ impl Raft {
         self.vote
     }
 
-    /// Where term and vote were last written: once that is durable, they are.
+    /// The log position at which the current term and vote are durable.
     pub fn hard_state_at(&self) -> Lsn {
         self.hard_state_at
     }
@@ -370,7 +369,7 @@ impl Raft {
         matches!(self.state, State::Leader(_))
     }
 
-    /// The place of its first entry in the term that it leads.
+    /// The index of its first entry in the term that it leads.
     pub fn first_own(&self) -> Option<Index> {
         match &self.state {
             State::Leader(leader) => Some(leader.first_own),
@@ -388,7 +387,7 @@ impl Raft {
         &self.configs
     }
 
-    /// The last place that it knows to be committed.
+    /// Its commit index.
     pub fn commit(&self) -> Index {
         self.commit
     }

@@ -1,11 +1,13 @@
-//! Whether a node may use its vote with the disk that it has.
+//! Disk identity: whether a node may vote with its current disk.
 //!
-//! A node that lost its disk has forgotten what it promised and what it acknowledged; voting again under the same id
-//! can elect two leaders or lose what was committed. An empty disk looks the same at the first boot, though. So an
-//! initial member draws a name for its empty disk, writes it down, and asks the other initial members to write it down
-//! too; it may vote once so many of them did that no two such sets are disjoint. Whoever knows another disk as that
-//! node's refuses: the node is then an amnesiac, which has no vote until it is removed and joined again, where the
-//! system can do that. A node that joins later is known by its disk in the configuration itself.
+//! A node that lost its disk has forgotten its votes and acknowledgements. If it votes again under the same ID, two
+//! leaders can be elected or committed data lost. But an empty disk looks the same as a first boot. An initial member
+//! therefore generates a random ID for its empty disk, persists it, and registers it with the other initial members. It
+//! may vote once so many have stored the ID that any two such sets intersect.
+//!
+//! A peer that knows another disk for the node rejects the registration. The node is then an *amnesiac*, and has no
+//! vote until it is removed and added again, if the system supports that. For a node that joins later, the
+//! configuration itself records the disk ID.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,17 +18,17 @@ use serde::{Deserialize, Serialize};
 use crate::context::Context;
 use crate::replica::{NodeId, Replica};
 
-/// Names a disk: drawn when an empty disk is first used.
+/// A disk's ID, chosen at random when an empty disk is first used.
 pub type Disk = u64;
 
-/// The durable identity of this disk, and of those of others.
+/// The durable identity of this node's disk, and the known disks of other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// This disk.
     pub disk: Disk,
-    /// Whether it is known to be an initial member's only one.
+    /// Whether it is registered as the only disk of an initial member.
     pub registered: bool,
-    /// The disk of each other initial member that asked to be known.
+    /// The disks that the other initial members have registered here.
     pub known: BTreeMap<NodeId, Disk>,
 }
 
@@ -94,9 +96,9 @@ impl Identity {
 
 /// The parts of a node that registering its disk needs.
 pub(crate) struct RegistrationContext<'a> {
-    /// Its disk, and those that it knows.
+    /// The node's disk, and the disks that it knows.
     pub identity: &'a mut Identity,
-    /// Whom of the others it has heard.
+    /// The progress of its registration.
     pub registration: &'a mut Registration,
     /// The node.
     pub me: NodeId,
@@ -104,7 +106,7 @@ pub(crate) struct RegistrationContext<'a> {
     pub members: &'a BTreeSet<NodeId>,
     /// Whether an empty disk must be registered, or is trusted.
     pub required: bool,
-    /// How long until it asks again.
+    /// The retry interval.
     pub retry: Duration,
 }
 

@@ -1,11 +1,11 @@
-//! A system's options, as `name=value`: one table each, from which they are listed and read.
+//! A system's settings, as `name=value`. One table per system defines both their help and their parser.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::replica::ConfigError;
 
-/// One option, for help and documentation.
+/// The description of one setting, for help and documentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Setting {
     /// Its name.
@@ -18,16 +18,16 @@ pub struct Setting {
     pub help: &'static str,
 }
 
-/// An option, and how its value is read; none for a value that it cannot have.
+/// A setting with its parser, which returns `None` for an invalid value.
 pub(crate) struct TypedSetting<T> {
     pub(crate) setting: Setting,
     pub(crate) read: fn(&str) -> Option<T>,
 }
 
-/// A [`TypedSetting`] by its name, its default, the values that it can have, and its help.
+/// Declares a [`TypedSetting`] by its name, default, valid values and help text.
 ///
-/// The values are `number(MIN, MAX)`, `milliseconds(MIN, MAX)` or `microseconds(MIN, MAX)`, each with a remark after the
-/// maximum if there is more to say; or the words that there are, `words("on" = true, "off" = false)`.
+/// The values are `parse_number(MIN, MAX)`, `parse_milliseconds(MIN, MAX)` or `parse_microseconds(MIN, MAX)`, each with an
+/// optional remark after the maximum, or a list of words: `words("on" = true, "off" = false)`.
 macro_rules! setting {
     ($name:literal, $default:literal, $kind:ident($($values:tt)+), $help:literal $(,)?) => {
         $crate::skeleton::settings::TypedSetting {
@@ -58,28 +58,28 @@ macro_rules! setting {
 }
 pub(crate) use setting;
 
-/// A system's options: the struct `Settings` that holds them, the list `SETTINGS`, and how they are read.
+/// Declares a system's settings: the struct `Settings`, the list `SETTINGS`, and their parser.
 ///
 /// ```text
 /// settings! { "raft":
 ///     heartbeat: Duration = shared::HEARTBEAT;
-///     max_inflight: usize = setting!("max-inflight", 8, number(1, 1024), "The most unanswered appends on the way.");
+///     max_inflight: usize = setting!("max-inflight", 8, parse_number(1, 1024), "The maximum number of appends in flight.");
 /// }
 /// ```
 ///
-/// Each row is a field of `Settings`, its type and its [`setting!`]; those that several systems have stand in
-/// [`shared`]. The system writes `Settings::parse`, which begins with `Settings::read` and refuses values that do not
-/// go together.
+/// Each row has a field of `Settings`, its type and its [`setting!`]. Settings that several systems have are in
+/// [`shared`]. The system implements `Settings::parse`, which calls `Settings::read` and then rejects conflicting
+/// values.
 macro_rules! settings {
     ($system:literal: $($field:ident: $type:ty = $setting:expr;)+) => {
-        /// The options; [`SETTINGS`] says what each does.
+        /// The settings. [`SETTINGS`] describes each.
         #[derive(Clone, Debug, PartialEq, Eq)]
         #[allow(missing_docs, reason = "each field has its help in the table")]
         pub struct Settings {
             $(pub $field: $type,)+
         }
 
-        /// All options, for help.
+        /// The descriptions of all settings.
         pub const SETTINGS: &[$crate::skeleton::settings::Setting] = &[$({
             const TYPED: $crate::skeleton::settings::TypedSetting<$type> = $setting;
             TYPED.setting
@@ -103,7 +103,7 @@ macro_rules! settings {
 }
 pub(crate) use settings;
 
-/// Options that several systems have.
+/// Settings that several systems have.
 pub(crate) mod shared {
     use super::{Duration, TypedSetting};
 
@@ -111,19 +111,19 @@ pub(crate) mod shared {
         "heartbeat-ms",
         50,
         parse_milliseconds(1, 60_000),
-        "Between two heartbeats of a leader."
+        "The interval between a leader's heartbeats."
     );
     pub(crate) const LEASE_DRIFT_PPM: TypedSetting<u32> = setting!(
         "lease-drift-ppm",
         100_000,
         parse_number(0, 900_000),
-        "By how much a clock's rate may be off for leases to be safe, in parts per million."
+        "The maximum clock drift at which leases are safe, in parts per million."
     );
     pub(crate) const CATCH_UP_TIMEOUT: TypedSetting<Duration> = setting!(
         "catch-up-timeout-ms",
         5000,
         parse_milliseconds(1, 3_600_000),
-        "How long a learner may take to catch up before its promotion is given up."
+        "How long a learner may take to catch up before its promotion is abandoned."
     );
     pub(crate) const REQUEST_TIMEOUT: TypedSetting<Duration> = setting!(
         "request-timeout-ms",
@@ -135,7 +135,7 @@ pub(crate) mod shared {
         "session-capacity",
         10_000,
         parse_number(1, 10_000_000),
-        "For how many clients the last answer is kept."
+        "The number of clients whose last response is cached."
     );
     pub(crate) const IDENTITY: TypedSetting<bool> = setting!(
         "identity",
@@ -145,10 +145,10 @@ pub(crate) mod shared {
     );
 }
 
-/// Refuses options that the system does not have.
+/// Rejects settings that the system does not have.
 ///
 /// # Errors
-/// An option that the system does not have, with those that it has.
+/// If a setting is unknown; the error lists the valid names.
 pub(crate) fn refuse_unknown(
     system: &str,
     all: &[Setting],
@@ -158,16 +158,16 @@ pub(crate) fn refuse_unknown(
     match given.keys().find(|name| !known.contains(&name.as_str())) {
         None => Ok(()),
         Some(unknown) => Err(ConfigError(format!(
-            "{system} has no setting `{unknown}`; it has {}",
+            "unknown {system} setting `{unknown}`; expected one of: {}",
             known.join(", ")
         ))),
     }
 }
 
-/// Reads an option's value, or its default if none is given.
+/// Parses a setting's value, or its default if none is given.
 ///
 /// # Errors
-/// A value that the option cannot have, with those that it can.
+/// If the value is invalid; the error gives the valid values.
 pub(crate) fn read<T>(
     system: &str,
     typed: &TypedSetting<T>,
@@ -177,7 +177,7 @@ pub(crate) fn read<T>(
     let text = given.get(setting.name).map_or(setting.default, String::as_str);
     (typed.read)(text).ok_or_else(|| {
         ConfigError(format!(
-            "{system}: {}={text} should be {}",
+            "{system}: invalid setting {}={text}; expected {}",
             setting.name, setting.values
         ))
     })

@@ -1,8 +1,9 @@
-//! Directed schedules: nothing is delivered, synced or timed out unless the schedule says so.
+//! Directed schedules: no message is delivered, no disk synced and no timer fired unless the schedule says so.
 //!
-//! Some mistakes need half a dozen messages to be late in one order out of millions; chance does not find them within
-//! any sensible budget. Such an order is written down as a schedule, a text with one step a line, and played to the
-//! system: with the mistake planted it has to convict, and the correct system has to walk through it unharmed.
+//! Some bugs need half a dozen messages to be delayed in one order out of millions, which random search does not find
+//! within a reasonable budget. Such an order is written as a schedule, a text file with one step per line (see
+//! `schedules/`). `perjury play` and the detection matrix run these files. The schedule must detect its mutant, and the
+//! correct system must pass it.
 //!
 //! ```text
 //! # What it is about.
@@ -14,8 +15,8 @@
 //! deliver n1 n2
 //! ```
 //!
-//! Whatever the schedule leaves of the cluster is healed in the end: everything is delivered, somebody is elected, and
-//! every key is read, so that the history has the chance to convict too.
+//! After the last step the cluster is healed: all messages are delivered, a leader is elected and every key is read, so
+//! that the client history can show the violation too.
 
 mod cluster;
 mod parse;
@@ -31,20 +32,20 @@ use cluster::DirectedCluster;
 pub use parse::ScheduleError;
 use perjury_checker::Verdict;
 
-/// A schedule, and the cluster that it is for.
+/// A directed schedule and the cluster that it runs on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
-    /// What it is about: the comment that it begins with.
+    /// The description, from the file's leading comment.
     pub about: String,
     /// The system.
     pub system: String,
-    /// Nodes.
+    /// The number of nodes.
     pub nodes: u16,
-    /// How many of them, the first ones, are members from the start.
+    /// The number of initial members, which are the first nodes.
     pub members: u16,
     /// The system's settings.
     pub settings: BTreeMap<String, String>,
-    /// The planted bugs that it convicts, by their whole names; none for a control, which nobody must fail.
+    /// The full names of the mutants that it detects. Empty for a control schedule, which must always pass.
     pub convicts: Vec<String>,
     steps: Vec<(usize, Directive)>,
 }
@@ -99,17 +100,17 @@ enum Directive {
 /// The outcome of a schedule.
 #[derive(Clone, Debug)]
 pub struct ScheduleOutcome {
-    /// Everything that is wrong, what the history proves first.
+    /// All violations, with those of the client history first.
     pub violations: Vec<Violation>,
-    /// The counts of the planted bug.
+    /// How often the mutated rule was reached and changed a decision.
     pub mutant: MutantCounts,
-    /// The story, a sentence a step.
+    /// The trace of the run, one line per step.
     pub story: Vec<String>,
 }
 
 macro_rules! schedules {
     ($($name:literal),* $(,)?) => {
-        /// The schedules that come with the bundled systems: name and text.
+        /// The bundled schedules, as name and text.
         pub const SCHEDULES: &[(&str, &str)] = &[
             $(($name, include_str!(concat!("schedules/", $name, ".txt"))),)*
         ];
@@ -134,17 +135,17 @@ schedules![
     "late-vote",
 ];
 
-/// The bundled schedule of this name.
+/// Looks up a bundled schedule by name.
 ///
 /// # Errors
-/// If there is none; the error lists those that there are.
+/// If the name is unknown; the error lists the valid names.
 pub fn find_bundled(name: &str) -> Result<Schedule, ScheduleError> {
     match SCHEDULES.iter().find(|(known, _)| *known == name) {
         Some((_, text)) => text.parse(),
         None => {
             let names: Vec<&str> = SCHEDULES.iter().map(|(name, _)| *name).collect();
             Err(ScheduleError(format!(
-                "there is no schedule {name:?}; there are: {}",
+                "unknown schedule {name:?}; expected one of: {}",
                 names.join(", ")
             )))
         }
@@ -164,10 +165,10 @@ impl Schedule {
         }
     }
 
-    /// Plays it to the correct system, or with a bug planted.
+    /// Runs the schedule against the correct system or a mutant.
     ///
     /// # Errors
-    /// If there is no such system, setting or bug, or if the schedule does not come to where it expects to be.
+    /// If the system, a setting or the mutant is unknown, or an expectation in the schedule is not met.
     pub fn play(&self, mutant: Option<&str>) -> Result<ScheduleOutcome, ConfigError> {
         with_system!(&*self.system, R => play::<R>(self, mutant))
             .unwrap_or_else(|| Err(systems::unknown_system(&self.system)))

@@ -1,22 +1,21 @@
-//! Everything that can happen to a tiny cluster, tried.
+//! Explicit-state model checking of a very small cluster.
 //!
-//! [`explore`] walks every state that two or three nodes of a bundled system can reach within [`Bounds`]: every order
-//! of messages, timers, requests, fsyncs and crashes. It walks the code that ships, not a model of it. Invariants are
-//! checked in every step, and what clients saw is checked for linearizability in every state. The walk is breadth
-//! first, so that a violation comes with a path of as few steps as any.
+//! [`explore`] visits every state that two or three nodes of a bundled system can reach within [`Bounds`], under every
+//! order of messages, timers, requests, fsyncs and crashes. It runs the real implementation, not a model of it.
+//! Invariants are checked at every step, and the client history is checked for linearizability in every state. The
+//! search is breadth-first, so a counterexample is as short as possible.
 //!
-//! **What a state is.** Each node (the replica, its disk, its timers, what it did before), the messages on their way
-//! to each node, what the nodes did together as far as invariants ask, what clients saw, and what of the bounds is
-//! used up. Each of these is kept once and known by a number, and what follows when something happens to a node is
-//! computed once for each state of *that node*: so a state of the cluster is a few words, a step is a few look-ups,
-//! and the replica's code runs rarely.
+//! **States.** A state consists of each node (replica, disk, timers and history), the messages in flight to each node,
+//! the cluster history that invariants need, the client history, and the part of the bounds that is used up. Each
+//! component is interned, and a transition is computed once per state of *the node that it affects*. A cluster state is
+//! therefore a few machine words, a step is a few table lookups, and the replica code rarely runs.
 //!
-//! **What is left out.** Time stands still: a timer may run out at any moment, as often as the bounds allow, and
-//! what depends on the passing of time (PreVote, leases, slow state machines, requests that wait too long) is off.
-//! Chance is fixed. A message that is lost is one that never arrives, and a node that is down is one to which
-//! nothing happens: neither needs a step. A step that changes nothing is not taken. Client answers arrive at once,
-//! which is the strictest real-time order that a client can have seen. An fsync makes everything durable that was
-//! written; a crash keeps any prefix of the rest.
+//! **Abstractions.** Time does not advance: a timer may fire at any point, as often as the bounds allow, and features
+//! that depend on elapsed time (PreVote, leases, slow state machines, request timeouts) are off. The nodes' random
+//! choices are fixed. A lost message is one that is never delivered, and a stopped node is one that is never scheduled,
+//! so neither needs a step. Steps that change nothing are skipped. Responses reach clients immediately, which gives the
+//! strictest real-time order that a client could observe. An fsync makes all earlier writes durable, and a crash keeps
+//! any prefix of the others.
 
 mod bounds;
 mod clients;
@@ -50,24 +49,24 @@ use tables::{Asymmetric, node_id};
 pub struct Exploration {
     /// The system's name: `raft`.
     pub system: String,
-    /// The planted bug, without the system's name: `double-vote`.
+    /// The mutant, without the system prefix: `double-vote`.
     pub mutant: Option<String>,
-    /// The system's own options.
+    /// The system's settings.
     pub settings: BTreeMap<String, String>,
-    /// How far to go.
+    /// The bounds of the search.
     pub bounds: Bounds,
     /// Treat states that differ only in the names of nodes as one.
     pub symmetry: bool,
-    /// Look only at what clients see, not at the protocol's invariants.
+    /// Check only the client history, not the protocol's invariants.
     #[serde(default)]
     pub black_box: bool,
-    /// Remember what follows from what. Without, everything is computed each time: only for comparing.
+    /// Memoise transitions. Turning this off recomputes each one, which is useful only for comparison.
     pub memo: bool,
     /// When to stop.
     pub limits: Limits,
 }
 
-/// When an exploration stops although there is more.
+/// Resource limits that stop an exploration early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// The number of states seen.
@@ -87,7 +86,7 @@ impl Default for Limits {
 }
 
 impl Exploration {
-    /// The correct system within these bounds.
+    /// An exploration of the correct system within these bounds.
     pub fn new(system: &str, bounds: Bounds) -> Self {
         Exploration {
             system: system.to_owned(),
@@ -102,60 +101,60 @@ impl Exploration {
     }
 }
 
-/// How far an exploration is.
+/// The progress of an exploration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExploreProgress {
     /// Distinct states; with symmetry, those that differ only in the names of nodes count as one.
     pub states: u64,
-    /// Steps taken, those that led to states seen before included.
+    /// Transitions taken, including those to states that were already visited.
     pub steps: u64,
-    /// Steps from the first state to the last one that was left.
+    /// The depth of the last state that was expanded.
     pub depth: u32,
     /// Bytes that are allocated for states and tables.
     pub bytes: u64,
-    /// Distinct parts that the states are made of.
+    /// The numbers of distinct state components.
     pub distinct: DistinctCounts,
 }
 
-/// How many distinct things of each kind there are.
+/// The number of distinct state components of each kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DistinctCounts {
     /// States of one node.
     pub nodes: usize,
     /// Messages.
     pub messages: usize,
-    /// Sets of messages on their way to one node.
+    /// Sets of messages in flight to one node.
     pub inboxes: usize,
     /// Steps of one node that were computed.
     pub steps: usize,
-    /// Pasts of the cluster, as far as invariants ask.
+    /// Cluster histories, as far as invariants need them.
     pub pasts: usize,
-    /// Histories of the clients.
+    /// Client histories.
     pub histories: usize,
 }
 
 /// The result of an exploration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExploreResult {
-    /// How far it came.
+    /// The final progress counters.
     #[serde(flatten)]
     pub seen: ExploreProgress,
-    /// Whether everything within the bounds was seen.
+    /// Whether every state within the bounds was visited.
     pub exhausted: bool,
-    /// The number of states if those that differ only in the names of nodes are counted apart.
+    /// The number of states without symmetry reduction.
     pub unfolded: u64,
-    /// A violation with a path of as few steps as any, if there is one.
+    /// A shortest counterexample, if there is one.
     pub violation: Option<ViolationPath>,
 }
 
-/// A violation, and how it comes about.
+/// A violation and the path that leads to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ViolationPath {
     /// The property: `R-I1`, or `linearizability`.
     pub property: String,
-    /// The observation.
+    /// A description of the violation.
     pub what: String,
-    /// Every step, in words.
+    /// A description of each step.
     pub steps: Vec<String>,
 }
 
@@ -168,12 +167,12 @@ enum BrokenProperty {
     History(u32),
 }
 
-/// Walks everything within the bounds, until something is broken or a limit is reached. `watch` is told now and then
-/// how far the walk is, and says whether to go on.
+/// Explores all states within the bounds, until it finds a violation or reaches a limit. `watch` is called periodically
+/// with the progress and returns whether to continue.
 ///
 /// # Errors
-/// If the exploration cannot be carried out: an unknown system, setting or mutant, bounds that are too large, a
-/// setting that depends on time, or symmetry where the system has none.
+/// If the system, a setting or the mutant is unknown, a bound is too large, a setting depends on time, or symmetry is
+/// requested for an asymmetric system.
 pub fn explore(
     exploration: &Exploration,
     watch: &mut dyn FnMut(&ExploreProgress) -> bool,
@@ -182,7 +181,7 @@ pub fn explore(
     match &*exploration.system {
         Raft::NAME => walk::<Raft>(exploration, watch),
         other => Err(ConfigError(format!(
-            "{other} cannot be explored: nothing says which of its states are the same; `raft` can"
+            "cannot explore {other}: only `raft` supports state comparison"
         ))),
     }
 }
@@ -204,7 +203,7 @@ fn walk<R: Explored>(
     <R as perjury_systems::Replica>::validate(&cluster)?;
     if R::FIFO {
         return Err(ConfigError(format!(
-            "{} needs links that keep the order of messages, and an exploration has none",
+            "cannot explore {}: it needs FIFO links, which the explorer does not model",
             R::NAME
         )));
     }
@@ -253,7 +252,7 @@ fn build_violation<R: Explored>(search: &mut StateSearch<R>, last: u32) -> Resul
         }
         None => {
             return Err(Asymmetric(
-                "the last step breaks nothing when it is walked again".into(),
+                "the violation did not recur when the last step was replayed".into(),
             ));
         }
     };

@@ -1,4 +1,4 @@
-//! A run in words: what was violated, and what the protocol did and what broke on the way there.
+//! Prints a run as a counterexample: the violation, then the protocol steps and faults that led to it.
 
 mod proof;
 
@@ -30,7 +30,7 @@ const MAX_TRANSACTION_STEPS: usize = 20;
 /// The most kinds of omitted lines that are counted apart.
 const MAX_KINDS: usize = 5;
 
-/// One sentence of a story.
+/// One line of a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sentence {
     /// When, in nanoseconds since the start.
@@ -52,7 +52,8 @@ impl From<&TranscriptLine> for Sentence {
     }
 }
 
-/// Tells a run in so many sentences at most: what was violated, and then what led there, in order. What is left out is counted.
+/// Describes a run in at most `most` lines: the violations, then the steps that led to them, in order. Omitted steps
+/// are counted.
 ///
 /// # Errors
 /// If the setup cannot be run.
@@ -97,7 +98,7 @@ pub fn story(setup: &Setup, invariants: bool, most: usize) -> Result<Vec<Sentenc
     Ok(story)
 }
 
-/// The steps that prove a breach, of the lines of a run up to it.
+/// Selects the steps that prove an invariant violation from the transcript up to it.
 pub fn prove_breach(system: &str, lines: &[TranscriptLine], breach: &Breach) -> Vec<Sentence> {
     let places = select_steps(system, lines, breach);
     places
@@ -200,7 +201,7 @@ fn select_transaction(lines: &[TranscriptLine], transaction: &str) -> BTreeSet<u
     places.into_iter().collect()
 }
 
-/// `left out: 299 requested, 22 voted`.
+/// `omitted: 299 requested, 22 voted`.
 fn count_omitted(lines: &[TranscriptLine], kept: &BTreeSet<usize>) -> Option<String> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     let omitted = (0..lines.len()).filter(|place| !kept.contains(place));
@@ -216,7 +217,7 @@ fn count_omitted(lines: &[TranscriptLine], kept: &BTreeSet<usize>) -> Option<Str
         .iter()
         .map(|(kind, count)| format!("{count} {}", spell_out(kind)))
         .collect();
-    (!parts.is_empty()).then(|| format!("left out: {}", parts.join(", ")))
+    (!parts.is_empty()).then(|| format!("omitted: {}", parts.join(", ")))
 }
 
 /// The faults and phases that the runner reported, in order.

@@ -1,4 +1,4 @@
-//! Chooses the few steps that prove the breach of an invariant, by the values that they share with the breaking ones.
+//! Selects the few steps that prove an invariant violation, by the values that they share with the violating steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ const MAX_STEPS: usize = 8;
 /// Of these, the most that are of the breaking event.
 const MAX_BREACH_STEPS: usize = 3;
 
-/// The most steps before the breach that are looked at.
+/// The maximum number of steps before the violation that are examined.
 pub const MAX_LOOKBACK: usize = 100_000;
 
 /// A value that more steps name says nothing of any one of them.

@@ -1,7 +1,7 @@
-//! In which order messages arrive: as their latencies have it, in a random order, or by priorities.
+//! The order of message delivery: by link latency, at random, or by priority.
 //!
-//! A scheduler only chooses how long each message is under way; loss, cuts and clogs are as they are. So every order that
-//! it makes is one that an asynchronous network could have made.
+//! A scheduler only chooses each message's delay, and does not affect loss, partitions or clogged links. Every order
+//! that it produces is therefore possible in an asynchronous network.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -31,15 +31,15 @@ const LOST_PRIORITY_WAIT: u64 = 250 * MILLISECOND;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Scheduler {
-    /// The links' latencies.
+    /// Messages arrive according to the links' latencies.
     #[default]
     Timed,
-    /// Chance: of everything that is under way, each message is as likely as any other to arrive next (waiting times
-    /// are exponential with one mean).
+    /// Every message in flight is equally likely to arrive next: delays are exponentially distributed with a common mean.
     Random,
-    /// Priorities of causal chains of messages, of which as many as are given here fall to the lowest at random messages
-    /// (Ozkan et al., Randomized Testing of Distributed Systems with Probabilistic Guarantees, OOPSLA 2018). A priority
-    /// is a wait here and not an absolute precedence, since timers go on meanwhile.
+    /// Probabilistic concurrency testing: causal chains of messages have priorities, and at this many random messages a
+    /// chain drops to the lowest priority (Ozkan et al., Randomized Testing of Distributed Systems with Probabilistic
+    /// Guarantees, OOPSLA 2018). A priority is implemented as a delay, not as strict precedence, because timers keep
+    /// running.
     Pct(u32),
 }
 
@@ -57,8 +57,10 @@ impl FromStr for Scheduler {
             Some(("pct", changes)) => changes
                 .parse()
                 .map(Scheduler::Pct)
-                .map_err(|_| format!("{changes:?} is not a number of changes of priority")),
-            _ => Err(format!("{name:?} is none of timed, random, pct and pct:CHANGES")),
+                .map_err(|_| format!("{changes:?} is not a number of priority changes")),
+            _ => Err(format!(
+                "unknown scheduler {name:?}; expected one of: timed, random, pct, pct:CHANGES"
+            )),
         }
     }
 }
@@ -74,7 +76,7 @@ impl fmt::Display for Scheduler {
 }
 
 impl Scheduler {
-    /// Whether it is the one that is meant where nothing is said.
+    /// Whether this is the default scheduler.
     pub fn is_timed(&self) -> bool {
         *self == Scheduler::Timed
     }

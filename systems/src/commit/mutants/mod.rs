@@ -1,4 +1,4 @@
-//! Planted bugs: each replaces exactly one rule by a realistic mistake.
+//! Mutants: each replaces exactly one rule with a realistic bug.
 
 use super::rules::{self, Rules, Swap};
 use super::settings::Scheme;
@@ -12,7 +12,7 @@ pub mod three_phase;
 pub mod two_phase;
 
 impl Scheme {
-    /// Its planted bugs.
+    /// The scheme's mutants.
     pub const fn mutants(self) -> &'static [MutantInfo] {
         match self {
             Scheme::TwoPhase => two_phase::MUTANTS,

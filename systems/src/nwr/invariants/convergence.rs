@@ -1,8 +1,6 @@
-//! Q-I5: when nothing is asked any more, replicas of a key come to hold the same, and what was kept for one that was silent
-//! gets there.
+//! Q-I5: once requests stop, the replicas of a key converge and all hints are delivered.
 //!
-//! Replicas agree in the end where they compare themselves with each other; without that they may differ for ever, but for
-//! what somebody keeps for them.
+//! Convergence requires anti-entropy. Without it, replicas may differ forever, except for the writes that are held as hints.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -133,7 +131,7 @@ impl Convergence {
                                 describe_version(newest_tag(cell)),
                                 describe_version(newest_tag(&held)),
                             );
-                            let what = format!("it holds {mine} of {key}, and {other} holds {theirs}");
+                            let what = format!("it has {mine} of {key}, but {other} has {theirs}");
                             return Err(Breach::new(NAME, *node, what));
                         }
                     }
@@ -154,7 +152,7 @@ impl Convergence {
                 forgotten < Some(&kept.tag) && siblings.lacks_version(&kept.key, &held, kept.tag);
             if replica.replicas(&kept.key).contains(&kept.replica) && is_missing {
                 let what = format!(
-                    "{keeper} kept {} of {} for it, and it holds {}",
+                    "{keeper} kept {} of {} as a hint for it, but it has {}",
                     kept.tag,
                     kept.key,
                     describe_version(newest_tag(&held))

@@ -1,4 +1,4 @@
-//! Q-I3: what a coordinator counts as stored is durable at that replica, or was before it lost its disk.
+//! Q-I3: a write that a coordinator counts as stored is durable at that replica, or was before the replica lost its disk.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::api::Tag;
 use crate::replica::{Lsn, NodeId};
 use crate::skeleton::Unsynced;
 
-pub(super) const NAME: (&str, &str) = ("Q-I3", "what is acknowledged is durable");
+pub(super) const NAME: (&str, &str) = ("Q-I3", "acknowledged writes are durable");
 
 /// The durable versions of each node.
 #[derive(Clone, Debug, Default)]

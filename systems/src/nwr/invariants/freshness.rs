@@ -1,10 +1,10 @@
-//! Q-I4 in real time: an operation that begins when another one is over sees what that one did.
+//! Q-I4 in real time: an operation sees the effects of every operation that completed before it began.
 //!
-//! With W + R > N a read returns nothing older than the newest write that was over when it began, and a write is newer than
-//! that; where reads are atomic, the same goes for what reads returned.
+//! With W + R > N, a read returns nothing older than the newest write that completed before it began, and a write gets
+//! a newer version than that. With atomic reads, the same holds for the versions that earlier reads returned.
 //!
-//! What clients asked for is known only where they are watched, too: the cluster's settings say it, and not what its nodes make
-//! of it.
+//! The required quorum sizes are taken from the cluster's settings, not from what the nodes report. They are known only
+//! in runs where the clients are observed too.
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ impl Freshness {
             let asked = if *kind == OperationKind::Read { r } else { w };
             if usize::from(*need) < asked {
                 return Err(format!(
-                    "an operation on {key} was content with {need} replicas where {asked} had to answer"
+                    "an operation on {key} required only {need} replicas instead of {asked}"
                 ));
             }
         }
@@ -93,7 +93,7 @@ impl Freshness {
                         "was given"
                     };
                     return Err(format!(
-                        "an operation on {key} {did} {}, though {} was done before it began",
+                        "an operation on {key} {did} {}, although {} completed before it began",
                         tag.map_or("nothing".to_owned(), |tag| tag.to_string()),
                         floor
                     ));

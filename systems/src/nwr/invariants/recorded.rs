@@ -1,4 +1,4 @@
-//! The invariants that traces alone decide: Q-I1, Q-I2, Q-I4 without real time, H-I1, H-I5.
+//! The invariants that need only traces: Q-I1, Q-I2, Q-I4 without real time, H-I1, H-I5.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use crate::api::Tag;
 use crate::invariants::{Breach, Judge};
 use crate::replica::{Cluster, NodeId};
 
-pub(super) const MONOTONE: (&str, &str) = ("Q-I1", "versions of a replica never fall");
+pub(super) const MONOTONE: (&str, &str) = ("Q-I1", "a replica's versions never decrease");
 const FUNCTION: (&str, &str) = ("Q-I2", "a version has one value");
 pub(super) const QUORUM: (&str, &str) = ("Q-I4", "quorums");
-const PLACEMENT: (&str, &str) = ("H-I1", "the same members place a key alike");
-const OWN_VIEW: (&str, &str) = ("H-I8", "requests of the own view only");
+const PLACEMENT: (&str, &str) = ("H-I1", "the same members give the same placement");
+const OWN_VIEW: (&str, &str) = ("H-I8", "only requests of the current view");
 const DISTINCT: (&str, &str) = ("H-I5", "replicas are distinct nodes");
 
 /// The steps that nodes recorded so far.
@@ -34,7 +34,7 @@ pub struct RecordedSteps {
 }
 
 impl RecordedSteps {
-    /// Nothing was recorded yet.
+    /// Creates the checker for a cluster that has not started.
     pub fn new(settings: Settings) -> Self {
         RecordedSteps {
             settings,
@@ -49,7 +49,7 @@ impl RecordedSteps {
         self.settings.versions != Versioning::Vector
     }
 
-    /// What a node holds may have been lost with the end of its log.
+    /// Records that a node stopped, and may have lost the end of its log.
     pub fn on_stopped(&mut self, node: NodeId) {
         self.held.remove(&node);
     }
@@ -59,10 +59,10 @@ impl RecordedSteps {
         self.held.remove(&node);
     }
 
-    /// Takes in what a node recorded.
+    /// Checks the next trace of a node.
     ///
     /// # Errors
-    /// The first invariant found broken.
+    /// The first invariant violation found.
     pub fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
         match trace {
@@ -116,7 +116,7 @@ impl RecordedSteps {
         let held = self.held.entry(node).or_default();
         match held.insert(Arc::clone(key), newest) {
             Some(before) if before > newest => {
-                let what = format!("its version of {key} fell from {} to {}", before, newest);
+                let what = format!("its version of {key} decreased from {} to {}", before, newest);
                 Err(Breach::new(MONOTONE, node, what))
             }
             _ => Ok(()),
@@ -185,7 +185,7 @@ impl RecordedSteps {
             let among = counted.iter().filter(|node| sloppy || set.contains(node)).count();
             if among < usize::from(*need) {
                 return Err(format!(
-                    "an operation on {key} was done with {among} of {} where {need} are needed",
+                    "an operation on {key} completed with {among} of {}, but {need} are needed",
                     names(set)
                 ));
             }
@@ -196,7 +196,7 @@ impl RecordedSteps {
         let newest = answers.iter().filter_map(|(_, tag)| *tag).max();
         if newest != *tag {
             return Err(format!(
-                "a read of {key} returned {}, and the newest answer was {}",
+                "a read of {key} returned {}, but the newest response was {}",
                 tag.map_or("nothing".to_owned(), |tag| tag.to_string()),
                 newest.map_or("nothing".to_owned(), |tag| tag.to_string())
             ));
@@ -249,13 +249,13 @@ fn names(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Judges the recorded traces of processes: the newest version of a node may be lost with a kill, so Q-I1 is judged within an
+/// Checks the traces of real processes. A kill may lose a node's newest version, so Q-I1 is checked only within an
 /// incarnation.
 #[derive(Clone, Debug)]
 pub struct TraceJudge(RecordedSteps);
 
 impl TraceJudge {
-    /// A cluster that has not started.
+    /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
         TraceJudge(RecordedSteps::new(
             Settings::parse(&cluster.settings).unwrap_or_default(),

@@ -1,6 +1,6 @@
-//! Q-I1 across restarts and changes of the members: what was durable is still there, or something newer.
+//! Q-I1 across restarts and membership changes: every durable version, or a newer one, is still present.
 //!
-//! What it had let go of is not looked for: the record of that may have been lost, or not.
+//! Keys that the node had dropped are not checked, because the record of dropping them may or may not have survived.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,7 +98,7 @@ impl Restarts {
             let held = nwr.stored_cell(key);
             if let Some(tag) = tags.iter().find(|tag| siblings.lacks_version(key, &held, **tag)) {
                 return Err(format!(
-                    "{when} its version of {key} had fallen from {} to {}",
+                    "{when}, its version of {key} had decreased from {} to {}",
                     tag,
                     newest_tag(&held).map_or("nothing".to_owned(), |tag| tag.to_string())
                 ));

@@ -1,7 +1,7 @@
-//! Q-I6: a version that was acknowledged goes from a replica only when another one takes its place that knew of it.
+//! Q-I6: an acknowledged version leaves a replica only when a version that causally follows it replaces it.
 //!
-//! What knew of what is taken from what coordinators say that they read, not from version vectors: a vector that is wrong
-//! claims to include what nobody read.
+//! Causality is derived from the versions that coordinators report having read, not from version vectors, because a
+//! wrong vector can claim to include versions that were never read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -88,7 +88,7 @@ impl Siblings {
                     let held = self.held.get(replica).and_then(|keys| keys.get(key));
                     if held.is_some_and(|held| !self.descends_from(key, held, *tag)) {
                         return Err(format!(
-                            "{} of {key} is done, and {replica}, which counts for it, neither holds it nor what knew of it",
+                            "{} of {key} completed, but {replica}, which was counted for it, has neither it nor a successor",
                             tag
                         ));
                     }
@@ -121,7 +121,10 @@ impl Siblings {
                         && !self.descends_from(key, &now, *tag)
                 });
                 if let Some(lost) = lost {
-                    let what = format!("{} of {key} was acknowledged, and went without a trace", lost);
+                    let what = format!(
+                        "{} of {key} was acknowledged, then dropped without a successor",
+                        lost
+                    );
                     return Err(what);
                 }
             }

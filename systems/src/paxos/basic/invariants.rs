@@ -1,8 +1,8 @@
-//! The invariants: agreement, validity, one value per ballot, acceptors that keep their word, proposals
-//! that a quorum shows to be safe, and learners that know only what is chosen.
+//! The invariants: agreement, validity, one value per ballot, acceptors keep their promises, only safe values are
+//! proposed, and only chosen values are learned.
 //!
-//! [`Invariants`] watches a cluster from outside, across restarts; a promise or a vote counts once it is durable.
-//! [`TraceJudge`] judges what traces alone decide, for runs of real processes.
+//! [`Invariants`] observes a cluster from outside, across restarts. A promise or vote counts once it is durable.
+//! [`TraceJudge`] checks the invariants that need only traces, so it also works for real processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ struct Commitments {
 /// An acceptor's statement, which counts once it is durable: a promise, or a vote for a value.
 type Said = (Key, Ballot, Option<u64>);
 
-/// Watches a cluster.
+/// Checks a cluster's invariants.
 #[derive(Clone, Debug)]
 pub struct Invariants {
     acceptors: BTreeSet<NodeId>,
@@ -83,7 +83,7 @@ impl invariants::Invariants<BasicPaxos> for Invariants {
 }
 
 impl Invariants {
-    /// A cluster that has not started; `acceptors` are its members.
+    /// Creates the checker for a cluster of `acceptors` that has not started.
     pub fn new(acceptors: &[NodeId]) -> Self {
         Invariants {
             acceptors: acceptors.iter().copied().collect(),
@@ -137,14 +137,17 @@ impl Invariants {
                 {
                     let promised = acceptor.promised;
                     let what =
-                        format!("it accepted in {ballot} for {key}, and goes by its promise of {promised}");
+                        format!("it accepted in {ballot} for {key}, but its promise is still {promised}");
                     return Err((ACCEPTORS, what));
                 }
                 Ok(())
             }
             Trace::Proposed { key, ballot, value } => {
                 if !self.requested.get(key).is_some_and(|some| some.contains(value)) {
-                    return Err((VALIDITY, format!("it proposes for {key} what no client wants")));
+                    return Err((
+                        VALIDITY,
+                        format!("it proposes a value for {key} that no client requested"),
+                    ));
                 }
                 self.ledger.check_proposed(key, *ballot, *value)?;
                 let words = self.durable.get(key).into_iter().flatten();
@@ -219,7 +222,7 @@ impl Invariants {
                 .map_or(Ballot::NONE, |(ballot, _)| *ballot);
             if known.promised < word.promised || voted < word.voted {
                 let what = format!(
-                    "it had promised {} for {key} and voted in {}, and came back with {} and {voted}",
+                    "it had promised {} for {key} and voted in {}, but restarted with {} and {voted}",
                     word.promised, word.voted, known.promised
                 );
                 return Err((ACCEPTORS, what));
@@ -229,7 +232,7 @@ impl Invariants {
     }
 }
 
-/// Judges recorded traces.
+/// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
 pub struct TraceJudge {
     requested: BTreeSet<(Key, u64)>,
@@ -263,7 +266,7 @@ impl Judge<Trace> for TraceJudge {
             Trace::Learned { key, value } => {
                 let (earlier, known) = *self.learned.entry(key.clone()).or_insert((node, *value));
                 if known != *value {
-                    let what = format!("it learned another value for {key} than {earlier}");
+                    let what = format!("it learned a different value for {key} than {earlier}");
                     return Err(Breach::new(AGREEMENT, node, what));
                 }
             }
@@ -275,7 +278,7 @@ impl Judge<Trace> for TraceJudge {
     fn finish(&mut self) -> Result<(), Breach> {
         for (key, (node, value)) in &self.learned {
             if !self.requested.contains(&(key.clone(), *value)) {
-                let what = format!("it learned for {key} what no client wanted");
+                let what = format!("it learned a value for {key} that no client requested");
                 return Err(Breach::new(VALIDITY, *node, what));
             }
             let ballots = self.voters.get(&(key.clone(), *value));

@@ -1,8 +1,8 @@
 //! R-I5, state-machine safety: "if a server has applied a log entry at a given index to its state machine, no other
 //! server will ever apply a different log entry for the same index" (paper §5.4.3, figure 3).
 //!
-//! The oracle is the one log that is committed. Leaders that commit by counting write it; every commit, every
-//! application and every acknowledgement must agree with it.
+//! The oracle is a single committed log, which is extended when a leader commits by counting replicas. Every commit,
+//! applied entry and acknowledgement must agree with it.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -29,7 +29,7 @@ pub struct CommittedEntry {
     pub digest: u64,
     /// The term of the leader that committed it first.
     pub commit_term: Term,
-    /// The configuration under which it was.
+    /// The configuration under which it was committed.
     pub config: Arc<Config>,
 }
 
@@ -49,18 +49,18 @@ impl Hash for CommittedLog {
 }
 
 impl CommittedLog {
-    /// The committed entry at a place.
+    /// The committed entry at an index.
     pub fn get(&self, index: Index) -> Option<&CommittedEntry> {
         let offset = usize::try_from(index.checked_sub(1)?).ok()?;
         self.entries.get(offset)?.as_ref()
     }
 
-    /// The last place that is committed.
+    /// The last committed index.
     pub fn last(&self) -> Index {
         self.entries.len() as u64
     }
 
-    /// The committed entries after a place.
+    /// The committed entries after an index.
     pub fn committed_after(&self, index: Index) -> impl Iterator<Item = (Index, &CommittedEntry)> {
         let offset =
             usize::try_from(index).map_or(self.entries.len(), |offset| offset.min(self.entries.len()));
@@ -159,14 +159,14 @@ impl CommittedLog {
         let Position { term, index } = at;
         match self.get(index) {
             None => Err(format!(
-                "{what} the entry at {index} of term {term}, which nobody has committed"
+                "{what} the entry at {index} of term {term}, which is not committed"
             )),
             Some(known) if known.term != term => Err(format!(
-                "{what} the entry at {index} of term {term}; committed is the one of term {}",
+                "{what} the entry at {index} of term {term}, but the committed entry has term {}",
                 known.term
             )),
             Some(known) if digest.is_some_and(|digest| digest != known.digest) => Err(format!(
-                "{what} another payload at {index} than the committed one of term {term}"
+                "{what} a payload at {index} that differs from the committed one of term {term}"
             )),
             Some(_) => Ok(()),
         }

@@ -1,5 +1,5 @@
-//! The invariants that traces alone decide, for runs whose nodes cannot be looked into: R-I1, R-I5, R-I7, R-I9,
-//! R-I12, R-I13. Traces come in the order of each node; how nodes interleave does not matter.
+//! The invariants that need only traces, for runs whose node state cannot be inspected: R-I1, R-I5, R-I7, R-I9, R-I12,
+//! R-I13. Each node's traces must be in order; the interleaving of nodes does not matter.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::invariants::{Breach, Judge};
 use crate::raft::types::{Index, Term, Trace};
 use crate::replica::{NodeId, Status};
 
-/// Judges recorded traces.
+/// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
 pub struct TraceJudge {
     election_safety: election_safety::ElectionSafety,
@@ -78,19 +78,22 @@ impl Judge<Trace> for TraceJudge {
 }
 
 impl TraceJudge {
-    /// Takes in a node's status, in the order in which that node gave them; traces in between are not needed.
+    /// Checks a node's next status. The traces between two statuses are not needed.
     ///
     /// # Errors
-    /// R-I7 if the node's term fell without a restart, or R-I8 if it applied more than it knows to be committed.
+    /// R-I7 if the node's term decreased without a restart, or R-I8 if its applied index exceeds its commit index.
     pub fn status(&mut self, status: &Status) -> Result<(), Breach> {
         let node = status.node;
         let earlier = self.terms.insert(node, status.term).unwrap_or(0);
         if status.term < earlier {
-            let what = format!("its term fell from {earlier} to {}", status.term);
+            let what = format!("its term decreased from {earlier} to {}", status.term);
             return Err(Breach::new(votes::NAME, node, what));
         }
         if status.applied > status.committed {
-            let what = format!("it applied {} of {} committed", status.applied, status.committed);
+            let what = format!(
+                "it applied {}, but its commit index is {}",
+                status.applied, status.committed
+            );
             return Err(Breach::new(super::monotone::NAME, node, what));
         }
         Ok(())
@@ -105,10 +108,10 @@ impl TraceJudge {
         match self.cast.after(voter, term, candidate) {
             None => Ok(()),
             Some(None) => Err(format!(
-                "{voter} forgot its vote for {candidate} in term {term}, which had counted"
+                "{voter} forgot its vote for {candidate} in term {term}, which had been counted"
             )),
             Some(Some(other)) => Err(format!(
-                "{voter} voted for {other} in term {term} after its vote for {candidate}, which counted"
+                "{voter} voted for {other} in term {term} after its vote for {candidate} had been counted"
             )),
         }
     }

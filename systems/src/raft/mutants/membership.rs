@@ -1,32 +1,32 @@
-//! Mistakes about changing the members.
+//! Mutants of membership changes.
 
 crate::skeleton::rules::planted_bugs! { "raft":
     R78 core Medium "direct-switch": "changes several voters in one step",
         source: "paper §6, figure 10",
         test: "append" under "membership,partition" at "members",
-        finding: "two leaders of one term (R-I1), a commit without a majority (R-I6)",
+        finding: "two leaders in one term (R-I1), a commit without a majority (R-I6)",
         mistake: MaySwitchDirectly(|_, _| true);
-    R79 core Medium "joint-checks-new-majority-only": "while the configuration is joint, asks the new majority only",
+    R79 core Medium "joint-checks-new-majority-only": "requires only the new majority during joint consensus",
         source: "openraft 6c0ccaf3 and beb0302b",
         test: "append" under "membership,partition" at "members",
-        finding: "two leaders of one term (R-I1), a commit without a majority (R-I6)",
+        finding: "two leaders in one term (R-I1), a commit without a majority (R-I6)",
         mistake: JointAgrees(|_, incoming| incoming);
     R80 core Hard "single-change-before-term-commit": "changes the members before an entry of its term is committed",
         source: "Ongaro, raft-dev, 2015",
         test: "append" under "membership,partition-flapping" at "members" with "membership=single", "prevote=off",
-        finding: "two leaders of one term (R-I1), a leader without committed entries (R-I4)",
+        finding: "two leaders in one term (R-I1), a leader without committed entries (R-I4)",
         mistake: MayChangeMembers(|_| true);
-    R82 core Medium "truncated-config-not-rolled-back": "keeps a configuration in force whose entry was removed",
+    R82 core Medium "truncated-config-not-rolled-back": "keeps using a configuration after its entry was truncated",
         source: "thesis §4.1; openraft c8fccb22; RedisRaft #17",
         test: "append" under "membership,partition-leader" at "members",
-        finding: "a configuration that is not the log's (R-I10), two leaders of one term (R-I1)",
+        finding: "a configuration that is not in the log (R-I10), two leaders in one term (R-I1)",
         mistake: ConfigSurvives(|_, _| true);
-    R83 more Medium "removed-leader-counts-itself": "as leader counts itself where it is not a voter",
+    R83 more Medium "removed-leader-counts-itself": "as leader, counts itself although it is not a voter",
         source: "thesis §4.2.2",
         test: "append" under "membership,partition-leader" at "members",
         finding: "a commit without a majority (R-I6)",
         mistake: AbsentLeaderCounts(|| true);
-    R84 more Medium "new-voter-without-catchup": "makes a learner a voter before it has caught up",
+    R84 more Medium "new-voter-without-catchup": "promotes a learner before it has caught up",
         source: "thesis §4.2.1; camunda #58905",
         test: "register" under "membership,kill",
         finding: "nothing commits until the new voter has the log (availability)",

@@ -1,9 +1,9 @@
-//! The one history that is committed: Z-I2, the committed transactions of every node are a prefix of it; Z-I3, it holds
-//! what leaders proposed, in the order of epochs and within each in theirs; Z-I5, every established epoch begins with
-//! all that earlier ones committed (paper §III-A and §V).
+//! The invariants of the committed history (paper §III-A and §V). Z-I2: every node's committed transactions are a
+//! prefix of it. Z-I3: it holds the leaders' proposals, ordered by epoch and then in proposal order. Z-I5: every
+//! established epoch begins with all transactions that earlier epochs committed.
 //!
-//! "Earlier" is the epoch of the leader that committed it, not that of the transaction, and not the moment: a leader of
-//! an older epoch may learn late that a quorum has adopted its history.
+//! "Earlier" refers to the epoch of the leader that committed a transaction, not to the transaction's epoch or to real
+//! time: a leader of an older epoch may learn late that a quorum has adopted its history.
 
 use rustc_hash::FxHashMap;
 
@@ -79,9 +79,7 @@ impl CommittedLog {
 
     pub(super) fn check_proposal(&mut self, node: NodeId, zxid: Zxid, digest: u64) -> Result<(), String> {
         if zxid.counter == 0 {
-            return Err(format!(
-                "it proposed {zxid}, which is no transaction's identifier"
-            ));
+            return Err(format!("it proposed {zxid}, which is not a valid transaction ID"));
         }
         match self.proposed.insert(zxid, (node, digest)) {
             Some((earlier, _)) => Err(format!("{earlier} and {node} both proposed {zxid}")),
@@ -146,7 +144,7 @@ impl CommittedLog {
                 && *proposed != digest
             {
                 return Err(format!(
-                    "it committed another transaction as {zxid} than was proposed"
+                    "it committed a transaction as {zxid} that differs from the proposed one"
                 ));
             }
             self.txns.push(CommittedTxn { zxid, digest, epoch });
@@ -163,9 +161,9 @@ impl CommittedLog {
 
     fn relied_on(&self, zxid: Zxid, digest: u64) -> Result<(), String> {
         match self.index_of(zxid).map(|place| self.txns[place]) {
-            None => Err(format!("it relied on {zxid}, which nobody has committed")),
+            None => Err(format!("it relied on {zxid}, which is not committed")),
             Some(known) if known.digest != digest => Err(format!(
-                "it relied on another transaction as {zxid} than is committed"
+                "it relied on a transaction {zxid} that differs from the committed one"
             )),
             Some(_) => Ok(()),
         }

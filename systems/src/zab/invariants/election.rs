@@ -1,6 +1,6 @@
-//! Z-I9: the order of votes is total; a node looks no further only with a quorum of equal votes of voters, cast in that
-//! round, or with a quorum that follows a leader which says that it leads; and whom a quorum elects is not behind any of
-//! its voters at the time of the vote (Medeiros §3.3).
+//! Z-I9: votes are totally ordered. A node ends an election only with a quorum of equal votes cast by voters in that
+//! round, or with a quorum that follows a leader that confirms its leadership. The elected node is not behind any of
+//! its voters at the time of their vote (Medeiros §3.3).
 
 use std::collections::BTreeSet;
 
@@ -98,12 +98,12 @@ fn check_quorum(agree: &BTreeSet<NodeId>, voters: &[NodeId], confirmed: bool) ->
     let count = agree.iter().filter(|node| voters.contains(node)).count();
     if count <= voters.len() / 2 {
         return Err(format!(
-            "it looks no further with {count} of {} votes",
+            "it ended the election with {count} of {} votes",
             voters.len()
         ));
     }
     if !confirmed {
-        return Err("it joins a leader that has not said that it leads".to_owned());
+        return Err("it joined a leader that has not confirmed its leadership".to_owned());
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! The invariants that traces alone decide, for runs whose nodes cannot be looked into. Traces come in the order of
-//! each node; how nodes interleave does not matter.
+//! The invariants that need only traces, for runs whose node state cannot be inspected. Each node's traces must be in
+//! order; the interleaving of nodes does not matter.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::invariants::{Breach, Judge};
 use crate::replica::NodeId;
 use crate::zab::types::{Epochs, Trace, Zxid};
 
-/// Judges recorded traces.
+/// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
 pub struct TraceJudge {
     epochs: epochs::EpochLeaders,
@@ -53,7 +53,7 @@ impl Judge<Trace> for TraceJudge {
                 if *epoch >= earlier {
                     return Ok(());
                 }
-                let what = format!("it agreed to epoch {epoch} after epoch {earlier}");
+                let what = format!("it accepted epoch {epoch} after epoch {earlier}");
                 Err(breach(epochs::NAME)(what))
             }
             _ => Ok(()),
