@@ -40,11 +40,13 @@ pub fn check(history: &History) -> Finding {
         operation.invoked.time > 0 || operation.completion.at.is_some_and(|at| at.time > 0)
     };
     let grants: usize = keys.values().map(|lease| lease.grants.len()).sum();
-    if grants > 0 && !history.operations.iter().any(timed) {
+    let has_times = history.operations.iter().any(timed);
+    if grants > 0 && !has_times {
         unknown.push("the history has no timestamps".to_owned());
     }
     let (mut violations, mut witnesses) = (0u64, Vec::new());
-    for (key, lease) in &mut keys {
+    // Without timestamps, a lease may have expired before the next one was granted.
+    for (key, lease) in keys.iter_mut().filter(|_| has_times) {
         for (first, second) in lease.find_overlaps() {
             violations += 1;
             if witnesses.len() < MAX_WITNESSES {

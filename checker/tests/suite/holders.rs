@@ -172,6 +172,8 @@ fn what_says_nothing_about_a_lease_is_unknown() {
     use Outcome::Ok;
     let untimed = lease(&[(0, 0, "acquire", Ok, 50, 0)]);
     assert_eq!(untimed.verdict, Verdict::Unknown, "{}", untimed.sentence);
+    let two = lease(&[(0, 0, "acquire", Ok, 50, 0), (1, 0, "acquire", Ok, 50, 0)]);
+    assert_eq!(two.verdict, Verdict::Unknown, "{}", two.sentence);
     let backwards = lease(&[(0, 1, "acquire", Ok, -5, 2)]);
     assert!(backwards.sentence.contains("negative"), "{}", backwards.sentence);
     let foreign = lease(&[(0, 1, "acquire", Ok, 5, 2), (0, 3, "steal", Ok, 5, 4)]);
