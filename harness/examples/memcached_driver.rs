@@ -1,4 +1,4 @@
-//! A driver in Rust, for memcached's text protocol: `examples/memcached/memcached.toml` uses it, `docs/drivers.md` explains it.
+//! A driver in Rust, for memcached's text protocol: `examples/memcached/memcached.toml` uses it, `docs/guides/drivers.md` explains it.
 //!
 //! An answer is "ok" if the operation happened, "fail" only if it surely did not, and "info" if nobody knows.
 

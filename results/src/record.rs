@@ -177,7 +177,7 @@ impl TestRecord {
     }
 
     fn judges_isolation(&self) -> bool {
-        self.workload.starts_with("txn-") || self.workload == "long-fork"
+        perjury_workloads::guarantees_of(&self.workload).transactional && self.workload != "bank"
     }
 
     /// The guarantee under test and its source, for messages; `None` if it is a bundled system's own guarantee.
@@ -217,12 +217,17 @@ impl TestRecord {
             ),
             (None, None) => return None,
         };
+        let models = perjury_workloads::find(&self.workload)?.models;
+        let has_registers = ["register", "cas-register", "key-value"]
+            .iter()
+            .any(|model| models.contains(model));
         let what = match (&*self.workload, promise) {
             ("set" | "counter", Promise::Linearizable | Promise::Regular) => {
                 "reads see every acknowledged write"
             }
             ("set" | "counter", _) => "every replica receives every acknowledged write",
             ("append", _) => "lists are linearizable",
+            _ if !has_registers => return None,
             (_, Promise::Linearizable) => "registers are linearizable",
             (_, Promise::Sequential) => "registers are sequentially consistent",
             (_, Promise::Regular) => "registers are regular",

@@ -179,9 +179,8 @@ pub struct TestArgs {
     /// Where runs are kept.
     #[command(flatten)]
     pub store: StoreArg,
-    /// Print one JSON object per run to standard output, instead of text.
-    #[arg(long, env = "PERJURY_JSON")]
-    pub json: bool,
+    #[command(flatten)]
+    pub output: super::runs::OutputArgs,
     #[command(flatten)]
     pub maelstrom_options: MaelstromArgs,
 }

@@ -9,6 +9,7 @@ use super::examine::TryArgs;
 use super::explore::ExploreArgs;
 use super::export::ExportArgs;
 use super::generate::GenerateArgs;
+use super::init::InitArgs;
 use super::list::ListArgs;
 use super::play::PlayArgs;
 use super::probe::ProbeArgs;
@@ -19,17 +20,9 @@ use super::serve::ServeArgs;
 use super::shards::MergeArgs;
 use super::shrink::{LikelihoodArgs, ShrinkArgs};
 
-/// Consistency tests for replicated systems: runs concurrent clients, injects faults while they work, and proves from
-/// the recorded history whether the system kept its promises.
+/// A Jepsen-style consistency test harness: runs concurrent clients against a cluster, injects faults, and checks the history.
 #[derive(Debug, Parser)]
-#[command(
-    name = "perjury",
-    version,
-    max_term_width = 110,
-    after_help = "Exit codes: 0 all valid, 1 a proven violation, 2 unknown or too little coverage, 254 wrong usage, \
-                  255 the harness failed, 130 interrupted.\n\
-                  Example: perjury test --nemesis partition --time-limit 10s"
-)]
+#[command(name = "perjury", version, max_term_width = 110)]
 pub struct Cli {
     /// What to do.
     #[command(subcommand)]
@@ -120,6 +113,9 @@ pub enum Command {
     /// Start a cluster and keep it running, to be tried with curl.
     #[command(after_help = "Example: perjury cluster --system raft --nodes 3")]
     Cluster(ClusterArgs),
+    /// Write a commented system file for your own system.
+    #[command(after_help = "Example: perjury init http --name mykv")]
+    Init(InitArgs),
     /// Check the description of your own system: show its commands, try each operation once, and name mistakes.
     #[command(after_help = "Example: perjury try ./mykv.toml")]
     Try(TryArgs),

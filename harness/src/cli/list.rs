@@ -10,7 +10,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::check::model::Model;
 use super::store::StoreArg;
-use super::{Outcome, generals};
+use super::{Outcome, generals, table};
 use perjury_systems::registry::SYSTEMS;
 use perjury_systems::skeleton::settings::Setting;
 
@@ -57,6 +57,12 @@ struct ListRow {
 }
 
 impl ListRow {
+    fn cells(&self) -> Vec<&str> {
+        std::iter::once(&*self.name)
+            .chain(self.columns.iter().map(|(_, text)| &**text))
+            .collect()
+    }
+
     fn new(name: &str, columns: &[(&'static str, &str)]) -> Self {
         let columns = columns
             .iter()
@@ -118,10 +124,15 @@ pub fn list_command(args: &ListArgs) -> Outcome {
                 serde_json::to_string(row).map_err(std::io::Error::from)?
             )?;
         }
-    } else if args.what == ListSubject::Mutants {
-        render_paragraphs(&mut out, &rows)?;
-    } else {
-        render_table(&mut out, &rows)?;
+    } else if let Some(first) = rows.first() {
+        let heads: Vec<&str> = std::iter::once("name")
+            .chain(first.columns.iter().map(|(head, _)| *head))
+            .collect();
+        let cells: Vec<Vec<&str>> = rows.iter().map(ListRow::cells).collect();
+        match args.what {
+            ListSubject::Mutants => table::print_list(&mut out, &heads, &cells, table::terminal_width())?,
+            _ => table::print(&mut out, &heads, &cells, table::terminal_width())?,
+        }
     }
     if args.what == ListSubject::Systems && !args.json {
         for system in super::systems::described_systems() {
@@ -246,48 +257,4 @@ fn list_runs(args: &ListArgs) -> Result<Vec<ListRow>, super::CommandError> {
         rows.push(ListRow::new(&run.id, &columns));
     }
     Ok(rows)
-}
-
-/// Columns as wide as their widest cell; the last one takes what it needs.
-fn render_table(out: &mut impl Write, rows: &[ListRow]) -> std::io::Result<()> {
-    let cells: Vec<Vec<&str>> = rows
-        .iter()
-        .map(|row| {
-            std::iter::once(&*row.name)
-                .chain(row.columns.iter().map(|(_, text)| &**text))
-                .collect()
-        })
-        .collect();
-    let columns = cells.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |column: usize| {
-        cells
-            .iter()
-            .filter_map(|row| row.get(column))
-            .map(|cell| cell.chars().count())
-            .max()
-            .unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..columns).map(width).collect();
-    for row in &cells {
-        let last = row.len() - 1;
-        for (column, cell) in row.iter().enumerate() {
-            if column == last {
-                writeln!(out, "{cell}")?;
-            } else {
-                write!(out, "{cell:<width$}  ", width = widths[column])?;
-            }
-        }
-    }
-    Ok(())
-}
-
-/// A name, and a line for each column: for what does not fit into a table.
-fn render_paragraphs(out: &mut impl Write, rows: &[ListRow]) -> std::io::Result<()> {
-    for row in rows {
-        writeln!(out, "{}", row.name)?;
-        for (column, text) in &row.columns {
-            writeln!(out, "    {column:<11}{}", text)?;
-        }
-    }
-    Ok(())
 }

@@ -21,7 +21,9 @@ mod explore;
 mod export;
 mod generals;
 mod generate;
+mod help;
 mod hunt;
+mod init;
 mod interrupt;
 mod list;
 mod listener;
@@ -81,8 +83,11 @@ pub fn main() -> ExitCode {
 }
 
 fn dispatch() -> Outcome {
-    let command = config::apply(flags_in_the_environment(Cli::command()), Path::new(config::FILE))
-        .map_err(|error| CommandError::Usage(error.to_string()))?;
+    let command = config::apply(
+        flags_in_the_environment(help::arrange(Cli::command())),
+        Path::new(config::FILE),
+    )
+    .map_err(|error| CommandError::Usage(error.to_string()))?;
     let matches = match command.try_get_matches() {
         Ok(matches) => matches,
         // Help and version are what was asked for; everything else is wrong usage.
@@ -143,6 +148,7 @@ fn dispatch() -> Outcome {
         Command::ProofOfWork(args) => proof_of_work::proof_of_work(&args),
         Command::Prune(args) => runs::prune_command(&args),
         Command::Cluster(args) => cluster::cluster_command(&args),
+        Command::Init(args) => init::init_command(&args),
         Command::Try(args) => examine::examine_command(&args),
         Command::Doctor => doctor::doctor_command(),
         Command::Completions { shell } => {

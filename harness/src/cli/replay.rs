@@ -12,6 +12,7 @@ use super::args::DrawArgs;
 use super::listener::{Detail, run_options};
 use super::parse::duration;
 use super::run_file::{self, RunSource};
+use super::runs::OutputArgs;
 use super::store::StoreArg;
 use super::test::conclude;
 use super::{CommandError, Outcome, environments, hunt};
@@ -34,9 +35,8 @@ pub struct ReplayArgs {
     /// Time limit for checking the history; what is undecided by then is unknown.
     #[arg(long, env = "PERJURY_CHECK_LIMIT", default_value = "60s", value_parser = duration)]
     pub check_limit: Duration,
-    /// Print one JSON object, instead of text.
-    #[arg(long, env = "PERJURY_JSON")]
-    pub json: bool,
+    #[command(flatten)]
+    pub output: OutputArgs,
 }
 
 fn hash(text: &str) -> Result<String, String> {
@@ -48,7 +48,7 @@ fn hash(text: &str) -> Result<String, String> {
 
 /// Runs a stored run, a file or a seed again; in simulation, says whether it is the same bit for bit.
 pub fn replay(args: &ReplayArgs) -> Outcome {
-    let options = run_options(&args.store, args.check_limit, Detail::of_test(args.json));
+    let options = run_options(&args.store, args.check_limit, Detail::of_test(args.output.json));
     match run_file::find(&args.store, &args.run)? {
         RunSource::Run(folder) => {
             let mut record = folder.read_test()?;
@@ -62,12 +62,12 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
             }
             conclude(
                 &execute(&mut *environments::of_record(&record), &record, &options)?,
-                args.json,
+                args.output,
             )
         }
         RunSource::Case(case, path) => {
             let command = run_file::replay_command(&path);
-            replay_case(*case, command, &options, args.json)
+            replay_case(*case, command, &options, args.output)
         }
         RunSource::Seed(seed) => {
             let swarm = hunt::build_swarm(&args.drawn)?;
@@ -83,7 +83,7 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
                 steps: String::new(),
             });
             let command = hunt::rerun_command(&args.drawn, seed, args.hash.as_deref());
-            replay_case(case, command, &options, args.json)
+            replay_case(case, command, &options, args.output)
         }
     }
 }
@@ -96,11 +96,11 @@ fn version_warning(version: &str) {
     }
 }
 
-fn replay_case(case: ReplayCase, command: String, options: &RunOptions, json: bool) -> Outcome {
+fn replay_case(case: ReplayCase, command: String, options: &RunOptions, output: OutputArgs) -> Outcome {
     version_warning(&case.version);
     let record = perjury_node::testing::setup::from_setup(&case.setup, "replay", "sim", command);
     let mut system = BundledSystem::repeating(case);
-    let code = conclude(&execute(&mut system, &record, options)?, json)?;
+    let code = conclude(&execute(&mut system, &record, options)?, output)?;
     match system.comparison.unwrap_or(Comparison::Nothing) {
         Comparison::Nothing => {}
         Comparison::Identical => say!("bit-identical: same trace hash"),

@@ -21,9 +21,19 @@ pub struct RunArg {
     /// The store.
     #[command(flatten)]
     pub store: StoreArg,
-    /// Print JSON.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// How a verdict is printed.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct OutputArgs {
+    /// Print JSON instead of text. Each line is one run, or for `check` one finding.
     #[arg(long, env = "PERJURY_JSON")]
     pub json: bool,
+    /// Also print the checker's method and statistics for each property.
+    #[arg(long, short, env = "PERJURY_VERBOSE")]
+    pub verbose: bool,
 }
 
 /// The options of `report`.
@@ -72,6 +82,14 @@ fn is_colourful() -> bool {
     std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
+fn render_summary(evidence: &Evidence, folder: &RunFolder, output: OutputArgs) -> String {
+    let options = console::SummaryOptions {
+        colour: is_colourful(),
+        verbose: output.verbose,
+    };
+    console::render_summary_with(evidence, Some(folder), options)
+}
+
 /// A run as one JSON object: its folder, what it was, and what it came to.
 pub fn summary_json(folder: &RunFolder) -> Result<String, CommandError> {
     let summary = serde_json::json!({
@@ -83,13 +101,17 @@ pub fn summary_json(folder: &RunFolder) -> Result<String, CommandError> {
 }
 
 /// Prints the verdict of a run that has just ended, and passes it on to the CI job.
-pub fn print_verdict(folder: &RunFolder, evidence: &Evidence, json: bool) -> Result<(), CommandError> {
+pub fn print_verdict(
+    folder: &RunFolder,
+    evidence: &Evidence,
+    output: OutputArgs,
+) -> Result<(), CommandError> {
     super::ci::publish_run(evidence);
     let mut out = super::stdout::lock();
-    if json {
+    if output.json {
         writeln!(out, "{}", summary_json(folder)?)?;
     } else {
-        out.write_all(console::render_summary(evidence, Some(folder), is_colourful()).as_bytes())?;
+        out.write_all(render_summary(evidence, folder, output).as_bytes())?;
     }
     Ok(())
 }
@@ -98,13 +120,11 @@ pub fn print_verdict(folder: &RunFolder, evidence: &Evidence, json: bool) -> Res
 pub fn show_command(args: &RunArg) -> Outcome {
     let folder = find(&args.store, &args.run)?;
     let mut out = super::stdout::lock();
-    if args.json {
+    if args.output.json {
         let json = summary_json(&folder)?;
         writeln!(out, "{json}")?;
     } else {
-        out.write_all(
-            console::render_summary(&folder.read_evidence()?, Some(&folder), is_colourful()).as_bytes(),
-        )?;
+        out.write_all(render_summary(&folder.read_evidence()?, &folder, args.output).as_bytes())?;
     }
     Ok(exit::VALID)
 }

@@ -1,10 +1,97 @@
-//! Tables in Markdown and as pages.
+//! Tables for the terminal, in Markdown and as pages.
 
+use std::io::{self, Write};
 use std::path::Path;
 
 use perjury_results::report;
 
 use super::CommandError;
+
+/// Columns are not narrowed below this; the table becomes a list instead.
+const NARROWEST_COLUMN: usize = 16;
+
+/// The width of the terminal, or `COLUMNS`. Without either, lines are not wrapped, so that a row stays one line for `grep`.
+pub(super) fn terminal_width() -> Option<usize> {
+    let of_terminal = terminal_size::terminal_size_of(io::stdout()).map(|(width, _)| usize::from(width.0));
+    of_terminal
+        .or_else(|| std::env::var("COLUMNS").ok()?.parse().ok())
+        .filter(|width| *width > 0)
+}
+
+/// Prints a table with a header. Cells are wrapped to fit `width`.
+pub(super) fn print(
+    out: &mut impl Write,
+    heads: &[&str],
+    rows: &[Vec<&str>],
+    width: Option<usize>,
+) -> io::Result<()> {
+    let capitals: Vec<String> = heads.iter().map(|head| head.to_uppercase()).collect();
+    let header: Vec<&str> = capitals.iter().map(String::as_str).collect();
+    let all = || std::iter::once(&header).chain(rows);
+    let widest_cell = |column: usize| all().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let mut widths: Vec<usize> = (0..heads.len()).map(widest_cell).collect();
+    while width.is_some_and(|width| widths.iter().map(|column| column + 2).sum::<usize>() > width + 2) {
+        match widths.iter_mut().max() {
+            Some(widest) if *widest > NARROWEST_COLUMN => *widest -= 1,
+            _ => return print_list(out, heads, rows, width),
+        }
+    }
+    for row in all() {
+        let cells: Vec<Vec<String>> = row
+            .iter()
+            .zip(&widths)
+            .map(|(cell, width)| wrap(cell, *width))
+            .collect();
+        for line in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
+            let pad = |(cell, width): (&Vec<String>, &usize)| {
+                format!("{:<width$}  ", cell.get(line).map_or("", String::as_str))
+            };
+            writeln!(
+                out,
+                "{}",
+                cells.iter().zip(&widths).map(pad).collect::<String>().trim_end()
+            )?;
+        }
+    }
+    Ok(())
+}
+
+/// Prints each row as its first cell, followed by a labelled line for each other cell.
+pub(super) fn print_list(
+    out: &mut impl Write,
+    heads: &[&str],
+    rows: &[Vec<&str>],
+    width: Option<usize>,
+) -> io::Result<()> {
+    let room = width.map_or(usize::MAX, |width| width.saturating_sub(15).max(NARROWEST_COLUMN));
+    for row in rows {
+        writeln!(out, "{}", row[0])?;
+        for (head, cell) in heads.iter().zip(row).skip(1) {
+            writeln!(
+                out,
+                "    {head:<11}{}",
+                wrap(cell, room).join(&format!("\n{:15}", ""))
+            )?;
+        }
+    }
+    Ok(())
+}
+
+/// Breaks a cell at spaces, or after the commas of a list without spaces.
+fn wrap(cell: &str, width: usize) -> Vec<String> {
+    if cell.chars().count() <= width {
+        return vec![cell.to_owned()];
+    }
+    let spaced = if cell.contains(' ') {
+        cell.to_owned()
+    } else {
+        cell.replace(',', ", ")
+    };
+    textwrap::wrap(&spaced, width)
+        .into_iter()
+        .map(String::from)
+        .collect()
+}
 
 /// A row of a table in Markdown.
 pub(super) fn markdown_row(cells: &[String]) -> String {

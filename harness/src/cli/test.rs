@@ -6,7 +6,7 @@ use perjury_runner::exit;
 
 use super::args::{ALL_SYSTEMS, TestArgs};
 use super::listener::{Detail, run_options};
-use super::runs::print_verdict;
+use super::runs::{OutputArgs, print_verdict};
 use super::{CommandError, Outcome, environments, generals, maelstrom, spec};
 
 /// Runs a test as often as it was asked for, of one system or of each.
@@ -67,7 +67,7 @@ fn test_all(args: &TestArgs) -> Outcome {
 /// Tests one system; stops at the first run that is not a clean pass.
 fn test_one(args: &TestArgs) -> Outcome {
     let first = args.seed.unwrap_or_else(repeat::draw_seed);
-    let options = run_options(&args.store, args.check_limit, Detail::of_test(args.json));
+    let options = run_options(&args.store, args.check_limit, Detail::of_test(args.output.json));
     for run in 0..args.runs {
         if args.runs > 1 {
             say!("run {} of {}", run + 1, args.runs);
@@ -89,7 +89,7 @@ fn test_one(args: &TestArgs) -> Outcome {
                 perjury_engine::run(&mut *environments::of_target(&spec.target), &spec, &options)?
             }
         };
-        let code = conclude(&stored, args.json)?;
+        let code = conclude(&stored, args.output)?;
         if code != exit::VALID {
             return Ok(code);
         }
@@ -98,7 +98,7 @@ fn test_one(args: &TestArgs) -> Outcome {
 }
 
 /// Prints the verdict of a run, and returns its exit code.
-pub fn conclude(run: &StoredRun, json: bool) -> Outcome {
-    print_verdict(&run.folder, &run.evidence, json)?;
+pub fn conclude(run: &StoredRun, output: OutputArgs) -> Outcome {
+    print_verdict(&run.folder, &run.evidence, output)?;
     Ok(run.summary.exit_code)
 }

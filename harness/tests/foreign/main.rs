@@ -194,7 +194,7 @@ fn convicted() -> Result<(), Failed> {
         "--stop-on-violation",
     ];
     let found = test("loses-writes", &more)?;
-    expect(found, 1, &["Refuted: registers are linearizable"])
+    expect(found, 1, &["Expected: registers are linearizable"])
 }
 
 fn checked() -> Result<(), Failed> {

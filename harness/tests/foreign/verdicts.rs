@@ -72,7 +72,7 @@ fn rejecting_followers() -> Result<(), Failed> {
             &store("last-leads", rule)?,
             &[],
             0,
-            &["n3 leads\n", "n3 served within"],
+            &["n3 leads\n", "n3 responded within"],
         )?;
         assert!(!output.contains("term"), "{output}");
     }
@@ -120,13 +120,8 @@ fn isolation() -> Result<(), Failed> {
             elements.append(step[2])
     return {'ok': True, 'value': steps}";
     let folder = scripted("['txn']", old_snapshots, "promises = \"snapshot-isolation\"")?;
-    test(&folder, &[], 0, &["no violation of snapshot-isolation"])?;
-    test(
-        &folder,
-        &["--expect", "serializable"],
-        0,
-        &["no violation of serializable"],
-    )?;
+    test(&folder, &[], 0, &["valid snapshot-isolation"])?;
+    test(&folder, &["--expect", "serializable"], 0, &["valid serializable"])?;
     test(
         &folder,
         &["--isolation", "strict-serializable"],
@@ -231,7 +226,7 @@ fn stalled() -> Result<(), Failed> {
     expect(
         (control.wait()?.code(), output),
         2,
-        &["control node was overloaded", "not serving after 3000 ms"],
+        &["control node was overloaded", "did not recover within 3000 ms"],
     )?;
     expect(perjury(folder.path(), &["check", "results/runs/latest"])?, 2, &[])
 }

@@ -64,8 +64,8 @@ fn wrong_usage_is_254_and_names_the_mend() {
     refuses(&["check", "nowhere.jsonl"], &["nowhere.jsonl"]);
     refuses(&["check", "-", "--model", "quantum"], &["cas-register"]);
     refuses(&["check", "-", "--format", "xml"], &["jsonl"]);
-    refuses(&["check", "-"], &["-:1: there is nothing in it"]);
-    refuses(&["generate", "--model", "bank"], &["there is no model", "set"]);
+    refuses(&["check", "-"], &["-:1: the input is empty"]);
+    refuses(&["generate", "--model", "bank"], &["unknown model", "set"]);
     refuses(
         &["generate", "--model", "unique-ids", "--values", "3"],
         &["--values"],
@@ -127,7 +127,7 @@ fn exploring_says_whether_all_was_seen_and_shows_the_way_to_what_breaks() {
     assert_eq!(broken.status.code(), Some(1), "{}", text(&broken.stderr));
     let told: serde_json::Value = serde_json::from_slice(&broken.stdout).expect("one JSON object");
     assert_eq!(told["violation"]["property"], "R-I7");
-    refuses(&["explore", "--set", "prevote=on"], &["time stands still"]);
+    refuses(&["explore", "--set", "prevote=on"], &["does not model time"]);
     refuses(&["explore", "--nodes", "9"], &["1..=5"]);
     refuses(&["explore", "--operations", "delete"], &["append"]);
 }
@@ -457,7 +457,7 @@ fn a_store_is_judged_by_what_is_expected_of_it_instead_of_what_it_promises() {
     let (code, told) = tested("n=2,w=1,r=1", &expected);
     assert_eq!(code, Some(1), "{told}");
     assert!(
-        told.contains("registers are linearizable, which --expect asked for"),
+        told.contains("registers are linearizable (requested with --expect)"),
         "{told}"
     );
     let again = perjury(folder.path(), &["check", "results/runs/latest"]);
@@ -480,9 +480,9 @@ fn the_report_of_a_simulated_store_of_quorums_holds_visibility_against_what_is_p
     let report = std::fs::read_to_string(folder.path().join("results/runs/latest/report.html"));
     let report = report.unwrap_or_else(|error| panic!("{error}: {}", text(&run.stderr)));
     for told in [
-        "predicted by WARS",
+        "the WARS prediction",
         "class=\"line predicted\"",
-        "predicted for reads just then",
+        "predicted at exactly this delay",
     ] {
         assert!(report.contains(told), "{told}");
     }
@@ -569,7 +569,7 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
         .find_map(|line| line.strip_prefix("drawn in "))
         .expect("a report");
     let report = std::fs::read_to_string(folder.path().join(report)).expect("the report");
-    assert!(report.contains("How likely the failure had become"));
+    assert!(report.contains("Probability of the failure"));
 
     // A file that was damaged on its way is refused where the damage is.
     let plan = std::fs::read_to_string(small).expect("the file");

@@ -7,6 +7,7 @@ mod client;
 mod docs;
 mod environment;
 mod house;
+mod init;
 mod lockstep;
 mod maelstrom;
 mod orphans;

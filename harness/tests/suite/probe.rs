@@ -96,8 +96,12 @@ fn the_report_of_gossip_draws_spread_and_beliefs() {
     let told: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
     let run = folder.path().join(told["folder"].as_str().expect("a path"));
     let report = std::fs::read_to_string(run.join("report.html")).expect("a report");
-    for drawn in ["at 5 of 5 nodes after", "n3 held n1 dead", "n1 held n3 suspect"] {
+    for drawn in [
+        "reached 5 of 5 nodes in",
+        "n1 was considered dead by n3",
+        "n3 was suspected by n1",
+    ] {
         assert!(report.contains(drawn), "{drawn}");
     }
-    assert!(!report.contains("n1 held n3 dead") && !report.contains("spread partial"));
+    assert!(!report.contains("n3 was considered dead by n1") && !report.contains("spread partial"));
 }

@@ -26,11 +26,11 @@ fn traitors_that_cannot_be_or_cannot_be_tolerated_are_refused() {
     check("--system pbft --traitor n1,n1=silent", 254, "twice");
     check("--system pbft --traitor n1=fib", 254, "equivocate");
     check("--system om --traitor n1", 254, "--set traitors=");
-    check("--system om --nodes 3", 254, "it takes 4");
+    check("--system om --nodes 3", 254, "at least 4 are needed");
     check(
         "--system om --nodes 3 --mutant om/flat-majority",
         254,
-        "it takes 7",
+        "at least 7 are needed",
     );
 }
 
@@ -57,7 +57,7 @@ fn one_traitor_breaks_raft_and_the_story_has_the_lie() {
     check(
         "--system raft --nodes 3 --traitor n1=mixed --time-limit 3s --unsafe",
         1,
-        "n1: lied to n",
+        "n1: sent n",
     );
 }
 

@@ -60,11 +60,11 @@ fn files_are_recognised_and_judged_at_the_level_that_is_asked_for() {
             "Not serializable",
         ),
         ("fork.edn", 1, "long fork"),
-        ("bank.jsonl", 1, "this read saw 90"),
+        ("bank.jsonl", 1, "read saw a total of 90"),
         (
             "skew.jsonl --isolation sql",
             254,
-            "the levels are read-uncommitted",
+            "expected one of: read-uncommitted",
         ),
         (
             "bank.jsonl --model bank --isolation serializable",
@@ -148,18 +148,18 @@ fn the_verdict_is_the_same_with_and_without_a_report() {
             1,
             "G-single-item-realtime",
         ),
-        (completions.join("\n"), "", 2, "no operation tells when it began"),
+        (completions.join("\n"), "", 2, "the history has no invocations"),
         (
             stale.replace("\"ok\"", "\"fail\""),
             "",
             2,
-            "no transaction that succeeded",
+            "no transaction committed",
         ),
         (
             BANK.to_owned(),
             "--model list-append",
             2,
-            "no transaction that succeeded",
+            "no transaction committed",
         ),
     ] {
         fs::write(folder.path().join("history"), &text).expect("written");
@@ -183,7 +183,7 @@ fn the_report_of_a_write_skew_explains_it_with_steps_in_their_own_order() {
             "read ann = [], then appended 1 to bob",
             "read bob = [], then appended 1 to ann",
             "T2 comes before T1",
-            "SERIALIZABLE has to abort",
+            "SERIALIZABLE must abort",
             "Client 1",
         ] {
             assert!(page.contains(said), "{said}");

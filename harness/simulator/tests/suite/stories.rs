@@ -9,11 +9,11 @@ const STORIES: [(&str, &[&str]); 10] = [
     ("raft/install-keeps-conflicting-suffix", &["R-I3"]),
     (
         "raft/silence-taken-for-a-leader",
-        &["never served", "cannot be elected"],
+        &["did not become available", "cannot be elected"],
     ),
     (
         "raft/vote-never-counts",
-        &["never served", "until its disk is registered"],
+        &["did not become available", "until its disk is registered"],
     ),
     ("raft/read-local-at-any-node", &["R-I11"]),
     ("paxos/execute-past-holes", &["P-I"]),

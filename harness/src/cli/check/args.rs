@@ -63,9 +63,8 @@ pub struct CheckArgs {
     /// definition. A violation is always explained.
     #[arg(long, env = "PERJURY_WITNESS")]
     pub witness: bool,
-    /// Print one JSON object per finding.
-    #[arg(long, env = "PERJURY_JSON")]
-    pub json: bool,
+    #[command(flatten)]
+    pub output: crate::cli::runs::OutputArgs,
 }
 
 /// The meaning of a read of nil.

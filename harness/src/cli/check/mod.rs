@@ -47,7 +47,7 @@ pub fn check(args: &CheckArgs) -> Outcome {
     }
     let mut codes = Vec::new();
     for (place, file) in args.files.iter().enumerate() {
-        if !args.json {
+        if !args.output.json {
             let space = if place > 0 { "\n" } else { "" };
             writeln!(crate::cli::stdout::lock(), "{space}{}", printable(file))?;
         }

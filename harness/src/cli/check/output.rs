@@ -22,13 +22,16 @@ pub fn print_judgement(
     let mut read_as = vec![judged.read_as.to_string(), judged.notes.to_string()];
     read_as.retain(|part| !part.is_empty());
     for (place, finding) in judged.findings.iter().enumerate() {
-        if args.json {
+        if args.output.json {
             writeln!(out, "{}", render_json(finding, file, judged, args)?)?;
         } else {
             if place > 0 {
                 writeln!(out)?;
             }
-            print_finding(out, finding, judged.took)?;
+            print_finding(out, finding)?;
+            if args.output.verbose {
+                print_internals(out, finding, judged.took)?;
+            }
             show_orders(out, finding, &judged.reading.history)?;
         }
         let ordered = !finding.linearizations.is_empty() || !judged.order.is_empty();
@@ -40,7 +43,7 @@ pub fn print_judgement(
         }
     }
     for finding in judged.verdict.iter().flat_map(circumstances) {
-        if args.json {
+        if args.output.json {
             writeln!(out, "{}", render_json(&finding, file, judged, args)?)?;
         } else {
             writeln!(
@@ -50,13 +53,13 @@ pub fn print_judgement(
             )?;
         }
     }
-    if !args.json && !judged.order.is_empty() {
+    if !args.output.json && !judged.order.is_empty() {
         writeln!(out, "\nA legal order:")?;
         for line in &judged.order {
             writeln!(out, "  {}", abridge(line))?;
         }
     }
-    if !args.json && !read_as.is_empty() {
+    if !args.output.json && !read_as.is_empty() {
         writeln!(out, "read as: {}", abridge(&read_as.join(" · ")))?;
     }
     Ok(())
@@ -128,7 +131,7 @@ fn render_json(
     Ok(line)
 }
 
-fn print_finding(out: &mut impl Write, finding: &Finding, took: Duration) -> std::io::Result<()> {
+fn print_finding(out: &mut impl Write, finding: &Finding) -> std::io::Result<()> {
     writeln!(
         out,
         "{}: {}. {}",
@@ -146,6 +149,10 @@ fn print_finding(out: &mut impl Write, finding: &Finding, took: Duration) -> std
             writeln!(out, "    {}", abridge(&order))?;
         }
     }
+    Ok(())
+}
+
+fn print_internals(out: &mut impl Write, finding: &Finding, took: Duration) -> std::io::Result<()> {
     let method = if finding.method.is_empty() {
         "no method"
     } else {

@@ -48,7 +48,10 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
         target,
         spec,
         store: &args.store,
-        json: args.json,
+        output: crate::cli::runs::OutputArgs {
+            json: args.json,
+            verbose: false,
+        },
     };
     let (campaign, planted) = super::campaign(&test, protocol)?;
     let began = Instant::now();

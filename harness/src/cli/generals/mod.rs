@@ -24,7 +24,7 @@ use perjury_systems::skeleton::settings::Setting;
 
 use super::args::TestArgs;
 use super::interrupt::InterruptGuard;
-use super::runs::print_verdict;
+use super::runs::{OutputArgs, print_verdict};
 use super::store::StoreArg;
 use super::{CommandError, Outcome, repeat, spec};
 
@@ -96,7 +96,7 @@ struct GeneralsTest<'a> {
     target: Bundled,
     spec: TestSpec,
     store: &'a StoreArg,
-    json: bool,
+    output: OutputArgs,
 }
 
 /// Runs the test that these options ask for.
@@ -117,7 +117,7 @@ pub fn test_command(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
             spec: spec::with_target(args, Target::Bundled(target.clone()), seed),
             target,
             store: &args.store,
-            json: args.json,
+            output: args.output,
         };
         let (campaign, planted) = campaign(&test, protocol)?;
         let code = run_once(&test, protocol, &campaign, planted, &|| false)?;
@@ -304,7 +304,7 @@ fn run_once(
     let folder = writer.finish(&verdict)?;
     let evidence = folder.read_evidence()?;
     folder.write_reports(&evidence)?;
-    print_verdict(&folder, &evidence, test.json)?;
+    print_verdict(&folder, &evidence, test.output)?;
     Ok(exit_code)
 }
 

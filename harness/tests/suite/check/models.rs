@@ -95,7 +95,12 @@ fn operations_among_transactions_are_not_skipped() {
     expect(&[
         (&with("2 read nil > 9"), "", 2, "not a transaction"),
         (&with("2 truncate nil"), "", 2, "not a transaction"),
-        (&with("2 txn [[:r 1 nil]] > nil"), "", 2, "what it read"),
+        (
+            &with("2 txn [[:r 1 nil]] > nil"),
+            "",
+            2,
+            "the values that it read",
+        ),
         (&with("2 truncate nil ! nil"), "", 0, "valid"),
         (
             "0 txn [[:w 1 5]]; 2 write [1 7]; 1 txn [[:r 1 nil]] > [[:r 1 7]]",
@@ -108,7 +113,7 @@ fn operations_among_transactions_are_not_skipped() {
 
 #[test]
 fn valid_requires_that_something_was_checked() {
-    let unobserved = "observed the state";
+    let unobserved = "observes the state";
     expect(&[
         ("0 write 1; 0 write 2", "", 2, unobserved),
         ("0 write 1; 1 read nil ? nil; 2 read nil ! nil", "", 2, unobserved),
@@ -128,7 +133,7 @@ fn valid_requires_that_something_was_checked() {
             "0 txn [[:append 1 5] [:append 2 5]] > [[:append 1 5]]; 1 txn [[:r 2 nil]]",
             "",
             2,
-            "completion lacks",
+            "completion omits",
         ),
         ("0 write 1; 0 write nil; 1 read nil", "", 0, "valid"),
         ("0 write 1; 0 write nil; 1 read nil > 1", "", 1, "invalid"),
@@ -162,7 +167,7 @@ fn transactions_take_every_level_an_initial_value_and_a_time_limit() {
             fractured,
             "--initial 0 --isolation serializable --check-limit 1ns",
             2,
-            "time was up",
+            "time limit was reached",
         ),
         (
             "0 txn [[:append 1 5]]; 1 txn [[:r 1 nil]]",
@@ -298,7 +303,7 @@ fn drains_and_batches_account_for_every_message() {
             &after("1 dequeue nil > 1"),
             "--model total-queue",
             2,
-            "never came out",
+            "not dequeued",
         ),
         ("0 enqueue [1 2]; 1 dequeue nil > [1 2]", "", 0, "valid"),
         (
@@ -474,7 +479,7 @@ fn kafka_histories_of_jepsen_and_maelstrom_are_checked() {
             1,
             "Phantom message",
         ),
-        (&log(&[&all, &poll("4")]), "", 2, "does not have"),
+        (&log(&[&all, &poll("4")]), "", 2, "does not support"),
         (&log(&[&all, crossed]), "", 1, "sent itself"),
     ]);
 }

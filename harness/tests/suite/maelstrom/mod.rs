@@ -74,7 +74,7 @@ fn right_nodes_pass() {
 #[test]
 #[ignore = "needs Python 3"]
 fn wrong_nodes_are_convicted() {
-    ends("echo-forgets", "echo", &[], 1, "was answered");
+    ends("echo-forgets", "echo", &[], 1, "and received");
     ends("ids-by-number", "unique-ids", &[], 1, "INVALID");
     ends("alone", "lin-kv", &[], 1, "not linearizable");
     ends("seq-kv", "lin-kv", &[], 1, "not linearizable");

@@ -12,6 +12,7 @@
 //! before anything is started.
 
 mod check;
+mod keys;
 mod operations;
 mod placement;
 mod programs;
@@ -27,6 +28,7 @@ use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::IsolationLevel;
 use perjury_runner::Failover;
 
+pub use keys::schema;
 pub(crate) use operations::key_of;
 pub use operations::{DescribedOperation, OPERATIONS, required_keys};
 pub use perjury_engine::Guarantee;

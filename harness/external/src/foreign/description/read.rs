@@ -9,6 +9,7 @@ use perjury_runner::Failover;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
+use super::keys::{self, CLIENT, NODE, TOP};
 use super::operations::OPERATIONS;
 use super::placement::{self, Placement};
 use super::{
@@ -19,31 +20,6 @@ use super::{
 type Key<'a, 'i> = &'a Spanned<DeString<'i>>;
 type Promises = (Option<Promise>, Option<IsolationLevel>);
 type Item<'a, 'i> = &'a Spanned<DeValue<'i>>;
-
-const TOP: &[&str] = &["about", "install", "node", "client"];
-const NODE: &[&str] = &[
-    "count",
-    "start",
-    "file",
-    "init",
-    "setup",
-    "ready",
-    "leader",
-    "patience",
-    "failover",
-    "durable_setup",
-];
-const CLIENT: &[&str] = &[
-    "url",
-    "headers",
-    "driver",
-    "setup",
-    "ok",
-    "fail",
-    "version",
-    "certificate",
-    "promises",
-];
 
 /// Reads a description; what belongs together is checked later.
 pub fn read(file: &str, folder: &Path, text: &str, needs_client: bool) -> Result<Description, Problems> {
@@ -131,7 +107,11 @@ impl DescriptionReader<'_> {
                 "copy" => placement.copy = self.read_list(key, item, r#"files or folders: ["mykv"]"#)?,
                 "node" => groups = Some(self.nodes(key, item)),
                 "client" => clients = Some(self.clients(key, item)),
-                _ => self.report_unknown_key(key, "a description", &[TOP, placement::KEYS].concat()),
+                _ => self.report_unknown_key(
+                    key,
+                    "a description",
+                    &[keys::names(TOP), vec!["node", "client"]].concat(),
+                ),
             }
         }
         if groups.is_none() {
@@ -186,7 +166,7 @@ impl DescriptionReader<'_> {
                     let line = self.line_at(key.span().start);
                     let group = self.read_group(key.get_ref().as_ref(), line, table, &mut patience);
                     groups.push((key.span().start, group));
-                } else if &**key.get_ref() == "patience" {
+                } else if matches!(&**key.get_ref(), "start_timeout" | "patience") {
                     patience = self.read_duration(key, item);
                 } else if &**key.get_ref() == "failover" {
                     self.read_failover(key, item);
@@ -195,7 +175,7 @@ impl DescriptionReader<'_> {
                 } else if &**key.get_ref() == "count" {
                     count = self.count(key, item);
                 } else if placement::KEYS.contains(&&**key.get_ref()) {
-                    self.report_unknown_key(key, "a node", NODE);
+                    self.report_unknown_key(key, "a node", &keys::names(NODE));
                 } else {
                     let name = &**key.get_ref();
                     let what =
@@ -246,7 +226,7 @@ impl DescriptionReader<'_> {
                 "leader" => leader = self.read_action(key, item),
                 "failover" => self.read_failover(key, item),
                 "durable_setup" => self.read_durable_setup(item),
-                "patience" => {
+                "start_timeout" | "patience" => {
                     let long = self.read_duration(key, item);
                     *patience = (*patience).max(long);
                 }
@@ -257,7 +237,7 @@ impl DescriptionReader<'_> {
                         files.extend(path.zip(self.read_template(key, content)));
                     }
                 }
-                _ => self.report_unknown_key(key, "a node", NODE),
+                _ => self.report_unknown_key(key, "a node", &keys::names(NODE)),
             }
         }
         if start.is_none() && !table.contains_key("start") {
@@ -308,7 +288,7 @@ impl DescriptionReader<'_> {
                 }
                 _ => {
                     let operations = OPERATIONS.iter().map(|asked| asked.key);
-                    let known: Vec<&str> = CLIENT.iter().copied().chain(operations).collect();
+                    let known: Vec<&str> = keys::names(CLIENT).into_iter().chain(operations).collect();
                     self.report_unknown_key(key, "[client]", &known);
                 }
             }

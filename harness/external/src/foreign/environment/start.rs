@@ -215,7 +215,7 @@ impl ForeignCluster {
         if left.is_zero() {
             let name = &self.programs.get(place).process.name;
             return Err(StartError(format!(
-                "{name} {}. It had {} s; patience = \"2m\" under [node] gives it longer",
+                "{name} {}. It had {} s; start_timeout = \"2m\" under [node] gives it longer",
                 why(self),
                 patience.as_secs()
             )));

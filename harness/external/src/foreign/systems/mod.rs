@@ -35,6 +35,7 @@ pub fn weaker_guarantee(name: &str) -> Option<&'static str> {
     match name {
         "redis" => Some("none across a failover; tested as linearizable"),
         "zookeeper" => Some("linearizable writes; linearizable reads only after a write"),
+        "mariadb" | "postgres" => Some("serializable at SERIALIZABLE; tested as strict-serializable"),
         _ => None,
     }
 }

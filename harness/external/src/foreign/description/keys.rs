@@ -1,0 +1,303 @@
+//! The keys of a system file. Error messages, the JSON Schema and the reference page all come from these tables.
+
+use perjury_checker::transactions::IsolationLevel;
+use serde_json::{Map, Value, json};
+
+use super::operations::OPERATIONS;
+
+/// A key, with the text that an editor shows for it.
+pub(super) struct Key {
+    pub name: &'static str,
+    kind: Kind,
+    about: &'static str,
+    example: &'static str,
+}
+
+#[derive(Clone, Copy)]
+enum Kind {
+    String,
+    Strings,
+    Boolean,
+    Count,
+    /// A table of strings.
+    Table,
+    /// A request, or a request with an expression for its response.
+    Request,
+    Guarantees,
+}
+
+/// The keys before the first table.
+pub(super) const TOP: &[Key] = &[
+    Key {
+        name: "about",
+        kind: Kind::String,
+        about: "A description of the system, in one sentence.",
+        example: r#""a replicated key-value store""#,
+    },
+    Key {
+        name: "install",
+        kind: Kind::String,
+        about: "How to install the programs. It is shown when one is missing.",
+        example: r#""apt install mykv""#,
+    },
+    Key {
+        name: "hosts",
+        kind: Kind::Strings,
+        about: "The SSH destination of each node, at most 15. Default: all nodes run on this machine.",
+        example: r#"["a", "user@b"]"#,
+    },
+    Key {
+        name: "ssh",
+        kind: Kind::String,
+        about: "The command to use instead of `ssh`, with its options.",
+        example: r#""ssh -i key""#,
+    },
+    Key {
+        name: "exec",
+        kind: Kind::String,
+        about: "A command that runs another command on a node's host, instead of SSH.",
+        example: r#""docker exec {{ name }}""#,
+    },
+    Key {
+        name: "addresses",
+        kind: Kind::Strings,
+        about: "The IPv4 address that each node listens on. Default: that of the SSH connection, or the only one of the host.",
+        example: r#"["10.0.0.1", "10.0.0.2"]"#,
+    },
+    Key {
+        name: "copy",
+        kind: Kind::Strings,
+        about: "Files and folders to copy to each host.",
+        example: r#"["mykv"]"#,
+    },
+];
+
+/// The keys under `[node]` and `[node.NAME]`.
+pub(super) const NODE: &[Key] = &[
+    Key {
+        name: "start",
+        kind: Kind::String,
+        about: "The command that starts the process, and restarts it after a kill. It must stay in the foreground. Required.",
+        example: r#""mykv --listen {{ http.listen }} --data {{ data }}""#,
+    },
+    Key {
+        name: "count",
+        kind: Kind::Count,
+        about: "The number of nodes; `--nodes` overrides it. Under `[node.NAME]`, the number of nodes that run this process. Default: 3.",
+        example: r#"5"#,
+    },
+    Key {
+        name: "file",
+        kind: Kind::Table,
+        about: "Files to write before the first start, by path. A relative path is in `{{ data }}`.",
+        example: r#"{ "my.conf" = "port={{ http.listen.port }}" }"#,
+    },
+    Key {
+        name: "init",
+        kind: Kind::String,
+        about: "A command that runs once on each node, before its first start.",
+        example: r#""mykv format {{ data }}""#,
+    },
+    Key {
+        name: "setup",
+        kind: Kind::String,
+        about: "Commands or HTTP requests, one per line, that run once for the cluster. Each is retried until it succeeds.",
+        example: r#""POST /cluster/init""#,
+    },
+    Key {
+        name: "ready",
+        kind: Kind::Request,
+        about: "A command or HTTP request that succeeds when the node is usable. Default: it listens on a port.",
+        example: r#""GET /health""#,
+    },
+    Key {
+        name: "leader",
+        kind: Kind::Request,
+        about: "A command or HTTP request, with an expression for whether this node is the leader, or which node is.",
+        example: r#"["GET /status", "json.leader == json.id"]"#,
+    },
+    Key {
+        name: "failover",
+        kind: Kind::String,
+        about: "How long the system takes to replace its leader, at most an hour, or `never`. Long faults wait for that.",
+        example: r#""10s""#,
+    },
+    Key {
+        name: "start_timeout",
+        kind: Kind::String,
+        about: "How long a node may take to start, and to become usable after a fault. Default: 30s.",
+        example: r#""2m""#,
+    },
+    Key {
+        name: "patience",
+        kind: Kind::String,
+        about: "An alias of `start_timeout`.",
+        example: r#""2m""#,
+    },
+    Key {
+        name: "durable_setup",
+        kind: Kind::Boolean,
+        about: "Whether everything written before the clients start survives a simulated power failure. Default: false.",
+        example: r#"true"#,
+    },
+];
+
+/// The keys under `[client]`, besides the operations.
+pub(super) const CLIENT: &[Key] = &[
+    Key {
+        name: "url",
+        kind: Kind::String,
+        about: "The protocol and address. Default: HTTP on the port named `http` or `client`, or on the only port.",
+        example: r#""redis://{{ tcp }}""#,
+    },
+    Key {
+        name: "headers",
+        kind: Kind::Table,
+        about: "HTTP headers for every request.",
+        example: r#"{ Authorization = "Bearer {{ password }}" }"#,
+    },
+    Key {
+        name: "certificate",
+        kind: Kind::String,
+        about: "A file with the certificates to trust for `https://`.",
+        example: r#""ca.pem""#,
+    },
+    Key {
+        name: "driver",
+        kind: Kind::String,
+        about: "A program that performs the operations, instead of the built-in protocols.",
+        example: r#""python3 driver.py""#,
+    },
+    Key {
+        name: "setup",
+        kind: Kind::String,
+        about: "Requests, one per line, that are sent once through the client protocol before the clients start.",
+        example: r#""CREATE TABLE kv (k text PRIMARY KEY, v int)""#,
+    },
+    Key {
+        name: "ok",
+        kind: Kind::String,
+        about: "An expression that must hold for a response to count as a success.",
+        example: r#""not json.failure""#,
+    },
+    Key {
+        name: "fail",
+        kind: Kind::String,
+        about: "An expression for responses which guarantee that the request had no effect and never will.",
+        example: r#""status == 421""#,
+    },
+    Key {
+        name: "version",
+        kind: Kind::String,
+        about: "An expression for the version in a read's response, for operations that use `{{ version }}`.",
+        example: r#""headers.etag""#,
+    },
+    Key {
+        name: "promises",
+        kind: Kind::Guarantees,
+        about: "A consistency model, an isolation level, or one of each. Default: linearizable and strict-serializable.",
+        example: r#"["regular", "snapshot-isolation"]"#,
+    },
+];
+
+pub(super) fn names(keys: &[Key]) -> Vec<&'static str> {
+    keys.iter().map(|key| key.name).collect()
+}
+
+fn property(kind: Kind, about: &str, example: &str) -> Value {
+    let string = json!({ "type": "string" });
+    let list = |items: &Value, most: usize| json!({ "type": "array", "items": items, "minItems": 1, "maxItems": most });
+    let mut schema = match kind {
+        Kind::String => string,
+        Kind::Strings => json!({ "type": "array", "items": string, "minItems": 1 }),
+        Kind::Boolean => json!({ "type": "boolean" }),
+        Kind::Count => json!({ "type": "integer", "minimum": 1, "maximum": perjury_engine::MAX_NODES }),
+        Kind::Table => json!({ "type": "object", "additionalProperties": string }),
+        Kind::Request => {
+            json!({ "anyOf": [string, { "type": "array", "items": string, "minItems": 2, "maxItems": 2 }] })
+        }
+        Kind::Guarantees => {
+            let levels = IsolationLevel::all().map(IsolationLevel::name);
+            let known: Vec<&str> = ["linearizable", "sequential", "regular", "eventual"]
+                .into_iter()
+                .chain(levels)
+                .collect();
+            // Isolation levels have further spellings, so the names are suggested and not required.
+            let name = json!({ "anyOf": [{ "enum": known }, string] });
+            json!({ "anyOf": [name, list(&name, 2)] })
+        }
+    };
+    schema["description"] = about.into();
+    schema["x-toml-example"] = example.into();
+    schema
+}
+
+fn properties(keys: &[Key]) -> Map<String, Value> {
+    let entry = |key: &Key| (key.name.to_owned(), property(key.kind, key.about, key.example));
+    keys.iter().map(entry).collect()
+}
+
+/// The JSON Schema of a system file.
+pub fn schema() -> Value {
+    let mut client = properties(CLIENT);
+    for operation in OPERATIONS {
+        client.insert(
+            operation.key.to_owned(),
+            property(Kind::Request, operation.about, operation.example),
+        );
+    }
+    let process = json!({ "type": "object", "properties": properties(NODE), "required": ["start"], "additionalProperties": false });
+    let mut top = properties(TOP);
+    let node = json!({
+        "description": "How to run a node. For several processes per node, use one table `[node.NAME]` for each.",
+        "type": "object",
+        "properties": properties(NODE),
+        "additionalProperties": process,
+    });
+    let client = json!({
+        "description": "How to send operations. A test with a client written in Rust does not need it.",
+        "type": "object",
+        "properties": client,
+        "additionalProperties": false,
+    });
+    top.extend([("node".to_owned(), node), ("client".to_owned(), client)]);
+    json!({
+        "$schema": "http://json-schema.org/draft-07/schema#",
+        "title": "Perjury system file",
+        "type": "object",
+        "properties": top,
+        "required": ["node"],
+        "additionalProperties": false,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn the_reader_accepts_the_example_of_every_key() {
+        let lines = |keys: &[Key]| -> String {
+            keys.iter()
+                .map(|key| format!("{} = {}\n", key.name, key.example))
+                .collect()
+        };
+        let operations: String = OPERATIONS
+            .iter()
+            .map(|one| format!("{} = {}\n", one.key, one.example))
+            .collect();
+        let text = format!(
+            "{}[node]\n{}[client]\n{}{operations}",
+            lines(TOP),
+            lines(NODE),
+            lines(CLIENT)
+        );
+        if let Err(problems) =
+            crate::foreign::description::read::read("all.toml", Path::new("."), &text, true)
+        {
+            panic!("{problems}");
+        }
+    }
+}

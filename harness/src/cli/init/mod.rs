@@ -1,0 +1,97 @@
+//! `perjury init`: writes a system file to start from.
+
+use std::fs::File;
+use std::io::Write;
+use std::path::Path;
+
+use perjury_runner::exit;
+
+use super::repeat::program_invocation;
+use super::{CommandError, Outcome};
+
+/// The options of `init`.
+#[derive(Debug, clap::Args)]
+pub struct InitArgs {
+    /// How clients talk to the system.
+    #[arg(value_enum, default_value = "http")]
+    pub protocol: Protocol,
+    /// Name of the system; the file is NAME.toml.
+    #[arg(long, default_value = "mykv", value_parser = name)]
+    pub name: String,
+    /// Print the JSON Schema of system files instead.
+    #[arg(long, conflicts_with_all = ["protocol", "name"])]
+    pub schema: bool,
+}
+
+/// How clients talk to the system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Protocol {
+    /// HTTP requests.
+    Http,
+    /// The Redis protocol.
+    Redis,
+    /// The PostgreSQL or MySQL protocol.
+    Sql,
+    /// Your own client library, in a driver program. Also writes driver.py.
+    Driver,
+}
+
+/// The name goes into a file name and a command, so it is restricted to characters that need no quotes.
+fn name(text: &str) -> Result<String, &'static str> {
+    let name = text.strip_suffix(".toml").unwrap_or(text);
+    let is_plain = name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name
+            .chars()
+            .all(|character| character.is_ascii_alphanumeric() || "-_.".contains(character));
+    is_plain
+        .then(|| name.to_owned())
+        .ok_or("expected letters, digits, '-', '_' and '.'")
+}
+
+/// Writes the files, unless one of them exists.
+pub fn init_command(args: &InitArgs) -> Outcome {
+    let mut out = super::stdout::lock();
+    if args.schema {
+        writeln!(out, "{:#}", perjury_external::foreign::description::schema())?;
+        return Ok(exit::VALID);
+    }
+    let template = match args.protocol {
+        Protocol::Http => include_str!("http.toml"),
+        Protocol::Redis => include_str!("redis.toml"),
+        Protocol::Sql => include_str!("sql.toml"),
+        Protocol::Driver => include_str!("driver.toml"),
+    };
+    let system_file = format!("{}.toml", args.name);
+    let mut files = vec![(
+        &*system_file,
+        template.replace("./NAME", &format!("./{}", args.name)),
+    )];
+    if args.protocol == Protocol::Driver {
+        files.push(("driver.py", include_str!("driver.py").to_owned()));
+    }
+    if let Some((path, _)) = files
+        .iter()
+        .find(|(path, _)| Path::new(path).symlink_metadata().is_ok())
+    {
+        return Err(CommandError::Usage(format!(
+            "{path} already exists, so nothing was written\nhint: move it away, or use another folder"
+        )));
+    }
+    for (path, text) in &files {
+        File::create_new(path)
+            .and_then(|mut file| file.write_all(text.as_bytes()))
+            .map_err(|error| CommandError::Harness(format!("cannot write {path}: {error}")))?;
+        writeln!(out, "wrote {path}")?;
+    }
+    let edit = if args.protocol == Protocol::Driver {
+        "`start` and `perform`"
+    } else {
+        "`start` and the requests"
+    };
+    writeln!(
+        out,
+        "next: edit {edit}, then run: {} ./{system_file}",
+        program_invocation("try")
+    )?;
+    Ok(exit::VALID)
+}
