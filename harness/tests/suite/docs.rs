@@ -107,7 +107,7 @@ fn commands() -> Vec<String> {
 fn the_command_line_reference_is_the_help() {
     let mut page = format!(
         "# Command line\n\n{GENERATED}\n\nAn option can also come from the environment variable that its help names, or from \
-         [`perjury.toml`](runs.md).\n\n```text\n{}```\n",
+         [`perjury.toml`](../getting-started/quickstart.md).\n\n```text\n{}```\n",
         print(&["--help"], 100)
     );
     for command in commands() {
