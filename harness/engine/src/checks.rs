@@ -1,4 +1,4 @@
-//! What a run's history is checked against. `test` and `check` both ask here, so that they agree.
+//! Chooses what a run's history is checked against. `test` and `check` share this module, so that they agree.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use crate::environment::Environment;
 use crate::error::{Error, Result};
 use crate::{overload, timing};
 
-/// The default budget, spent after `limit`.
+/// The default budget, with a time limit of `limit`.
 pub fn budget_within(limit: Duration) -> Budget {
     let began = Instant::now();
     Budget::default().within(limit, move || began.elapsed())

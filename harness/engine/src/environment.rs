@@ -1,4 +1,4 @@
-//! What the engine needs from a place where nodes run.
+//! The interface between the engine and the environments that run nodes.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -32,7 +32,7 @@ pub trait Environment {
     /// Those faults of `nemesis` that cannot be injected, each with the reason.
     fn unsupported_faults(&self, record: &TestRecord, nemesis: &Nemesis) -> Result<UnsupportedFaults>;
 
-    /// Finds whatever would keep the test from running, before anything is started or written.
+    /// Checks that the test can run, before anything is started or written.
     fn validate(&self, record: &TestRecord) -> Result<()>;
 
     /// Starts the cluster, drives the test to its end and stops the cluster. Harness errors are part of the result.
@@ -52,7 +52,7 @@ pub trait Environment {
         perjury_workloads::build(&record.workload, &options).map_err(Error::usage)
     }
 
-    /// A line that says what will be checked, if that is not obvious.
+    /// A line that describes what will be checked, if that is not obvious.
     fn introduce(&self, record: &TestRecord) -> Option<String> {
         record::describe_claim(record)
     }
@@ -86,7 +86,7 @@ pub struct Profile {
 /// Faults that cannot be injected, each with the reason.
 pub type UnsupportedFaults = BTreeMap<FaultSort, String>;
 
-/// The faults of `nemesis` whose kind `reason` gives a reason against.
+/// The faults of `nemesis` for whose kind `reason` returns a reason.
 pub fn reject_kinds(nemesis: &Nemesis, reason: impl Fn(&str) -> Option<String>) -> UnsupportedFaults {
     let sorts = nemesis.parts().into_iter();
     sorts
@@ -94,7 +94,7 @@ pub fn reject_kinds(nemesis: &Nemesis, reason: impl Fn(&str) -> Option<String>) 
         .collect()
 }
 
-/// What an environment has while it runs a test.
+/// The context of an environment while it runs a test.
 pub struct RunContext<'a> {
     /// Where the nodes' logs go.
     pub logs: PathBuf,

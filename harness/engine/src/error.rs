@@ -1,4 +1,4 @@
-//! Why a test has no verdict.
+//! Errors that keep a test from producing a verdict.
 
 use std::{fmt, io};
 

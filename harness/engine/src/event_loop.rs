@@ -1,4 +1,4 @@
-//! The loop that drives a test of others' programs in real time: inputs to the runner, its actions to a cluster.
+//! The real-time event loop for external programs. It passes inputs to the runner, and the runner's actions to a cluster.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -27,13 +27,13 @@ impl Interrupter {
         Interrupter(Arc::new(interrupt))
     }
 
-    /// One that puts an event into a cluster's queue.
+    /// A handle that sends an event to a cluster's queue.
     pub fn from_sender<E: Send + 'static>(events: Sender<E>, event: fn() -> E) -> Self {
         // Sending fails only if the run is over.
         Interrupter(Arc::new(move || drop(events.send(event()))))
     }
 
-    /// Asks the runner to heal, stop, and check what there is.
+    /// Makes the runner heal all faults and stop, so that the history so far is checked.
     pub fn interrupt(&self) {
         (self.0)();
     }
@@ -53,14 +53,14 @@ pub trait Cluster {
     /// Handles one event, if one comes in time; returns whether it did.
     fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool;
 
-    /// Does what is due, and returns when more will be.
+    /// Does the work that is due, and returns the time of the next.
     fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant>;
 
-    /// Which nodes run, and which one leads.
+    /// Which nodes are running, and which one is the leader.
     fn current_view(&mut self) -> ClusterView;
 }
 
-/// The inputs that the runner has yet to get, and the attempts that wait for an answer.
+/// The runner's queued inputs, and the attempts that await a response.
 pub struct Inbox {
     begin: Instant,
     inputs: VecDeque<Input>,
@@ -74,7 +74,7 @@ impl Inbox {
         self.begin.elapsed().as_nanos() as u64
     }
 
-    /// The moment so many nanoseconds after the start.
+    /// The instant `at_ns` nanoseconds after the start.
     pub fn instant_at(&self, at_ns: u64) -> Instant {
         self.begin + Duration::from_nanos(at_ns)
     }
@@ -89,14 +89,14 @@ impl Inbox {
         self.push(Input::Answer { attempt, answer });
     }
 
-    /// Registers an attempt, whose outcome is unknown unless it is taken in time.
+    /// Registers an attempt. Its outcome is indeterminate unless it is taken before its deadline.
     pub fn await_answer(&mut self, attempt: u64, call: Call, limit: Duration) {
         let deadline = Instant::now() + limit;
         self.pending.insert(attempt, (call, deadline));
         self.deadlines.insert((deadline, attempt));
     }
 
-    /// Takes the call of an attempt that still waits.
+    /// Takes the call of a pending attempt.
     pub fn take_pending(&mut self, attempt: u64) -> Option<Call> {
         let (call, deadline) = self.pending.remove(&attempt)?;
         self.deadlines.remove(&(deadline, attempt));

@@ -1,4 +1,4 @@
-//! Progress of a test, for whoever started it. The engine and the environments print nothing themselves.
+//! Progress events of a test. The engine and the environments print nothing themselves.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The end of a test, which is the same in every environment.
+//! The result of running a test, in the same form for every environment.
 
 use perjury_checker::Finding;
 use perjury_checker::quorum::Visibility;
@@ -11,7 +11,7 @@ pub struct ExecutedTest {
     pub finished: FinishedTest,
     /// Findings that do not come from the history, such as protocol invariants.
     pub environment_findings: Vec<Finding>,
-    /// The steps behind one of these findings.
+    /// The trace that led to an invariant violation.
     pub breach: Option<BreachRecord>,
     /// Elections as the nodes recorded them.
     pub elections: Vec<Election>,

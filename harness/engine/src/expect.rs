@@ -48,7 +48,7 @@ impl Expectation {
             return Ok(());
         }
         Err(Error::Usage(format!(
-            "the workload {workload} does not check the guarantee that --expect names: add --workload register"
+            "the workload {workload} does not check the guarantee given to --expect\nhint: add --workload register"
         )))
     }
 }
@@ -61,12 +61,12 @@ pub fn validate_isolation(workload: &str, level: IsolationLevel) -> Result<()> {
     }
     Err(Error::Usage(if guarantees.transactional {
         format!(
-            "{level} allows the anomaly that the workload {workload} looks for, so a correct system would fail: use --workload \
-         txn-append"
+            "{level} allows the anomaly that the workload {workload} looks for, so a correct system would fail\n\
+             hint: use --workload txn-append"
         )
     } else {
         format!(
-            "{level} is an isolation level, and the workload {workload} does not check one: use --workload txn-append"
+            "{level} is an isolation level, but the workload {workload} does not check one\nhint: use --workload txn-append"
         )
     }))
 }

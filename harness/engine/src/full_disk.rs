@@ -1,22 +1,21 @@
-//! A disk of this machine that is full: the fault of nobody who is under test.
+//! Treats a full disk on the control node as a harness error, not as a failure of the system under test.
 
 use perjury_checker::{Finding, Verdict};
 use perjury_results::INVARIANTS;
 use perjury_runner::FinishedTest;
 
-/// How the system says that there is no room, or none left for this user. A full disk that the nemesis made says it in other
-/// words.
+/// The OS errors for a full disk and an exceeded quota. An injected disk-full fault is worded differently.
 const SAID: [&str; 2] = ["(os error 28)", "(os error 122)"];
 
-/// Where the disk was full, takes what followed from that for trouble and not for failures of the system: nodes that could
-/// not write die or fall silent, and what they wrote of themselves is cut short. What clients saw stays as it is.
+/// If the disk was full, reports node failures as harness errors and drops invariant violations: nodes that cannot write crash or
+/// stop responding, and their traces are truncated. The client history is unchanged.
 pub fn blame_harness(finished: &mut FinishedTest, more: &mut Vec<Finding>) {
     let full = |text: &String| SAID.iter().any(|said| text.contains(said));
     let failures: Vec<String> = finished.failures.iter().map(ToString::to_string).collect();
     if !failures.iter().chain(&finished.trouble).any(full) {
         return;
     }
-    let first = "the disk is full: make room (`perjury prune` removes old runs) and run it again";
+    let first = "the disk is full: free some space (`perjury prune` deletes old runs) and run the test again";
     finished.trouble.insert(0, first.to_owned());
     finished.trouble.extend(failures);
     finished.failures.clear();

@@ -16,9 +16,9 @@ const MODELS: [(&str, Promise); 4] = [
 /// A consistency model or an isolation level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Guarantee {
-    /// Of operations on one key.
+    /// A consistency model for operations on one key.
     Registers(Promise),
-    /// Of transactions.
+    /// An isolation level for transactions.
     Isolation(IsolationLevel),
 }
 

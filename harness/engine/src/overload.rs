@@ -22,12 +22,12 @@ const MAX_STALLED_SHARE: f64 = 0.2;
 /// The properties that rest on a deadline.
 const TIMED_PROPERTIES: [&str; 2] = ["convergence", "failure detection"];
 
-/// How harness errors say that a deadline passed.
+/// The phrases that identify a harness error as a timeout.
 const TIMEOUT_PHRASES: [&str; 5] = [
     "not serving after",
     "did not end in time",
-    "gives it longer",
-    "no end within",
+    "exceeded its start timeout",
+    "the command was still running after",
     "does not listen after",
 ];
 
@@ -105,7 +105,7 @@ fn excuse(overload: &str, timeout: &str) -> String {
     format!("The control node was overloaded ({overload}), which may explain this timeout: {timeout}")
 }
 
-/// Makes the violations of deadlines unknown.
+/// Changes the verdict of missed deadlines from invalid to unknown.
 pub fn excuse_findings(overload: &str, findings: &mut [Finding]) {
     for finding in findings {
         if finding.verdict == Verdict::Invalid && TIMED_PROPERTIES.contains(&&*finding.property) {
@@ -116,7 +116,7 @@ pub fn excuse_findings(overload: &str, findings: &mut [Finding]) {
     }
 }
 
-/// Replaces the failures and harness errors that are timeouts with a finding that is unknown.
+/// Replaces the failures and harness errors that are timeouts with one finding whose verdict is unknown.
 pub fn excuse_timeouts(overload: &str, finished: &mut FinishedTest, findings: &mut Vec<Finding>) {
     excuse_findings(overload, findings);
     let failures = finished

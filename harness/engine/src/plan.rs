@@ -1,4 +1,4 @@
-//! From a spec to the record of a test: everything that is needed to run it, now and again.
+//! Turns a spec into a test record, which has everything needed to run and replay the test.
 
 use std::collections::BTreeSet;
 use std::fmt::{Display, Write};
@@ -31,7 +31,7 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
     expected.validate(&record.workload, external)?;
     if nemesis.has_traitors() && record.traitors.is_empty() {
         return Err(Error::Usage(format!(
-            "the nemesis traitors is for bundled systems only, not for {}",
+            "--nemesis traitors is for bundled systems only, not for {}",
             record.system
         )));
     }
@@ -95,7 +95,7 @@ fn left_out(
     Ok(unsupported.into_keys().collect())
 }
 
-/// The kinds of faults that were asked for by name and that the plan has none of.
+/// The fault kinds that were requested by name but do not occur in the plan.
 pub fn never_planned(record: &TestRecord) -> Vec<&'static str> {
     let Ok(nemesis) = record.nemesis.join(",").parse::<Nemesis>() else {
         return Vec::new();

@@ -7,7 +7,7 @@ use crate::error::{Error, Result};
 use crate::spec::TestSpec;
 use crate::timing;
 
-/// An otherwise empty record of a run that begins now.
+/// An empty record for a run that starts now.
 pub fn begin(seed: u64) -> TestRecord {
     let started_at = Timestamp::now();
     TestRecord {
@@ -21,7 +21,7 @@ pub fn begin(seed: u64) -> TestRecord {
     }
 }
 
-/// The record of a history that something else recorded, checked against this model if one was named.
+/// The record for an external history, checked against `model` if one is given.
 pub fn of_history(name: String, model: Option<&str>) -> TestRecord {
     TestRecord {
         name,
@@ -35,7 +35,7 @@ pub fn of_history(name: String, model: Option<&str>) -> TestRecord {
 /// The record of a run that begins now, with the options of a spec that do not depend on the system. The name is empty unless the spec has one.
 ///
 /// # Errors
-/// If the name cannot be that of a folder.
+/// If the name is not a valid folder name.
 pub fn of_spec(spec: &TestSpec) -> Result<TestRecord> {
     Ok(TestRecord {
         name: spec
@@ -58,10 +58,10 @@ pub fn of_spec(spec: &TestSpec) -> Result<TestRecord> {
     })
 }
 
-/// The name of a test, if it can be that of a folder.
+/// Validates the name of a test.
 ///
 /// # Errors
-/// If it cannot.
+/// If it is not a valid folder name.
 pub fn checked_name(name: &str) -> Result<String> {
     let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_.+,".contains(character);
     if !name.is_empty() && !name.starts_with('.') && name.chars().all(is_allowed) {

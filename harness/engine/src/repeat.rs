@@ -1,11 +1,11 @@
-//! The seed of a run, and the words of the command that repeats it.
+//! Generates seeds, and builds the command line that repeats a run.
 
 use std::hash::{BuildHasher, Hasher};
 
-/// Seeds that are drawn stay short enough to be read aloud.
+/// Generated seeds are short enough to read aloud.
 const DRAWN_SEEDS: u64 = 1_000_000_000;
 
-/// A seed from the machine's own randomness.
+/// A random seed.
 pub fn draw_seed() -> u64 {
     std::collections::hash_map::RandomState::new()
         .build_hasher()
@@ -13,7 +13,7 @@ pub fn draw_seed() -> u64 {
         % DRAWN_SEEDS
 }
 
-/// How this program was called, with a command.
+/// The command line that runs a subcommand, in the way that this program was invoked.
 pub fn program_invocation(command: &str) -> String {
     let program = if std::env::var_os("CARGO").is_some() {
         "cargo run --"
@@ -23,7 +23,7 @@ pub fn program_invocation(command: &str) -> String {
     format!("{program} {command}")
 }
 
-/// A word for a POSIX shell.
+/// Quotes an argument for a POSIX shell.
 pub fn shell_quote(word: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./=,:+%@".contains(letter);
     if !word.is_empty() && word.chars().all(plain) {
@@ -32,7 +32,7 @@ pub fn shell_quote(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// A duration as an option takes it: `1m30s`.
+/// Formats a duration as a command-line value: `1m30s`.
 pub fn duration_arg(duration: std::time::Duration) -> String {
     humantime::format_duration(duration).to_string().replace(' ', "")
 }

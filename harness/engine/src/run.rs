@@ -192,6 +192,6 @@ fn storage_failure(summary: &Summary, error: &Error) -> Error {
     let proved: String = findings.chain(failures).collect();
     Error::Unkept {
         code: exit::worst([summary.exit_code, exit::HARNESS]),
-        problem: format!("the run cannot be kept: {error}{proved}"),
+        problem: format!("cannot store the run: {error}{proved}"),
     }
 }

@@ -22,7 +22,7 @@ pub enum Target {
     External {
         /// The file's path, or the name of a file that ships with Perjury.
         system: String,
-        /// The kind of network between its nodes; none to choose by the faults.
+        /// The kind of network between its nodes; `None` chooses one that supports the faults.
         network: Option<&'static str>,
     },
     /// A node that speaks Maelstrom's protocol.
@@ -78,7 +78,7 @@ pub struct TestSpec {
     pub rate: f64,
     /// The number of keys in use at a time.
     pub keys: Option<u32>,
-    /// Written values come from 1 to this, instead of being unique.
+    /// Written values are chosen from `1..=N` instead of being unique.
     pub values: Option<u32>,
     /// The most steps in a transaction.
     pub txn_length: Option<u32>,

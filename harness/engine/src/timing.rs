@@ -1,4 +1,4 @@
-//! When faults come and how long a test lasts. Bundled systems fail over within a second; external ones may take a minute.
+//! Schedules faults and sets the length of a test. Bundled systems fail over within a second; external ones may take a minute.
 
 use std::time::Duration;
 
@@ -91,7 +91,7 @@ pub(crate) fn recovery_limit_ms(spec: &TestSpec, election_ms: u64) -> u64 {
         .map_or(default_ms, |limit| limit.as_millis() as u64)
 }
 
-/// How long the replicas of an external system get to converge.
+/// How long the replicas of an external system have to converge.
 pub fn convergence(record: &TestRecord) -> Option<Duration> {
     let limit_ms = match record.external_promise()? {
         Promise::Linearizable | Promise::Regular => record.recovery_limit_ms.min(STRICT_CONVERGENCE_MS),

@@ -1,4 +1,4 @@
-//! From what a test came to, to the record of it that the store keeps.
+//! Builds the stored verdict record from the results of a test.
 
 use std::time::Duration;
 
@@ -104,7 +104,7 @@ fn withdraw_unfounded_passes(mut verdict: VerdictRecord) -> VerdictRecord {
     verdict
 }
 
-/// The record of what a history from elsewhere came to.
+/// The verdict record for the findings about an external history.
 pub fn record_findings(
     test: &TestRecord,
     findings: Vec<Finding>,

@@ -1,4 +1,4 @@
-//! Keeps credentials out of a run's record, and gets them back for `replay`.
+//! Removes credentials from a run's record, and restores them for `replay`.
 
 use std::path::Path;
 

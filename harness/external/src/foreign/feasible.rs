@@ -1,4 +1,4 @@
-//! The faults that this machine allows for the programs of others, and the network that their links need.
+//! Finds the faults that this machine can inject into an external system, and starts the network that they need.
 
 use std::io;
 use std::path::Path;
@@ -12,14 +12,14 @@ use perjury_inject::host::allowed;
 use perjury_inject::net::{self, LinkFault, LoopbackNet, Net, NetworkKind};
 use perjury_inject::remote::{HostTarget, Hosts};
 
-/// Whether a plan needs links that can be broken.
+/// Whether a plan has network faults.
 pub fn breaks_links(plan: &Plan) -> bool {
     plan.kinds()
         .iter()
         .any(|kind| [kinds::PARTITION, kinds::PACKETS].contains(kind))
 }
 
-/// Whether a plan needs disks that can be broken.
+/// Whether a plan has disk faults.
 pub fn breaks_disks(plan: &Plan) -> bool {
     plan.kinds().contains(kinds::DISK)
 }
@@ -44,7 +44,7 @@ fn connect(description: &Description, nodes: u16, events: &Events) -> io::Result
     Ok(hosts)
 }
 
-/// The network of a cluster whose links stay whole.
+/// The network for a cluster without network faults.
 pub fn direct_network(description: &Description, nodes: u16, events: &Events) -> Result<Box<dyn Net>> {
     if !description.is_remote() {
         return Ok(Box::new(LoopbackNet::default()));
@@ -139,17 +139,19 @@ impl ProbeCache {
             }
             FaultSort::ClockDrift => {
                 return Some(
-                    "the kernel measures how long programs wait, and its clock runs right".to_owned(),
+                    "clock drift is for bundled systems only: the timers of other programs run on the kernel's clock".to_owned(),
                 );
             }
             FaultSort::DiskLoseUnsynced | FaultSort::DiskTornWrite | FaultSort::DiskSlow => {
                 return self.disks.get_or_insert_with(allowed::disks).clone().err();
             }
             FaultSort::DiskFull | FaultSort::DiskFlippedBit => {
-                return Some("what a system has to do then is known of bundled ones only".to_owned());
+                return Some(
+                    "the expected behaviour under this fault is known for bundled systems only".to_owned(),
+                );
             }
             FaultSort::Membership => {
-                return Some("only bundled systems are known to change their members".to_owned());
+                return Some("membership changes are for bundled systems only".to_owned());
             }
             FaultSort::PacketsDelay => Packets { delay_ms: 1, ..calm },
             FaultSort::PacketsLoss => Packets {
@@ -170,7 +172,7 @@ impl ProbeCache {
     }
 }
 
-/// The sorts of faults, among those that were asked for, that cannot be had here for the programs of others.
+/// The requested faults that cannot be injected into an external system here, each with the reason.
 ///
 /// # Errors
 /// If the hosts cannot be reached.

@@ -1,4 +1,4 @@
-//! Where everything is: which processes run on which node, and what their templates are filled in with.
+//! The layout of a cluster: the processes of each node, and the variables of their templates.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,13 +19,13 @@ use perjury_inject::net::{Address, Net};
 /// A process of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Process {
-    /// What kind it is: the group's place in the description.
+    /// The index of its kind of process in the system file.
     pub group: usize,
     /// The node that it runs on.
     pub node: Node,
     /// Its name: `n1`, or `redis1` where there are several kinds.
     pub name: String,
-    /// Its place among its kind, from 1.
+    /// Its index among the processes of its kind, from 1.
     pub index: u16,
     /// Its directory.
     pub data: PathBuf,
@@ -58,7 +58,7 @@ impl Layout {
     /// Gives every process of every node its directory and its ports.
     ///
     /// # Errors
-    /// If the network has no place for them.
+    /// If the network cannot allocate their addresses.
     pub fn new(description: &Description, nodes: u16, data: &Path, net: &mut dyn Net) -> io::Result<Self> {
         let folders: Vec<PathBuf> = (1..=nodes)
             .map(|node| {

@@ -1,4 +1,4 @@
-//! Systems that we did not write: described in a file, asked through drivers.
+//! External systems: a system file defines how to run them, and drivers send their client operations.
 
 pub mod credentials;
 pub mod description;

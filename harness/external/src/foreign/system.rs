@@ -25,7 +25,7 @@ use super::driver::EmbeddedDriver;
 use super::environment::{ForeignCluster, ForeignConfig};
 use super::{credentials, failed_writes, feasible, systems, workloads};
 
-/// Builds a workload that is in no table.
+/// Builds a workload that is not in the catalogue.
 pub type CustomWorkload = Box<dyn Fn() -> Box<dyn Workload>>;
 
 /// The name of every such workload in a record.
@@ -95,8 +95,8 @@ impl ExternalSystem {
             return Ok(cluster);
         }
         Err(StartError(format!(
-            "no partition is possible, since nodes reach each other around the proxies: {}. Give them {{{{ port }}}} as their \
-             peers' address{remedy}",
+            "cannot inject partitions, because nodes connect to each other without going through the proxies: {}\n\
+             hint: use {{{{ port }}}} as the peer address{remedy}",
             leaks.join("; ")
         )))
     }

@@ -6,7 +6,7 @@ use perjury_workloads::{CATALOGUE, Needs, guarantees_of};
 
 use super::description::{Description, OPERATIONS, required_keys};
 
-/// Whether a description gives the operations of a workload.
+/// Whether a system file defines the operations of a workload.
 pub fn serves_workload(description: &Description, workload: &str) -> bool {
     let operations = &description.clients.operations;
     let asked = required_keys(workload);
@@ -14,10 +14,10 @@ pub fn serves_workload(description: &Description, workload: &str) -> bool {
         && (description.clients.has_driver() || asked.iter().all(|key| operations.contains_key(*key)))
 }
 
-/// The workload that is asked for, or the strictest one that the description gives the operations of.
+/// The requested workload, or else the strictest one whose operations the system file defines.
 ///
 /// # Errors
-/// If something is missing, with the line to add.
+/// If the workload cannot run on this system. The message has the lines to add, if operations are missing.
 pub fn choose_workload<'a>(
     description: &Description,
     given: Option<&'a str>,
@@ -51,7 +51,8 @@ pub fn choose_workload<'a>(
             .find(|name| serves_workload(description, name) && is_fair(name));
         return fit.ok_or_else(|| {
             Error::Usage(format!(
-                "{} gives the operations of no workload: the simplest one, register, needs read and write",
+                "{} does not define the operations of any workload\n\
+                 hint: the simplest workload, register, needs `read` and `write` under [client]",
                 description.file
             ))
         });
@@ -66,8 +67,9 @@ pub fn choose_workload<'a>(
     }
     if serves_workload(description, name) && !is_fair(name) {
         return Err(Error::Usage(format!(
-            "the workload {name} checks more than was promised or expected of {}, so a correct system would fail: use \
-             --workload register, or --expect linearizable",
+            "the workload {name} checks a stronger guarantee than the one declared or expected for {}, so a correct system \
+             could fail\n\
+             hint: use --workload register, or --expect linearizable",
             description.file
         )));
     }
@@ -84,8 +86,8 @@ pub fn choose_workload<'a>(
         format!("the workload {name} is for bundled systems only")
     } else {
         format!(
-            "{}: the workload {name} needs operations that are not there; add under [client], as the system has \
-             it:{}",
+            "{}: the workload {name} needs operations that the file does not define\n\
+             hint: add these under [client], adapted to your system:{}",
             description.file,
             lines.concat()
         )

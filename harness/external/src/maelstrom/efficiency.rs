@@ -1,4 +1,4 @@
-//! The efficiency of a cluster: messages for each operation, and how long until every node knows what one was told.
+//! The efficiency of a cluster: messages per operation, and the latency until every node has an element.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use perjury_runner::{Fate, Messages};
 use super::replies::build_finding;
 use super::settings::EfficiencyGoals;
 
-/// Measures a run, and holds it against what was asked.
+/// Measures a run, and compares it with the goals.
 pub fn judge(history: &History, messages: &Messages, goals: &EfficiencyGoals) -> Finding {
     let sent: u64 = messages
         .counts
@@ -18,39 +18,37 @@ pub fn judge(history: &History, messages: &Messages, goals: &EfficiencyGoals) ->
         .sum();
     let operations = history.operations.len();
     let per_operation = sent as f64 / operations.max(1) as f64;
-    let mut told = vec![format!(
-        "{per_operation:.1} messages between nodes for each operation"
-    )];
+    let mut told = vec![format!("{per_operation:.1} messages between nodes per operation")];
     let mut missed = Vec::new();
     if let Some(most) = goals.messages_per_op
         && per_operation > most
     {
         missed.push(format!(
-            "{per_operation:.1} messages for each operation, where at most {most} were asked for"
+            "{per_operation:.1} messages per operation, above the limit of {most}"
         ));
     }
     let (latencies, missing) = stable_latencies(history);
     if missing > 0 {
         told.push(format!(
-            "{missing} elements were not seen at every node, and have no latency"
+            "elements left out of the latencies because some node never returned them: {missing}"
         ));
     }
     if let (Some(median), Some(longest)) = (latencies.get(latencies.len() / 2), latencies.last()) {
         told.push(format!(
-            "an element is known everywhere after {} ms in the median, {} ms at most",
+            "median latency until every node has an element: {} ms, maximum: {} ms",
             median.as_millis(),
             longest.as_millis()
         ));
         let asked = [
-            (median, goals.median_latency, "in the median"),
-            (longest, goals.max_latency, "at most"),
+            (median, goals.median_latency, "median"),
+            (longest, goals.max_latency, "maximum"),
         ];
         for (took, most, which) in asked {
             if let Some(most) = most
                 && *took > most
             {
                 missed.push(format!(
-                    "it took {} ms {which} until every node knew an element, where {} were asked for",
+                    "the {which} latency until every node has an element is {} ms, above the limit of {} ms",
                     took.as_millis(),
                     most.as_millis()
                 ));

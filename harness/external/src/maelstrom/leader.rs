@@ -7,7 +7,7 @@ use perjury_runner::{Answer, Phase};
 /// How long the other nodes get to serve as well, once one does.
 const GRACE_NS: u64 = 3_000_000_000;
 
-/// Finds out during the start whether only a leader serves.
+/// Detects during start-up whether only the leader serves requests.
 #[derive(Debug, Default)]
 pub struct LeaderHint {
     first_served_ns: Option<u64>,

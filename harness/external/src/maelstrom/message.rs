@@ -1,4 +1,4 @@
-//! The protocol's messages, and what its errors say.
+//! The messages and error codes of Maelstrom's protocol.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use super::json;
 
-/// The body of a message: its `type`, and whatever belongs to that.
+/// The body of a message: its `type` and the fields of that type.
 pub type Body = Map<String, Value>;
 
 /// The fields of a body, each as it was written.
@@ -19,7 +19,7 @@ pub type RawFields = BTreeMap<String, Box<RawValue>>;
 pub struct Message {
     /// The sender: `n1`, `c1`, `lin-kv`.
     pub src: String,
-    /// To whom.
+    /// The recipient.
     pub dest: String,
     /// The body, which is delivered byte for byte.
     pub body: Box<RawValue>,
@@ -89,29 +89,29 @@ pub fn to_raw(value: &impl Serialize) -> Box<RawValue> {
     to_raw_value(value).unwrap_or_default()
 }
 
-/// Codes of errors.
+/// Error codes.
 pub mod codes {
-    /// There is nobody of this name.
+    /// No node or service has this name.
     pub const NODE_NOT_FOUND: i64 = 1;
-    /// The node does not know this type of message.
+    /// The node does not support this type of message.
     pub const NOT_SUPPORTED: i64 = 10;
-    /// It cannot be done now.
+    /// The operation cannot be performed at this time.
     pub const TEMPORARILY_UNAVAILABLE: i64 = 11;
-    /// The message lacks something.
+    /// The request is malformed.
     pub const MALFORMED_REQUEST: i64 = 12;
-    /// It was given up, and may be tried again.
+    /// The operation was aborted, and may be retried.
     pub const ABORT: i64 = 14;
     /// There is no such key.
     pub const KEY_DOES_NOT_EXIST: i64 = 20;
-    /// There is such a key already.
+    /// The key already exists.
     pub const KEY_ALREADY_EXISTS: i64 = 21;
-    /// A compare-and-set compared and differed.
+    /// The comparison of a compare-and-set failed.
     pub const PRECONDITION_FAILED: i64 = 22;
-    /// A transaction was given up because of another one.
+    /// The transaction was aborted because of a conflict.
     pub const TXN_CONFLICT: i64 = 30;
 }
 
-/// The name of an error after which surely nothing was done; none for all others, which tell nothing.
+/// The name of a definite error; `None` for all other codes, which are indeterminate.
 pub fn definite_error(code: i64) -> Option<&'static str> {
     Some(match code {
         codes::NODE_NOT_FOUND => "node-not-found",
@@ -135,7 +135,7 @@ pub fn build_body<const N: usize>(kind: &str, fields: [(&str, Value); N]) -> Bod
     body
 }
 
-/// An answer that says what went wrong.
+/// The body of an error reply.
 pub fn error_body(code: i64, text: &str) -> Body {
     build_body("error", [("code", code.into()), ("text", text.into())])
 }

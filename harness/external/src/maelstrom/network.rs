@@ -1,4 +1,4 @@
-//! Messages on their way between nodes: how long they take, and what faults do to them.
+//! The simulated network between nodes: message latency and network faults.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -23,14 +23,14 @@ const OVERTAKEN_NS: u64 = 50_000_000;
 const STRAGGLER_NS: u64 = 3_000_000_000;
 const STRAGGLER_PERCENT: u8 = 10;
 
-/// The time that a message takes where nothing is broken.
+/// The latency of a message without faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Latency {
     pub mean: Duration,
     pub distribution: Distribution,
 }
 
-/// The spread of latencies around their mean.
+/// The distribution of latencies around their mean.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Distribution {
     #[default]
@@ -48,7 +48,7 @@ impl FromStr for Distribution {
             "uniform" => Ok(Distribution::Uniform),
             "exponential" => Ok(Distribution::Exponential),
             _ => Err(format!(
-                "there is no distribution {text}; there are: constant, uniform, exponential"
+                "unknown distribution '{text}'; expected one of: constant, uniform, exponential"
             )),
         }
     }
@@ -122,7 +122,7 @@ impl Network {
         }
     }
 
-    /// Begins to do this to these links.
+    /// Injects a fault on these links.
     pub fn impair_links(&mut self, fault: u32, links: BTreeSet<Link>, how: LinkFault) {
         let hits = BTreeMap::new();
         self.impaired.insert(
@@ -135,7 +135,7 @@ impl Network {
         );
     }
 
-    /// Ends it, and says how many messages it hit on each link.
+    /// Heals a fault, and returns the number of messages that it affected on each link.
     pub fn heal(&mut self, fault: u32) -> Vec<(Link, u64)> {
         let mistreated = self.impaired.remove(&fault);
         mistreated.map_or_else(Vec::new, |mistreated| {
@@ -144,7 +144,7 @@ impl Network {
         })
     }
 
-    /// Takes a message. One between nodes has a link, where faults may hit it.
+    /// Sends a message. A message between nodes has a link, on which faults may affect it.
     pub fn send(&mut self, now: u64, message: Message, link: Option<Link>) {
         let arrives = now
             + self
@@ -207,7 +207,7 @@ impl Network {
         self.under_way.push(Reverse(InFlight { at, number, message }));
     }
 
-    /// Whether no node has ever sent another one anything.
+    /// Whether no node has sent a message to another node.
     pub fn is_unused(&self) -> bool {
         self.messages.counts.is_empty()
     }

@@ -21,7 +21,7 @@ const EXIT_LIMIT: Duration = Duration::from_secs(2);
 const LAST_BYTES: u64 = 6_000;
 const LAST_LINES: usize = 60;
 
-/// The variable that tells a node its own directory, which outlives its crashes but not the test.
+/// The environment variable with a node's data directory, which survives crashes and is deleted after the test.
 pub const DATA: &str = "PERJURY_DATA";
 
 /// The output of a node.
@@ -51,7 +51,7 @@ struct NodeProcess {
 }
 
 impl Nodes {
-    /// None of them runs yet. `program` stands in for this program where a test is another one.
+    /// Creates the nodes without starting them. `program` replaces the current executable in tests.
     pub fn new(
         command: Vec<String>,
         nodes: u16,
@@ -73,8 +73,7 @@ impl Nodes {
         })
     }
 
-    /// Starts a node's program. `hear` is called with all that it says and the number of this start, on a thread of its
-    /// own.
+    /// Starts a node's program. A separate thread calls `hear` with its output and the number of this start.
     pub fn start(
         &mut self,
         node: Node,
@@ -138,7 +137,7 @@ impl Nodes {
         self.running.get_mut(usize::from(node.0) - 1)?.as_mut()
     }
 
-    /// Gives a node a line to read; one that does not run reads nothing.
+    /// Writes a line to a node's standard input. The line is dropped if the node is not running.
     pub fn write_line(&mut self, node: Node, line: String) {
         if let Some(running) = self.get(node) {
             // It fails only if the node has ended.
@@ -152,7 +151,7 @@ impl Nodes {
         self.running[place].is_some() && self.starts[place] == start
     }
 
-    /// Kills a node with all that it started; says whether it ran.
+    /// Kills a node and its child processes; returns whether it was running.
     pub fn kill(&mut self, node: Node) -> bool {
         let Some(mut running) = self.running[usize::from(node.0) - 1].take() else {
             return false;
@@ -164,7 +163,7 @@ impl Nodes {
         true
     }
 
-    /// Freezes a node with all that it started, or lets it go on; says whether it runs.
+    /// Pauses or resumes a node and its child processes; returns whether it is running.
     pub fn freeze_node(&mut self, node: Node, frozen: bool) -> bool {
         let Some(running) = self.get(node) else {
             return false;
@@ -181,7 +180,7 @@ impl Nodes {
         self.running.iter().enumerate().filter_map(runs).collect()
     }
 
-    /// How a node came to its end that nobody asked to, with what it wrote last.
+    /// Describes a node's unexpected exit, with its last output.
     pub fn describe_exit(&mut self, node: Node) -> String {
         let status = self
             .get(node)
@@ -194,7 +193,7 @@ impl Nodes {
         if last.is_empty() {
             how
         } else {
-            format!("{how}\nit wrote last:\n{last}")
+            format!("{how}\nits last output:\n{last}")
         }
     }
 

@@ -1,4 +1,4 @@
-//! Findings about replies as such: whether they follow the protocol, and whether enough requests got one.
+//! Checks that replies follow the protocol, and that enough requests were served.
 
 use std::collections::BTreeMap;
 
@@ -84,7 +84,7 @@ fn describe_reply(sender: &str, reply: &Message, problem: &str) -> String {
     )
 }
 
-/// Checks that at least this share of operations was served. A comparison that differs is served too.
+/// Checks that at least this fraction of operations was served. A failed comparison counts as served.
 pub fn check_availability(history: &History, least: f64) -> Finding {
     let answers = [
         Some(PRECONDITION_FAILED),
@@ -101,7 +101,7 @@ pub fn check_availability(history: &History, least: f64) -> Finding {
     let unserved: Vec<&Operation> = history.operations.iter().filter(is_unserved).collect();
     let total = history.operations.len();
     let served = total - unserved.len();
-    let sentence = format!("{served} of {total} operations were served; a share of {least} was asked for.");
+    let sentence = format!("{served} of {total} operations were served; the required fraction is {least}.");
     let mut finding = build_finding(history, "availability", Verdict::Valid, sentence);
     if let Some(&first) = unserved
         .first()
@@ -114,7 +114,7 @@ pub fn check_availability(history: &History, least: f64) -> Finding {
             operations: vec![first.clone()],
             culprit: Some(first.id),
             story: vec![format!(
-                "The first that was not served is {}: {error}.",
+                "The first operation that was not served is {}: {error}.",
                 describe(first)
             )],
             orders: Vec::new(),

@@ -1,6 +1,6 @@
-//! The services that Maelstrom gives to nodes: three key-value stores of different honesty, and a source of timestamps.
+//! Maelstrom's services: three key-value stores with different consistency models, and a timestamp oracle.
 //!
-//! A node asks them as it asks other nodes, by their names.
+//! A node sends messages to a service by name, as it does to other nodes.
 
 use std::collections::BTreeMap;
 

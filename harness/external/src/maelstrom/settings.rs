@@ -15,15 +15,15 @@ const SETTLE_TIME: Duration = Duration::from_secs(10);
 /// The settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Settings {
-    /// How long messages between nodes, and to services, are under way.
+    /// The latency of messages between nodes, and to services.
     pub latency: Latency,
-    /// How long nodes are left alone before the final reads.
+    /// How long to wait before the final reads.
     pub settle: Duration,
-    /// The level that transactions are judged at.
+    /// The isolation level that transactions are checked against.
     pub isolation: IsolationLevel,
-    /// The least share of operations that has to be served.
+    /// The minimum fraction of operations that must be served.
     pub availability: Option<f64>,
-    /// Whom `topology` names as neighbours, in the workload `broadcast`.
+    /// The neighbours that the `topology` message assigns, in the workload `broadcast`.
     pub topology: Topology,
     /// The goals for efficiency.
     pub goals: EfficiencyGoals,
@@ -48,14 +48,14 @@ pub struct Logs {
     pub received: bool,
 }
 
-/// The most that a cluster may take; what is none is only measured.
+/// Upper limits on a cluster's costs. A cost without a limit is only measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct EfficiencyGoals {
-    /// Messages between nodes for each operation of a client.
+    /// Messages between nodes per client operation.
     pub messages_per_op: Option<f64>,
-    /// Time from an acknowledgement until every node knows, for half of the elements.
+    /// The median time from an element's acknowledgement until every node has it.
     pub median_latency: Option<Duration>,
-    /// The same for all of them.
+    /// The maximum of that time.
     pub max_latency: Option<Duration>,
 }
 
@@ -78,10 +78,10 @@ pub fn names(dialect: Dialect) -> Vec<&'static str> {
 }
 
 impl Settings {
-    /// Reads settings.
+    /// Parses settings.
     ///
     /// # Errors
-    /// What is no setting, or no value of one.
+    /// If a name is unknown or a value is invalid.
     pub fn parse(given: &BTreeMap<String, String>, dialect: Dialect) -> Result<Self, String> {
         let mut settings = Settings {
             settle: SETTLE_TIME,
@@ -93,12 +93,12 @@ impl Settings {
                 let number = text.parse::<f64>().ok();
                 number
                     .filter(|number| (0.0..=1e9).contains(number))
-                    .ok_or_else(|| format!("--set {name}={text}: give a number, 0 or more"))
+                    .ok_or_else(|| format!("--set {name}={text}: expected a number, 0 or more"))
             };
             let millis = || number().map(|number| Duration::from_secs_f64(number / 1e3));
             let flag = || {
                 text.parse::<bool>()
-                    .map_err(|_| format!("--set {name}={text}: give true or false"))
+                    .map_err(|_| format!("--set {name}={text}: expected true or false"))
             };
             match names
                 .iter()
@@ -116,17 +116,19 @@ impl Settings {
                 "availability" if text == "total" => settings.availability = Some(1.0),
                 "availability" => {
                     let share = number().ok().filter(|share| *share <= 1.0);
-                    let malformed = || format!("--set {name}={text}: give a number from 0 to 1, or total");
+                    let malformed =
+                        || format!("--set {name}={text}: expected a number from 0 to 1, or total");
                     settings.availability = Some(share.ok_or_else(malformed)?);
                 }
                 "first-node" => {
                     let number = ["n0", "n1"].iter().position(|first| first == text);
-                    settings.first_node = number.ok_or(format!("--set {name}={text}: give n0 or n1"))? as u16;
+                    settings.first_node =
+                        number.ok_or(format!("--set {name}={text}: expected n0 or n1"))? as u16;
                 }
                 "max-writes-per-key" => {
                     let count = text.parse().ok().filter(|count| *count > 0);
                     settings.writes_per_key =
-                        Some(count.ok_or(format!("--set {name}={text}: give a whole number, 1 or more"))?);
+                        Some(count.ok_or(format!("--set {name}={text}: expected an integer, 1 or more"))?);
                 }
                 "idle" => settings.idle = flag()?,
                 "log-stderr" => settings.logs.stderr = flag()?,
@@ -138,7 +140,7 @@ impl Settings {
                 "max-latency-ms" => settings.goals.max_latency = Some(millis()?),
                 _ => {
                     return Err(format!(
-                        "this workload has no setting {name}; it has: {}",
+                        "this workload has no setting {name}; expected one of: {}",
                         names.join(", ")
                     ));
                 }

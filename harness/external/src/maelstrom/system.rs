@@ -35,7 +35,7 @@ impl Environment for MaelstromNodes {
     fn describe(&self, spec: &TestSpec, _: Expectation, record: &mut TestRecord) -> Result<Profile> {
         if spec.fault_target == Some(TargetClass::Leader) {
             return Err(Error::usage(
-                "Maelstrom nodes do not report a leader: choose another --target",
+                "Maelstrom nodes do not report a leader\nhint: choose another --target",
             ));
         }
         record.nodes = spec.nodes.unwrap_or(DEFAULT_NODES);
@@ -153,7 +153,12 @@ fn build_config(record: &TestRecord) -> Result<MaelstromConfig> {
     let usage = |problem: String| Error::Usage(problem);
     let mut command = shlex::split(&record.system)
         .filter(|words| !words.is_empty())
-        .ok_or_else(|| usage(format!("--maelstrom {:?} is no command", record.system)))?;
+        .ok_or_else(|| {
+            usage(format!(
+                "invalid --maelstrom {:?}: the command is empty or has an unclosed quote",
+                record.system
+            ))
+        })?;
     let here = Path::new(&command[0]);
     if here.is_file() {
         // A bare name would be looked for among the installed programs only.
@@ -161,7 +166,10 @@ fn build_config(record: &TestRecord) -> Result<MaelstromConfig> {
             std::path::absolute(here).map_err(|error| usage(format!("{}: {error}", here.display())))?;
         command[0] = path.display().to_string();
     } else if command[0].contains('/') {
-        return Err(usage(format!("--maelstrom: there is no program {}", command[0])));
+        return Err(usage(format!(
+            "--maelstrom: the program {} was not found",
+            command[0]
+        )));
     }
     let (dialect, settings) = parse_settings(&record.workload, &record.settings)?;
     Ok(MaelstromConfig {

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use perjury_nemesis::Node;
 
-/// The shape of the neighbourhood.
+/// The shape of the graph of neighbours.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Topology {
     /// Rows of equal length; everybody knows those beside, above and below.
@@ -32,7 +32,7 @@ impl FromStr for Topology {
             "tree4" => Topology::Tree(4),
             _ => {
                 return Err(format!(
-                    "there is no topology {text}; there are: grid, line, total, tree, tree2, tree3, tree4"
+                    "unknown topology '{text}'; expected one of: grid, line, total, tree, tree2, tree3, tree4"
                 ));
             }
         })
@@ -40,7 +40,7 @@ impl FromStr for Topology {
 }
 
 impl Topology {
-    /// The neighbours of each of so many nodes.
+    /// The neighbours of each node in a cluster of this size.
     pub fn neighbours(self, nodes: u16) -> BTreeMap<Node, Vec<Node>> {
         let count = usize::from(nodes);
         let row = (1..=count).find(|side| side * side >= count).unwrap_or(1);

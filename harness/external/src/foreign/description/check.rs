@@ -1,6 +1,6 @@
-//! Whether a description fits together: which ports there are, and that every name means something.
+//! Validates a system file: finds its ports, and checks that every variable is defined.
 //!
-//! A port is there if something says where it listens: `{{ http.listen }}`, or only the number, `{{ http.port }}`.
+//! A template declares a port by using its listen address, `{{ http.listen }}`, or its number, `{{ http.port }}`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ const ANSWER_NAMES: &[&str] = &["status", "json", "text", "headers", "code", "er
 /// The functions of templates, which look like names.
 const FUNCTIONS: &[&str] = &["range", "dict", "namespace", "debug"];
 
-/// Checks a description, and finds its ports.
+/// Validates a system file and finds its ports.
 pub fn check(description: &mut Description, needs_client: bool) -> Result<(), Problems> {
     let mut problems = find_ports(description);
     let uses_leader = !description.defines("leader")
@@ -56,12 +56,14 @@ fn find_ports(description: &mut Description) -> Vec<Problem> {
                 let owner = *owners.entry(port.clone()).or_insert(place);
                 if description.is_kind(&port) && part == "listen" {
                     let what = format!(
-                        "{{{{ {port}.listen }}}}: {port} is a kind of process here, so call its port otherwise, such as tcp"
+                        "{{{{ {port}.listen }}}}: {port} is the name of a process, so it cannot also name a port\n\
+                         hint: rename the port, for example to tcp"
                     );
                     problems.push(description.problem_at(Some(line), what));
                 } else if owner != place && part == "listen" {
                     let what = format!(
-                        "{{{{ {port}.listen }}}}: {} listens there already; give each port a name of its own",
+                        "{{{{ {port}.listen }}}}: the process {} already listens on this port\n\
+                         hint: give each port its own name",
                         description.groups[owner].name
                     );
                     problems.push(description.problem_at(Some(line), what));
@@ -147,7 +149,8 @@ impl Validator<'_> {
             for text in check_templates(group) {
                 self.check_names(text, Some(group), &[], &mut used);
                 if description.is_remote() && text.template.names().contains("shared") {
-                    let what = "{{ shared }} is a directory for all nodes, and hosts have none in common; use `file` or `copy`";
+                    let what = "{{ shared }} is not available with `hosts`, because the hosts have no shared directory\n\
+                        hint: use `file` or `copy`";
                     self.add_problem(Some(text.line), what.to_owned());
                 }
             }
@@ -155,7 +158,10 @@ impl Validator<'_> {
                 self.check_meaning(&action.text.key, action.meaning.as_ref(), action.text.line);
             }
             if group.start.template.source().trim().is_empty() {
-                self.add_problem(Some(group.start.line), "`start` names no program".to_owned());
+                self.add_problem(
+                    Some(group.start.line),
+                    "`start` is empty; expected the command that starts the node".to_owned(),
+                );
             }
         }
         let clients = &description.clients;
@@ -174,7 +180,8 @@ impl Validator<'_> {
             self.check_meaning(key, expression.as_ref(), 0);
         }
         if needs_client && clients.driver.is_none() && clients.operations.is_empty() {
-            let what = "[client] gives no operation; add:\n  read  = \"GET /kv/{{ key }}\"\n  write = \"PUT /kv/{{ key }} {{ value }}\"";
+            let what = "[client] defines no operations\n\
+                hint: add under [client]:\n  read  = \"GET /kv/{{ key }}\"\n  write = \"PUT /kv/{{ key }} {{ value }}\"";
             self.add_problem(None, what.to_owned());
         }
         if needs_client {
@@ -190,7 +197,7 @@ impl Validator<'_> {
         used.extend(launchers.flat_map(|text| text.template.names()));
         for name in description.settings.keys() {
             if !used.contains(name) {
-                let what = format!("--set {name}=… changes nothing: no template has {{{{ {name} }}}}");
+                let what = format!("--set {name}=… has no effect: no template uses {{{{ {name} }}}}");
                 self.add_problem(None, what);
             }
         }
@@ -210,7 +217,7 @@ impl Validator<'_> {
             let may_lack = key == "increment" || (name == "old" && says("version")) || name == "key";
             if !says(name) && !may_lack {
                 let what = format!(
-                    "`{key}` does not say {{{{ {name} }}}}; it could be: {key} = {}",
+                    "`{key}` does not use {{{{ {name} }}}}\nhint: for example, {key} = {}",
                     asked.example
                 );
                 self.add_problem(Some(action.text.line), what);
@@ -218,7 +225,9 @@ impl Validator<'_> {
         }
         if says("version") && self.description.clients.version.is_none() {
             let what = format!(
-                "`{key}` needs the version that a read tells; add: version = \"headers.etag\", or where it stands in the answer"
+                "`{key}` uses {{{{ version }}}}, but `version` is not defined\n\
+                 hint: add under [client] an expression for the version in a read's response, such as version = \
+                 \"headers.etag\""
             );
             self.add_problem(Some(action.text.line), what);
         }
@@ -230,7 +239,7 @@ impl Validator<'_> {
             if !ANSWER_NAMES.contains(&name.as_str()) && !FUNCTIONS.contains(&name.as_str()) {
                 let meant = find_nearest(&name, ANSWER_NAMES.iter().copied());
                 let what = format!(
-                    "`{key}` asks for {name}, which no answer has{}; an answer has {}",
+                    "`{key}` uses the unknown variable {name}{}; expected one of: {}",
                     meant.map_or(String::new(), |meant| format!(" (did you mean {meant}?)")),
                     ANSWER_NAMES.join(", ")
                 );
@@ -299,11 +308,11 @@ impl Validator<'_> {
                     .to_owned()
             }
             _ if !description.reports_leader() => format!(
-                "`{key}` uses {{{{ leader }}}}, but the file does not say how to find the leader; add under [node]: \
-                 leader = [\"GET /status\", \"json.leader == json.id\"]"
+                "`{key}` uses {{{{ leader }}}}, but the file does not say how to find the leader\n\
+                 hint: add under [node]: leader = [\"GET /status\", \"json.leader == json.id\"]"
             ),
             None => format!(
-                "`{key}` uses {{{{ leader }}}} without a port; write {{{{ leader.PORT }}}} or {{{{ leader.name }}}}"
+                "`{key}` uses {{{{ leader }}}} without a port\nhint: write {{{{ leader.PORT }}}} or {{{{ leader.name }}}}"
             ),
             Some("name" | "index") => return,
             Some(port) if is_port(port) => return,
@@ -319,12 +328,13 @@ impl Validator<'_> {
         let meant = find_nearest(name, known).filter(|meant| *meant != name);
         let what = match meant {
             Some(meant) => format!(
-                "`{}` says {{{{ {name} }}}}, which there is not; did you mean {{{{ {meant} }}}}?",
+                "`{}` uses the unknown variable {{{{ {name} }}}}; did you mean {{{{ {meant} }}}}?",
                 text.key
             ),
             None => format!(
-                "`{}` says {{{{ {name} }}}}, but nothing says where a node listens for it: write {{{{ {name}.listen }}}} \
-                 (or {{{{ {name}.port }}}}) in `start` where the program is told; if it is a setting, give --set {name}=…",
+                "`{}` uses the unknown variable {{{{ {name} }}}}\n\
+                 hint: if it is a port, pass {{{{ {name}.listen }}}} or {{{{ {name}.port }}}} to the program in `start`; if \
+                 it is a setting, add --set {name}=…",
                 text.key
             ),
         };
@@ -342,12 +352,13 @@ impl Validator<'_> {
             let ports: Vec<&str> = ports.map(String::as_str).collect();
             let what = match ports.first() {
                 Some(port) => format!(
-                    "there are the ports {}, and none is called http or client: say which one clients ask, under [client]: url \
-                     = \"http://{{{{ {port} }}}}\"",
+                    "cannot choose a port for clients: none of {} is named http or client\n\
+                     hint: add under [client]: url = \"http://{{{{ {port} }}}}\"",
                     ports.join(", ")
                 ),
-                None => "the nodes have no port: tell the program where to listen, in `start`: {{ http.listen }}, or \
-                         {{ http.port }} if it takes only a number"
+                None => "the nodes have no port for clients to connect to\n\
+                    hint: pass {{ http.listen }} to the program in `start`, or {{ http.port }} if it takes only a port \
+                    number"
                     .to_owned(),
             };
             self.add_problem(None, what);
@@ -390,7 +401,7 @@ impl Description {
         self.groups.len() > 1 && self.groups.iter().any(|group| group.name == name)
     }
 
-    /// Where nodes are told to call each other where these listen: a partition would cut nothing.
+    /// Finds templates that give nodes the listen addresses of their peers. A partition would not affect such connections.
     pub fn direct_calls(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
         for text in self.groups.iter().flat_map(check_templates) {
@@ -405,8 +416,9 @@ impl Description {
             for name in names.chain(inner) {
                 if let Some((port, "listen" | "listen.host" | "listen.port")) = name.split_once('.') {
                     let what = format!(
-                        "`{}` tells nodes to call each other where they listen, so that a partition would cut nothing: tell the \
-                         others {port}, without .listen",
+                        "`{}` gives nodes the listen addresses of their peers, so a partition would not affect their \
+                         connections\n\
+                         hint: for peer addresses, use {port} without .listen",
                         text.key
                     );
                     problems.push(self.problem_at(Some(text.line), what));

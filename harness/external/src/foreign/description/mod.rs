@@ -1,4 +1,4 @@
-//! The description of a system: how its nodes are started, how clients ask, and what answers mean, in one file.
+//! The system file: how to start nodes, how to send client operations, and how to classify responses.
 //!
 //! ```toml
 //! [node]
@@ -8,7 +8,7 @@
 //! write = "PUT /kv/{{ key }} {{ value }}"
 //! ```
 //!
-//! Text is a Jinja template; `[action, expression]` adds what an answer means. A description is checked as a whole
+//! Strings are Jinja templates. In `[request, expression]`, the expression interprets the response. The whole file is validated
 //! before anything is started.
 
 mod check;
@@ -35,14 +35,14 @@ pub use perjury_engine::Guarantee;
 pub use placement::Placement;
 pub use template::{Expression, Template, is_true, text_of};
 
-/// A mistake in a description, with its place.
+/// An error in a system file, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// The file.
     pub file: String,
     /// The line, counted from 1; none for the file as a whole.
     pub line: Option<usize>,
-    /// The problem, with its remedy.
+    /// The message, with a hint if there is a likely fix.
     pub what: String,
 }
 
@@ -55,7 +55,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Everything that is wrong with a description.
+/// All errors in a system file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problems(pub Vec<Problem>);
 
@@ -68,10 +68,10 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// A template with its place in the file.
+/// A template with its location in the file.
 #[derive(Clone, Debug)]
 pub struct LocatedTemplate {
-    /// The key that it stands under: `start`.
+    /// Its key, such as `start`.
     pub key: String,
     /// The line on which it begins.
     pub line: usize,
@@ -79,63 +79,63 @@ pub struct LocatedTemplate {
     pub template: Template,
 }
 
-/// A request, and the meaning of its answer.
+/// A request, and the expression that interprets its response.
 #[derive(Clone, Debug)]
 pub struct DescribedRequest {
     /// `METHOD /path body`; otherwise a program under `[node]`, a statement under `[client]`.
     pub text: LocatedTemplate,
-    /// The meaning of the answer; none for what its kind usually means.
+    /// The expression for the response; `None` for the default.
     pub meaning: Option<Expression>,
 }
 
 impl DescribedRequest {
-    /// Whether it is a request by HTTP, and not a program or a statement.
+    /// Whether it is an HTTP request, and not a command or a statement.
     pub fn is_http(&self) -> bool {
         crate::foreign::protocol::http::is_http(self.text.template.source())
     }
 }
 
-/// A kind of process; each runs at most once on a node.
+/// A kind of process. Each runs at most once per node.
 #[derive(Clone, Debug)]
 pub struct ProcessGroup {
     /// Its name; `node` where there is only one.
     pub name: String,
     /// The line on which it begins.
     pub line: usize,
-    /// On how many nodes it runs, the first ones; none for all.
+    /// It runs on the first `count` nodes; `None` for all nodes.
     pub count: Option<u16>,
-    /// Starts it; the same again after a kill.
+    /// The command that starts it, and restarts it after a kill.
     pub start: LocatedTemplate,
     /// Files that are written before the first start: path and content.
     pub files: Vec<(LocatedTemplate, LocatedTemplate)>,
     /// A program that runs once before the first start.
     pub init: Option<LocatedTemplate>,
-    /// Lines that are carried out once for the cluster, when all listen.
+    /// Commands or requests that run once for the cluster, when all nodes are listening.
     pub setup: Option<LocatedTemplate>,
-    /// Whether it is ready.
+    /// The readiness check.
     pub ready: Option<DescribedRequest>,
-    /// Whether it leads, or who does.
+    /// The query for whether this node is the leader, or which node is.
     pub leader: Option<DescribedRequest>,
     /// Its ports, by name.
     pub ports: BTreeSet<String>,
 }
 
-/// How clients ask.
+/// The `[client]` table.
 #[derive(Clone, Debug, Default)]
 pub struct ClientDescription {
-    /// Where, with the protocol.
+    /// The protocol and address.
     pub url: Option<LocatedTemplate>,
     /// The headers of each request.
     pub headers: Vec<(String, LocatedTemplate)>,
-    /// A program that carries operations out.
+    /// A program that performs the operations.
     pub driver: Option<LocatedTemplate>,
-    /// Lines that are carried out once through the clients' protocol.
+    /// Requests that are sent once through the client protocol.
     pub setup: Option<LocatedTemplate>,
-    /// Whether an answer is one at all.
+    /// Whether a response is a success.
     pub ok: Option<Expression>,
-    /// Whether the operation surely was not carried out.
+    /// Whether the operation definitely failed.
     pub fail: Option<Expression>,
-    /// The version that a read tells.
+    /// The version in a read's response.
     pub version: Option<Expression>,
     /// A file with certificates to trust.
     pub certificate: Option<String>,
@@ -143,33 +143,33 @@ pub struct ClientDescription {
     pub operations: BTreeMap<String, DescribedRequest>,
     /// Whether `{{ leader }}` in a client template means the current leader, and not a setting or a port.
     pub uses_leader: bool,
-    /// Whether a client in this process takes the place of the operations and the driver.
+    /// Whether an in-process client replaces the operations and the driver.
     pub embedded: bool,
 }
 
 impl ClientDescription {
-    /// Whether operations go to a driver, which offers more than the file shows.
+    /// Whether operations go to a driver, which may support operations that the file does not list.
     pub fn has_driver(&self) -> bool {
         self.driver.is_some() || self.embedded
     }
 }
 
-/// A system that we did not write.
+/// A parsed system file.
 #[derive(Clone, Debug)]
 pub struct Description {
-    /// Its name: that of the file.
+    /// The file name without its extension.
     pub name: String,
     /// The file, as it was named.
     pub file: String,
     /// The file's text.
     pub text: String,
-    /// Where relative paths begin.
+    /// The base of relative paths.
     pub folder: PathBuf,
     /// A description in one sentence.
     pub about: String,
     /// How its programs are installed.
     pub install: Option<String>,
-    /// The promise that the file states, if any.
+    /// The consistency model that the file declares, if any.
     pub promise: Option<Promise>,
     /// The isolation level that the file states, if any.
     pub isolation: Option<IsolationLevel>,
@@ -177,11 +177,11 @@ pub struct Description {
     pub failover: Failover,
     /// Whether everything that nodes write before the clients start survives a power failure.
     pub durable_setup: bool,
-    /// How long it may take to start, and to serve again.
+    /// How long it may take to start, and to recover after a fault.
     pub start_timeout: Option<Duration>,
     /// The kinds of processes, in the order in which they are started.
     pub groups: Vec<ProcessGroup>,
-    /// How clients ask.
+    /// The `[client]` table.
     pub clients: ClientDescription,
     /// Where nodes run.
     pub placement: Placement,
@@ -189,17 +189,17 @@ pub struct Description {
     pub settings: BTreeMap<String, String>,
 }
 
-/// How many nodes there are if nobody says.
+/// The default number of nodes.
 pub const DEFAULT_NODES: u16 = 3;
 
-/// How long a system may take to start if its file does not say.
+/// The default for `start_timeout`.
 pub const DEFAULT_START_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Description {
-    /// Reads and checks a description. `file` is what it is called in messages.
+    /// Parses and validates a system file. `file` is its name in messages.
     ///
     /// # Errors
-    /// Everything that is wrong with it.
+    /// Returns all errors in the file.
     pub fn parse(
         file: &str,
         folder: &Path,
@@ -209,11 +209,11 @@ impl Description {
         Self::read(file, folder, text, settings, true)
     }
 
-    /// The same, but `[client]` may be missing or have no operations: for a client in this process, and for a file that
-    /// was validated before.
+    /// Like [`Self::parse`], but `[client]` may be missing or have no operations. This is for an in-process client, and for a
+    /// file that was already validated.
     ///
     /// # Errors
-    /// Everything else that is wrong with it.
+    /// Returns all other errors in the file.
     pub fn parse_cluster(
         file: &str,
         folder: &Path,
@@ -236,7 +236,7 @@ impl Description {
         Ok(description)
     }
 
-    /// The nodes that the file asks for.
+    /// The number of nodes that the file specifies.
     pub fn nodes(&self) -> u16 {
         let most = self.groups.iter().filter_map(|group| group.count).max();
         let all = self.groups.iter().any(|group| group.count.is_none());
@@ -269,7 +269,7 @@ impl Description {
         filled.map_err(|why| format!("{}:{}: `{}`: {why}", self.file, text.line, text.key))
     }
 
-    /// Whether a leader can be told.
+    /// Whether the file says how to find the leader.
     pub fn reports_leader(&self) -> bool {
         self.groups.iter().any(|group| group.leader.is_some())
     }

@@ -1,21 +1,21 @@
-//! The operations that a description can give, and which of them a workload needs.
+//! The operations that a system file can define, and those that each workload needs.
 
 use perjury_checker::Function;
 
-/// An operation of a description.
+/// An operation in a system file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DescribedOperation {
     /// The key under `[client]`.
     pub key: &'static str,
     /// What it does, for the reference.
     pub about: &'static str,
-    /// What stands in its template besides `key`.
+    /// The variables of its template, besides `key`.
     pub names: &'static [&'static str],
     /// An example.
     pub example: &'static str,
 }
 
-/// The operations that a description can give.
+/// The operations that a system file can define.
 pub const OPERATIONS: &[DescribedOperation] = &[
     DescribedOperation {
         key: "read",

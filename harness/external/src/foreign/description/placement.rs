@@ -16,7 +16,7 @@ pub(super) const KEYS: &[&str] = &["hosts", "ssh", "exec", "addresses", "copy"];
 pub struct Placement {
     /// The host of each node.
     pub hosts: Vec<String>,
-    /// The command that stands for `ssh`.
+    /// The command to use instead of `ssh`.
     pub ssh: Option<LocatedTemplate>,
     /// The command that runs another on a node's host, in place of SSH.
     pub exec: Option<LocatedTemplate>,
@@ -32,7 +32,7 @@ impl Description {
         !self.placement.hosts.is_empty() || self.placement.exec.is_some()
     }
 
-    /// The hosts of so many nodes; none if they run on this machine.
+    /// The hosts of the first `nodes` nodes; empty if they run on this machine.
     ///
     /// # Errors
     /// If the keys contradict each other, or name too few hosts.
@@ -48,18 +48,19 @@ impl Description {
         if !self.is_remote() {
             if ssh.is_some() || !addresses.is_empty() || !copy.is_empty() {
                 return refuse(
-                    "`ssh`, `addresses` and `copy` are for other hosts; add: hosts = [\"a\", \"b\", \"c\"]",
+                    "`ssh`, `addresses` and `copy` require `hosts`\n\
+                     hint: add at the top of the file: hosts = [\"a\", \"b\", \"c\"]",
                 );
             }
             return Ok(Vec::new());
         }
         if ssh.is_some() && exec.is_some() {
-            return refuse("`exec` takes the place of `ssh`; give only one of them");
+            return refuse("`exec` and `ssh` cannot be used together; remove one of them");
         }
         for (key, count) in [("hosts", hosts.len()), ("addresses", addresses.len())] {
             if count > 0 && count < usize::from(nodes) {
                 return refuse(&format!(
-                    "`{key}` names {count}, and each of {nodes} nodes needs its own"
+                    "`{key}` needs one entry for each of the {nodes} nodes, but has {count}"
                 ));
             }
         }
@@ -84,7 +85,7 @@ impl Description {
             let line = text.template.fill(&context).map_err(|why| problem(&why))?;
             shlex::split(&line)
                 .filter(|words| !words.is_empty())
-                .ok_or_else(|| problem("a quote is not closed, or it is empty"))
+                .ok_or_else(|| problem("the command is empty or has an unclosed quote"))
         };
         let launcher = match (&placement.exec, &placement.ssh) {
             (Some(exec), _) => Launcher::Exec(words(exec)?),

@@ -9,7 +9,7 @@ use crate::foreign::layout::Layout;
 const DATA: &str = "/perjury-data";
 
 impl Description {
-    /// The programs that it starts and that are not here; for other hosts, the files that are to be copied there.
+    /// Reports the programs in `start` that are not installed; for other hosts, the files in `copy` that do not exist.
     pub fn missing_programs(&self) -> Vec<Problem> {
         if self.is_remote() {
             let missing = self
@@ -18,7 +18,7 @@ impl Description {
                 .iter()
                 .filter(|path| !self.folder.join(path).exists());
             return missing
-                .map(|path| self.problem_at(None, format!("`copy` names {path}, and there is no such file")))
+                .map(|path| self.problem_at(None, format!("`copy` lists {path}, which does not exist")))
                 .collect();
         }
         let Ok(layout) = Layout::placeholder(self, Path::new(DATA)) else {
@@ -45,8 +45,8 @@ impl Description {
                 std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
             };
             let install = self.install.as_ref();
-            let how = install.map_or(String::new(), |how| format!("; install it: {how}"));
-            let what = format!("`start` runs {program}, and there is no such program here{how}");
+            let how = install.map_or(String::new(), |how| format!("\nhint: to install it: {how}"));
+            let what = format!("`start` runs {program}, which was not found{how}");
             (!here).then(|| self.problem_at(Some(group.start.line), what))
         });
         missing.collect()

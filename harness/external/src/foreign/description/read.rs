@@ -1,4 +1,4 @@
-//! From TOML to a description: every key is known, and every value is of its kind.
+//! Parses the TOML of a system file, and rejects unknown keys and values of the wrong type.
 
 use std::path::Path;
 use std::time::Duration;
@@ -21,7 +21,7 @@ type Key<'a, 'i> = &'a Spanned<DeString<'i>>;
 type Promises = (Option<Promise>, Option<IsolationLevel>);
 type Item<'a, 'i> = &'a Spanned<DeValue<'i>>;
 
-/// Reads a description; what belongs together is checked later.
+/// Parses a system file. References between its keys are validated later.
 pub fn read(file: &str, folder: &Path, text: &str, needs_client: bool) -> Result<Description, Problems> {
     let mut reader = DescriptionReader {
         file,
@@ -78,8 +78,11 @@ impl DescriptionReader<'_> {
             _ if placement::KEYS.contains(&name) => {
                 format!("`{name}` belongs at the top of the file, before [node]")
             }
-            Some(meant) => format!("{of} has no key `{name}`; did you mean `{meant}`?"),
-            None => format!("{of} has no key `{name}`; it has {}", known.join(", ")),
+            Some(meant) => format!("unknown key `{name}` in {of}; did you mean `{meant}`?"),
+            None => format!(
+                "unknown key `{name}` in {of}; expected one of: {}",
+                known.join(", ")
+            ),
         };
         self.add_problem(Some(self.line_at(key.span().start)), what);
     }
@@ -109,19 +112,21 @@ impl DescriptionReader<'_> {
                 "client" => clients = Some(self.clients(key, item)),
                 _ => self.report_unknown_key(
                     key,
-                    "a description",
+                    "the system file",
                     &[keys::names(TOP), vec!["node", "client"]].concat(),
                 ),
             }
         }
         if groups.is_none() {
-            let what = "it does not say how a node is started; add:\n  [node]\n  start = \"./program --listen {{ http.listen }} --data {{ data }} --peers {{ all.http }}\"";
+            let what = "missing table [node]\n\
+                hint: add the command that starts a node:\n  [node]\n  start = \"./program --listen {{ http.listen }} --data {{ data }} --peers {{ all.http }}\"";
             self.add_problem(None, what.to_owned());
         }
         if !needs_client {
             clients = clients.or(Some(Some(Default::default())));
         } else if clients.is_none() {
-            let what = "it does not say how clients ask; add:\n  [client]\n  read  = \"GET /kv/{{ key }}\"\n  write = \"PUT /kv/{{ key }} {{ value }}\"";
+            let what = "missing table [client]\n\
+                hint: add the requests that clients send:\n  [client]\n  read  = \"GET /kv/{{ key }}\"\n  write = \"PUT /kv/{{ key }} {{ value }}\"";
             self.add_problem(None, what.to_owned());
         }
         let (groups, patience) = groups??;
@@ -175,11 +180,13 @@ impl DescriptionReader<'_> {
                 } else if &**key.get_ref() == "count" {
                     count = self.count(key, item);
                 } else if placement::KEYS.contains(&&**key.get_ref()) {
-                    self.report_unknown_key(key, "a node", &keys::names(NODE));
+                    self.report_unknown_key(key, "[node]", &keys::names(NODE));
                 } else {
                     let name = &**key.get_ref();
-                    let what =
-                        format!("`{name}` belongs to one kind of process here: move it under [node.NAME]");
+                    let what = format!(
+                        "`{name}` is not allowed under [node] when the file has [node.NAME] tables\n\
+                            hint: move it under the [node.NAME] of its process"
+                    );
                     self.add_problem(Some(self.line_at(key.span().start)), what);
                 }
             }
@@ -201,7 +208,7 @@ impl DescriptionReader<'_> {
         match item.get_ref().as_bool() {
             Some(durable) => self.durable_setup |= durable,
             None => {
-                let what = "`durable_setup` is true or false, without quotes".to_owned();
+                let what = "`durable_setup` must be true or false, without quotes".to_owned();
                 self.add_problem(Some(self.line_at(item.span().start)), what);
             }
         }
@@ -237,11 +244,11 @@ impl DescriptionReader<'_> {
                         files.extend(path.zip(self.read_template(key, content)));
                     }
                 }
-                _ => self.report_unknown_key(key, "a node", &keys::names(NODE)),
+                _ => self.report_unknown_key(key, "[node]", &keys::names(NODE)),
             }
         }
         if start.is_none() && !table.contains_key("start") {
-            let what = "it does not say how a node is started; add: start = \"./program --listen {{ http.listen }} --data {{ data }}\"";
+            let what = "missing key `start`\nhint: add start = \"./program --listen {{ http.listen }} --data {{ data }}\"";
             self.add_problem(Some(line), what.to_owned());
         }
         Some(ProcessGroup {
@@ -302,7 +309,7 @@ impl DescriptionReader<'_> {
             let name = &**key.get_ref();
             self.add_problem(
                 Some(self.line_at(key.span().start)),
-                format!("`{name}` is a table: write [{name}]"),
+                format!("`{name}` must be a table: write [{name}]"),
             );
         }
         table
@@ -311,7 +318,7 @@ impl DescriptionReader<'_> {
     fn read_word(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<String> {
         let word = item.get_ref().as_str();
         if word.is_none() {
-            let what = format!("`{}` takes a text in quotes", &**key.get_ref());
+            let what = format!("`{}` must be a quoted string", &**key.get_ref());
             self.add_problem(Some(self.line_at(item.span().start)), what);
         }
         word.map(str::to_owned)
@@ -335,7 +342,7 @@ impl DescriptionReader<'_> {
         let items = item.get_ref().as_array().filter(|items| !items.is_empty());
         let list: Option<Vec<T>> = items.and_then(|items| items.iter().map(parse).collect());
         if list.is_none() {
-            let what = format!("`{}` takes a list of {expected}", &**key.get_ref());
+            let what = format!("`{}` must be a list of {expected}", &**key.get_ref());
             self.add_problem(Some(self.line_at(item.span().start)), what);
         }
         list
@@ -346,7 +353,7 @@ impl DescriptionReader<'_> {
         if hosts.len() > 15 {
             self.add_problem(
                 Some(self.line_at(item.span().start)),
-                "`hosts` names at most 15".to_owned(),
+                "`hosts` can have at most 15 entries".to_owned(),
             );
         }
         Some(hosts)
@@ -359,7 +366,7 @@ impl DescriptionReader<'_> {
                 .filter(|count| (1..=15).contains(count))
         });
         if number.is_none() {
-            let what = format!("`{}` is a number from 1 to 15", &**key.get_ref());
+            let what = format!("`{}` must be a number from 1 to 15", &**key.get_ref());
             self.add_problem(Some(self.line_at(item.span().start)), what);
         }
         number
@@ -369,7 +376,7 @@ impl DescriptionReader<'_> {
         let word = self.read_word(key, item)?;
         let duration = humantime::parse_duration(&word).ok();
         if duration.is_none() {
-            let what = format!("{word:?} is no duration: write it as \"30s\" or \"2m\"");
+            let what = format!("invalid duration {word:?}; expected a value such as \"30s\" or \"2m\"");
             self.add_problem(Some(self.line_at(item.span().start)), what);
         }
         duration
@@ -385,7 +392,7 @@ impl DescriptionReader<'_> {
             Ok(time) if time <= LONGEST => self.failover = Failover::WithinMs(time.as_millis() as u64),
             _ => {
                 let what = format!(
-                    "`failover` is a duration of at most an hour, such as \"10s\", or \"never\"; found {word:?}"
+                    "`failover` must be a duration of at most an hour, such as \"10s\", or \"never\"; found {word:?}"
                 );
                 self.add_problem(Some(self.line_at(item.span().start)), what);
             }
@@ -459,7 +466,7 @@ impl DescriptionReader<'_> {
         let parts: Vec<_> = pair.iter().collect();
         let [text, meaning] = parts[..] else {
             let what = format!(
-                "`{}` is an action, or a list of two: [action, what the answer means]",
+                "`{}` must be a request, or a list of two strings: [request, expression for the response]",
                 &**key.get_ref()
             );
             self.add_problem(Some(self.line_at(item.span().start)), what);

@@ -1,4 +1,4 @@
-//! Templates and expressions, by `minijinja`, with what descriptions need besides.
+//! Templates and expressions: `minijinja`, with the extra filters of system files.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fmt;
@@ -26,7 +26,7 @@ fn build_environment(undefined: UndefinedBehavior) -> Environment<'static> {
     environment
 }
 
-/// A text with places to fill in.
+/// A parsed template.
 #[derive(Clone)]
 pub struct Template {
     source: &'static str,
@@ -40,10 +40,10 @@ impl fmt::Debug for Template {
 }
 
 impl Template {
-    /// Reads a template.
+    /// Parses a template.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// If its syntax is invalid.
     pub fn parse(source: &str) -> Result<Self, Error> {
         // A process reads a description or two, and needs them to its end.
         let source: &'static str = String::leak(source.to_owned());
@@ -56,16 +56,16 @@ impl Template {
         self.source
     }
 
-    /// Fills it in.
+    /// Renders the template.
     ///
     /// # Errors
-    /// What is missing.
+    /// If rendering fails, for example on an undefined variable.
     pub fn fill(&self, context: &Value) -> Result<String, String> {
         self.template.render(context).map_err(|error| {
             let missing =
                 (error.kind() == ErrorKind::UndefinedError).then(|| self.first_missing_name(context));
             match missing.flatten() {
-                Some(name) => format!("there is no {{{{ {name} }}}} here"),
+                Some(name) => format!("{{{{ {name} }}}} is not defined here"),
                 None => explain(&error),
             }
         })
@@ -83,7 +83,7 @@ impl Template {
         })
     }
 
-    /// The names that it uses, with what is taken from them: `http.listen`.
+    /// The variables that it uses, with their attributes: `http.listen`.
     pub fn names(&self) -> HashSet<String> {
         self.template.undeclared_variables(true)
     }
@@ -102,7 +102,7 @@ impl Template {
     }
 }
 
-/// An expression that interprets an answer.
+/// An expression that interprets a response.
 #[derive(Clone)]
 pub struct Expression {
     source: &'static str,
@@ -116,10 +116,10 @@ impl fmt::Debug for Expression {
 }
 
 impl Expression {
-    /// Reads an expression.
+    /// Parses an expression.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// If its syntax is invalid.
     pub fn parse(source: &str) -> Result<Self, Error> {
         let source: &'static str = String::leak(source.to_owned());
         let expression = ANSWERS.compile_expression(source)?;
@@ -137,12 +137,12 @@ impl Expression {
     /// Evaluates the expression.
     ///
     /// # Errors
-    /// Why it comes to nothing.
+    /// If evaluation fails.
     pub fn evaluate(&self, context: &Value) -> Result<Value, String> {
         self.expression.eval(context).map_err(|error| explain(&error))
     }
 
-    /// The names that it uses.
+    /// The variables that it uses.
     pub fn names(&self) -> HashSet<String> {
         self.expression.undeclared_variables(false)
     }
@@ -156,7 +156,7 @@ pub(super) fn explain(error: &Error) -> String {
     }
 }
 
-/// Whether an answer says yes: `true`, and what people write for it.
+/// Whether a value counts as true: `true`, or a common spelling of it.
 pub fn is_true(value: &Value) -> bool {
     match value.as_str() {
         Some(word) => !matches!(word.trim(), "" | "false" | "False" | "0" | "no" | "null"),
@@ -164,7 +164,7 @@ pub fn is_true(value: &Value) -> bool {
     }
 }
 
-/// A value as text, without quotes; nothing for what is not there.
+/// A value as a string, without quotes; empty if it is undefined.
 pub fn text_of(value: &Value) -> String {
     if value.is_undefined() || value.is_none() {
         String::new()
@@ -187,7 +187,7 @@ fn decode_base64(value: &Value) -> Result<Value, Error> {
 /// A text for each node, in which `{name}` or `{peer.port}` is the node's own; braces around anything else stay.
 fn expand_for_each(nodes: &Value, text: &str, separator: Option<&str>) -> Result<String, Error> {
     if nodes.kind() != ValueKind::Seq && nodes.kind() != ValueKind::Iterable {
-        let problem = "`each` is for lists of nodes, such as `all`";
+        let problem = "`each` expects a list of nodes, such as `all`";
         return Err(Error::new(ErrorKind::InvalidOperation, problem));
     }
     let texts: Result<Vec<String>, Error> = nodes

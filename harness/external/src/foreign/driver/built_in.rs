@@ -1,4 +1,4 @@
-//! The driver that comes with the program, as a process of its own: it asks as a description says.
+//! The built-in driver: a separate process that sends the requests that a system file defines.
 
 use std::collections::HashMap;
 use std::io::{self, BufRead, Write};
@@ -67,7 +67,7 @@ fn run() -> Result<(), String> {
 fn prepare(hello: Hello) -> Result<DriverState, String> {
     let told = hello
         .description
-        .ok_or("this driver needs a description; it is started by perjury itself")?;
+        .ok_or("the built-in driver needs a system file; only perjury itself can start it")?;
     let description = Description::parse_cluster(&told.file, &told.folder, &told.text, &told.settings)
         .map_err(|problems| problems.to_string())?;
     let clients = &description.clients;

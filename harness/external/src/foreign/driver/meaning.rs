@@ -1,5 +1,5 @@
-//! The interpretation of answers: done, surely not done, or unknown. Everything is unknown unless the description claims
-//! otherwise, or the protocol defines it.
+//! Classifies responses as successful, definitely failed or indeterminate. A response is indeterminate unless the system file or
+//! the protocol defines its outcome.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -25,20 +25,20 @@ pub enum RequestOutcome {
     Unknown(String),
 }
 
-/// Carries operations out as a description says.
+/// Performs operations as a system file defines them.
 pub struct DescribedClient<'a> {
-    /// The description.
+    /// The system file.
     pub description: &'a Description,
-    /// The context of its templates, for the node that is asked.
+    /// The template context for the target node.
     pub context: &'a Value,
     /// Where the node is.
     pub to: &'a Destination,
-    /// Whether what was sent and answered is wanted.
+    /// Whether to return the raw requests and responses.
     pub raw: bool,
 }
 
 impl DescribedClient<'_> {
-    /// Carries an operation out.
+    /// Performs an operation.
     pub fn carry_out(&self, request: &Request, connection: &mut dyn Connection) -> Response {
         let (mut raws, began) = (Vec::new(), SystemTime::now());
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
@@ -51,7 +51,7 @@ impl DescribedClient<'_> {
                     self.request_once(request, action, &Json::Null, connection, deadline, &mut raws);
                 outcome
             }
-            None => RequestOutcome::Not(format!("the description has no `{}`", request.f)),
+            None => RequestOutcome::Not(format!("the system file does not define `{}`", request.f)),
         };
         let mut response = Response {
             id: request.id,
@@ -254,7 +254,7 @@ fn needs_version(action: &DescribedRequest) -> bool {
     action.text.template.names().contains("version")
 }
 
-/// An answer as expressions see it.
+/// The variables of a response, for expressions.
 pub fn answer_context(reply: &Reply) -> Value {
     context! {
         status => reply.status,
@@ -266,7 +266,7 @@ pub fn answer_context(reply: &Reply) -> Value {
     }
 }
 
-/// Interprets the answer to an operation.
+/// Classifies the response to an operation.
 pub fn interpret_answer(
     description: &Description,
     f: &str,
@@ -341,7 +341,7 @@ pub fn interpret_answer(
             Some(Json::Null) => RequestOutcome::Done(Json::Null),
             Some(value) if f != "members" => RequestOutcome::Done(value),
             _ => RequestOutcome::Unknown(format!(
-                "`{f}` is no {}: {}",
+                "`{f}` did not return a {}: {}",
                 if f == "read" { "value" } else { "list" },
                 abbreviate(&text_of(&value), MAX_QUOTED_CHARS)
             )),
@@ -381,7 +381,7 @@ fn reports_error(json: &Json) -> bool {
         .is_some_and(|error| is_true(&Value::from(Serde(error))))
 }
 
-/// What begins an error that only the description's `fail` calls one after which surely nothing was done.
+/// The prefix of an error that is a definite failure only because the system file's `fail` matches it.
 pub const CLAIMED: &str = "said: ";
 
 /// A value as histories have it: numbers are numbers, however they are written.

@@ -8,8 +8,8 @@
 //! {"id":10,"client":3,"node":"n1","f":"write","key":"a","value":42,"timeout_ms":1000}  → {"id":10,"info":"connection reset"}
 //! ```
 //!
-//! An operation begins when its line is written and ends when its answer is read, so that what is recorded of it is never
-//! shorter than it was.
+//! An operation starts when its request line is written and ends when its response is read, so the recorded interval always
+//! contains the real one.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ use crate::foreign::protocol::Exchange;
 pub struct Hello {
     /// The protocol's version.
     pub hello: u32,
-    /// Node → the name of a port → where clients reach it.
+    /// For each node, the address of each port as clients reach it.
     pub nodes: BTreeMap<String, BTreeMap<String, String>>,
     /// The clients' workload.
     pub workload: String,
@@ -38,51 +38,51 @@ pub struct Hello {
 /// The configuration of the built-in driver.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DriverConfig {
-    /// The description's file, as it was named.
+    /// The system file's path, as it was given.
     pub file: String,
-    /// Where relative paths begin.
+    /// The base of relative paths.
     pub folder: PathBuf,
-    /// The description.
+    /// The text of the system file.
     pub text: String,
     /// Its settings.
     pub settings: BTreeMap<String, String>,
-    /// Where everything is.
+    /// The processes and their addresses.
     pub layout: Layout,
 }
 
-/// A driver's answer to [`Hello`].
+/// A driver's response to [`Hello`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Welcome {
     /// The protocol's version.
     pub hello: u32,
-    /// The operations that it can carry out.
+    /// The operations that it supports.
     pub ops: Vec<String>,
 }
 
-/// Asked of the built-in driver: whether somebody listens at the address in `key`.
+/// A request to the built-in driver: check whether the address in `key` accepts connections.
 pub const ACCEPTS: &str = "accepts";
 
-/// Asked of the built-in driver: an exchange by HTTP with the address in `node`; the request is in `key`.
+/// A request to the built-in driver: send the HTTP request in `key` to the address in `node`.
 pub const ASK: &str = "ask";
 
-/// Asked of the built-in driver: a line of the clients' set-up, in `key`.
+/// A request to the built-in driver: run the line of the client `setup` in `key`.
 pub const SETUP: &str = "setup";
 
-/// An operation for one client, who has no other at the same time.
+/// An operation of one client. A client has at most one operation in flight.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Request {
-    /// Names it in the answer.
+    /// Matches the response to the request.
     pub id: u64,
     /// The client, counted from 0.
     pub client: usize,
-    /// The node that is asked.
+    /// The target node.
     pub node: String,
     /// The node that is currently known to lead, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
     /// The operation's function: `read`, `write`, `cas`, `delete`, `append`, `add`, `increment`.
     pub f: String,
-    /// On which key.
+    /// The key.
     pub key: String,
     /// The value that is written, appended or added.
     #[serde(default, skip_serializing_if = "Value::is_null")]
@@ -95,38 +95,38 @@ pub struct Request {
     pub new: Value,
     /// How long the client waits.
     pub timeout_ms: u64,
-    /// Whether the answer is to have what was sent and answered; only the built-in driver is asked for it.
+    /// Whether the response should include the raw exchange. Set only for the built-in driver.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub raw: bool,
 }
 
-/// Why a compare-and-set fails that compared and differed.
+/// The error of a compare-and-set whose comparison failed.
 pub const PRECONDITION: &str = "precondition";
 
-/// The error of a node at which nobody listens.
+/// The error for a node that refuses connections.
 pub const CONNECTION_REFUSED: &str = "connection-refused";
 
-/// Why a request for the leader was not sent.
+/// The error of a request for the leader that was not sent because no leader is known.
 pub const NO_LEADER: &str = "no-leader";
 
 /// The response to a request: one of `ok`, `fail` and `info`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Response {
-    /// The operation.
+    /// The id of the request.
     pub id: u64,
-    /// It happened.
+    /// The operation succeeded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ok: bool,
     /// The value that was read.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub value: Value,
-    /// It surely did not happen, and why; [`PRECONDITION`] for a compare-and-set that compared and differed.
+    /// The error of an operation that definitely failed; [`PRECONDITION`] for a compare-and-set whose comparison failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fail: Option<String>,
-    /// Nobody knows, and why.
+    /// The error of an operation whose outcome is indeterminate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub info: Option<String>,
-    /// The node that handled the request, if it is not the one that was asked: after a redirect, for example.
+    /// The node that handled the request, if it is not the target node: after a redirect, for example.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// From the built-in driver: when the operation began, if an HTTP body ended only with its connection.
@@ -137,10 +137,10 @@ pub struct Response {
     pub raw: Vec<RawExchange>,
 }
 
-/// The raw request and its raw answer.
+/// A raw request and its response.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RawExchange {
-    /// The request with everything filled in.
+    /// The rendered request.
     pub sent: String,
     /// The outcome.
     pub got: Exchange,

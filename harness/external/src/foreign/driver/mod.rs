@@ -1,7 +1,6 @@
-//! Drivers: programs that carry out clients' operations, many at a time, one JSON object a line.
+//! Drivers: programs that perform client operations concurrently, with requests and responses as JSON Lines.
 //!
-//! The protocols that are built in are carried out by such a program too, this one ([`built_in`]), so that there is one
-//! way to carry an operation out.
+//! The built-in protocols also run in a driver ([`built_in`]), so that all operations take the same path.
 
 pub mod built_in;
 pub mod meaning;
@@ -22,12 +21,12 @@ use perjury_inject::net::{CLIENTS, Net};
 /// How long a driver may take until it answers the first line.
 const WELCOME_LIMIT: Duration = Duration::from_secs(20);
 
-/// A driver that runs. Dropping it ends it.
+/// A running driver. Dropping it stops the process.
 #[derive(Debug)]
 pub struct Driver {
     process: Child,
     input: Option<ChildStdin>,
-    /// The operations that it can carry out.
+    /// The operations that it supports.
     pub operations: Vec<String>,
 }
 
@@ -53,10 +52,10 @@ pub enum DriverOutput {
 }
 
 impl Driver {
-    /// Starts a driver at the clients' side of the network. `hear` is called with all that it says, on a thread of its own.
+    /// Starts a driver on the clients' side of the network. A separate thread calls `hear` with its output.
     ///
     /// # Errors
-    /// If it cannot be started, or does not answer the first line.
+    /// If it cannot be started, or does not respond to the hello message.
     pub fn start(
         net: &mut dyn Net,
         mut command: Command,
@@ -81,10 +80,16 @@ impl Driver {
                 let Ok(line) = line else { break };
                 match serde_json::from_str(&line) {
                     Ok(response) => hear(DriverOutput::Answer(response)),
-                    Err(error) => return hear(DriverOutput::Silent(format!("it said {line:?}: {error}"))),
+                    Err(error) => {
+                        return hear(DriverOutput::Silent(format!(
+                            "invalid response {line:?}: {error}"
+                        )));
+                    }
                 }
             }
-            hear(DriverOutput::Silent("it ended".to_owned()));
+            hear(DriverOutput::Silent(
+                "it exited or closed its standard output".to_owned(),
+            ));
         };
         std::thread::spawn(listen);
         let mut driver = Driver {
@@ -99,25 +104,28 @@ impl Driver {
                 Ok(driver)
             }
             Ok(Some((_, line))) => Err(format!(
-                "it answered {line:?} instead of {{\"hello\":1,\"ops\":[\"read\",\"write\"]}}"
+                "invalid response to the hello message: {line:?}; expected a line such as \
+                 {{\"hello\":1,\"ops\":[\"read\",\"write\"]}}"
             )),
-            Ok(None) => Err("it ended without a word".to_owned()),
+            Ok(None) => Err(
+                "it exited or closed its standard output without responding to the hello message".to_owned(),
+            ),
             Err(_) => Err(format!(
-                "it did not answer the first line within {} s",
+                "it did not respond to the hello message within {} s",
                 WELCOME_LIMIT.as_secs()
             )),
         }
     }
 
-    /// Its process, which leads a group.
+    /// Its process id, which is also the id of its process group.
     pub fn id(&self) -> u32 {
         self.process.id()
     }
 
-    /// Has it carry out an operation.
+    /// Sends a request.
     ///
     /// # Errors
-    /// If it does not listen any more.
+    /// If the driver no longer reads its input.
     pub fn send(&mut self, request: &Request) -> io::Result<()> {
         self.write_message(request)
     }

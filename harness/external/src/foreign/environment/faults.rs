@@ -1,4 +1,4 @@
-//! Carrying faults out, mending them, and saying honestly what they did.
+//! Injects and heals faults, and reports the effect that each one had.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -115,11 +115,12 @@ impl ActiveFault {
                 ..
             } => FaultEffect::new(
                 bent > 0,
-                format!("the wall clock of {nodes} was off by {offset_ms} ms in {bent} processes"),
+                format!("skewed the wall clock of {nodes} by {offset_ms} ms (processes: {bent})"),
             ),
-            ResolvedFault::Disk { .. } => {
-                FaultEffect::new(slowed > 0, format!("slowed down {slowed} fsyncs of {nodes}"))
-            }
+            ResolvedFault::Disk { .. } => FaultEffect::new(
+                slowed > 0,
+                format!("slowed down fsync on {nodes} (calls: {slowed})"),
+            ),
             _ if self.reports.is_empty() => FaultEffect::new(false, format!("{nodes} was not running")),
             // A store that syncs everything loses nothing, and has passed this fault.
             _ => FaultEffect::new(lost.was_written, format!("killed {nodes}: {lost}")),
@@ -167,16 +168,13 @@ impl ForeignCluster {
             ResolvedFault::Pause { nodes } => self.freeze_all(nodes),
             ResolvedFault::Cut { links } => self
                 .impair_links(id, links, LinkFault::Cut)
-                .map(|()| FaultEffect::new(false, format!("cut {} links", links.len()))),
+                .map(|()| FaultEffect::new(false, format!("links cut: {}", links.len()))),
             ResolvedFault::Packets { links, packets } => self
                 .impair_links(id, links, LinkFault::Packets(*packets))
-                .map(|()| FaultEffect::new(false, format!("mistreated {} links", links.len()))),
+                .map(|()| FaultEffect::new(false, format!("links with packet faults: {}", links.len()))),
             other => match keeper_order(other) {
                 Some(order) => return self.send_orders(id, order),
-                None => Err(format!(
-                    "this fault of the kind {} needs a system that comes with the program",
-                    other.kind()
-                )),
+                None => Err(format!("this {} fault is for bundled systems only", other.kind())),
             },
         };
         self.faults.done.push(Input::Injected { id, result });
@@ -275,7 +273,7 @@ impl ForeignCluster {
         }
         Ok(FaultEffect::new(
             frozen > 0,
-            format!("froze {} ({frozen} processes)", list_nodes(nodes)),
+            format!("paused {} (processes: {frozen})", list_nodes(nodes)),
         ))
     }
 
@@ -324,7 +322,7 @@ impl ForeignCluster {
                     .map(|count| {
                         FaultEffect::new(
                             count > 0,
-                            format!("{} stood still for {lasted:.1} s", list_nodes(&nodes)),
+                            format!("paused {} for {lasted:.1} s", list_nodes(&nodes)),
                         )
                     })
                     .map_err(|error| error.to_string())
@@ -346,10 +344,10 @@ impl ForeignCluster {
             .collect();
         let all: u64 = hits.iter().map(|(_, hits)| hits).sum();
         let hit = hits.iter().filter(|(_, hits)| *hits > 0).count();
-        let mut evidence = format!("held up {all} pieces on {hit} links");
+        let mut evidence = format!("packets or chunks affected: {all}; links affected: {hit}");
         if !leaks.is_empty() {
             // What was cut only for some is no partition.
-            evidence = format!("it was no partition: {}", leaks.join("; "));
+            evidence = format!("some connections bypassed the fault: {}", leaks.join("; "));
         }
         FaultEffect {
             bit: all > 0 && leaks.is_empty(),
@@ -444,7 +442,10 @@ impl ForeignCluster {
             };
             self.report_healed(
                 id,
-                Ok(FaultEffect::new(bit, format!("{did}, back after {lasted:.1} s"))),
+                Ok(FaultEffect::new(
+                    bit,
+                    format!("{did}, restarted after {lasted:.1} s"),
+                )),
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Finds the leader by asking the nodes.
+//! Finds the leader by querying the nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -57,7 +57,7 @@ impl Leaders {
         named.into_iter().collect()
     }
 
-    /// When the nodes are to be asked again.
+    /// The time of the next query.
     pub fn next(&self) -> Option<Instant> {
         self.next
     }

@@ -1,4 +1,4 @@
-//! Single operations and faults, for whoever examines a cluster by hand.
+//! Single operations and faults outside a test, for examining a cluster.
 
 use std::io;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use perjury_engine::StartError;
 const EXAMINER: usize = 1 << 21;
 
 impl ForeignCluster {
-    /// Carries out one operation, as a client would, and tells what was sent and answered.
+    /// Performs one operation as a client would, and returns the response with the raw exchange.
     ///
     /// # Errors
     /// If a program ended meanwhile, or the driver is gone.
@@ -44,11 +44,11 @@ impl ForeignCluster {
         let driver = self.clients.as_mut().unwrap_or(&mut self.asker);
         driver
             .send(&request)
-            .map_err(|error| StartError(format!("the driver does not listen: {error}")))?;
+            .map_err(|error| StartError(format!("cannot send a request to the driver: {error}")))?;
         self.wait_for(request.id)
     }
 
-    /// The operations that can be asked for, as the driver or the description has them.
+    /// The operations that the driver or the system file supports.
     pub fn operations(&self) -> &[String] {
         &self.clients.as_ref().unwrap_or(&self.asker).operations
     }
@@ -65,7 +65,7 @@ impl ForeignCluster {
         }
     }
 
-    /// Starts a killed node again, and waits until it listens.
+    /// Restarts a killed node, and waits until it listens.
     ///
     /// # Errors
     /// If it does not come up.
@@ -79,7 +79,7 @@ impl ForeignCluster {
         places.into_iter().try_for_each(|place| self.await_again(place))
     }
 
-    /// Freezes a node, or lets it go on.
+    /// Pauses or resumes a node.
     ///
     /// # Errors
     /// If its processes cannot be found.
@@ -94,7 +94,7 @@ impl ForeignCluster {
         Ok(())
     }
 
-    /// Asks who leads, once.
+    /// Queries the nodes for the leader, once.
     ///
     /// # Errors
     /// If a program ended meanwhile.

@@ -1,8 +1,6 @@
-//! The environment of systems that we did not write: it starts their programs, carries out what a runner decides, and
-//! tells it what happens.
+//! The cluster of an external system: it starts the programs, performs the runner's actions, and reports events to the runner.
 //!
-//! One thread owns the runner and the programs. Drivers and programs are listened to on threads of their own, which put
-//! what they hear into one queue.
+//! One thread owns the runner and the programs. Other threads read the output of drivers and programs, and put it into one queue.
 
 mod directories;
 mod faults;
@@ -43,10 +41,10 @@ use perjury_inject::subprocess;
 use programs::Programs;
 use queries::QueryPurpose;
 
-/// A cluster of somebody's own programs.
+/// The configuration of an external cluster.
 #[derive(Debug)]
 pub struct ForeignConfig {
-    /// How it is started and asked.
+    /// The system file.
     pub description: Description,
     /// How many nodes there are.
     pub nodes: u16,
@@ -54,11 +52,11 @@ pub struct ForeignConfig {
     pub workload: String,
     /// Where the nodes' logs go; created if it is missing.
     pub folder: PathBuf,
-    /// Whether there will be faults of disks, which need a file system of their own.
+    /// Whether the plan has disk faults, which need a separate file system.
     pub disks: bool,
     /// Whether there will be clock faults, for which timed waits have to be intercepted.
     pub clocks: bool,
-    /// The program to start as keeper and driver; none for this very program. For tests, which are other programs.
+    /// The program to start as supervisor and driver; `None` for the current executable. Tests set it, because theirs is another.
     pub program: Option<PathBuf>,
     /// Where progress is reported.
     pub progress: Events,
@@ -131,7 +129,7 @@ impl ForeignCluster {
     /// Starts everything and waits until it is ready.
     ///
     /// # Errors
-    /// If the machine does not give what is needed, or the system does not come up: nothing is left running then.
+    /// If the machine lacks a required resource, or the system does not start. No process is left running.
     pub fn start(config: ForeignConfig, net: Box<dyn Net>) -> Result<Self, StartError> {
         let mut cluster = Self::prepare(config, net)?;
         if let Some(driver) = &cluster.clients {
@@ -141,10 +139,10 @@ impl ForeignCluster {
         Ok(cluster)
     }
 
-    /// Makes everything ready but the programs themselves.
+    /// Prepares the cluster without starting its programs.
     ///
     /// # Errors
-    /// If the machine does not give what is needed.
+    /// If the machine lacks a required resource.
     pub fn prepare(config: ForeignConfig, mut net: Box<dyn Net>) -> Result<Self, StartError> {
         let cannot = |what: &str, error: std::io::Error| StartError(format!("{what}: {error}"));
         let ForeignConfig {
@@ -162,17 +160,16 @@ impl ForeignCluster {
             return Err(StartError(missing.to_string()));
         }
         perjury_inject::host::processes::raise_descriptor_limit();
-        let mut guard =
-            Guard::start(program.as_deref()).map_err(|error| cannot("cannot start the guard", error))?;
+        let mut guard = Guard::start(program.as_deref())
+            .map_err(|error| cannot("cannot start the cleanup process", error))?;
         let modes = Modes::of(&description);
         let data = directories::create_root(modes.root, &mut guard)
-            .map_err(|error| cannot("cannot make a directory for data", error))?;
-        std::fs::create_dir_all(&folder)
-            .map_err(|error| cannot("cannot make a directory for logs", error))?;
+            .map_err(|error| cannot("cannot create the data directory", error))?;
+        std::fs::create_dir_all(&folder).map_err(|error| cannot("cannot create the log directory", error))?;
         let layout = Layout::new(&description, nodes, &data, &mut *net)
-            .map_err(|error| cannot("cannot find ports", error))?;
+            .map_err(|error| cannot("cannot allocate ports", error))?;
         directories::create(&layout.shared, modes.data)
-            .map_err(|error| cannot("cannot make a directory for data", error))?;
+            .map_err(|error| cannot("cannot create the data directory", error))?;
         let secrets = Arc::new(Secrets::of(&description, layout.password.as_deref()));
         let failed = |why: String| StartError(secrets.redact(&why));
         let programs = Programs::new(
@@ -233,9 +230,9 @@ impl ForeignCluster {
             built_in,
             &told,
             &mut logs[0],
-            hear("the clients' process"),
+            hear("the built-in driver"),
         )
-        .map_err(|why| failed(format!("the clients' process: {why}")))?;
+        .map_err(|why| failed(format!("the built-in driver: {why}")))?;
         let embedded = client.map(|client| client.start(&hello, Arc::new(hear("the client"))));
         let clients = match description.clients.driver.as_ref().filter(|_| embedded.is_none()) {
             Some(text) => {
@@ -275,7 +272,7 @@ impl ForeignCluster {
         })
     }
 
-    /// The command of each program, for a person.
+    /// The command of each program, for display.
     pub fn commands(&self) -> Vec<(String, String)> {
         let lines = self.programs.lines().into_iter();
         lines
@@ -288,7 +285,7 @@ impl ForeignCluster {
         &self.secrets
     }
 
-    /// Writes the generated password, if there is one, to a file that only this user can read and that goes with the data.
+    /// Writes the generated password, if there is one, to a file that only this user can read and that is deleted with the data.
     ///
     /// # Errors
     /// If it cannot be written.
@@ -359,7 +356,7 @@ fn split_command(line: &str) -> Result<Vec<String>, StartError> {
         .filter(|words| !words.is_empty())
         .ok_or_else(|| {
             StartError(format!(
-                "{line:?} is no command: a quote is not closed, or it is empty"
+                "invalid command {line:?}: it is empty or has an unclosed quote"
             ))
         })
 }
@@ -397,7 +394,7 @@ fn check_operations(known: &[String], workload: &str) -> Result<(), StartError> 
     let mut names = perjury_workloads::CATALOGUE.iter().map(|entry| entry.name);
     let served = names.find(|name| !required_keys(name).is_empty() && missing(name).is_empty());
     Err(StartError(format!(
-        "the driver offers {}, and the workload {workload} also needs {}{}",
+        "the driver supports {}, but the workload {workload} also needs {}{}",
         known.join(", "),
         missing(workload).join(", "),
         served

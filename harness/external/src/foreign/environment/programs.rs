@@ -1,4 +1,4 @@
-//! The programs of all nodes: started, frozen and killed with everything that they started themselves.
+//! Starts, pauses and kills the programs of all nodes, including their child processes.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -88,7 +88,7 @@ impl Programs {
         })
     }
 
-    /// Names and commands, for a person.
+    /// Names and commands, for display.
     pub fn lines(&self) -> Vec<(String, String)> {
         let line = |program: &Program| (program.process.name.clone(), program.command_line());
         self.all.iter().map(line).collect()
@@ -98,12 +98,12 @@ impl Programs {
         &self.all[place]
     }
 
-    /// The places of a kind of process.
+    /// The indexes of the programs of one kind of process.
     pub fn indexes_of_group(&self, group: usize) -> Vec<usize> {
         self.indexes_where(|program| program.process.group == group)
     }
 
-    /// The places of a node's programs.
+    /// The indexes of a node's programs.
     pub fn indexes_of_node(&self, node: Node) -> Vec<usize> {
         self.indexes_where(|program| program.process.node == node)
     }
@@ -114,7 +114,7 @@ impl Programs {
             .collect()
     }
 
-    /// Starts a program, with the same words each time.
+    /// Starts a program, with the same arguments each time.
     pub fn start(
         &mut self,
         place: usize,
@@ -150,7 +150,7 @@ impl Programs {
         Ok(())
     }
 
-    /// Kills a program with all that it started; says whether there was anything to kill.
+    /// Kills a program and its child processes; returns whether it was running.
     pub fn kill(&mut self, place: usize) -> bool {
         self.kills.begin(place);
         let ran = self.all[place].supervisor.take().is_some();
@@ -164,7 +164,7 @@ impl Programs {
         }
     }
 
-    /// Tells a program's keeper to do something; says whether there is one.
+    /// Sends a command to a program's supervisor; returns whether it has one.
     pub fn order_keeper(&mut self, place: usize, order: Order) -> bool {
         let kept = self.all[place].supervisor.as_mut();
         if kept.is_some() && matches!(order, Order::Crash(_)) {
@@ -180,7 +180,7 @@ impl Programs {
         }
     }
 
-    /// Freezes a program with all that it started; says how many processes that are.
+    /// Pauses a program and its child processes; returns the number of processes.
     pub fn freeze_program(&mut self, place: usize) -> std::io::Result<usize> {
         let program = &mut self.all[place];
         let Some(kept) = &program.supervisor else {
@@ -201,7 +201,7 @@ impl Programs {
         self.all[place].supervisor.is_some() && self.all[place].starts == start
     }
 
-    /// Whether it can answer.
+    /// Whether it is able to respond.
     pub fn is_well(&self, place: usize) -> bool {
         let program = &self.all[place];
         program.supervisor.is_some() && !program.frozen
@@ -218,7 +218,7 @@ impl Programs {
         nodes.into_iter().filter(runs).collect()
     }
 
-    /// How a program ended, with what it wrote last, and what may be wrong in the description.
+    /// Describes how a program exited, with its last output and the likely error in the system file.
     pub fn describe_exit(&self, place: usize, report: &Report) -> String {
         let program = &self.all[place];
         if let Report::NotStarted(why) = report {
@@ -230,7 +230,7 @@ impl Programs {
             && *left > 0
         {
             text += &format!(
-                " and left {left} process{} running: `start` has to stay in the foreground, not become a daemon",
+                " and left {left} process{} running\nhint: the `start` command must stay in the foreground, not daemonize",
                 if *left == 1 { "" } else { "es" }
             );
         }
@@ -244,19 +244,20 @@ impl Programs {
             let ports: Vec<&str> = program.process.ports.keys().map(String::as_str).collect();
             let port = ports.first().copied().unwrap_or("http");
             text += &format!(
-                ". It found its address in use: if `start` names a port by number, or a program takes one by itself, every \
-                 node asks for the same one; write {{{{ {port}.port }}}}, and {{{{ {port}.listen.host }}}} for the address"
+                ": its address is already in use\n\
+                 hint: with a fixed or default port, all nodes try to bind the same one; pass {{{{ {port}.port }}}} as the \
+                 port and {{{{ {port}.listen.host }}}} as the address in `start`"
             );
         }
         if !last.is_empty() {
-            text += &format!("\nit wrote last:\n{last}");
+            text += &format!("\nits last output:\n{last}");
         }
         text
     }
 }
 
 impl Program {
-    /// The command line, for a person.
+    /// The command line, for display.
     pub fn command_line(&self) -> String {
         self.command
             .iter()
@@ -265,7 +266,7 @@ impl Program {
             .join(" ")
     }
 
-    /// The addresses that it really listens at.
+    /// The addresses that it actually listens on.
     pub fn listeners(&self) -> Vec<String> {
         self.supervisor
             .as_ref()

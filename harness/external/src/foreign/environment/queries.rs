@@ -1,4 +1,4 @@
-//! Questions to the nodes themselves, besides what clients do: whether they listen, are ready, or lead.
+//! Queries to the nodes outside the history: whether they are listening, ready, or the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -123,7 +123,10 @@ impl ForeignCluster {
                         text,
                         ..Reply::default()
                     }),
-                    None => Exchange::Unknown(format!("no end within {} s", limit.as_secs())),
+                    None => Exchange::Unknown(format!(
+                        "the command was still running after {} s",
+                        limit.as_secs()
+                    )),
                 };
                 // This end is listened to as long as the cluster lives.
                 let _ = happened.send(LoopEvent::Answered(to_response(id, line, got)));
@@ -171,12 +174,16 @@ impl ForeignCluster {
                     if self.programs.is_current(place, start) {
                         let name = &self.programs.get(place).process.name;
                         let how = self.programs.describe_exit(place, &report);
-                        return Err(StartError(format!("{name} did not stay: {how}")));
+                        return Err(StartError(format!("{name} failed: {how}")));
                     }
                 }
                 Ok(LoopEvent::Silent { what, why }) => return Err(StartError(format!("{what}: {why}"))),
                 Ok(LoopEvent::Interrupted) => return Err(StartError("interrupted".to_owned())),
-                Err(_) => return Err(StartError("nobody answers any more".to_owned())),
+                Err(_) => {
+                    return Err(StartError(
+                        "lost contact with the nodes and the driver".to_owned(),
+                    ));
+                }
             }
         }
     }

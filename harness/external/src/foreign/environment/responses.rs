@@ -1,4 +1,4 @@
-//! What happens to a driver's response before anything else sees it.
+//! Preprocesses a driver's responses before anything else uses them.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

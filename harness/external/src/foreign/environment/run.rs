@@ -1,4 +1,4 @@
-//! The cluster in the event loop: requests to drivers, and their answers and other events as inputs of the runner.
+//! Connects the cluster to the event loop: sends requests to drivers, and turns responses and other events into runner inputs.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,8 +19,8 @@ use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
 const GRACE: Duration = Duration::from_millis(500);
 
 impl ForeignCluster {
-    /// Runs a test to its end: feeds `step` with inputs, carries out its actions, tells `listener` what it is to be
-    /// told, and stops the cluster.
+    /// Runs a test to its end: passes inputs to `step`, performs its actions, reports notices to `listener`, and stops the
+    /// cluster.
     pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) {
         event_loop::run(&mut self, step, listener);
     }
@@ -146,7 +146,7 @@ impl Cluster for ForeignCluster {
                 }
             }
             LoopEvent::Silent { what, why } => {
-                inbox.push(Input::Trouble(format!("{what} does not answer any more: {why}")));
+                inbox.push(Input::Trouble(format!("{what} stopped responding: {why}")));
             }
             LoopEvent::Reported { place, start, report } => {
                 let current = self.programs.is_current(place, start);

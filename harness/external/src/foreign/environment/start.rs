@@ -1,4 +1,4 @@
-//! Bringing a cluster up: files, programs, set-up, and waiting until it is ready.
+//! Starts a cluster: writes files, starts programs, runs `setup`, and waits until the nodes are ready.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ impl ForeignCluster {
     /// Starts one kind of process after the other, and waits until all are ready.
     ///
     /// # Errors
-    /// If the system does not come up, with what may be wrong in its description.
+    /// If the system does not start. The message names the likely error in the system file.
     pub fn bring_up(&mut self) -> Result<(), StartError> {
         self.start_groups()
             .map_err(|error| StartError(self.secrets.redact(&error.0)))
@@ -67,7 +67,10 @@ impl ForeignCluster {
                         Ok(()) => break,
                         Err(why) => {
                             self.wait_on(*place, deadline, |_| {
-                                format!("is not ready: {} says: {why}", ready.text.template.source())
+                                format!(
+                                    "is not ready: the check `{}` failed: {why}",
+                                    ready.text.template.source()
+                                )
                             })?;
                         }
                     }
@@ -146,10 +149,10 @@ impl ForeignCluster {
             .collect()
     }
 
-    /// The files that are written on the first node, for a person.
+    /// The files that are written on the first node, for display.
     ///
     /// # Errors
-    /// If a template cannot be filled in.
+    /// If a template cannot be rendered.
     pub fn first_files(&self) -> Result<Vec<(PathBuf, String)>, StartError> {
         let places = self.programs.indexes_of_node(perjury_nemesis::Node(1));
         let files: Result<Vec<_>, StartError> =
@@ -215,7 +218,8 @@ impl ForeignCluster {
         if left.is_zero() {
             let name = &self.programs.get(place).process.name;
             return Err(StartError(format!(
-                "{name} {}. It had {} s; start_timeout = \"2m\" under [node] gives it longer",
+                "{name} exceeded its start timeout of {1} s: it {0}\n\
+                 hint: if it needs more time, set start_timeout = \"2m\" under [node]",
                 why(self),
                 patience.as_secs()
             )));

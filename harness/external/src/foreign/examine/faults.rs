@@ -26,12 +26,15 @@ impl Examination<'_> {
                 let understood = self.write(node, &key, 3, FROZEN_LIMIT)?;
                 let reached = self.handled_by == silent;
                 if node == silent && reached {
-                    self.show_exchange(&format!("a write to {node}, which is frozen"), &understood)?;
+                    self.show_exchange(&format!("a write to {node}, which is paused"), &understood)?;
                 }
                 match understood {
-                    InterpretedAnswer::Done(_) if node == silent && reached => self.print_mistake(&format!(
-                        "{node} was frozen, and a write to it counts as done: who answered? A driver may not answer for its node"
-                    ))?,
+                    InterpretedAnswer::Done(_) if node == silent && reached => {
+                        self.print_mistake(&format!(
+                            "a write to {node} was reported as successful while the node was paused\n\
+                             hint: a driver must report success only after its node has responded"
+                        ))?;
+                    }
                     InterpretedAnswer::Not(why) => refused.push((node, key, why)),
                     _ => {}
                 }
@@ -41,14 +44,15 @@ impl Examination<'_> {
                 if self.read_when_serving(&key)? == Some(json!(3)) {
                     wrong += 1;
                     self.print_mistake(&format!(
-                        "{silent} was frozen, and a write to {node} counts as surely not done ({why}). But it is there now that \
-                         {silent} goes on: `fail` says too much. A time-out proves nothing, whoever tells of it"
+                        "while {silent} was paused, a write to {node} was classified as definitely failed ({why}), but its \
+                         value was read after {silent} resumed\n\
+                         hint: `fail` matches too many errors; a timeout is indeterminate, even if a node reports it"
                     ))?;
                 }
             }
         }
         if wrong == 0 {
-            self.print_success("what frozen nodes do not answer is not called undone")?;
+            self.print_success("no write that was classified as failed during a pause was read later")?;
         }
         Ok(())
     }
@@ -69,7 +73,7 @@ impl Examination<'_> {
         }
         let refused = self.write(gone[0], "try-killed", 4, LIMIT)?;
         if self.handled_by == gone[0] {
-            self.show_exchange(&format!("a write to {}, which is dead", gone[0]), &refused)?;
+            self.show_exchange(&format!("a write to {}, which was killed", gone[0]), &refused)?;
         }
         let alone = self.write(left, "try-alone", 5, LIMIT)?;
         let raw = self.last.clone();
@@ -79,14 +83,17 @@ impl Examination<'_> {
             let arguments = [Json::Null, json!(LAST), json!(LAST + 1)];
             let compared = self.ask(left, "cas", "try", arguments, LIMIT)?;
             if compared == InterpretedAnswer::Not(PRECONDITION.to_owned()) {
-                self.show_exchange("a compare-and-set there that has to succeed", &compared)?;
+                self.show_exchange(
+                    "a compare-and-set on that node, with the correct old value",
+                    &compared,
+                )?;
                 let line = self.last.last().and_then(find_error_field);
                 let line = line.map_or_else(
                     || "ok = \"…\"".to_owned(),
                     |key| format!("ok = \"not json.{key}\""),
                 );
                 self.print_mistake(&format!(
-                    "an error is taken for a comparison that differed. Add under [client]: {line}"
+                    "an error response was classified as a compare-and-set mismatch\nhint: add under [client]: {line}"
                 ))?;
             }
         }
@@ -96,23 +103,26 @@ impl Examination<'_> {
         let seen = self.read_when_serving("try-alone")?;
         match (alone, seen) {
             (InterpretedAnswer::Done(_), Some(value)) if value == json!(5) => self.print_note(&format!(
-                "with {of} a write was acknowledged. It was kept here; a partition shows whether two sides can both do that"
+                "with {of}, a write was acknowledged and survived; test with --nemesis partition to see whether both sides \
+                 of a partition accept writes"
             ))?,
             (InterpretedAnswer::Done(_), Some(_)) => {
                 let line = match raw.last().and_then(find_error_field) {
                     Some(key) => format!("ok = \"not json.{key}\""),
-                    None => "ok = \"…\", which is true only of a success".to_owned(),
+                    None => "ok = \"…\", with an expression that holds only for a success".to_owned(),
                 };
                 let answer = raw.last().map(|raw| describe_answer(&raw.got)).unwrap_or_default();
                 self.print_mistake(&format!(
-                    "an error is taken for an answer: with {of} a write was answered {answer} and would count as done, but it is \
-                     not there afterwards. Add under [client]: {line}"
+                    "with {of}, a write was classified as successful, but its value was missing afterwards; the response \
+                     was {answer}\n\
+                     hint: if that is an error response, add under [client]: {line}"
                 ))?;
             }
             (InterpretedAnswer::Not(why), Some(value)) if value == json!(5) => self.print_mistake(&format!(
-                "with {of} a write was called surely not done ({why}), and it is there afterwards: `fail` says too much"
+                "with {of}, a write was classified as definitely failed ({why}), but its value was read later\n\
+                 hint: `fail` matches too many errors"
             ))?,
-            _ => self.print_success("without a majority nothing is claimed that is not so")?,
+            _ => self.print_success("no misclassified write was found with a majority of the nodes killed")?,
         }
         Ok(())
     }
@@ -129,7 +139,7 @@ impl Examination<'_> {
             }
             std::thread::sleep(RETRY_PAUSE);
         }
-        self.print_note("the cluster did not serve again after all nodes were back")?;
+        self.print_note("the cluster did not recover after all nodes were restarted")?;
         Ok(None)
     }
 }

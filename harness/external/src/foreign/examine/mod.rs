@@ -1,7 +1,7 @@
-//! The witness is examined before the trial: does the cluster answer as its description says?
+//! `perjury try`: checks that a cluster responds as its system file says.
 //!
-//! A wrong description accuses a system that keeps its promises, or lets one off that does not. So everything is asked
-//! once, in the open, and nodes are killed and frozen, to see what is made of the silence.
+//! A wrong system file causes false positives or hides violations. This module sends the operations, prints the raw exchanges,
+//! and kills and pauses nodes to check how errors and timeouts are classified.
 
 mod faults;
 
@@ -81,7 +81,7 @@ pub struct Examination<'a> {
 }
 
 impl<'a> Examination<'a> {
-    /// Of this cluster; what is found is written to `out`.
+    /// An examination of `cluster` that writes its results to `out`.
     pub fn new(
         description: &'a Description,
         cluster: ForeignCluster,
@@ -101,10 +101,10 @@ impl<'a> Examination<'a> {
         }
     }
 
-    /// Carries it out, and says how many mistakes were found.
+    /// Runs the checks, and returns the number of errors found.
     ///
     /// # Errors
-    /// If the cluster did not live to the end of it.
+    /// If the cluster fails before the end, or the output cannot be written.
     pub fn carry_out(mut self) -> Result<usize, ExaminationError> {
         self.check_leaders()?;
         self.find_serving_node()?;
@@ -117,8 +117,8 @@ impl<'a> Examination<'a> {
         }
         for leak in self.cluster.leaking_connections() {
             self.print_mistake(&format!(
-                "{leak}: a partition would not cut that. Tell the others where a node is *reached* ({{{{ raft }}}}), not where it \
-                 listens"
+                "{leak}: a partition would not affect this connection\n\
+                 hint: give peers a node's advertised address, such as {{{{ raft }}}}, not its listen address"
             ))?;
         }
         Ok(self.mistakes)
@@ -181,11 +181,11 @@ impl<'a> Examination<'a> {
     /// Shows what was sent and answered last, and what was made of it.
     fn show_exchange(&mut self, what: &str, understood: &InterpretedAnswer) -> io::Result<()> {
         let meant = match understood {
-            InterpretedAnswer::Done(Json::Null) if self.read_last => "done: there is nothing".to_owned(),
-            InterpretedAnswer::Done(Json::Null) => "done".to_owned(),
-            InterpretedAnswer::Done(value) => format!("done: {value}"),
-            InterpretedAnswer::Not(why) => format!("surely not done: {why}"),
-            InterpretedAnswer::Unknown(why) => format!("unknown: {why}"),
+            InterpretedAnswer::Done(Json::Null) if self.read_last => "succeeded: no value".to_owned(),
+            InterpretedAnswer::Done(Json::Null) => "succeeded".to_owned(),
+            InterpretedAnswer::Done(value) => format!("succeeded: {value}"),
+            InterpretedAnswer::Not(why) => format!("definitely failed: {why}"),
+            InterpretedAnswer::Unknown(why) => format!("indeterminate: {why}"),
         };
         writeln!(self.out, "{what}")?;
         let secrets = self.cluster.secrets();
@@ -251,7 +251,7 @@ impl<'a> Examination<'a> {
     fn check_leaders(&mut self) -> Result<(), ExaminationError> {
         if !self.description.reports_leader() {
             return Ok(self.print_note(
-                "the description does not say who leads: faults hit anybody, and --target leader is refused",
+                "the system file has no `leader`: faults cannot target the leader, and --target leader is rejected",
             )?);
         }
         let deadline = Instant::now() + self.timeout();
@@ -262,10 +262,10 @@ impl<'a> Examination<'a> {
         }
         match leaders[..] {
             [leader] => self.print_success(&format!("{leader} leads"))?,
-            [] => self.print_mistake("`leader`: no node says that it leads, or whom it follows")?,
+            [] => self.print_mistake("`leader`: no node reports itself or another node as the leader")?,
             _ => self.print_note(&format!(
-                "{} nodes report that they lead. That is expected with one leader per shard; otherwise make `leader` compare \
-                 the reported leader with the node's own name",
+                "{} nodes are reported as leaders. That is expected with one leader per shard; otherwise, make `leader` \
+                 compare the reported leader with the node's own name",
                 leaders.len()
             ))?,
         }
@@ -278,13 +278,14 @@ impl<'a> Examination<'a> {
         }
         let first = self.serving;
         let nothing = self.read(first, "try-nothing")?;
-        self.show_exchange("a read of what nobody wrote", &nothing)?;
+        self.show_exchange("a read of a key that was never written", &nothing)?;
         match &nothing {
             InterpretedAnswer::Done(Json::Null) => {}
             InterpretedAnswer::Done(Json::Array(list)) if list.is_empty() && !self.has_operation("write") => {}
             InterpretedAnswer::Done(value) => self.print_mistake(&format!(
-                "`read` of a key that nobody wrote gives {value}: say where the value stands in the answer, such as read = \
-                 [\"GET /kv/{{{{ key }}}}\", \"json.value\"]"
+                "`read` of a key that was never written returned {value}\n\
+                 hint: add an expression that extracts the value from the response, such as read = [\"GET /kv/{{{{ key \
+                 }}}}\", \"json.value\"]"
             ))?,
             InterpretedAnswer::Not(_) | InterpretedAnswer::Unknown(_) => {
                 let status = self.status();
@@ -293,8 +294,8 @@ impl<'a> Examination<'a> {
                     None => "ok = \"…\"".to_owned(),
                 };
                 self.print_mistake(&format!(
-                    "`read` of a key that nobody wrote is no answer, so that no test could begin. If this is how the system says \
-                     that there is nothing, add under [client]: {line}"
+                    "`read` of a key that was never written did not succeed, so a test cannot start\n\
+                     hint: if this is the system's response for a missing key, add under [client]: {line}"
                 ))?;
             }
         }
@@ -304,20 +305,20 @@ impl<'a> Examination<'a> {
         let written = self.write(first, "try", 1, LIMIT)?;
         self.show_exchange("a write", &written)?;
         if !matches!(written, InterpretedAnswer::Done(_)) {
-            self.print_mistake("`write` is not done on a healthy cluster: what does its answer above say?")?;
+            self.print_mistake("`write` did not succeed on a healthy cluster; see the response above")?;
             return Ok(());
         }
         let read = self.read(first, "try")?;
-        self.show_exchange("a read of it at the same node", &read)?;
+        self.show_exchange("a read of that key on the same node", &read)?;
         if read != InterpretedAnswer::Done(json!(1)) {
             let hint = match &read {
                 InterpretedAnswer::Done(_) | InterpretedAnswer::Unknown(_) => {
-                    ": say where the value stands in the answer, such as \"json.value\""
+                    "\nhint: add an expression that extracts the value from the response, such as \"json.value\""
                 }
                 InterpretedAnswer::Not(_) => "",
             };
             self.print_mistake(&format!(
-                "1 was written and acknowledged, and `read` does not give 1{hint}"
+                "a write of 1 was acknowledged, but `read` did not return 1{hint}"
             ))?;
             return Ok(());
         }
@@ -342,7 +343,7 @@ impl<'a> Examination<'a> {
                 match self.read(node, "try")? {
                     InterpretedAnswer::Done(read) if read != json!(value) => {
                         old.push(format!(
-                            "{value} was written at {at}, and {node} still says {read}"
+                            "{node} returned {read} after {value} was written on {at}"
                         ));
                     }
                     InterpretedAnswer::Done(_) => {}
@@ -358,9 +359,9 @@ impl<'a> Examination<'a> {
         match old.first() {
             Some(first) if may_lag => self.print_note(&format!("reads can be stale, which `promises` allows: {first}"))?,
             Some(first) => self.print_mistake(&format!(
-                "{} of {ROUNDS} rounds read old values: {first}. Reads come from a cache or from a copy that lags. If the system \
-                 has reads that do not, use them in `read`; if it promises no more, say so: promises = \"eventual\" (or \
-                 \"sequential\")",
+                "stale reads in {ROUNDS} rounds: {}; in the first, {first}\n\
+                 hint: reads may come from a cache or a lagging replica. If the system has consistent reads, use them in \
+                 `read`; if it allows stale reads, add under [client]: promises = \"eventual\" (or \"sequential\")",
                 old.len()
             ))?,
             None => self.print_success(&format!(
@@ -379,14 +380,18 @@ impl<'a> Examination<'a> {
             return Ok(());
         };
         self.last.clone_from(raw);
-        self.show_exchange(&format!("{node} does not carry out everything"), understood)?;
+        self.show_exchange(
+            &format!("an operation that did not succeed on {node}"),
+            understood,
+        )?;
         let names: Vec<String> = refused.keys().map(Node::to_string).collect();
         let names = names.join(", ");
         match understood {
-            InterpretedAnswer::Not(_) => self.print_note(&format!("clients of {names} go to another node then")),
+            InterpretedAnswer::Not(_) => self.print_note(&format!("clients of {names} will switch to another node")),
             _ => self.print_note(&format!(
-                "at {names} clients wait for nothing, and never learn what became of it. If that answer proves that nothing was \
-                 done, add under [client]: fail = \"'…' in text\", with words of the answer"
+                "operations on {names} are indeterminate\n\
+                 hint: if this response guarantees that the request had no effect, add under [client]: fail = \"'…' in \
+                 text\", with a phrase from the response"
             )),
         }
     }
@@ -398,24 +403,26 @@ impl<'a> Examination<'a> {
         let first = self.serving;
         self.write(first, "try-cas", 1, LIMIT)?;
         let won = self.ask(first, "cas", "try-cas", [Json::Null, json!(1), json!(2)], LIMIT)?;
-        self.show_exchange("a compare-and-set from 1 to 2, where 1 stands", &won)?;
+        self.show_exchange("a compare-and-set from 1 to 2, when the value is 1", &won)?;
         if !matches!(won, InterpretedAnswer::Done(_)) {
-            self.print_mistake("a compare-and-set that has to succeed does not count as done")?;
+            self.print_mistake(
+                "a compare-and-set with the correct old value was not classified as successful",
+            )?;
         }
         let lost = self.ask(first, "cas", "try-cas", [Json::Null, json!(7), json!(8)], LIMIT)?;
-        self.show_exchange("a compare-and-set from 7 to 8, where 7 does not stand", &lost)?;
+        self.show_exchange("a compare-and-set from 7 to 8, when the value is not 7", &lost)?;
         let stands = self.read(first, "try-cas")?;
         match (&lost, stands) {
             (InterpretedAnswer::Done(_), InterpretedAnswer::Done(value)) if value == json!(8) => self.print_mistake(
-                "a compare-and-set always succeeds: it wrote 8, though something else than 7 stood there. Does the request say \
-                 {{ old }} as the system wants to hear it?",
+                "a compare-and-set always succeeds: it wrote 8 although the value was not 7\n\
+                 hint: check that the request passes {{ old }} in the form that the system expects",
             )?,
             (InterpretedAnswer::Done(_), _) => self.print_mistake(
-                "a compare-and-set that changed nothing counts as done: say how its answer tells that it succeeded, such as cas = \
-                 [\"…\", \"json.succeeded\"]",
+                "a compare-and-set that had no effect was classified as successful\n\
+                 hint: add an expression that is true only if it succeeded, such as cas = [\"…\", \"json.succeeded\"]",
             )?,
             (InterpretedAnswer::Not(why), _) if why == PRECONDITION => {
-                self.print_success("a compare-and-set that has to lose loses")?;
+                self.print_success("a compare-and-set with the wrong old value fails")?;
             }
             (InterpretedAnswer::Not(_) | InterpretedAnswer::Unknown(_), _) => {
                 let line = match self.status() {
@@ -423,8 +430,8 @@ impl<'a> Examination<'a> {
                     None => "cas = [\"…\", \"json.succeeded\"]".to_owned(),
                 };
                 self.print_note(&format!(
-                    "a lost compare-and-set is not told from one that was never compared, which makes tests weaker; if this \
-                     answer proves that nothing was done, add {line}"
+                    "a compare-and-set mismatch cannot be distinguished from other errors, which weakens the tests\n\
+                     hint: if this response guarantees that the request had no effect, add {line}"
                 ))?;
             }
         }
@@ -453,8 +460,9 @@ impl<'a> Examination<'a> {
                 || seen != InterpretedAnswer::Done(expected.clone())
             {
                 self.print_mistake(&format!(
-                    "after `{change}`, `{read}` has to give {expected}: say where it stands in the answer, such as {read} = \
-                     [\"GET /set/{{{{ key }}}}\", \"json.members\"]"
+                    "after `{change}`, `{read}` must return {expected}\n\
+                     hint: add an expression that extracts the result from the response, such as {read} = [\"GET /set/{{{{ \
+                     key }}}}\", \"json.members\"]"
                 ))?;
             }
         }
@@ -473,6 +481,6 @@ fn describe_answer(exchange: &Exchange) -> String {
     match exchange {
         Exchange::Answered(reply) => reply.summary_line(MAX_SHOWN_CHARS),
         Exchange::NotDone(why) => format!("nothing was sent: {why}"),
-        Exchange::Unknown(why) => format!("no answer: {why}"),
+        Exchange::Unknown(why) => format!("no response: {why}"),
     }
 }

@@ -1,7 +1,7 @@
-//! The protocols that are built in: how a request reaches a node, and what came back.
+//! The built-in protocols, which send a request to a node and return its response.
 //!
-//! What an answer *means* (done, surely not done, unknown) is said by the description, for all protocols alike. A
-//! protocol only knows what was surely never carried out.
+//! The system file classifies responses as successful, definitely failed or indeterminate, in the same way for all protocols. A
+//! protocol only identifies the requests that definitely had no effect.
 
 pub mod http;
 pub mod redis;
@@ -24,7 +24,7 @@ pub type Headers = BTreeMap<String, String>;
 pub struct Destination {
     /// The node's name: `n1`.
     pub node: String,
-    /// Where clients reach it, with everything that its protocol wants to know: `redis://127.0.0.1:21001`.
+    /// The URL at which clients reach it: `redis://127.0.0.1:21001`.
     pub url: String,
     /// Sent with each request, where the protocol has headers.
     pub headers: Headers,
@@ -58,20 +58,20 @@ pub enum Exchange {
     Unknown(String),
 }
 
-/// An answer, as the description's expressions see it.
+/// A response, as the expressions of a system file see it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Reply {
     /// The status of HTTP, or a program's exit code; 0 in protocols without one.
     pub status: i64,
-    /// The answer's text.
+    /// The text of the response.
     pub text: String,
-    /// The answer taken apart: JSON that it holds, or what the protocol gave (rows, a list, a number); null for none.
+    /// The parsed response: its JSON body, or the protocol's value (rows, a list, a number); null if there is none.
     pub json: serde_json::Value,
     /// Its headers, with lower-case names.
     pub headers: BTreeMap<String, String>,
     /// The protocol's own code of an error, such as `ERR` or `1213`; null for none.
     pub code: serde_json::Value,
-    /// What went wrong in the protocol's own eyes; none if it is an answer.
+    /// The protocol-level error, if any.
     pub error: Option<String>,
     /// Whether the HTTP body ended only because the connection closed, so that a crash may have cut it short.
     #[serde(skip)]
@@ -104,7 +104,7 @@ impl Reply {
         }
     }
 
-    /// Its status or error and its text in one line of at most so many letters, for a person.
+    /// Its status or error and its text, in one line for display. `longest` limits the number of characters.
     pub fn summary_line(&self, longest: usize) -> String {
         let text = abbreviate(&self.text, longest);
         match (self.status, &self.error) {
@@ -116,7 +116,7 @@ impl Reply {
     }
 }
 
-/// The beginning of a text, in one line.
+/// The start of a string, on one line.
 pub fn abbreviate(text: &str, longest: usize) -> String {
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     match line.char_indices().nth(longest) {
@@ -162,7 +162,7 @@ impl Settings {
     }
 }
 
-/// One client's conversation with all nodes, on a thread of its own.
+/// One client's connections to all nodes. Each client has its own thread.
 pub trait Connection: Send {
     /// Sends a request to a node, once, and waits for the answer, at most for so long. What does not arrive in time is
     /// [`Exchange::Unknown`]; its late answer must not be taken for that of the next request.
@@ -174,10 +174,10 @@ pub trait Connection: Send {
     }
 }
 
-/// How a protocol makes a connection.
+/// A protocol's constructor.
 pub type Open = fn(&Settings) -> Result<Box<dyn Connection>, String>;
 
-/// The protocols by the beginnings of their URLs.
+/// The protocols by URL scheme.
 pub const PROTOCOLS: &[(&str, Open)] = &[
     ("http", http::open),
     ("https", http::open),
@@ -191,14 +191,14 @@ pub const PROTOCOLS: &[(&str, Open)] = &[
 /// The protocol of this name.
 ///
 /// # Errors
-/// If it is not built in, with those that are.
+/// If it is not built in. The message lists those that are.
 pub fn find_by_name(name: &str) -> Result<Open, String> {
     let known = PROTOCOLS.iter().find(|(one, _)| *one == name);
     known.map(|(_, open)| *open).ok_or_else(|| {
         let names: Vec<&str> = PROTOCOLS.iter().map(|(name, _)| *name).collect();
         format!(
-            "the protocol {name}:// is not built in; there are {}. Any other is spoken by a program: driver = \"python3 \
-             mine.py\"",
+            "unknown protocol {name}://; expected one of: {}\n\
+             hint: for another protocol, write a driver and add under [client]: driver = \"python3 driver.py\"",
             names.join(", ")
         )
     })

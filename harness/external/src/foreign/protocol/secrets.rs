@@ -219,7 +219,7 @@ impl Secrets {
         self.0.is_empty()
     }
 
-    /// Whether a text contains one.
+    /// Whether a string contains a credential.
     pub fn occur_in(&self, text: &str) -> bool {
         self.redact(text) != text
     }
@@ -233,7 +233,7 @@ impl Secrets {
         }
     }
 
-    /// A text with each credential replaced.
+    /// A string with each credential replaced.
     pub fn redact(&self, text: &str) -> String {
         let mut spans: Vec<(usize, usize)> = Vec::new();
         // An error that was abbreviated can end in the middle of a credential.

@@ -1,4 +1,4 @@
-//! The descriptions that come with the program, found by name.
+//! The system files that ship with Perjury.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,7 +17,7 @@ const SHIPPED: &[(&str, &str)] = &[
     ("zookeeper", include_str!("zookeeper.toml")),
 ];
 
-/// The names of the systems that are described here.
+/// The names of the shipped files.
 pub fn names() -> impl Iterator<Item = &'static str> {
     SHIPPED.iter().map(|(name, _)| *name)
 }
@@ -52,7 +52,7 @@ fn is_path(name: &str) -> bool {
 /// Reads the shipped file of this name, or else the file at this path. Without `needs_client`, it may lack operations.
 ///
 /// # Errors
-/// Everything that is wrong with the file or the settings.
+/// Returns all errors in the file or the settings.
 pub fn open(name: &str, settings: &BTreeMap<String, String>, needs_client: bool) -> Result<Description> {
     if let Some((setting, _)) = settings.iter().find(|(_, value)| value.contains(REDACTED)) {
         return Err(Error::Usage(format!(

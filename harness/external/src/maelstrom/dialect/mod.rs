@@ -1,4 +1,4 @@
-//! Calls as messages of Maelstrom's workloads, and the meaning of their answers.
+//! Encodes calls as messages of Maelstrom's workloads, and classifies the replies.
 
 mod kafka;
 mod txn;
@@ -14,7 +14,7 @@ use serde_json::Value as Json;
 
 use super::message::{Body, build_body, codes, definite_error};
 
-/// How a workload speaks.
+/// The message format of a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
     /// `echo`.
@@ -44,7 +44,7 @@ pub const MALFORMED: &str = "malformed reply: ";
 const PROBE: i64 = 1_000_000_000;
 
 impl Dialect {
-    /// That of a workload, by its name.
+    /// The dialect of the workload with this name.
     pub fn for_workload(workload: &str) -> Option<Self> {
         Some(match workload {
             "echo" => Dialect::Echo,
@@ -90,7 +90,7 @@ impl Dialect {
         }
     }
 
-    /// The conclusion that a client may draw from a response.
+    /// Classifies a reply as successful, definitely failed or indeterminate.
     pub fn conclude_answer(self, call: &Call, said: &Body) -> Answer {
         let kind = said.get("type").and_then(Json::as_str).unwrap_or_default();
         if kind == "error" {

@@ -13,7 +13,10 @@ impl MaelstromCluster {
     pub(super) fn inject(&mut self, id: u32, fault: &ResolvedFault) -> Result<FaultEffect, String> {
         let impair = |network: &mut Network, links: &BTreeSet<Link>, how| {
             network.impair_links(id, links.clone(), how);
-            Ok(FaultEffect::new(false, format!("{} links", links.len())))
+            Ok(FaultEffect::new(
+                false,
+                format!("links affected: {}", links.len()),
+            ))
         };
         match fault {
             ResolvedFault::Kill {
@@ -34,14 +37,14 @@ impl MaelstromCluster {
                     .count();
                 Ok(FaultEffect::new(
                     frozen > 0,
-                    format!("froze {}", list_nodes(nodes)),
+                    format!("paused {}", list_nodes(nodes)),
                 ))
             }
             ResolvedFault::Cut { links } => impair(&mut self.network, links, LinkFault::Cut),
             ResolvedFault::Packets { links, packets } => {
                 impair(&mut self.network, links, LinkFault::Packets(*packets))
             }
-            _ => Err("Maelstrom's nodes cannot be broken like this".to_owned()),
+            _ => Err("this fault is not supported for Maelstrom nodes".to_owned()),
         }
     }
 
@@ -59,7 +62,7 @@ impl MaelstromCluster {
                 }
                 Ok(FaultEffect::new(
                     true,
-                    format!("started {} again", list_nodes(&nodes)),
+                    format!("restarted {}", list_nodes(&nodes)),
                 ))
             }
             ResolvedFault::Pause { nodes } => {
@@ -69,7 +72,7 @@ impl MaelstromCluster {
                     .count();
                 Ok(FaultEffect::new(
                     thawed > 0,
-                    format!("froze {}", list_nodes(&nodes)),
+                    format!("paused {}", list_nodes(&nodes)),
                 ))
             }
             _ => {
@@ -78,14 +81,17 @@ impl MaelstromCluster {
                     // Nodes that never talk to each other can be cut off from nobody: they bear it, whatever is cut.
                     return Ok(FaultEffect::new(
                         true,
-                        "nodes send each other no messages".to_owned(),
+                        "the nodes sent no messages to each other".to_owned(),
                     ));
                 }
                 let hit: u64 = links.iter().map(|(_, hits)| hits).sum();
                 let on = links.iter().filter(|(_, hits)| *hits > 0).count();
                 Ok(FaultEffect {
                     bit: hit > 0,
-                    evidence: format!("hit {hit} messages on {on} of {} links", links.len()),
+                    evidence: format!(
+                        "messages affected: {hit}; links affected: {on} of {}",
+                        links.len()
+                    ),
                     links,
                 })
             }

@@ -1,5 +1,4 @@
-//! The environment of Maelstrom's nodes: one thread carries their messages, breaks what is to be broken, and tells the
-//! runner what happens.
+//! A cluster of Maelstrom nodes. One thread routes their messages, injects faults, and reports events to the runner.
 
 mod faults;
 
@@ -39,7 +38,7 @@ const FIRST_CLIENT_MESSAGE: u64 = 3;
 
 const PRINT_LOGS_EVERY: Duration = Duration::from_millis(50);
 
-/// A cluster of Maelstrom's nodes.
+/// The configuration of a cluster of Maelstrom nodes.
 #[derive(Clone, Debug)]
 pub struct MaelstromConfig {
     /// The program of a node, with its arguments.
@@ -54,7 +53,7 @@ pub struct MaelstromConfig {
     pub seed: u64,
     /// Where the nodes' logs go.
     pub folder: PathBuf,
-    /// The program that guards the processes; none for this one. For tests, which are other programs.
+    /// The program that cleans up the processes; `None` for the current executable. Tests set it, because theirs is another.
     pub program: Option<PathBuf>,
     /// Where logged messages and the nodes' output are reported.
     pub progress: Events,
@@ -67,7 +66,7 @@ pub struct Observed {
     pub messages: perjury_runner::Messages,
     /// The first malformed reply.
     pub protocol: Option<Finding>,
-    /// Whether the cluster ended the test, which the runner takes for an interrupt.
+    /// Whether the cluster ended the test, which the runner treats as an interrupt.
     pub aborted: bool,
 }
 
@@ -81,7 +80,7 @@ enum LoopEvent {
     Interrupted,
 }
 
-/// A cluster that runs. Dropping it ends it.
+/// A running cluster. Dropping it stops the nodes.
 #[derive(Debug)]
 pub struct MaelstromCluster {
     config: MaelstromConfig,
@@ -122,7 +121,7 @@ impl MaelstromCluster {
             &config.folder,
             config.program.as_deref(),
         )
-        .map_err(|error| StartError(format!("cannot make ready for nodes: {error}")))?;
+        .map_err(|error| StartError(format!("cannot prepare the nodes: {error}")))?;
         let (happened, events) = mpsc::channel();
         let mut cluster = MaelstromCluster {
             nodes,
@@ -234,8 +233,8 @@ impl MaelstromCluster {
         }
     }
 
-    /// Runs a test to its end: feeds `step` with inputs, carries out its actions, tells `listener` what it is to be
-    /// told, and stops the cluster.
+    /// Runs a test to its end: passes inputs to `step`, performs its actions, reports notices to `listener`, and stops the
+    /// cluster.
     pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Observed {
         let (malformed, phase) = (Rc::clone(&self.malformed), Rc::clone(&self.phase));
         let (mut seen, mut aborted, idle) = (0, false, self.config.settings.idle);

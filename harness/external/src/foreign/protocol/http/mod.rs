@@ -1,6 +1,6 @@
 //! HTTP: `METHOD /path body`.
 //!
-//! A refused connection proves that nothing happened. Whatever goes wrong after that proves nothing.
+//! A refused connection is a definite failure. A transport error after connecting is indeterminate.
 
 mod redirect;
 
@@ -20,7 +20,7 @@ const METHODS: [&str; 6] = ["GET", "PUT", "POST", "DELETE", "PATCH", "HEAD"];
 /// More redirects than this lead in circles.
 const MAX_REDIRECTS: usize = 5;
 
-/// Whether a line is a request by HTTP.
+/// Whether a line is an HTTP request.
 pub fn is_http(line: &str) -> bool {
     let method = line.split_whitespace().next();
     method.is_some_and(|method| METHODS.contains(&method))
@@ -46,7 +46,7 @@ fn crypto_provider() -> rustls::crypto::CryptoProvider {
 /// Opens a client's connections.
 ///
 /// # Errors
-/// If a header or a certificate cannot be.
+/// If a header or a certificate is invalid.
 pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     // A second client finds it installed.
     let _ = crypto_provider().install_default();
@@ -58,7 +58,7 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     };
     let mut certificates = Vec::new();
     if let Some(file) = &settings.certificate {
-        let wrong = |error: &dyn std::fmt::Display| format!("the certificate {file}: {error}");
+        let wrong = |error: &dyn std::fmt::Display| format!("cannot load the certificate {file}: {error}");
         let text = std::fs::read(file).map_err(|error| wrong(&error))?;
         certificates = Certificate::from_pem_bundle(&text).map_err(|error| wrong(&error))?;
     }
@@ -81,7 +81,8 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
 fn header_map(given: &Headers) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
     for (name, value) in given {
-        let name = HeaderName::try_from(name.as_str()).map_err(|_| format!("{name:?} names no header"))?;
+        let name =
+            HeaderName::try_from(name.as_str()).map_err(|_| format!("invalid header name {name:?}"))?;
         let value = HeaderValue::try_from(value.as_str())
             .map_err(|_| format!("the header {name} has an invalid value"))?;
         headers.insert(name, value);
@@ -123,8 +124,8 @@ fn parse(base: &str, request: &str) -> Result<(Method, Url, String), String> {
         .contains(&method)
         .then(|| Method::from_bytes(method.as_bytes()).ok())
         .flatten()
-        .ok_or_else(|| format!("{method:?} is no method: write \"GET /path\""))?;
-    let wrong = |error: &dyn std::fmt::Display| format!("{base}{target} is no address: {error}");
+        .ok_or_else(|| format!("invalid HTTP method {method:?}; expected a request such as \"GET /path\""))?;
+    let wrong = |error: &dyn std::fmt::Display| format!("invalid URL {base}{target}: {error}");
     let url = if target.contains("://") {
         Url::parse(target).map_err(|error| wrong(&error))?
     } else {

@@ -1,4 +1,4 @@
-//! Redis, and servers that speak as it does.
+//! Redis, and servers that use its protocol.
 //!
 //! ```text
 //! redis://[USER:PASSWORD@]HOST:PORT[/DATABASE]                    this server, and those that it redirects to
@@ -127,7 +127,9 @@ impl Redis {
             return Ok(url.to_owned());
         };
         let Some((sentinel, path)) = rest.split_once('/') else {
-            return Err(format!("`url` names no master: {SENTINEL}HOST:PORT/MASTER"));
+            return Err(format!(
+                "`url` has no master name; expected {SENTINEL}HOST:PORT/MASTER"
+            ));
         };
         let (name, database) = path.split_once('/').unwrap_or((path, ""));
         let sentinel = format!("redis://{sentinel}");

@@ -1,4 +1,4 @@
-//! PostgreSQL, and databases that speak as it does: `postgres://USER@HOST:PORT/DATABASE`.
+//! PostgreSQL, and databases that use its protocol: `postgres://USER@HOST:PORT/DATABASE`.
 
 use std::error::Error as _;
 use std::io;

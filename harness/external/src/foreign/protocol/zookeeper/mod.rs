@@ -1,6 +1,6 @@
 //! ZooKeeper: `zookeeper://HOST:PORT`.
 //!
-//! A request is one or more commands as `zkCli.sh` takes them, with `;` between them; the answer is the last one's:
+//! A request is one or more commands in the syntax of `zkCli.sh`, separated by `;`. The response is that of the last command:
 //!
 //! ```text
 //! get /k0                    its data; null if there is no such node
@@ -15,8 +15,8 @@
 //!
 //! The version that a `get`, `set` or `put` saw is a header: `headers.version`.
 //!
-//! A client has one session. It asks another server by moving there, as ZooKeeper's own clients do: the server takes it
-//! only if it has seen all that the client saw, so that nobody reads backwards.
+//! A client has one session, which it moves between servers as ZooKeeper's own clients do. A server accepts the session only if
+//! it has seen every transaction that the client has, so reads are monotonic.
 
 mod session;
 mod wire;
@@ -113,10 +113,10 @@ impl CommandLine {
     fn parse(text: &str) -> Result<Self, String> {
         let wrong = |why: &str| Err(format!("{:?}: {why}", text.trim()));
         let Some(words) = shlex::split(text) else {
-            return wrong("a quotation mark has no partner");
+            return wrong("unclosed quotation mark");
         };
         let [verb, path, arguments @ ..] = words.as_slice() else {
-            return wrong("a command is a verb and a path: get /k0");
+            return wrong("expected a verb and a path, such as get /k0");
         };
         let (verb, arguments_at_most) = match verb.as_str() {
             "get" => (Verb::Get, 0),
@@ -126,23 +126,23 @@ impl CommandLine {
             "delete" => (Verb::Delete, 1),
             "ls" => (Verb::List, 0),
             "sync" => (Verb::Sync, 0),
-            _ => return wrong("there are get, set, put, create, delete, ls and sync"),
+            _ => return wrong("unknown command; expected one of: get, set, put, create, delete, ls, sync"),
         };
         if !path.starts_with('/') {
-            return wrong("a path begins with /");
+            return wrong("the path must begin with /");
         }
         if arguments.len() > arguments_at_most {
-            return wrong("too many words");
+            return wrong("too many arguments");
         }
         let (data, version) = match verb {
             Verb::Delete => (None, arguments.first()),
             _ => (arguments.first(), arguments.get(1)),
         };
         if data.is_none() && matches!(verb, Verb::Set | Verb::Put) {
-            return wrong("what is to be written?");
+            return wrong("missing value");
         }
         let Ok(version) = version.map_or(Ok(ANY), |version| version.parse()) else {
-            return wrong("a version is a number");
+            return wrong("the version must be a number");
         };
         Ok(CommandLine {
             verb,
@@ -283,12 +283,12 @@ mod tests {
         for (text, problem) in [
             ("", "a verb and a path"),
             ("get", "a verb and a path"),
-            ("get k0", "begins with /"),
-            ("get /k0 1", "too many words"),
-            ("set /k0", "what is to be written"),
-            ("set /k0 7 new", "a version is a number"),
+            ("get k0", "must begin with /"),
+            ("get /k0 1", "too many arguments"),
+            ("set /k0", "missing value"),
+            ("set /k0 7 new", "the version must be a number"),
             ("set /k0 '7", "quotation mark"),
-            ("stat /k0", "there are get, set"),
+            ("stat /k0", "expected one of: get, set"),
         ] {
             let error = CommandLine::parse(text).expect_err(text);
             assert!(error.contains(problem), "{text}: {error}");

@@ -1,4 +1,4 @@
-//! A client's session, which lives on while it moves from server to server.
+//! A client's session, which stays open when it moves to another server.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -25,7 +25,7 @@ struct OpenSession {
     number: i32,
 }
 
-/// Why there is no answer.
+/// Why there is no response.
 #[derive(Debug)]
 pub struct NoAnswer {
     /// Whether the command may have reached the server.
@@ -34,7 +34,7 @@ pub struct NoAnswer {
 }
 
 impl Session {
-    /// Sends a command to a server, once, and waits for the answer.
+    /// Sends a command to a server, without retries, and waits for the response.
     pub fn send_command(
         &mut self,
         server: &str,

@@ -1,4 +1,4 @@
-//! The bytes of ZooKeeper's client protocol: numbers are big-endian, texts and lists have their length before them.
+//! ZooKeeper's wire format: integers are big-endian, and strings and lists are length-prefixed.
 
 use std::fmt;
 
@@ -29,7 +29,7 @@ pub enum Command<'a> {
     },
 }
 
-/// A server's answer.
+/// A server's response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     Nothing,
@@ -38,7 +38,7 @@ pub enum Answer {
     Children(Vec<String>),
 }
 
-/// Why a server did nothing.
+/// A server's error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ErrorCode(pub i32);
 
@@ -46,7 +46,7 @@ impl ErrorCode {
     pub const NO_NODE: ErrorCode = ErrorCode(-101);
     pub const NODE_EXISTS: ErrorCode = ErrorCode(-110);
 
-    /// Whether the server says that it did nothing. Its other errors are of its own making, and say nothing.
+    /// Whether the error means that the command had no effect. All other errors are indeterminate.
     pub fn is_refusal(self) -> bool {
         // A command that was in flight when its session expired or moved may have been applied.
         self.name().is_some() && !matches!(self.0, -112 | -118)
@@ -88,7 +88,7 @@ pub struct Credentials {
     /// 0 for a new session.
     pub session: i64,
     pub password: Vec<u8>,
-    /// The newest transaction that the client has heard of.
+    /// The newest transaction that the client has seen.
     pub seen: i64,
 }
 
@@ -110,7 +110,7 @@ pub fn encode_hello(identity: &Credentials, session_timeout_ms: i32) -> Vec<u8> 
     out.finish()
 }
 
-/// The answer to [`encode_hello`]: the session and its password; none if the session that was asked for is over.
+/// Parses the response to [`encode_hello`]: the session and its password, or none if the requested session has expired.
 pub fn parse_welcome(message: &[u8]) -> Option<Option<(i64, Vec<u8>)>> {
     let mut from = WireReader(message);
     let _version = from.read_int()?;
@@ -169,14 +169,14 @@ pub fn encode_request(number: i32, command: &Command<'_>) -> Vec<u8> {
 /// A server's message after the first.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Response {
-    /// The command that it answers.
+    /// The number of the command that it responds to.
     pub number: i32,
-    /// The newest transaction that the server has carried out.
+    /// The newest transaction that the server has applied.
     pub seen: i64,
     pub answer: Result<Answer, ErrorCode>,
 }
 
-/// Takes apart the answer to a command; none if it is not one.
+/// Parses the response to a command; `None` if it is malformed.
 pub fn parse_response(message: &[u8], command: &Command<'_>) -> Option<Response> {
     let mut from = WireReader(message);
     let number = from.read_int()?;
