@@ -1,4 +1,4 @@
-//! The options of `test`, `hunt` and `matrix`, which several modules read. Other commands have theirs beside their code.
+//! The options of `test`, `hunt` and `matrix`, which several modules share. Other commands define theirs next to their code.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -29,22 +29,22 @@ pub const DEFAULT_SYSTEM: &str = "raft";
 /// Where nodes run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum EnvironmentArg {
-    /// Real processes on loopback.
+    /// Real processes.
     Process,
-    /// Simulation in one thread with virtual time: the same seed gives the same run, bit for bit.
+    /// Deterministic simulation with virtual time: the same seed gives a bit-identical run.
     Sim,
 }
 
 /// The kind of network between the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum NetworkArg {
-    /// As the faults need it: loopback if links stay whole, otherwise namespaces, or proxies where there are none.
+    /// Loopback if no fault affects links; otherwise namespaces if available, or else proxies.
     Auto,
-    /// Each node in a network namespace of its own: partitions, delays, loss, duplicates, reordering.
+    /// One network namespace per node: partitions, delay, loss, duplication and reordering.
     Namespaces,
-    /// A proxy before each port, for machines without namespaces: partitions and delays of TCP.
+    /// One TCP proxy per port, for machines without namespaces: partitions and delay.
     Proxies,
-    /// Nodes talk to each other directly: no partitions.
+    /// Direct connections between nodes: no network faults.
     Loopback,
 }
 
@@ -63,27 +63,26 @@ impl NetworkArg {
 /// The options of a test.
 #[derive(Clone, Debug, Args)]
 pub struct TestArgs {
-    /// System under test; `perjury list systems` names them. `all` tests each bundled one in turn. For your own system, the
-    /// file that describes it, such as ./mykv.toml.
+    /// System name, or path to a system file. See `perjury list systems`; `all` tests each bundled system in turn. For your own
+    /// system, give a path such as ./mykv.toml.
     #[arg(long, env = "PERJURY_SYSTEM", default_value = DEFAULT_SYSTEM)]
     pub system: String,
-    /// Program of a node that speaks Maelstrom's protocol, with its arguments: it is tested instead of a system. The workload
-    /// is one of Maelstrom's, `lin-kv` if not given.
+    /// Test a node that speaks Maelstrom's protocol. Give the program with its arguments. The workload must be one of
+    /// Maelstrom's (default: `lin-kv`).
     #[arg(long, env = "PERJURY_MAELSTROM", value_name = "PROGRAM", conflicts_with_all = ["system", "mutant", "expect"])]
     pub maelstrom: Option<String>,
-    /// Workload: the operations that clients perform; `perjury list workloads` names them. The system's usual one if not
-    /// given: `cas` for raft.
+    /// Operations that the clients perform. See `perjury list workloads`. The default depends on the system: `cas` for raft.
     #[arg(long, short, env = "PERJURY_WORKLOAD")]
     pub workload: Option<String>,
-    /// Guarantee to check instead of the one that the system declares: linearizable, sequential, regular, eventual, or an
-    /// isolation level.
+    /// Consistency model to check. One of linearizable, sequential, regular, eventual, or an isolation level. Default: the one
+    /// that the system declares.
     #[arg(long, env = "PERJURY_EXPECT", value_name = "GUARANTEE")]
     pub expect: Option<Guarantee>,
-    /// Isolation level to check transactions against, such as read-committed, snapshot-isolation or serializable. Default:
-    /// the one that the system declares, or strict-serializable.
+    /// Isolation level to check. For example read-committed, snapshot-isolation or serializable. Default: the level that the
+    /// system declares, or strict-serializable.
     #[arg(long, env = "PERJURY_ISOLATION", value_name = "LEVEL")]
     pub isolation: Option<IsolationLevel>,
-    /// Faults to inject while clients run, comma-separated; `perjury list nemeses` names them.
+    /// Faults to inject, comma-separated. See `perjury list nemeses`.
     #[arg(
         long,
         short,
@@ -92,74 +91,75 @@ pub struct TestArgs {
         value_delimiter = ','
     )]
     pub nemesis: Vec<String>,
-    /// Number of nodes in the cluster; 5 if not given, or as many as a system's file says. At most 15; 50 with --maelstrom;
-    /// 2,000 for gossip in simulation.
+    /// Number of nodes. Default: 5, or the number in the system file. At most 15, or 50 with --maelstrom, or 2,000 for gossip
+    /// in simulation.
     #[arg(long, env = "PERJURY_NODES")]
     pub nodes: Option<NodesArg>,
-    /// Number of concurrent clients; 2n for two per node.
+    /// Number of concurrent clients. `2n` means two per node.
     #[arg(long, short, env = "PERJURY_CONCURRENCY", default_value = "10")]
     pub concurrency: Concurrency,
-    /// Operations per second, of all clients together; 0 for as many as the cluster can take.
+    /// Total operations per second. 0 means unlimited.
     #[arg(long, env = "PERJURY_RATE", default_value = "200", value_parser = rate)]
     pub rate: f64,
-    /// Number of keys in use at a time; the workload's own choice if not given.
+    /// Number of keys in use at a time. The default depends on the workload.
     #[arg(long, visible_alias = "key-count", env = "PERJURY_KEYS", value_parser = clap::value_parser!(u32).range(1..))]
     pub keys: Option<u32>,
-    /// Written values are drawn from 0..N instead of being unique.
+    /// Write random values from 1 to N. By default, every written value is unique.
     #[arg(long, env = "PERJURY_VALUES", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub values: Option<u32>,
     #[command(flatten)]
     pub txn: TransactionArgs,
-    /// Duration of the main phase, in which clients work while faults are injected. Default: 30s; for an external cluster
-    /// with faults, as long as it takes to fail over several times.
+    /// How long to run clients and faults. Default: 30s; for an external cluster with faults, long enough for several
+    /// failovers.
     #[arg(long, short, env = "PERJURY_TIME_LIMIT", value_parser = seconds_or_duration)]
     pub time_limit: Option<Duration>,
-    /// Time that a client waits for an answer; after it, the outcome of the request is unknown.
+    /// Client timeout per request. The outcome of a request that times out is indeterminate.
     #[arg(long, env = "PERJURY_REQUEST_TIMEOUT", default_value = "1s", value_parser = duration)]
     // Maelstrom's timeout: with a shorter one, a slow node would miss an availability target that it meets there.
     #[arg(default_value_if("availability", ArgPredicate::IsPresent, "5s"))]
     pub request_timeout: Duration,
-    /// Time within which every node must serve requests again after all faults are healed, and within which replicas must
-    /// converge. Default: 20s; for an external cluster 60s, or as its `failover` requires.
+    /// Time limit for recovery after the last fault. Every node must serve requests again, and replicas must converge, within
+    /// this time after all faults are healed. Default: 20s; for an external cluster 60s, or what its `failover` requires.
     #[arg(long, env = "PERJURY_RECOVERY_LIMIT", value_parser = duration)]
     pub recovery_limit: Option<Duration>,
-    /// Stop the main phase at the first linearizability violation, which is looked for while the history grows. Healing,
-    /// final reads and the verdict over the whole history follow as usual.
+    /// Stop at the first linearizability violation. The history is checked as it grows. Healing, final reads and the check of
+    /// the whole history still follow.
     #[arg(long, env = "PERJURY_STOP_ON_VIOLATION")]
     pub stop_on_violation: bool,
-    /// Mean time from the start of one fault to the start of the next. Default: short enough for every kind of fault to
-    /// occur; an external cluster also gets faults that last until it has failed over.
+    /// Mean time between the starts of faults. Default: short enough for every kind of fault to occur; an external cluster also
+    /// gets faults that last until it has failed over.
     #[arg(long, env = "PERJURY_INTERVAL", value_parser = duration)]
     pub interval: Option<Duration>,
-    /// Nodes that faults hit; drawn for each fault if not given.
+    /// Nodes to inject faults into. Default: chosen at random for each fault.
     #[arg(long, env = "PERJURY_TARGET", value_enum)]
     pub target: Option<TargetArg>,
-    /// Seed of all random choices; drawn and printed if not given.
+    /// Random seed. Default: chosen at random and printed.
     #[arg(long, short, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
-    /// Number of runs, with consecutive seeds; stops at the first that is not valid.
+    /// Number of runs, with consecutive seeds. Stops at the first run that is not valid.
     #[arg(long, visible_alias = "test-count", env = "PERJURY_RUNS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub runs: u32,
-    /// Environment that the nodes run in.
+    /// Where the nodes run.
     #[arg(long, env = "PERJURY_ENV", value_enum, default_value = "process")]
     pub env: EnvironmentArg,
-    /// Network between the nodes of a system that does not come with the program.
+    /// Network between an external system's nodes.
     #[arg(long, env = "PERJURY_NETWORK", value_enum, default_value = "auto")]
     pub network: NetworkArg,
-    /// Planted bug to test with; `perjury list mutants` names them. Brings the settings under which it shows.
+    /// Enable a mutant (a deliberate bug). Also applies the settings that expose it. See `perjury list mutants`.
     #[arg(long, env = "PERJURY_MUTANT")]
     pub mutant: Option<String>,
-    /// Setting of the system, as NAME=VALUE; may be repeated. `perjury list settings` names them.
+    /// Change a system setting. Can be repeated. See `perjury list settings`.
     #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
     pub settings: Vec<(String, String)>,
-    /// Other words for settings of Quorum NWR.
+    /// Shorthands for the settings of Quorum NWR.
     #[command(flatten)]
     pub quorums: QuorumArgs,
-    /// File with the faults to inject, instead of drawing them: a plan, or the test.json of a run. With a whole simulated
-    /// run, such as `shrink` writes, real processes repeat it step by step.
+    /// Inject the faults listed in this file. Takes a plan or a run's test.json, and replaces the random faults. Given a whole
+    /// simulated run, such as `shrink` writes, real processes replay it step by step.
     #[arg(long, env = "PERJURY_PLAN", value_name = "FILE")]
     pub plan: Option<PathBuf>,
-    /// Nodes that lie under `--nemesis traitors`, and how, comma-separated: `n1=equivocate,n4`. Drawn if not given.
+    /// Byzantine nodes and their strategies. For `--nemesis traitors`; comma-separated, as in `n1=equivocate,n4`. Default:
+    /// chosen at random.
     #[arg(
         long = "traitor",
         env = "PERJURY_TRAITOR",
@@ -167,16 +167,16 @@ pub struct TestArgs {
         value_delimiter = ','
     )]
     pub traitors: Vec<TraitorArg>,
-    /// Try what the system promises nothing about: more traitors than the nodes can bear.
+    /// Allow more Byzantine nodes than are tolerated. The protocol guarantees nothing in that case.
     #[arg(long = "unsafe", env = "PERJURY_UNSAFE")]
     pub unsafe_: bool,
-    /// Time limit for checking the history; what is undecided by then is unknown.
+    /// Time limit for checking a history. Properties that are still undecided are reported as unknown.
     #[arg(long, env = "PERJURY_CHECK_LIMIT", default_value = "60s", value_parser = duration)]
     pub check_limit: Duration,
-    /// Name of the test, and of the folder in the store that its runs go to.
+    /// Name of the test. Also names the directory for its runs in the store.
     #[arg(long, env = "PERJURY_NAME")]
     pub name: Option<String>,
-    /// Where runs are kept.
+    /// Where runs are stored.
     #[command(flatten)]
     pub store: StoreArg,
     #[command(flatten)]
@@ -185,13 +185,13 @@ pub struct TestArgs {
     pub maelstrom_options: MaelstromArgs,
 }
 
-/// What transactions of a workload are like.
+/// The shape of a workload's transactions.
 #[derive(Clone, Debug, Args)]
 pub struct TransactionArgs {
-    /// Maximum number of steps of a transaction; the workload's own choice if not given.
+    /// Maximum number of steps per transaction. The default depends on the workload.
     #[arg(long, visible_alias = "max-txn-length", env = "PERJURY_TXN_LENGTH", value_name = "STEPS", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub txn_length: Option<u32>,
-    /// Share of reads among the steps of transactions, as 0.5 or 50%; the workload's own choice if not given.
+    /// Fraction of transaction steps that are reads. Write it as 0.5 or 50%. The default depends on the workload.
     #[arg(long, env = "PERJURY_READS", value_name = "SHARE", value_parser = permille)]
     pub reads: Option<u64>,
 }
@@ -201,7 +201,7 @@ pub struct TransactionArgs {
 pub enum TargetArg {
     /// One node.
     One,
-    /// Less than half of the nodes.
+    /// Fewer than half of the nodes.
     Minority,
     /// More than half of the nodes.
     Majority,
@@ -211,13 +211,13 @@ pub enum TargetArg {
     All,
 }
 
-/// What runs in simulation are drawn from.
+/// The options from which simulated runs are generated.
 #[derive(Clone, Debug, Args, serde::Serialize, serde::Deserialize)]
 pub struct DrawArgs {
-    /// System under test; `perjury list systems` names them.
+    /// System to test. See `perjury list systems`.
     #[arg(long, env = "PERJURY_SYSTEM", default_value = DEFAULT_SYSTEM)]
     pub system: String,
-    /// Faults to draw from for each run, comma-separated; `perjury list nemeses` names them.
+    /// Faults to choose from, comma-separated. Each run makes its own choice. See `perjury list nemeses`.
     #[arg(
         long,
         short,
@@ -226,23 +226,23 @@ pub struct DrawArgs {
         value_delimiter = ','
     )]
     pub nemesis: Vec<String>,
-    /// Workload of every run, instead of drawing one.
+    /// Workload for every run. Default: chosen at random for each run.
     #[arg(long, short, env = "PERJURY_WORKLOAD")]
     pub workload: Option<String>,
-    /// Number of nodes in every run, instead of drawing it.
+    /// Number of nodes in every run. Default: chosen at random for each run.
     #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=15))]
     pub nodes: Option<u16>,
-    /// Planted bug to test with; `perjury list mutants` names them.
+    /// Enable a mutant (a deliberate bug). See `perjury list mutants`.
     #[arg(long, env = "PERJURY_MUTANT")]
     pub mutant: Option<String>,
-    /// Setting of the system, as NAME=VALUE; may be repeated. Settings that are not given are drawn.
+    /// Fix a system setting. Can be repeated. Other settings are chosen at random for each run.
     #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
     pub settings: Vec<(String, String)>,
-    /// Order in which messages arrive: timed (by latencies), random, or pct (priorities of causal chains; pct:5 for five
-    /// changes of priority).
+    /// Message delivery order. One of timed (by latency), random, or pct (by priorities of causal chains; pct:5 makes five
+    /// priority changes).
     #[arg(long, env = "PERJURY_SCHEDULER", default_value_t = Scheduler::Timed)]
     pub scheduler: Scheduler,
-    /// Check only what clients observe, not the protocol's invariants.
+    /// Check only the client history. Skips the protocol's invariants.
     #[arg(long, env = "PERJURY_BLACK_BOX")]
     pub black_box: bool,
 }
@@ -250,10 +250,10 @@ pub struct DrawArgs {
 /// The options of `hunt`.
 #[derive(Debug, Args)]
 pub struct HuntArgs {
-    /// What runs are drawn from.
+    /// The options from which runs are generated.
     #[command(flatten)]
     pub drawn: DrawArgs,
-    /// Maximum number of runs; 1000 if neither this nor --for is given.
+    /// Maximum number of runs. Default: 1000, unless --for is given.
     #[arg(long, env = "PERJURY_RUNS", value_parser = clap::value_parser!(u64).range(1..))]
     pub runs: Option<u64>,
     /// Maximum duration.
@@ -262,15 +262,15 @@ pub struct HuntArgs {
     /// Number of threads.
     #[arg(long, short, env = "PERJURY_JOBS", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: u16,
-    /// First seed; drawn and printed if not given.
+    /// First seed. Default: chosen at random and printed.
     #[arg(long, short, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
-    /// Continue after a failure, and collect those that differ in the broken property or in how it broke.
+    /// Continue after a failure. Failures are grouped by the violated property and by how it was violated.
     #[arg(long, env = "PERJURY_KEEP_GOING")]
     pub keep_going: bool,
     #[command(flatten)]
     pub part: ShardArg,
-    /// Where failures are kept.
+    /// Where failed runs are stored.
     #[command(flatten)]
     pub store: StoreArg,
     /// Print one JSON object.
@@ -281,51 +281,51 @@ pub struct HuntArgs {
 /// The options of `matrix`.
 #[derive(Debug, Args)]
 pub struct MatrixArgs {
-    /// System under test; `perjury list systems` names them. `all` for the planted bugs of all of them.
+    /// System whose mutants to test, or `all`. See `perjury list systems`.
     #[arg(long, env = "PERJURY_SYSTEM", default_value = DEFAULT_SYSTEM)]
     pub system: String,
-    /// Only planted bugs whose names contain one of these texts, comma-separated.
+    /// Select mutants by substrings of their names. Comma-separated.
     #[arg(long, env = "PERJURY_ONLY", value_delimiter = ',')]
     pub only: Vec<String>,
-    /// Only the core set: bugs that any test harness should find.
+    /// Test only the core mutants. These are bugs that any test harness should detect.
     #[arg(long, env = "PERJURY_CORE")]
     pub core: bool,
-    /// Number of hunts for each bug, with other seeds each time.
+    /// Number of hunts per mutant. Each uses different seeds.
     #[arg(long, env = "PERJURY_CAMPAIGNS", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     pub campaigns: u32,
-    /// In simulation, maximum processor time of a hunt.
+    /// CPU time limit per hunt (simulation only).
     #[arg(long, env = "PERJURY_BUDGET", default_value = "1m", value_parser = duration)]
     pub budget: Duration,
-    /// In simulation, maximum number of runs of a hunt; on processes it is always one.
+    /// Maximum runs per hunt (simulation only). On real processes, a hunt is always one run.
     #[arg(long, env = "PERJURY_RUNS", value_parser = clap::value_parser!(u64).range(1..))]
     pub runs: Option<u64>,
-    /// First seed; drawn and printed if not given.
+    /// First seed. Default: chosen at random and printed.
     #[arg(long, short, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
-    /// On processes, duration of the main phase of each run; in simulation it is drawn.
+    /// Duration of each run (processes only). This is the main phase; in simulation its duration is random.
     #[arg(long, short, env = "PERJURY_TIME_LIMIT", default_value = "60s", value_parser = duration)]
     pub time_limit: Duration,
-    /// On processes, mean time from the start of one fault to the start of the next.
+    /// Mean time between faults (processes only). Measured from the start of one fault to the start of the next.
     #[arg(long, env = "PERJURY_INTERVAL", default_value = "1s", value_parser = duration)]
     pub interval: Duration,
-    /// Environment that the nodes run in: `sim` hunts through many short runs, `process` makes one run per hunt.
+    /// Where the nodes run. A hunt is many short runs with `sim`, and one run with `process`.
     #[arg(long, env = "PERJURY_ENV", value_enum, default_value = "sim")]
     pub env: EnvironmentArg,
-    /// Number of runs at the same time.
+    /// Number of parallel runs.
     #[arg(long, short, env = "PERJURY_JOBS", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub jobs: u16,
-    /// In simulation, order in which messages arrive: timed, random or pct, as for `hunt`.
+    /// Message delivery order (simulation only). One of timed, random or pct, as for `hunt`.
     #[arg(long, env = "PERJURY_SCHEDULER", default_value_t = Scheduler::Timed)]
     pub scheduler: Scheduler,
-    /// File to write the table to as a page, too.
+    /// Also write the table to this HTML file.
     #[arg(long, value_name = "FILE")]
     pub page: Option<PathBuf>,
     #[command(flatten)]
     pub part: ShardArg,
-    /// Where runs are kept.
+    /// Where runs are stored.
     #[command(flatten)]
     pub store: StoreArg,
-    /// Print one JSON object per planted bug, instead of a table.
+    /// Print one JSON object per mutant.
     #[arg(long, env = "PERJURY_JSON")]
     pub json: bool,
 }
@@ -349,7 +349,7 @@ impl FromStr for TraitorArg {
             .trim()
             .strip_prefix('n')
             .and_then(|number| number.parse().ok());
-        let node = NodeId(number.ok_or("give a node, with or without a strategy: n2, n2=equivocate")?);
+        let node = NodeId(number.ok_or("expected NODE or NODE=STRATEGY, such as n2 or n2=equivocate")?);
         Ok(TraitorArg { node, lie })
     }
 }

@@ -1,4 +1,4 @@
-//! `perjury cluster`: starts a cluster and keeps it up, to be poked by hand.
+//! `perjury cluster`: starts a cluster and keeps it running for manual testing.
 
 use std::io::Write;
 use std::path::Path;
@@ -18,16 +18,16 @@ use perjury_node::environment::ClusterConfig;
 /// The options of `cluster`.
 #[derive(Debug, clap::Args)]
 pub struct ClusterArgs {
-    /// System under test; `perjury list systems` names them. For your own system, the file that describes it.
+    /// System name, or path to a system file. See `perjury list systems`.
     #[arg(long, env = "PERJURY_SYSTEM", default_value = "raft")]
     pub system: String,
-    /// Number of nodes in the cluster; 3 if not given, or as many as a system's file says.
+    /// Number of nodes. Default: the number in the system file, or 3.
     #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=15))]
     pub nodes: Option<u16>,
-    /// Planted bug to test with; `perjury list mutants` names them.
+    /// Enable a mutant (a deliberate bug). See `perjury list mutants`.
     #[arg(long, env = "PERJURY_MUTANT")]
     pub mutant: Option<String>,
-    /// Setting of the system, as NAME=VALUE; may be repeated. `perjury list settings` names them.
+    /// Change a system setting. Can be repeated. See `perjury list settings`.
     #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
     pub settings: Vec<(String, String)>,
 }
@@ -41,7 +41,7 @@ pub fn cluster_command(args: &ClusterArgs) -> Outcome {
     if let Some(description) = super::systems::find(&args.system, &args.settings)? {
         if args.mutant.is_some() {
             return Err(CommandError::Usage(
-                "bugs are planted in bundled systems only".to_owned(),
+                "--mutant applies to bundled systems only".to_owned(),
             ));
         }
         return keep_up(description, args.nodes, logs.path());
@@ -59,7 +59,7 @@ pub fn cluster_command(args: &ClusterArgs) -> Outcome {
     let cluster = RunningCluster::start(config).map_err(|error| CommandError::Harness(error.to_string()))?;
     let interrupter = cluster.interrupter();
     ctrlc::set_handler(move || interrupter.interrupt())
-        .map_err(|error| CommandError::Harness(format!("cannot watch for Ctrl-C: {error}")))?;
+        .map_err(|error| CommandError::Harness(format!("cannot install the Ctrl-C handler: {error}")))?;
 
     let addresses = cluster.addresses();
     let mut out = super::stdout::lock();
@@ -80,11 +80,11 @@ pub fn cluster_command(args: &ClusterArgs) -> Outcome {
         Input::View(view) if view.leader != led => {
             led = view.leader;
             if let Some((node, term)) = led {
-                say!("{node} leads in term {term}");
+                say!("{node} is the leader in term {term}");
             }
         }
         Input::NodeDied { node, reason } => say!("{node} crashed: {reason}"),
-        Input::Trouble(problem) => say!("trouble: {problem}"),
+        Input::Trouble(problem) => say!("harness error: {problem}"),
         _ => {}
     });
     Ok(exit::VALID)
@@ -114,7 +114,7 @@ fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Outcome
     out.flush()?;
     drop(out);
     say!(
-        "\nlogs are in {}\nCtrl-C stops it and removes its data",
+        "\nlogs are in {}\nCtrl-C stops the cluster and removes its data",
         logs.display()
     );
     if let Some(path) = cluster.write_password()? {
@@ -126,11 +126,11 @@ fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Outcome
         Input::View(view) if view.leader != led => {
             led = view.leader;
             if let Some((node, _)) = led {
-                say!("{node} leads");
+                say!("{node} is the leader");
             }
         }
-        Input::NodeDied { node, reason } => say!("{node} died by itself: {reason}"),
-        Input::Trouble(problem) => say!("trouble: {problem}"),
+        Input::NodeDied { node, reason } => say!("{node} crashed unexpectedly: {reason}"),
+        Input::Trouble(problem) => say!("harness error: {problem}"),
         _ => {}
     };
     cluster.run(&mut step, &mut |_| {});

@@ -20,117 +20,128 @@ use super::serve::ServeArgs;
 use super::shards::MergeArgs;
 use super::shrink::{LikelihoodArgs, ShrinkArgs};
 
-/// A Jepsen-style consistency test harness: runs concurrent clients against a cluster, injects faults, and checks the history.
+/// A Jepsen-style consistency test harness for distributed systems.
 #[derive(Debug, Parser)]
 #[command(name = "perjury", version, max_term_width = 110)]
 pub struct Cli {
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// What there is to do.
+/// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a test: start a cluster, run clients, inject faults, check the recorded history.
+    /// Start a cluster, inject faults and check the client history.
     #[command(
         after_help = "Example: perjury test --nemesis partition,kill --time-limit 10s\n         \
-                            perjury test --mutant raft/read-local-at-leader --workload register --nemesis partition"
+                      perjury test --mutant read-local-at-leader -w register -n partition"
     )]
     Test(Box<TestArgs>),
-    /// Check a recorded history, of any system.
+    /// Check a history recorded from any system.
     #[command(
         after_help = "Example: perjury check history.jsonl --model cas-register\n         \
-                            perjury generate --seed 7 | perjury check - --model register"
+                      perjury generate --seed 7 | perjury check - --model register"
     )]
     Check(CheckArgs),
-    /// Generate a history: a linearizable one, or one with a planted violation.
+    /// Generate a history, linearizable or with a known violation.
     #[command(
         after_help = "Example: perjury generate --operations 1000 --seed 7 > history.jsonl\n         \
-                            perjury generate --model cas-register --plant lost-update --format edn --output bad.edn"
+                      perjury generate -m cas-register --plant lost-update -f edn -o bad.edn"
     )]
     Generate(GenerateArgs),
-    /// List systems, workloads, faults, planted bugs, models, formats or runs.
+    /// List systems, workloads, faults, mutants, models or runs.
+    ///
+    /// Also lists settings and history formats.
     #[command(after_help = "Example: perjury list nemeses")]
     List(ListArgs),
-    /// Show a run's verdict and what it rests on.
+    /// Print a stored run's verdict and evidence.
     #[command(after_help = "Example: perjury show latest")]
     Show(RunArg),
-    /// Write a run's report again and print its path.
+    /// Regenerate a run's HTML report and print its path.
     #[command(after_help = "Example: perjury report latest")]
     Report(ReportArgs),
-    /// Export a run as one zip, which check, show and report read like the run's folder, or as a trace.
+    /// Export a run as a zip archive or a Perfetto trace.
+    ///
+    /// `check`, `show` and `report` accept the archive in place of the run's directory.
     #[command(after_help = "Example: perjury export latest --output run.zip\n         \
-                            perjury export latest --trace")]
+                      perjury export latest --trace")]
     Export(ExportArgs),
-    /// Serve the stored runs as a web page on loopback: sort, filter and compare them, open reports, download archives.
+    /// Browse the stored runs in a local web page.
+    ///
+    /// Sort, filter and compare runs, open reports and download archives. Listens on loopback only.
     #[command(after_help = "Example: perjury serve --open")]
     Serve(ServeArgs),
-    /// Run the same test again: a stored run, a file with a run, or a seed of `hunt`.
+    /// Replay a stored run, a run file or a seed from `hunt`.
     #[command(after_help = "Example: perjury replay latest")]
     Replay(ReplayArgs),
-    /// Shrink a failing simulated run to the events that the failure needs, and explain it.
+    /// Reduce a failing simulated run to a small counterexample.
     #[command(after_help = "Example: perjury shrink latest --output small.json")]
     Shrink(ShrinkArgs),
-    /// Estimate how likely the failure of a simulated run had become over time, and which moment decided it.
+    /// Estimate when a simulated run's failure became likely.
     #[command(after_help = "Example: perjury likelihood latest")]
     Likelihood(LikelihoodArgs),
-    /// Run many simulated tests with different seeds, and stop at the first failure.
+    /// Simulate many seeds and stop at the first failure.
     #[command(after_help = "Example: perjury hunt --runs 200 --mutant raft/double-vote")]
     Hunt(HuntArgs),
-    /// Play a directed schedule: a few steps in an order that random tests hardly ever hit.
+    /// Run a scripted schedule that random tests rarely reach.
     #[command(after_help = "Example: perjury play figure-8 --mutant raft/commit-old-term-by-count")]
     Play(PlayArgs),
-    /// Cut a cluster in two while clients ask every node: is it consistent or available?
+    /// Measure consistency and availability during a partition.
     #[command(after_help = "Example: perjury probe --system all")]
     Probe(ProbeArgs),
-    /// Explore every state that a tiny cluster can reach, and show the shortest path to a violation.
+    /// Model-check a small cluster exhaustively.
+    ///
+    /// Visits every state within the bounds and prints the shortest path to a violation.
     #[command(
-        after_help = "Time is not modelled: a timer may expire at any moment, as often as the bounds allow. Messages arrive in \
-                      any order, late or never. PreVote, leases and everything else that depends on elapsed time are \
-                      off.\n\
-                      Exit codes: 0 every state within the bounds was visited without a violation, 1 a violation, \
-                      2 not every state was visited.\n\
+        after_help = "Time is not modelled: a timer may fire at any point, within the bounds.\n\
+                      Messages arrive in any order or never. PreVote, leases and other features\n\
+                      that depend on elapsed time are off.\n\
+                      Exit codes: 0 no violation within the bounds, 1 violation, 2 incomplete search.\n\
                       Example: perjury explore --nodes 2 --operations write,read --elections 1\n         \
                       perjury explore --mutant raft/vote-not-durable --crashes 1"
     )]
     Explore(ExploreArgs),
-    /// Measure which planted bugs the tests find: hunt each in turn and print a table.
+    /// Measure which mutants the tests detect.
     #[command(after_help = "Example: perjury matrix --campaigns 1 --only read-local")]
     Matrix(MatrixArgs),
-    /// Join the results of `hunt --shard` or `matrix --shard`, and print what one machine would have found.
+    /// Merge the results of `hunt --shard` or `matrix --shard`.
+    ///
+    /// Prints what the same campaign would have found on one machine.
     #[command(after_help = "Example: perjury merge downloaded-artifacts/")]
     Merge(MergeArgs),
-    /// Measure how probable it is that a payment confirmed by proof of work is undone.
+    /// Measure the double-spend probability under proof of work.
     #[command(
-        after_help = "Exit codes: 0 the measurement agrees with the exact formula, 1 it does not.\n\
-                      Example: perjury proof-of-work --delay 0.1 --partition 6 --picture chances.svg"
+        after_help = "Exit codes: 0 the measurement agrees with the exact formula, 1 it does not.\nExample: perjury \
+         proof-of-work --delay 0.1 --partition 6 --picture plot.svg"
     )]
     ProofOfWork(ProofOfWorkArgs),
     /// Delete old runs.
     #[command(after_help = "Example: perjury prune --keep 20 --dry-run")]
     Prune(PruneArgs),
-    /// Start a cluster and keep it running, to be tried with curl.
+    /// Start a cluster and keep it running for manual testing.
     #[command(after_help = "Example: perjury cluster --system raft --nodes 3")]
     Cluster(ClusterArgs),
     /// Write a commented system file for your own system.
     #[command(after_help = "Example: perjury init http --name mykv")]
     Init(InitArgs),
-    /// Check the description of your own system: show its commands, try each operation once, and name mistakes.
+    /// Validate a system file by trying each operation once.
+    ///
+    /// Prints the file's commands, starts the cluster and reports mistakes in the file.
     #[command(after_help = "Example: perjury try ./mykv.toml")]
     Try(TryArgs),
     /// Check which kinds of tests this machine can run.
     #[command(after_help = "Example: perjury doctor")]
     Doctor,
-    /// Print a completion script for a shell.
+    /// Print a shell completion script.
     #[command(
-        after_help = "Example: perjury completions bash > ~/.local/share/bash-completion/completions/perjury"
+        after_help = "Example:\n  perjury completions bash > ~/.local/share/bash-completion/completions/perjury"
     )]
     Completions {
         /// The shell.
         shell: clap_complete::Shell,
     },
-    /// Print the manual page, in roff.
+    /// Print the man page in roff format.
     #[command(after_help = "Example: perjury man | man -l -")]
     Man,
 }

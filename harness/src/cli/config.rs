@@ -1,5 +1,4 @@
-//! `perjury.toml`: defaults for options, under the name of their command. What stands on the command line or in
-//! the environment wins.
+//! `perjury.toml`: option defaults, in one section per command. The command line and the environment take precedence.
 //!
 //! ```toml
 //! [test]
@@ -63,20 +62,24 @@ pub fn apply(command: Command, file: &Path) -> Result<Command, ConfigError> {
             return Err(fault(line_of(&text, "", &section), problem));
         };
         let Some(known) = command.find_subcommand(&section).map(options_of) else {
-            let problem = format!("there is no command {section:?}; sections are named for commands: [test]");
+            let problem =
+                format!("unknown command {section:?}; name each section after a command, such as [test]");
             return Err(fault(line_of(&text, "", &format!("[{section}]")), problem));
         };
         for (name, value) in options {
             let line = line_of(&text, &format!("[{section}]"), name);
             let Some((id, _)) = known.iter().find(|(_, long)| long == name) else {
                 let names: Vec<_> = known.iter().map(|(_, long)| long.as_str()).collect();
-                let problem = format!("`{section}` has no option {name:?}; it has {}", names.join(", "));
+                let problem = format!(
+                    "`{section}` has no option {name:?}; expected one of: {}",
+                    names.join(", ")
+                );
                 return Err(fault(line, problem));
             };
             let values = scalars(value).ok_or_else(|| {
                 fault(
                     line,
-                    format!("{name:?} takes a text, a number, true or false, or a list of these"),
+                    format!("{name:?} must be a string, a number, a boolean, or an array of these"),
                 )
             })?;
             refusal_reason(&command, &section, name, &values)
@@ -106,7 +109,7 @@ fn refusal_reason(command: &Command, section: &str, name: &str, values: &[String
         .find(|arg| arg.get_long() == Some(name))?;
     if !arg.get_action().takes_values() {
         let flag = matches!(values, [value] if value == "true" || value == "false");
-        return (!flag).then(|| format!("{name:?} is true or false"));
+        return (!flag).then(|| format!("{name:?} must be true or false"));
     }
     let mut words = vec!["perjury".to_owned(), section.to_owned()];
     words.extend(values.iter().map(|value| format!("--{name}={value}")));
@@ -201,7 +204,7 @@ mod tests {
         with("[tests]\nnodes = 3\n", |command| {
             let error = command.expect_err("a bad file").to_string();
             assert!(
-                error.contains("perjury.toml:1: there is no command \"tests\""),
+                error.contains("perjury.toml:1: unknown command \"tests\""),
                 "{error}"
             );
         });

@@ -1,4 +1,4 @@
-//! `perjury doctor`: what this machine can do.
+//! `perjury doctor`: checks which tests this machine can run.
 
 use std::io::Write;
 use std::net::TcpListener;
@@ -35,7 +35,7 @@ pub fn doctor_command() -> Outcome {
     looks.push(Diagnostic {
         what: "partitions",
         good: false,
-        found: "links between the nodes of other systems can be cut on Linux only".to_owned(),
+        found: "network faults for external systems require Linux".to_owned(),
     });
     looks.extend([other_clocks(), other_disks()]);
     looks.push(check_systems());
@@ -82,7 +82,10 @@ fn check_ports() -> Diagnostic {
         match TcpListener::bind("127.0.0.1:0") {
             Ok(listener) => held.push(listener),
             Err(error) => {
-                let found = format!("only {} listeners on loopback: {error}", held.len());
+                let found = format!(
+                    "cannot open more than {} listeners on loopback: {error}",
+                    held.len()
+                );
                 return Diagnostic {
                     what: "ports",
                     good: held.len() >= 32,
@@ -94,7 +97,7 @@ fn check_ports() -> Diagnostic {
     Diagnostic {
         what: "ports",
         good: true,
-        found: format!("{WANTED} listeners on loopback at once"),
+        found: format!("can open {WANTED} listeners on loopback at once"),
     }
 }
 
@@ -136,12 +139,12 @@ fn check_files() -> Diagnostic {
         Ok((soft, _)) => Diagnostic {
             what: "open files",
             good: soft >= 1024,
-            found: format!("{soft} at once; five nodes and ten clients need about 200"),
+            found: format!("the limit is {soft}; five nodes and ten clients need about 200"),
         },
         Err(error) => Diagnostic {
             what: "open files",
             good: false,
-            found: format!("the limit is not known: {error}"),
+            found: format!("cannot read the limit: {error}"),
         },
     }
 }
@@ -163,7 +166,7 @@ fn check_clock() -> Diagnostic {
         what: "clock",
         good: step < Duration::from_millis(1),
         found: format!(
-            "the monotonic clock steps by {} ns; nodes' clocks are bent inside the nodes",
+            "monotonic clock resolution is {} ns; clock skew is injected inside the nodes",
             step.as_nanos()
         ),
     }
@@ -172,9 +175,9 @@ fn check_clock() -> Diagnostic {
 fn check_root() -> Diagnostic {
     let root = nix::unistd::geteuid().is_root();
     let found = if root {
-        "running as root; nothing here needs it"
+        "running as root, which is not required"
     } else {
-        "not root, and nothing here needs it"
+        "not running as root, which is not required"
     };
     Diagnostic {
         what: "user",
@@ -203,11 +206,11 @@ fn check_systems() -> Diagnostic {
 fn other_clocks() -> Diagnostic {
     let found = allowed::clocks();
     Diagnostic {
-        what: "their clocks",
+        what: "clock faults",
         good: found.is_ok(),
         found: found.map_or_else(
             |why| why,
-            |()| "the wall clocks of other systems' nodes can jump and strobe".to_owned(),
+            |()| "the wall clocks of external nodes can jump and strobe".to_owned(),
         ),
     }
 }
@@ -216,11 +219,11 @@ fn other_clocks() -> Diagnostic {
 fn other_disks() -> Diagnostic {
     let found = allowed::disks();
     Diagnostic {
-        what: "their disks",
+        what: "disk faults",
         good: found.is_ok(),
         found: found.map_or_else(
             |why| why,
-            |()| "other systems' nodes can lose what they had not fsynced".to_owned(),
+            |()| "external nodes can lose writes that were not fsynced".to_owned(),
         ),
     }
 }
@@ -233,9 +236,9 @@ fn check_namespaces() -> Diagnostic {
         what: "namespaces",
         good: found.is_ok(),
         found: found.map_or_else(
-            |why| format!("{why}; proxies do instead"),
+            |why| format!("{why}; proxies are used instead"),
             |_| {
-                "each node can have a network of its own: cuts, delays, loss, duplicates, overtaking, UDP"
+                "one network namespace per node: partitions, delay, loss, duplication, reordering, UDP"
                     .to_owned()
             },
         ),
@@ -251,7 +254,7 @@ fn check_proxies() -> Diagnostic {
         good: found.is_ok(),
         found: found.map_or_else(
             |why| why.to_string(),
-            |_| "links between nodes can be cut and delayed without namespaces, too".to_owned(),
+            |_| "partitions and delay also work without namespaces".to_owned(),
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! The environment that serves a target or a stored run.
+//! Selects the environment for a test target or a stored run.
 
 use perjury_engine::{Environment, Target};
 use perjury_external::foreign::ExternalSystem;

@@ -1,4 +1,4 @@
-//! `perjury try`: examines the description of a system before any test.
+//! `perjury try`: validates a system file against a running cluster.
 
 use std::io::Write;
 
@@ -15,12 +15,12 @@ use perjury_external::foreign::feasible;
 /// The options of `try`.
 #[derive(Debug, Args)]
 pub struct TryArgs {
-    /// File that describes the system, or the name of a described one that `perjury list systems` shows.
+    /// Path to a system file. Also accepts the name of an external system from `perjury list systems`.
     pub system: String,
-    /// Number of nodes in the cluster; as many as the file says if not given, and 3 if it says nothing.
+    /// Number of nodes. Default: the number in the system file, or 3.
     #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=15))]
     pub nodes: Option<u16>,
-    /// Setting of the system, as NAME=VALUE; may be repeated: what {{ NAME }} is in its file.
+    /// Set a variable of the system file. Replaces {{ NAME }} in the file. Can be repeated.
     #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
     pub settings: Vec<(String, String)>,
 }
@@ -29,7 +29,7 @@ pub struct TryArgs {
 pub fn examine_command(args: &TryArgs) -> Outcome {
     let description = super::systems::find(&args.system, &args.settings)?.ok_or_else(|| {
         CommandError::Usage(format!(
-            "{} comes with the program and needs no description; name a file: ./mykv.toml",
+            "{} is a bundled system and has no system file\nhint: give the path to a system file, such as ./mykv.toml",
             args.system
         ))
     })?;
@@ -49,7 +49,7 @@ pub fn examine_command(args: &TryArgs) -> Outcome {
     };
     let failed = |error: perjury_engine::StartError| CommandError::Usage(error.to_string());
     let mut cluster = ForeignCluster::prepare(config, net).map_err(failed)?;
-    writeln!(out, "these commands are run, as you:")?;
+    writeln!(out, "these commands run as your user:")?;
     for (name, line) in cluster.commands() {
         writeln!(out, "  {name}: {line}")?;
     }
@@ -83,7 +83,7 @@ pub fn examine_command(args: &TryArgs) -> Outcome {
     }
     writeln!(
         out,
-        "\nno mistake found; now: {} --system {} --nemesis kill,pause",
+        "\nno mistake found; next: {} --system {} --nemesis kill,pause",
         super::repeat::program_invocation("test"),
         super::repeat::shell_quote(&args.system)
     )?;

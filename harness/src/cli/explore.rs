@@ -1,4 +1,4 @@
-//! `perjury explore`: everything that can happen to a tiny cluster.
+//! `perjury explore`: exhaustive model checking of a small cluster.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -16,13 +16,13 @@ use super::{CommandError, Outcome};
 /// The options of `explore`. Each bound is a total over all nodes.
 #[derive(Debug, Args)]
 pub struct ExploreArgs {
-    /// System under test; `perjury list systems` names them.
+    /// System to test. See `perjury list systems`.
     #[arg(long, env = "PERJURY_SYSTEM", default_value = "raft")]
     pub system: String,
-    /// Number of nodes in the cluster.
+    /// Number of nodes.
     #[arg(long, env = "PERJURY_NODES", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=5))]
     pub nodes: u16,
-    /// Operations of the clients, comma-separated: each once, each by another client, all on one key.
+    /// Client operations, comma-separated. Each runs once, from its own client, on the same key.
     #[arg(
         long,
         env = "PERJURY_OPERATIONS",
@@ -31,34 +31,34 @@ pub struct ExploreArgs {
         default_value = "write,read"
     )]
     pub operations: Vec<OperationArg>,
-    /// Maximum number of election timeouts, and so the highest term.
+    /// Maximum number of election timeouts. This is also the highest term.
     #[arg(long, env = "PERJURY_ELECTIONS", default_value_t = 1, value_parser = clap::value_parser!(u8).range(..=7))]
     pub elections: u8,
     /// Maximum number of heartbeat timeouts.
     #[arg(long, env = "PERJURY_HEARTBEATS", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=7))]
     pub heartbeats: u8,
-    /// Maximum number of crashes, each of which loses any suffix of what is not durable; the node starts again.
+    /// Maximum number of crashes. Each loses any suffix of the writes that are not yet durable, and the node restarts.
     #[arg(long, env = "PERJURY_CRASHES", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=7))]
     pub crashes: u8,
-    /// Maximum number of messages that are delivered twice.
+    /// Maximum number of duplicated messages.
     #[arg(long, env = "PERJURY_DUPLICATES", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=7))]
     pub duplicates: u8,
-    /// Maximum number of requests that a client sends again, to any node, while it has no answer.
+    /// Maximum number of client retries. A client may resend a pending request to any node.
     #[arg(long, env = "PERJURY_RESENDS", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=7))]
     pub resends: u8,
-    /// Moment at which writes become durable; if not given, later if nodes may crash, and otherwise instant.
+    /// When writes become durable. Default: `later` if nodes may crash, otherwise `instant`.
     #[arg(long, env = "PERJURY_DISK", value_enum)]
     pub disk: Option<DiskArg>,
-    /// Planted bug to test with; `perjury list mutants` names them.
+    /// Enable a mutant (a deliberate bug). See `perjury list mutants`.
     #[arg(long, env = "PERJURY_MUTANT")]
     pub mutant: Option<String>,
-    /// Setting of the system, as NAME=VALUE; may be repeated. `perjury list settings` names them.
+    /// Change a system setting. Can be repeated. See `perjury list settings`.
     #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
     pub settings: Vec<(String, String)>,
-    /// Visit states separately that differ only in the names of nodes.
+    /// Disable symmetry reduction. States that differ only in node names are then visited separately.
     #[arg(long, env = "PERJURY_NO_SYMMETRY")]
     pub no_symmetry: bool,
-    /// Check only what clients observe, not the protocol's invariants.
+    /// Check only the client history. Skips the protocol's invariants.
     #[arg(long, env = "PERJURY_BLACK_BOX")]
     pub black_box: bool,
     /// Maximum number of states to visit.
@@ -75,7 +75,7 @@ pub struct ExploreArgs {
 /// A client's operation in an exploration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum OperationArg {
-    /// Nothing.
+    /// No operation.
     None,
     /// Read the key.
     Read,
@@ -90,7 +90,7 @@ pub enum OperationArg {
 /// When writes are durable in an exploration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum DiskArg {
-    /// At once.
+    /// Immediately.
     Instant,
     /// After an fsync, which may come late or never.
     Later,
@@ -99,7 +99,7 @@ pub enum DiskArg {
 /// Walks, and says what was seen and what was found.
 pub fn explore(args: &ExploreArgs) -> Outcome {
     let exploration = build_exploration(args)?;
-    let _armed = InterruptGuard::new(|| say!("interrupted: the result so far follows"))?;
+    let _armed = InterruptGuard::new(|| say!("interrupted: printing the partial result"))?;
     let began = Instant::now();
     let every = Duration::from_millis(if std::io::stderr().is_terminal() {
         500
@@ -176,7 +176,7 @@ fn build_exploration(args: &ExploreArgs) -> Result<Exploration, CommandError> {
 
 fn format_line(seen: &ExploreProgress, took: Duration) -> String {
     format!(
-        "{} states, {} steps, depth {}, in {:.1} s: {:.0} states a second, {:.0} bytes a state",
+        "{} states, {} steps, depth {}, in {:.1} s: {:.0} states/s, {:.0} bytes per state",
         seen.states,
         seen.steps,
         seen.depth,
@@ -195,20 +195,12 @@ fn print_result(out: &mut impl Write, walked: &ExploreResult, took: Duration) ->
         seen.distinct.nodes, seen.distinct.messages, seen.distinct.inboxes, seen.distinct.histories,
     )?;
     if walked.unfolded > seen.states {
-        writeln!(
-            out,
-            "{} states if those that differ only in the names of nodes are counted separately",
-            walked.unfolded
-        )?;
+        writeln!(out, "{} states without symmetry reduction", walked.unfolded)?;
     }
     match &walked.violation {
         Some(violation) => {
             writeln!(out, "{}: {}", violation.property, violation.what)?;
-            writeln!(
-                out,
-                "The shortest path to it has {} steps:",
-                violation.steps.len()
-            )?;
+            writeln!(out, "Shortest counterexample (length {}):", violation.steps.len())?;
             for (number, step) in violation.steps.iter().enumerate() {
                 writeln!(out, "{:>3}. {step}", number + 1)?;
             }
@@ -216,8 +208,8 @@ fn print_result(out: &mut impl Write, walked: &ExploreResult, took: Duration) ->
         None if walked.exhausted => writeln!(out, "every state within the bounds was visited: no violation")?,
         None => writeln!(
             out,
-            "not every state was visited: no violation within {} steps; narrow the bounds, or raise --max-states or \
-             --memory-mib",
+            "not every state was visited: no violation up to depth {}\n\
+             hint: narrow the bounds, or raise --max-states or --memory-mib",
             seen.depth
         )?,
     }

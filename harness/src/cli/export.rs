@@ -1,4 +1,4 @@
-//! `perjury export`: a run as one file, and such files in place of runs.
+//! `perjury export`: writes a run as one file. Also opens exported archives for other commands.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -14,16 +14,16 @@ use super::{CommandError, Outcome};
 /// The options of `export`.
 #[derive(Debug, clap::Args)]
 pub struct ExportArgs {
-    /// Run: its id or the beginning of it, its folder, or `latest`.
+    /// Run ID or ID prefix, directory, or `latest`.
     #[arg(default_value = "latest")]
     pub run: String,
     /// The store.
     #[command(flatten)]
     pub store: StoreArg,
-    /// File to write; named after the run, in the current folder, if not given.
+    /// Output file. Default: a file named after the run, in the current directory.
     #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE")]
     pub output: Option<PathBuf>,
-    /// Write a trace that Perfetto opens (ui.perfetto.dev): clients, nodes, faults and messages as tracks.
+    /// Export a trace for ui.perfetto.dev. Clients, nodes, faults and messages appear as tracks.
     #[arg(long, env = "PERJURY_TRACE")]
     pub trace: bool,
 }
@@ -35,9 +35,8 @@ pub fn export_command(args: &ExportArgs) -> Outcome {
         true => folder.archive_name().with_extension("trace.json"),
         false => folder.archive_name(),
     });
-    let trouble = |error: std::io::Error| {
-        CommandError::Harness(format!("{}: cannot write it: {error}", path.display()))
-    };
+    let trouble =
+        |error: std::io::Error| CommandError::Harness(format!("cannot write {}: {error}", path.display()));
     // Under another name until it is whole, so that nobody takes half of it for the run.
     let mut partial = path.clone().into_os_string();
     partial.push(".tmp");

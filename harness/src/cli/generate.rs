@@ -1,4 +1,4 @@
-//! `perjury generate`: histories out of nothing.
+//! `perjury generate`: synthetic histories.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -15,7 +15,7 @@ use super::{CommandError, Outcome, repeat};
 /// The options of `generate`.
 #[derive(Debug, clap::Args)]
 pub struct GenerateArgs {
-    /// Model of the object that the clients use; `perjury list models` names them.
+    /// Model of the generated history. See `perjury list models`.
     #[arg(long, short, env = "PERJURY_MODEL", default_value = "register")]
     pub model: String,
     /// Number of operations.
@@ -27,24 +27,24 @@ pub struct GenerateArgs {
     /// Number of keys.
     #[arg(long, env = "PERJURY_KEYS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub keys: u32,
-    /// Written values are drawn from 0..N instead of being unique.
+    /// Write random values from 1 to N. By default, every written value is unique.
     #[arg(long, env = "PERJURY_VALUES", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub values: Option<u32>,
-    /// Share of operations whose outcome stays unknown, as 0.05 or 5%.
+    /// Fraction of indeterminate operations. Write it as 0.05 or 5%.
     #[arg(long, env = "PERJURY_UNKNOWN", value_name = "SHARE", default_value = "0", value_parser = permille)]
     pub unknown: u64,
-    /// Violation to plant: stale-read, lost-write, dirty-read, phantom, lost-update (where there is a compare-and-set),
+    /// Violation to insert. One of stale-read, lost-write, dirty-read, phantom, lost-update (models with compare-and-set),
     /// double-grant (locks and leases), stale-token (fenced-lock), doubled (queues, stack, unique-ids), out-of-order
     /// (fifo-queue, stack).
     #[arg(long, env = "PERJURY_PLANT", value_name = "VIOLATION")]
     pub plant: Option<String>,
-    /// Seed of all random choices; drawn if not given, and printed to standard error.
+    /// Random seed. Default: chosen at random and printed to standard error.
     #[arg(long, short, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
-    /// Format to write; `perjury list formats` names them.
+    /// Output format. See `perjury list formats`.
     #[arg(long, short, env = "PERJURY_FORMAT", default_value = "jsonl")]
     pub format: String,
-    /// File to write; standard output if not given.
+    /// Output file. Default: standard output.
     #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE")]
     pub output: Option<PathBuf>,
 }
@@ -60,13 +60,13 @@ pub fn generate(args: &GenerateArgs) -> Outcome {
         .transpose()?;
     if args.values.is_some() && !load.draws_values() {
         let problem = format!(
-            "--values does not fit the model {}, whose clients write no values; leave it out",
+            "--values does not apply to the model {}, whose clients write no values",
             load.model()
         );
         return Err(CommandError::Usage(problem));
     }
     if format == FileFormat::EtcdLog && args.keys > 1 {
-        let problem = "--format etcd-log has no keys; leave --keys at 1, or choose another format";
+        let problem = "--format etcd-log has no keys\nhint: use --keys 1 or another format";
         return Err(CommandError::Usage(problem.to_owned()));
     }
     let seed = args.seed.unwrap_or_else(repeat::draw_seed);
@@ -101,7 +101,7 @@ pub fn generate(args: &GenerateArgs) -> Outcome {
     }
     if let Some(index) = generator.planted() {
         let name = args.plant.as_deref().unwrap_or_default();
-        say!("planted a {name}; event {index} completes it");
+        say!("inserted a violation ({name}), completed by event {index}");
     }
     Ok(exit::VALID)
 }
@@ -113,7 +113,9 @@ fn write(generator: &mut Generator, format: FileFormat, mut out: impl Write) -> 
         line.clear();
         format.write(&event, &mut line).map_err(|error| {
             let problem = &error.problem;
-            CommandError::Usage(format!("--format {format} cannot hold this history: {problem}"))
+            CommandError::Usage(format!(
+                "--format {format} cannot represent this history: {problem}"
+            ))
         })?;
         if std::mem::take(&mut first) {
             mark_as_own(&mut line);
@@ -125,7 +127,7 @@ fn write(generator: &mut Generator, format: FileFormat, mut out: impl Write) -> 
 }
 
 fn write_error(path: &Path, error: &std::io::Error) -> CommandError {
-    CommandError::Usage(format!("{}: cannot write it: {error}", path.display()))
+    CommandError::Usage(format!("cannot write {}: {error}", path.display()))
 }
 
 fn parse_name<T: std::str::FromStr>(name: &str) -> Result<T, CommandError>
@@ -142,7 +144,7 @@ fn load(model: &str) -> Result<Load, CommandError> {
     load.ok_or_else(|| {
         let names: Vec<&str> = Load::ALL.iter().map(|load| load.model().name()).collect();
         CommandError::Usage(format!(
-            "cannot generate histories of {model}, only of {}",
+            "cannot generate histories for the model {model}; expected one of: {}",
             names.join(", ")
         ))
     })
@@ -157,6 +159,6 @@ fn parse_plant(name: &str, load: Load) -> Result<Plant, CommandError> {
     let names: Vec<&str> = fitting.map(Plant::name).collect();
     let (model, names) = (load.model(), names.join(", "));
     Err(CommandError::Usage(format!(
-        "--plant {name} is no violation for the model {model}; these are: {names}"
+        "--plant {name} does not apply to the model {model}; expected one of: {names}"
     )))
 }

@@ -1,4 +1,4 @@
-//! Ctrl-C: the first ends a run in good order, the second ends this process at once.
+//! Ctrl-C handling: the first stops the run cleanly, and the second exits immediately.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
@@ -25,7 +25,8 @@ impl InterruptGuard {
         static INSTALLED: Once = Once::new();
         let mut installed = Ok(());
         INSTALLED.call_once(|| installed = ctrlc::set_handler(on_interrupt));
-        installed.map_err(|error| CommandError::Harness(format!("cannot watch for Ctrl-C: {error}")))?;
+        installed
+            .map_err(|error| CommandError::Harness(format!("cannot install the Ctrl-C handler: {error}")))?;
         let outer = current_handler().replace(Box::new(interrupt));
         Ok(InterruptGuard { outer })
     }

@@ -1,4 +1,4 @@
-//! `perjury list`: what there is.
+//! `perjury list`: prints the catalogues and the stored runs.
 
 use std::io::Write;
 
@@ -35,17 +35,17 @@ pub enum ListSubject {
     Systems,
     /// Settings of the bundled systems.
     Settings,
-    /// Workloads: what clients can do.
+    /// Client workloads.
     Workloads,
     /// Faults that can be injected.
     Nemeses,
-    /// Planted bugs of the bundled systems.
+    /// Mutants: deliberate bugs in the bundled systems.
     Mutants,
     /// Models that a history can be checked against.
     Models,
-    /// Formats of histories that `check` reads.
+    /// History formats that `check` reads.
     Formats,
-    /// Runs in the store.
+    /// Stored runs.
     Runs,
 }
 
@@ -145,8 +145,7 @@ pub fn list_command(args: &ListArgs) -> Outcome {
 }
 
 fn list_systems() -> Vec<ListRow> {
-    let memory =
-        "a single node that answers from memory: what the control node can do when the system costs nothing";
+    let memory = "a single in-memory node, for measuring the harness's own throughput";
     let bundled = SYSTEMS.iter().map(|system| {
         let columns = [
             ("promise", system.promise),
@@ -236,7 +235,7 @@ fn list_runs(args: &ListArgs) -> Result<Vec<ListRow>, super::CommandError> {
         let state = match &run.state {
             Ok(RunState::Finished(outcome)) => outcome.word().to_owned(),
             Ok(state) => state.word().to_owned(),
-            Err(error) => format!("damaged: {error}"),
+            Err(error) => format!("corrupt: {error}"),
         };
         let (started, name, seed) = match &run.test {
             Ok(test) => (
@@ -244,7 +243,7 @@ fn list_runs(args: &ListArgs) -> Result<Vec<ListRow>, super::CommandError> {
                 test.name.clone(),
                 test.seed.to_string(),
             ),
-            Err(error) => (String::new(), format!("damaged: {error}"), String::new()),
+            Err(error) => (String::new(), format!("corrupt: {error}"), String::new()),
         };
         let folder = run.folder.path().display().to_string();
         let columns = [

@@ -17,31 +17,32 @@ pub struct MaelstromArgs {
     /// Executable of a node. With it, `--rate 0` sends no requests, as in Maelstrom.
     #[arg(long, value_name = "FILE", help_heading = HEADING, conflicts_with_all = ["maelstrom", "system", "mutant", "expect"])]
     pub bin: Option<String>,
-    /// Arguments for the node; put `--` before any that begins with a dash.
+    /// Arguments for the node. Put `--` before any that starts with a dash.
     #[arg(value_name = "NODE_ARGS", help_heading = HEADING)]
     pub node_args: Vec<String>,
     /// Number of nodes, named n0, n1, …; overrides --nodes.
     #[arg(long, value_name = "N", help_heading = HEADING, value_parser = clap::value_parser!(u16).range(1..))]
     pub node_count: Option<u16>,
-    /// Mean latency of messages between nodes and to services, in milliseconds.
+    /// Mean message latency in milliseconds. Applies between nodes, and between nodes and services.
     #[arg(long, value_name = "MILLIS", help_heading = HEADING)]
     pub latency: Option<u32>,
-    /// Distribution of that latency.
+    /// Latency distribution.
     #[arg(long, value_name = "TYPE", help_heading = HEADING, value_parser = ["constant", "uniform", "exponential"])]
     pub latency_dist: Option<String>,
-    /// Mean time between the start of a fault and its end, and between its end and the next fault.
+    /// Mean duration of faults and of the gaps between.
     #[arg(long, value_name = "SECONDS", help_heading = HEADING, value_parser = seconds_or_duration, conflicts_with = "interval")]
     pub nemesis_interval: Option<Duration>,
-    /// Isolation levels to check transactions against, comma-separated.
+    /// Isolation levels to check, comma-separated.
     #[arg(long, value_name = "MODELS", help_heading = HEADING, value_delimiter = ',', conflicts_with = "isolation")]
     pub consistency_models: Vec<IsolationLevel>,
-    /// Fraction of requests that must succeed: `total`, or a number from 0 to 1. Clients then wait 5s by default.
+    /// Fraction of requests that must succeed. Either `total` or a number from 0 to 1. Raises the default request timeout to
+    /// 5s.
     #[arg(long, value_name = "FRACTION", help_heading = HEADING, value_parser = availability)]
     pub availability: Option<String>,
-    /// Neighbours that the broadcast workload suggests to nodes.
+    /// Topology suggested by the broadcast workload.
     #[arg(long, value_name = "SHAPE", help_heading = HEADING, value_parser = ["grid", "line", "total", "tree", "tree2", "tree3", "tree4"])]
     pub topology: Option<String>,
-    /// Writes to a key before a fresh one replaces it, in transactions and kafka.
+    /// Writes to a key before it is replaced. Applies to transactions and kafka.
     #[arg(long, value_name = "N", help_heading = HEADING, value_parser = clap::value_parser!(u32).range(1..))]
     pub max_writes_per_key: Option<u32>,
     /// Print the nodes' standard error.
@@ -128,7 +129,7 @@ pub fn explain_unsupported(option: &str) -> Option<&'static str> {
         "--username" | "--password" | "--ssh-private-key" | "--strict-host-key-checking" | "--no-ssh" => {
             "nodes run on this machine, and Maelstrom ignores its SSH options too; leave it out"
         }
-        "--leave-db-running" => "nodes always stop with the test; their logs are kept with the run",
+        "--leave-db-running" => "nodes always stop with the test; their logs are stored with the run",
         "--logging-json" => "--json prints the verdict as JSON",
         _ => return None,
     })

@@ -13,7 +13,7 @@ pub fn merge(args: &MergeArgs) -> Outcome {
     let code = match shards.kind() {
         ShardKind::Hunt if args.page.is_some() => {
             return Err(CommandError::Usage(
-                "--page is for a matrix, and these are shards of a hunt".to_owned(),
+                "--page applies to a matrix, but these shards are from a hunt".to_owned(),
             ));
         }
         ShardKind::Hunt => hunt::merge(args, shards)?,

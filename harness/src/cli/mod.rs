@@ -1,4 +1,4 @@
-//! The command line: parses, dispatches, and turns what came of it into an exit code.
+//! The command line: parses arguments, dispatches the command, and maps its result to an exit code.
 
 /// Writes a message to standard error, without the control characters of any text that it quotes. A failed write is ignored.
 macro_rules! say {
@@ -63,8 +63,8 @@ use perjury_runner::exit;
 use command::{Cli, Command};
 
 /// What commands that simulate a lot begin with in a program that was built without optimisation.
-const SLOW_BUILD: &str = "this is a development build, which simulates about ten times slower than a release build: \
-                          `cargo run --release -- …` is worth its compile time here";
+const SLOW_BUILD: &str = "this is a debug build, which simulates about ten times slower than a release build\n\
+ hint: use `cargo run --release -- …`";
 
 /// The result of a command: an exit code, or why there is none.
 type Outcome = Result<u8, CommandError>;
@@ -115,7 +115,7 @@ fn dispatch() -> Outcome {
             // A closed standard error must not change the exit code.
             let _ = error.print();
             if let Some(variable) = refused_variable(&error) {
-                say!("\n  tip: the value is that of {variable} in the environment");
+                say!("\n  tip: the value comes from the environment variable {variable}");
             }
             return Ok(exit::USAGE);
         }

@@ -1,9 +1,10 @@
-//! Parsers of the values of options.
+//! Parsers for option values.
 
 use std::time::Duration;
 
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(text).map_err(|error| format!("{error}; write it as 500ms, 30s or 2m"))
+    humantime::parse_duration(text)
+        .map_err(|error| format!("{error}; expected a duration such as 500ms, 30s or 2m"))
 }
 
 /// A duration, or a bare number of seconds as Maelstrom takes it.
@@ -21,14 +22,14 @@ pub(super) fn rate(text: &str) -> Result<f64, &'static str> {
         .parse()
         .ok()
         .filter(|rate| *rate == 0.0 || (0.001..=f64::from(u32::MAX)).contains(rate));
-    rate.ok_or("expected 0, or a number of operations per second from 0.001 up")
+    rate.ok_or("expected 0 (unlimited) or at least 0.001 operations per second")
 }
 
 pub(super) fn setting(text: &str) -> Result<(String, String), String> {
     text.split_once('=')
         .filter(|(name, _)| !name.is_empty())
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .ok_or_else(|| format!("{text:?} is not NAME=VALUE"))
+        .ok_or_else(|| format!("expected NAME=VALUE, found {text:?}"))
 }
 
 /// A share, as thousandths.
@@ -38,6 +39,6 @@ pub fn permille(text: &str) -> Result<u64, String> {
     let share = number.trim().parse::<f64>().map(|share| share * scale);
     match share {
         Ok(share) if (0.0..=1000.0).contains(&share) => Ok(share.round() as u64),
-        _ => Err("write a share as 0.05 or as 5%; it is at most 1 or 100%".to_owned()),
+        _ => Err("expected a fraction from 0 to 1, such as 0.05 or 5%".to_owned()),
     }
 }

@@ -1,4 +1,4 @@
-//! `perjury play`: plays a directed schedule, to the correct system or with a bug planted.
+//! `perjury play`: runs a directed schedule against the correct system or a mutant.
 
 use std::io::Write;
 use std::path::Path;
@@ -12,9 +12,9 @@ use super::{CommandError, Outcome};
 /// The options of `play`.
 #[derive(Debug, Args)]
 pub struct PlayArgs {
-    /// Schedule: the name of a bundled one, or a file; without it, the bundled ones are listed.
+    /// Name of a bundled schedule, or a file. Omit it to list the bundled schedules.
     pub schedule: Option<String>,
-    /// Planted bug to test with; `perjury list mutants` names them.
+    /// Enable a mutant (a deliberate bug). See `perjury list mutants`.
     #[arg(long, env = "PERJURY_MUTANT")]
     pub mutant: Option<String>,
 }
@@ -26,8 +26,8 @@ pub fn play_command(args: &PlayArgs) -> Outcome {
         for (name, text) in SCHEDULES {
             let schedule = parse(name, text)?;
             let convicts = match schedule.convicts.join(", ") {
-                none if none.is_empty() => "a control: no system may fail it".to_owned(),
-                mutants => format!("convicts {mutants}"),
+                none if none.is_empty() => "control: every system must pass".to_owned(),
+                mutants => format!("detects {mutants}"),
             };
             writeln!(out, "{name}: {} ({convicts})", schedule.about)?;
         }
@@ -37,7 +37,8 @@ pub fn play_command(args: &PlayArgs) -> Outcome {
         Some((name, text)) => parse(name, text)?,
         None => {
             let text = std::fs::read_to_string(Path::new(name)).map_err(|error| {
-                let problem = "neither a schedule that `perjury play` lists nor a readable file";
+                let problem =
+                    "not a bundled schedule or a readable file\nhint: `perjury play` lists the schedules";
                 CommandError::Usage(format!("{name}: {problem}: {error}"))
             })?;
             parse(name, &text)?
@@ -47,7 +48,7 @@ pub fn play_command(args: &PlayArgs) -> Outcome {
         .mutant
         .as_deref()
         .map(|mutant| {
-            let mend = |_: &str| format!("{name} is a schedule of {}", schedule.system);
+            let mend = |_: &str| format!("{name} is a schedule for {}", schedule.system);
             perjury_node::testing::choices::mutant_of(&schedule.system, mutant, mend)
         })
         .transpose()?;

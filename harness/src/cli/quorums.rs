@@ -2,16 +2,16 @@
 
 use clap::Args;
 
-/// The sizes of Quorum NWR: other words for `--set n=3`, `--set w=2` and `--set r=2`.
+/// The quorum sizes of NWR: shorthands for `--set n=3`, `--set w=2` and `--set r=2`.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct QuorumArgs {
-    /// Number of replicas of each key (system nwr).
+    /// Replicas per key (system nwr).
     #[arg(long, env = "PERJURY_N", value_name = "REPLICAS")]
     pub n: Option<u16>,
-    /// Number of replicas that must store a write (system nwr).
+    /// Write quorum size (system nwr).
     #[arg(long, env = "PERJURY_W", value_name = "REPLICAS")]
     pub w: Option<u16>,
-    /// Number of replicas that must answer a read (system nwr).
+    /// Read quorum size (system nwr).
     #[arg(long, env = "PERJURY_R", value_name = "REPLICAS")]
     pub r: Option<u16>,
 }

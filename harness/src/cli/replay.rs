@@ -1,4 +1,4 @@
-//! `perjury replay`: the same run again.
+//! `perjury replay`: reruns a stored run, a run file or a seed.
 
 use std::time::Duration;
 
@@ -20,19 +20,19 @@ use super::{CommandError, Outcome, environments, hunt};
 /// The options of `replay`.
 #[derive(Debug, clap::Args)]
 pub struct ReplayArgs {
-    /// Run: its id or the beginning of it, its folder, a file that `shrink` wrote, `latest`; or a seed of `hunt`.
+    /// Run or seed to replay. A run ID or ID prefix, a run directory, a file from `shrink`, `latest`, or a seed from `hunt`.
     #[arg(default_value = "latest")]
     pub run: String,
-    /// For a seed: what the run is drawn from, as it was given to `hunt`.
+    /// For a seed: the options that were given to `hunt`.
     #[command(flatten)]
     pub drawn: DrawArgs,
-    /// For a seed: trace hash of the original run, as `hunt` printed it.
+    /// Expected trace hash, as printed by `hunt`. Applies when replaying a seed.
     #[arg(long, value_name = "HASH", value_parser = hash)]
     pub hash: Option<String>,
     /// The store.
     #[command(flatten)]
     pub store: StoreArg,
-    /// Time limit for checking the history; what is undecided by then is unknown.
+    /// Time limit for checking a history. Properties that are still undecided are reported as unknown.
     #[arg(long, env = "PERJURY_CHECK_LIMIT", default_value = "60s", value_parser = duration)]
     pub check_limit: Duration,
     #[command(flatten)]
@@ -42,7 +42,9 @@ pub struct ReplayArgs {
 fn hash(text: &str) -> Result<String, String> {
     match u64::from_str_radix(text, 16) {
         Ok(_) if text.len() == 16 => Ok(text.to_lowercase()),
-        _ => Err(format!("{text:?} is not a trace hash: 16 hexadecimal digits")),
+        _ => Err(format!(
+            "invalid trace hash {text:?}; expected 16 hexadecimal digits"
+        )),
     }
 }
 
@@ -58,7 +60,9 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
             record.id = run_id(record.seed, record.started_at);
             record.version = env!("CARGO_PKG_VERSION").to_owned();
             if record.environment != "sim" {
-                say!("repeating the same faults and operations; real processes do not repeat bit for bit");
+                say!(
+                    "replaying the same faults and operations; runs on real processes are not deterministic"
+                );
             }
             conclude(
                 &execute(&mut *environments::of_record(&record), &record, &options)?,
@@ -92,7 +96,9 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
 fn version_warning(version: &str) {
     let now = env!("CARGO_PKG_VERSION");
     if version != now {
-        say!("this run was made by version {version}, and this is {now}: a seed may draw another run");
+        say!(
+            "this run is from version {version}, but this is {now}: the same seed may generate a different run"
+        );
     }
 }
 
@@ -107,7 +113,7 @@ fn replay_case(case: ReplayCase, command: String, options: &RunOptions, output: 
         Comparison::Different { event, now } => {
             match event {
                 Some(event) => {
-                    say!("NOT the same run: event {event} is the first that differs; it is now:")
+                    say!("NOT the same run: the first difference is at event {event}, which is now:")
                 }
                 None => say!("NOT the same run: the trace hash differs"),
             }

@@ -1,4 +1,4 @@
-//! Runs as files: what `hunt` and `test --env sim` leave behind and `shrink` writes, and `replay` and `--plan` read.
+//! Run files, which `hunt`, `test --env sim` and `shrink` write, and `replay` and `--plan` read.
 
 use std::path::{Path, PathBuf};
 
@@ -50,18 +50,18 @@ pub fn find_simulated(store: &StoreArg, name: &str) -> Result<(ReplayCase, PathB
         RunSource::Case(case, path) => Ok((*case, path)),
         RunSource::Run(folder) if folder.read_test().is_ok_and(|test| test.environment == "sim") => {
             Err(CommandError::Usage(format!(
-                "{} is missing, and what was simulated is in it: `perjury replay {name}` makes the run again",
+                "{} is missing; it holds the simulated run's plan\nhint: `perjury replay {name}` recreates the run",
                 folder.path().join(PLAN).display()
             )))
         }
         RunSource::Run(folder) => Err(CommandError::Usage(format!(
-            "{} was run on real processes, and only what was simulated can be taken apart: find the failure with \
-             `perjury hunt` or `perjury test --env sim`",
+            "{} ran on real processes, but this command needs a simulated run\n\
+             hint: reproduce the failure with `perjury hunt` or `perjury test --env sim`",
             folder.path().display()
         ))),
         RunSource::Seed(_) => Err(CommandError::Usage(format!(
-            "there is no run {name:?}; `perjury list runs` shows what there is, and `perjury replay {name} …` makes a \
-             run of a seed"
+            "unknown run {name:?}\n\
+             hint: `perjury list runs` lists the stored runs, and `perjury replay {name} …` creates a run from a seed"
         ))),
     }
 }
@@ -82,12 +82,8 @@ pub fn read(path: &Path, text: &str) -> Result<Option<ReplayCase>, CommandError>
 
 fn parse(path: &Path, text: &str) -> Result<ReplayCase, CommandError> {
     // The error names line and column.
-    let case: ReplayCase = serde_json::from_str(text).map_err(|error| {
-        CommandError::Usage(format!(
-            "{}: not a run that can be replayed: {error}",
-            path.display()
-        ))
-    })?;
+    let case: ReplayCase = serde_json::from_str(text)
+        .map_err(|error| CommandError::Usage(format!("{}: not a valid run file: {error}", path.display())))?;
     perjury_simulator::validate(&case.setup)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", path.display())))?;
     Ok(case)

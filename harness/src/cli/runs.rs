@@ -15,7 +15,7 @@ use super::{CommandError, Outcome};
 /// A run in the store.
 #[derive(Debug, clap::Args)]
 pub struct RunArg {
-    /// Run: its id or the beginning of it, its folder, or `latest`.
+    /// Run ID or ID prefix, directory, or `latest`.
     #[arg(default_value = "latest")]
     pub run: String,
     /// The store.
@@ -28,10 +28,10 @@ pub struct RunArg {
 /// How a verdict is printed.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct OutputArgs {
-    /// Print JSON instead of text. Each line is one run, or for `check` one finding.
+    /// Print JSON Lines. Each line is one run, or for `check` one finding.
     #[arg(long, env = "PERJURY_JSON")]
     pub json: bool,
-    /// Also print the checker's method and statistics for each property.
+    /// Print the checker's method and statistics. They are shown for each property.
     #[arg(long, short, env = "PERJURY_VERBOSE")]
     pub verbose: bool,
 }
@@ -39,13 +39,13 @@ pub struct OutputArgs {
 /// The options of `report`.
 #[derive(Debug, clap::Args)]
 pub struct ReportArgs {
-    /// Run: its id or the beginning of it, its folder, or `latest`.
+    /// Run ID or ID prefix, directory, or `latest`.
     #[arg(default_value = "latest")]
     pub run: String,
     /// The store.
     #[command(flatten)]
     pub store: StoreArg,
-    /// Open the page in the browser.
+    /// Open the report in a browser.
     #[arg(long, env = "PERJURY_OPEN")]
     pub open: bool,
 }
@@ -59,13 +59,13 @@ pub struct PruneArgs {
     /// Number of newest runs to keep.
     #[arg(long, env = "PERJURY_KEEP", default_value_t = 20)]
     pub keep: usize,
-    /// Minimum age of the runs to delete, as 12h or 7d.
+    /// Delete only runs older than this. For example 12h or 7d.
     #[arg(long, env = "PERJURY_OLDER_THAN", value_parser = duration)]
     pub older_than: Option<Duration>,
     /// Keep every run that found a violation.
     #[arg(long, env = "PERJURY_KEEP_FAILED")]
     pub keep_failed: bool,
-    /// Only print which runs would be deleted.
+    /// List the runs without deleting them.
     #[arg(long, env = "PERJURY_DRY_RUN")]
     pub dry_run: bool,
 }

@@ -1,4 +1,4 @@
-//! `perjury serve`: the store as a page, for this machine alone.
+//! `perjury serve`: a web interface to the store, on loopback only.
 
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -24,13 +24,13 @@ pub struct ServeArgs {
     /// The store.
     #[command(flatten)]
     pub store: StoreArg,
-    /// Port on loopback; 0 for any that is free.
+    /// Port on loopback, or 0 for any free port.
     #[arg(long, short, env = "PERJURY_PORT", default_value_t = 8737)]
     pub port: u16,
-    /// File with a detection matrix to show as well: the output of `perjury matrix --json`.
+    /// Also show this detection matrix. The file is the output of `perjury matrix --json`.
     #[arg(long, env = "PERJURY_MATRIX", value_name = "FILE")]
     pub matrix: Option<PathBuf>,
-    /// Open the page in the browser.
+    /// Open the page in a browser.
     #[arg(long, env = "PERJURY_OPEN")]
     pub open: bool,
 }
@@ -77,7 +77,8 @@ pub fn serve(args: &ServeArgs) -> Outcome {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, args.port));
         let listener = tokio::net::TcpListener::bind(address).await.map_err(|error| {
             CommandError::Usage(format!(
-                "cannot listen at {address}: {error}; --port names another port, 0 any that is free"
+                "cannot listen on {address}: {error}\n\
+                 hint: choose another port with --port, or use --port 0 for any free port"
             ))
         })?;
         let url = format!("http://{}/", listener.local_addr()?);

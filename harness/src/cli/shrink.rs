@@ -1,4 +1,4 @@
-//! `perjury shrink` and `perjury likelihood`: what a failing run needs to fail, and when it was bound to.
+//! `perjury shrink` and `perjury likelihood`: minimise a failing run, and estimate when its failure became likely.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -15,22 +15,22 @@ use super::{CommandError, Outcome, run_file};
 /// The options of `shrink`.
 #[derive(Debug, clap::Args)]
 pub struct ShrinkArgs {
-    /// Run: its id or the beginning of it, its folder, a file, or `latest`.
+    /// Run ID or ID prefix, path, or `latest`. The path is a run's directory or a run file.
     #[arg(default_value = "latest")]
     pub run: String,
-    /// File to write the small run to; shrunk.json beside the run, if not given.
+    /// Output file. Default: shrunk.json next to the run.
     #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE")]
     pub output: Option<PathBuf>,
-    /// Number of other random seeds to try before a removal is given up.
+    /// Extra scheduling seeds to try per reduction. A reduction is abandoned if none of them reproduces the failure.
     #[arg(long, env = "PERJURY_NOISES", default_value_t = 3)]
     pub noises: u64,
-    /// Tell the whole story, however long it is.
+    /// Print the full trace, however long.
     #[arg(long, env = "PERJURY_ALL")]
     pub all: bool,
     /// The store.
     #[command(flatten)]
     pub store: StoreArg,
-    /// Print one JSON object, instead of text.
+    /// Print one JSON object.
     #[arg(long, env = "PERJURY_JSON")]
     pub json: bool,
 }
@@ -38,19 +38,19 @@ pub struct ShrinkArgs {
 /// The options of `likelihood`.
 #[derive(Debug, clap::Args)]
 pub struct LikelihoodArgs {
-    /// Run: its id or the beginning of it, its folder, a file, or `latest`.
+    /// Run ID or ID prefix, path, or `latest`. The path is a run's directory or a run file.
     #[arg(default_value = "latest")]
     pub run: String,
-    /// Number of moments to branch at, evenly over the run; as many again where the failure becomes likely.
+    /// Number of evenly spaced branch points. The same number is added where the failure becomes likely.
     #[arg(long, env = "PERJURY_MOMENTS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub moments: u64,
-    /// Number of branches from each moment.
+    /// Number of branches per point.
     #[arg(long, env = "PERJURY_BRANCHES", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub branches: u64,
     /// The store.
     #[command(flatten)]
     pub store: StoreArg,
-    /// Print one JSON object, instead of text.
+    /// Print one JSON object.
     #[arg(long, env = "PERJURY_JSON")]
     pub json: bool,
 }
@@ -147,7 +147,7 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
             writeln!(out, "{sentence}")?;
         }
         writeln!(out, "written to {}", output.display())?;
-        writeln!(out, "again: {}", run_file::replay_command(&output))?;
+        writeln!(out, "rerun: {}", run_file::replay_command(&output))?;
     }
     Ok(exit::VALID)
 }
@@ -155,7 +155,7 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
 /// Shows how probable a failure had become over time. Exits 0, or 2 if the run does not fail.
 pub fn likelihood_command(args: &LikelihoodArgs) -> Outcome {
     let (case, path) = run_file::find_simulated(&args.store, &args.run)?;
-    let _armed = InterruptGuard::new(|| say!("interrupted: the result so far follows"))?;
+    let _armed = InterruptGuard::new(|| say!("interrupted: printing the partial result"))?;
     let estimate = LikelihoodOptions {
         moments: args.moments,
         branches: args.branches,
@@ -178,7 +178,7 @@ pub fn likelihood_command(args: &LikelihoodArgs) -> Outcome {
     if let Some(report) = draw(&path, &record)?
         && !args.json
     {
-        writeln!(out, "drawn in {}", report.display())?;
+        writeln!(out, "chart added to {}", report.display())?;
     }
     Ok(exit::VALID)
 }
@@ -189,7 +189,7 @@ const FULL_BAR: f64 = 40.0;
 fn print_likelihood(out: &mut impl Write, found: &Likelihood) -> Result<(), CommandError> {
     writeln!(
         out,
-        "probability that {} fails, if everything after the moment is random:",
+        "probability that {} is violated if the run continues at random from each point:",
         found.property
     )?;
     for (place, moment) in found.moments.iter().enumerate() {
@@ -209,12 +209,12 @@ fn print_likelihood(out: &mut impl Write, found: &Likelihood) -> Result<(), Comm
         )?;
     }
     if found.decisive.is_some() {
-        writeln!(out, "decisive moment:")?;
+        writeln!(out, "decisive point:")?;
     } else {
         let first = found.moments.first().map_or(0.0, |moment| moment.likelihood());
         writeln!(
             out,
-            "no decisive moment: the failure was this likely from the start ({:.0} %)",
+            "no decisive point: the failure was equally likely from the start ({:.0} %)",
             first * 100.0
         )?;
     }

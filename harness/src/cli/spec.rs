@@ -1,4 +1,4 @@
-//! From the options of `test` to the engine's spec.
+//! Converts the options of `test` into the engine's spec.
 
 use perjury_engine::record::checked_name;
 use perjury_engine::repeat::{program_invocation, shell_quote};

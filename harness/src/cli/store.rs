@@ -1,4 +1,4 @@
-//! Where runs are kept.
+//! The `--store` option.
 
 use std::path::PathBuf;
 
@@ -6,10 +6,10 @@ use clap::Args;
 
 use super::repeat::shell_quote;
 
-/// The folder of runs.
+/// The directory of stored runs.
 #[derive(Clone, Debug, Args)]
 pub struct StoreArg {
-    /// Folder that runs are kept in.
+    /// Directory for stored runs.
     #[arg(
         long = "store",
         env = "PERJURY_STORE",

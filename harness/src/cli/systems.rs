@@ -1,4 +1,4 @@
-//! What the name of a system on the command line means.
+//! Resolves the system named on the command line.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +51,7 @@ pub fn bundled_systems(name: &str) -> Result<Vec<&'static System>, CommandError>
     if meant.is_empty() {
         let names: Vec<&str> = SYSTEMS.iter().map(|system| system.name).collect();
         return Err(CommandError::Usage(format!(
-            "there is no bundled system {name:?}; there are: {}, and `{ALL_SYSTEMS}` for all of them",
+            "unknown bundled system {name:?}; expected `{ALL_SYSTEMS}` or one of: {}",
             names.join(", ")
         )));
     }

@@ -33,7 +33,7 @@ fn test_all(args: &TestArgs) -> Outcome {
     ] {
         if given {
             return Err(CommandError::Usage(format!(
-                "{option} needs one system: name it with --system"
+                "{option} needs one system\nhint: select it with --system"
             )));
         }
     }

@@ -4,7 +4,7 @@
 /// was given a filter such as `node`.
 pub const PROGRAM: &str = "perjury";
 
-/// The running program on Linux. A helper process that a keeper starts has this as its name.
+/// The running program on Linux. A helper process that a supervisor starts has this as its name.
 pub const RUNNING: &str = "/proc/self/exe";
 
 /// The first argument of a node's process.
@@ -13,7 +13,7 @@ pub const NODE: &str = "node";
 /// The first argument of the guard's process.
 pub const GUARD: &str = "guard";
 
-/// The first argument of a keeper's process.
+/// The first argument of a supervisor process.
 pub const KEEPER: &str = "keeper";
 
 /// The first argument of the process that makes namespaces.

@@ -1,4 +1,4 @@
-//! A cluster that is kept up for a person to poke.
+//! A cluster that keeps running for manual testing.
 
 use std::net::SocketAddr;
 
@@ -15,10 +15,11 @@ pub struct RunningCluster {
 }
 
 impl RunningCluster {
-    /// Starts it. The folder of its logs is removed with it.
+    /// Starts the cluster. Its log directory is removed when it stops.
     ///
     /// # Errors
-    /// If the machine does not give what is needed, or a node does not come up.
+    ///
+    /// If a resource is unavailable, or a node fails to start.
     pub fn start(config: ClusterConfig) -> Result<Self, StartError> {
         let logs = config.folder.clone();
         let mut environment = ProcessEnvironment::start(config)?;
@@ -36,7 +37,7 @@ impl RunningCluster {
         self.environment.interrupter()
     }
 
-    /// Keeps it up until it is interrupted, and stops it. `changed` is told when a node dies or the leader changes.
+    /// Runs the cluster until it is interrupted, then stops it. Calls `changed` when a node crashes or the leader changes.
     pub fn run_until_interrupted(self, changed: &mut dyn FnMut(&Input)) {
         let mut step = |_: u64, input: Input, actions: &mut Vec<perjury_runner::Action>| match input {
             Input::Interrupt => actions.push(perjury_runner::Action::Finish),

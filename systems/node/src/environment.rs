@@ -14,22 +14,23 @@ use serde::{Deserialize, Serialize};
 /// A cluster to run as real processes.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
-    /// The test: its system, settings and nodes, and the seed that nodes and links draw from.
+    /// The test's system, settings and nodes, and the random seed for nodes and links.
     pub setup: Setup,
     /// Where the nodes' logs (`n1.log`) and traces (`n1.trace.jsonl`) go: the run's `nodes` folder; created if it is
     /// missing.
     pub folder: PathBuf,
     /// Whether nodes write traces.
     pub traces: bool,
-    /// Whether messages between nodes are taken down.
+    /// Whether to record the messages between nodes.
     pub messages: bool,
     /// Where the nodes' data directories go; none for the machine's temporary directory.
     pub data: Option<PathBuf>,
-    /// Whether the data directories stay when it is over.
+    /// Whether to keep the data directories after the run.
     pub keep_data: bool,
-    /// A run to be led through in step, as it was simulated.
+    /// A simulated run to replay in lockstep.
     pub lockstep: Option<Arc<Lockstep>>,
-    /// The program to start; none for this very program. For tests and benchmarks, which are other programs.
+    /// The executable for the nodes, by default the running one. Tests and benchmarks set it, because they are other
+    /// executables.
     pub program: Option<PathBuf>,
 }
 
@@ -58,10 +59,11 @@ impl ClusterConfig {
         }
     }
 
-    /// Checks everything that can be checked before a process is started.
+    /// Validates the configuration before any process starts.
     ///
     /// # Errors
-    /// What is wrong, with what would be right: wrong usage, not a failure of the harness.
+    ///
+    /// A usage error that names the invalid value and the expected ones.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let nodes = self.setup.options.nodes;
         if nodes == 0 || nodes > MAX_NODES {
@@ -75,43 +77,43 @@ impl ClusterConfig {
             .is_some_and(|members| members == 0 || members > nodes)
         {
             return Err(ConfigError(format!(
-                "of {nodes} nodes, 1 to {nodes} can be members"
+                "the number of members must be between 1 and {nodes}, the number of nodes"
             )));
         }
         crate::node::validate(&self.setup.system, &self.setup.cluster())
     }
 }
 
-/// The most nodes that a cluster may have: links grow with the square.
+/// The maximum cluster size. The number of links grows quadratically.
 pub const MAX_NODES: u16 = 32;
 
 /// An environment's observations at the end, besides those that the runner got.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
-    /// How often the planted mistake was asked and decided otherwise, over all nodes and incarnations, as far as
-    /// the nodes' status pages told.
+    /// How often the mutant's code was reached (and, in `mutant_differed`, changed a decision), summed over the status pages of
+    /// all nodes and incarnations.
     pub mutant_reached: u64,
     /// See `mutant_reached`.
     pub mutant_differed: u64,
     /// Per directed link, how many packets passed and how many were dropped.
     pub links: Vec<LinkTraffic>,
-    /// How many times each node was started again.
+    /// The number of restarts of each node.
     pub restarts: BTreeMap<Node, u64>,
-    /// The messages between nodes, if they were to be taken down.
+    /// The messages between nodes, if they were recorded.
     #[serde(skip)]
     pub messages: Option<Messages>,
-    /// How it went, if the run was led in step.
+    /// The result of lockstep replay, if it was used.
     pub led: Option<LockstepResult>,
 }
 
-/// How a run went that was led in step, as it was simulated.
+/// The result of replaying a simulated run in lockstep.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockstepResult {
     /// How many turns were taken.
     pub turns: usize,
-    /// The first turn that came out otherwise than in the simulation.
+    /// The first turn that differed from the simulation.
     pub difference: Option<String>,
-    /// Why it went on no more, if it did not get to its end.
+    /// The reason why the replay stopped early, if it did.
     pub stopped: Option<String>,
 }
 

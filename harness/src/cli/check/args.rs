@@ -14,53 +14,53 @@ use crate::cli::parse::duration;
 /// The options of `check`.
 #[derive(Debug, Args)]
 pub struct CheckArgs {
-    /// Files with histories, or the folders or archives of runs, of perjury or of Jepsen; a run's id or `latest`; `-` for
-    /// standard input. The worst verdict of all is the exit code.
+    /// Histories or runs to check. Each is a history file, the directory or archive of a Perjury or Jepsen run, a run ID,
+    /// `latest`, or `-` for standard input. The exit code is that of the worst verdict.
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// Model: the object that the system promises to be; `perjury list models` names them. If not given, the operations of a
-    /// file tell, and a run is checked against what its system promised.
+    /// Model to check against. See `perjury list models`. Default: inferred from a file's operations; a stored run is checked
+    /// against its system's guarantees.
     #[arg(long, short, env = "PERJURY_MODEL")]
     pub model: Option<String>,
     #[command(flatten)]
     pub transactions: TransactionCheck,
-    /// Format of the file; `perjury list formats` names them. Recognised if not given.
+    /// Input format. Detected by default. See `perjury list formats`.
     #[arg(long, short, env = "PERJURY_FORMAT")]
     pub format: Option<String>,
-    /// Read a field or column in a role, as in value=val; can be repeated. Roles: process, type, f, key, value, output,
+    /// Map a field or column to a role. For example value=val. Can be repeated. Roles: process, type, f, key, value, output,
     /// expected, time, index, start, end, status, error, node, observed, version.
     #[arg(long, value_name = "ROLE=NAME")]
     pub field: Vec<String>,
-    /// Declare that a field or column does not matter; can be repeated.
+    /// Ignore a field or column. Can be repeated.
     #[arg(long, value_name = "NAME")]
     pub ignore_field: Vec<String>,
-    /// Initial value, in JSON; a bare word is a text. That of the model or the format if not given.
+    /// Initial value, as JSON. A bare word is a string. The default depends on the model and the format.
     #[arg(long, env = "PERJURY_INITIAL", value_name = "VALUE")]
     pub initial: Option<String>,
-    /// Meaning of a read that returned null. If not given and not told by the file, both are tried.
+    /// Meaning of a read that returned null. By default both meanings are tried, unless the file settles it.
     #[arg(long, env = "PERJURY_NIL_READ", value_enum)]
     pub nil_read: Option<NilReadArg>,
-    /// Where the keys are. Recognised if not given.
+    /// Where the history stores its keys. Detected by default.
     #[arg(long, env = "PERJURY_KEYS_IN", value_enum)]
     pub keys: Option<KeysArg>,
-    /// Events that have the same time, and operations that only tell their end, happened in the order of their lines. If not
-    /// given, they may have overlapped.
+    /// Use line order where timestamps give none. Applies to events with equal times and to operations with only an end time.
+    /// By default, these may have overlapped.
     #[arg(long, env = "PERJURY_IN_ORDER")]
     pub in_order: bool,
-    /// Time limit for checking a history; what is undecided by then is unknown.
+    /// Time limit for checking a history. Properties that are still undecided are reported as unknown.
     #[arg(long, env = "PERJURY_CHECK_LIMIT", default_value = "60s", value_parser = duration)]
     pub check_limit: Duration,
-    /// Memory limit, as 500M or 2G; half of what is free if not given. What is undecided beyond it is unknown.
+    /// Memory limit, such as 500M or 2G. Default: half of the free memory. Properties that need more are reported as unknown.
     #[arg(long, env = "PERJURY_MEMORY_LIMIT", value_name = "SIZE", value_parser = memory::parse_size)]
     pub memory_limit: Option<u64>,
-    /// Store each history as a run in this folder, with report and junit.xml.
+    /// Store each history as a run in this directory. Each run includes a report and junit.xml.
     #[arg(long, value_name = "DIR")]
     pub store: Option<PathBuf>,
-    /// Write the report to this file, as one HTML page.
+    /// Write an HTML report to this file.
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Show, for a valid history, an order in which its operations can have taken effect, key by key, verified by the
-    /// definition. A violation is always explained.
+    /// Print a legal order for a valid history. The order is given per key and verified against the model's definition.
+    /// Violations are explained with or without this option.
     #[arg(long, env = "PERJURY_WITNESS")]
     pub witness: bool,
     #[command(flatten)]
@@ -72,7 +72,7 @@ pub struct CheckArgs {
 pub enum NilReadArg {
     /// The key had no value.
     Absent,
-    /// The value was not recorded, so the read says nothing.
+    /// The value was not recorded, so the read constrains nothing.
     Unknown,
 }
 
@@ -85,10 +85,10 @@ impl From<NilReadArg> for NilRead {
     }
 }
 
-/// Where keys are.
+/// Where a history stores its keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum KeysArg {
-    /// In a field of their own, or nowhere.
+    /// In a separate field, or there are no keys.
     Field,
     /// In values, as [key value].
     Values,

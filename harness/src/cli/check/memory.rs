@@ -1,4 +1,4 @@
-//! How much memory this process holds, and how much it may.
+//! Measures and limits the memory use of this process.
 
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -101,7 +101,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
         .ok()
         .and_then(|number: u64| number.checked_mul(unit));
     size.filter(|size| *size > 0)
-        .ok_or_else(|| "write a size as 500M or 2G".to_owned())
+        .ok_or_else(|| "expected a size such as 500M or 2G".to_owned())
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! `perjury check FILE…`: judges histories that anything recorded, or those of runs.
+//! `perjury check FILE…`: checks external histories and stored runs.
 
 pub mod args;
 pub mod memory;
@@ -38,7 +38,7 @@ pub fn check(args: &CheckArgs) -> Outcome {
     let how = CheckSettings::new(args)?;
     if args.report.is_some() && args.files.len() > 1 {
         return Err(CommandError::Usage(
-            "--report writes one page for one history: --store keeps a run with its report for each"
+            "--report takes a single history\nhint: use --store DIR to get a report for each history"
                 .to_owned(),
         ));
     }
@@ -147,7 +147,7 @@ impl<'a> CheckSettings<'a> {
         judged.findings.iter_mut().for_each(abridge_finding);
         if let Some(line) = judged.reading.torn {
             say!(
-                "{}:{line}: the last line is cut short and was ignored",
+                "{}:{line}: ignored the last line, which is truncated",
                 printable(file)
             );
         }
@@ -183,7 +183,7 @@ impl<'a> CheckSettings<'a> {
             match source::read_files(&[file.to_owned()], &self.read_options, &self.memory) {
                 Ok((reading, _)) => judged.reading = reading,
                 Err(_) => say!(
-                    "{}: the history is left out of the report: it could not be read as a whole",
+                    "{}: the report omits the history, which could not be read in full",
                     printable(file)
                 ),
             }
@@ -290,7 +290,7 @@ impl<'a> CheckSettings<'a> {
             None => 0,
             Some(Value::Int(initial)) => *initial,
             Some(other) => {
-                let problem = format!("--initial {other}: a counter begins with an integer");
+                let problem = format!("--initial {other}: a counter's initial value must be an integer");
                 return Err(CommandError::Usage(problem));
             }
         };
@@ -300,7 +300,7 @@ impl<'a> CheckSettings<'a> {
         }
         if finding.verdict == Verdict::Invalid && reading.blind > 0 {
             let reason = format!(
-                "operations with unknown outcomes do not say what they would have added, which may explain this: {}",
+                "indeterminate operations do not record what they would have added, which may explain this: {}",
                 finding.sentence.trim_end_matches('.')
             );
             finding = mark_unknown(finding, &reason);
@@ -368,13 +368,13 @@ impl<'a> CheckSettings<'a> {
                 record.system
             )
         } else if self.args.in_order {
-            "--in-order does not apply to a stored run: its events are in order already".to_owned()
+            "--in-order does not apply to a stored run: its events are already ordered".to_owned()
         } else if self
             .read_options
             .format
             .is_some_and(|format| format != FileFormat::Jsonl)
         {
-            "--format does not apply to a stored run: its history is in the format jsonl".to_owned()
+            "--format does not apply to a stored run: its history is always jsonl".to_owned()
         } else if self.read_options.names_fields() {
             "--field and --ignore-field do not apply to a stored run: its fields are fixed".to_owned()
         } else if let Some(option) = model::model_options(self.args).find(|_| is_as_promised) {
@@ -438,7 +438,7 @@ fn undecided(reading: Reading, why: &str) -> FileResult {
     let finding = Finding::new(
         "history",
         Verdict::Unknown,
-        format!("Not decided: {why}."),
+        format!("Undecided: {why}."),
         String::new(),
     );
     FileResult {
@@ -450,7 +450,7 @@ fn undecided(reading: Reading, why: &str) -> FileResult {
 
 fn too_large(memory: &MemoryMonitor) -> FileResult {
     let why = format!(
-        "the history does not fit into {} MiB of memory; --memory-limit allows more",
+        "the history needs more than {} MiB of memory; raise --memory-limit",
         memory.limit >> 20
     );
     undecided(Reading::default(), &why)

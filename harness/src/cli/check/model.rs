@@ -1,4 +1,4 @@
-//! The models of `check`: which one a history is checked against, and which options each takes.
+//! Selects the model for `check` and validates the options that go with it.
 
 use perjury_checker::formats::{Keys, Reading};
 use perjury_checker::models::{ModelName, Unrecognised, recognise, transactions_of};
@@ -50,7 +50,7 @@ impl Model {
         exact.or(name.parse().ok().map(Model::Object)).ok_or_else(|| {
             let names: Vec<&str> = Model::all().map(Model::name).collect();
             CommandError::Usage(format!(
-                "there is no model {name:?}; the models are {}",
+                "unknown model {name:?}; expected one of: {}",
                 names.join(", ")
             ))
         })
@@ -119,7 +119,7 @@ impl Model {
         let takers = Model::all().filter(|model| model.takes(option));
         let takers: Vec<&str> = takers.map(Model::name).collect();
         Err(CommandError::Usage(format!(
-            "{option} goes with the model{} {}, but the history is checked as {}",
+            "{option} applies only to the model{} {}, but the history is checked as {}",
             if takers.len() == 1 { "" } else { "s" },
             join_with_and(&takers),
             self.name()
@@ -137,7 +137,7 @@ impl Model {
             || matches!(self, Model::Transactions(_)) && transactions_of(history).is_some();
         match history.operations.first() {
             Some(first) if !fits => Err(CommandError::Usage(format!(
-                "--model {} has none of this history's operations, such as `{}`; `perjury list models` describes the models",
+                "--model {} supports none of this history's operations, such as `{}`\nhint: see `perjury list models`",
                 self.name(),
                 sanitize(first.f.name(), 40)
             ))),

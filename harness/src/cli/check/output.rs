@@ -37,7 +37,7 @@ pub fn print_judgement(
         let ordered = !finding.linearizations.is_empty() || !judged.order.is_empty();
         if args.witness && finding.verdict == Verdict::Valid && !ordered {
             say!(
-                "no order to show: the check of {} needs none, or searching for one was too expensive",
+                "no witness order: checking {} needs none, or the search was too expensive",
                 finding.property
             );
         }

@@ -1,4 +1,4 @@
-//! The files that `check` writes: a run in a store, a report, and what a system for continuous integration shows.
+//! The files that `check` writes: a stored run, a report, and CI output.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The inputs of `check`: a history, a run of perjury, or one of Jepsen's or of etcd's tests.
+//! The inputs of `check`: a history file, or a run of Perjury, Jepsen or etcd's robustness tests.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -44,22 +44,22 @@ impl HistorySource {
             return Ok(HistorySource::Run(RunFolder::at(path)));
         }
         if let Some(name) = OF_JEPSEN.into_iter().find(|name| path.join(name).exists()) {
-            say!("{}: a run of Jepsen; {name} is taken", super::printable(path));
+            say!("{}: Jepsen run; reading {name}", super::printable(path));
             return Ok(HistorySource::Files(vec![path.join(name)]));
         }
         let clients = clients_of_etcd(path);
         if !clients.is_empty() {
             say!(
-                "{}: a run of etcd's robustness tests; the operations of {} clients are taken together",
+                "{}: etcd robustness test run; merging the operations of its clients ({})",
                 super::printable(path),
                 clients.len()
             );
             return Ok(HistorySource::Files(clients));
         }
         let why = if path.join("test.jepsen").exists() {
-            "only test.jepsen is there, which only Jepsen reads: let it write history.edn or history.txt"
+            "found only test.jepsen, which only Jepsen can read\nhint: have Jepsen write history.edn or history.txt"
         } else {
-            "this folder is no run: it has neither test.json nor history.edn"
+            "not a run directory: it has neither test.json nor history.edn"
         };
         Err(CommandError::Usage(format!("{}: {why}", path.display())))
     }

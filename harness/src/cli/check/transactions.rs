@@ -19,17 +19,16 @@ use super::memory::MemoryMonitor;
 use super::source::{ReadError, open_input, read};
 use crate::cli::CommandError;
 
-/// The check of a file of transactions.
+/// The options of `check` for transactional histories.
 #[derive(Debug, Args)]
 pub struct TransactionCheck {
-    /// Isolation level that the transactions must have. [default: strict-serializable; strong-session-serializable
-    /// for a history without real time]
+    /// Isolation level to check. Default: strict-serializable, or strong-session-serializable for a history without real time.
     #[arg(long, env = "PERJURY_ISOLATION", value_name = "LEVEL")]
     pub isolation: Option<String>,
     /// Allow negative balances (model bank).
     #[arg(long, env = "PERJURY_OVERDRAFTS")]
     pub overdrafts: bool,
-    /// Sum of all balances (model bank). [default: the sum that most reads saw]
+    /// Sum of all balances (model bank). Default: the sum that most reads saw.
     #[arg(
         long,
         env = "PERJURY_TOTAL",
@@ -201,7 +200,7 @@ impl TransactionOptions {
             },
             _ if self.is_named && model != model_of(all) => {
                 return Err(CommandError::Usage(format!(
-                    "--model {model} does not apply: these are transactions of the model {}",
+                    "--model {model} does not apply: these transactions belong to the model {}",
                     model_of(all)
                 )));
             }
@@ -275,8 +274,8 @@ impl TransactionOptions {
                 if snapshots.finding.verdict == Verdict::Invalid {
                     return snapshots;
                 }
-                let reason = "there is no long fork, but the history is not strictly serializable; --isolation LEVEL or \
-                              --model long-fork decides";
+                let reason = "there is no long fork, but the history is not strictly serializable; for a verdict, pass \
+                 --isolation LEVEL or --model long-fork";
                 TransactionResult::new(forks.model, mark_unknown(forks.finding, reason))
             }
             _ => strict,

@@ -1,4 +1,4 @@
-//! `hunt` and `matrix` for generals: as many agreements as are wanted, and which planted bugs they find.
+//! `hunt` and `matrix` for the Byzantine generals: runs many agreements and reports which mutants they detect.
 
 use std::io::Write;
 use std::time::Instant;
@@ -60,12 +60,12 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
 }
 
 const HEADS: [&str; 7] = [
-    "planted bug",
+    "mutant",
     "id",
     "found",
     "generals",
     "first finding",
-    "its rate",
+    "failure rate",
     "exhaustive cases failed",
 ];
 
@@ -80,17 +80,17 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
     let planted: Vec<&PlantedBug> = PLANTED.iter().filter(wanted).collect();
     if planted.is_empty() {
         return Err(CommandError::Usage(format!(
-            "{} has no such planted bug; see `perjury list mutants`",
+            "no mutant of {} matches\nhint: see `perjury list mutants`",
             protocol.name
         )));
     }
     let first = args.seed.unwrap_or_else(repeat::draw_seed);
     say!(
-        "{} planted bugs, {} campaigns each, seeds from {first}",
+        "mutants: {}, campaigns per mutant: {}, first seed: {first}",
         planted.len(),
         args.campaigns
     );
-    let _armed = InterruptGuard::new(|| say!("interrupted: the table ends here"))?;
+    let _armed = InterruptGuard::new(|| say!("interrupted: the table is incomplete"))?;
     let mut out = crate::cli::stdout::lock();
     if !args.json {
         writeln!(out, "{}", markdown_head(&HEADS))?;
@@ -112,7 +112,7 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
         out.flush()?;
         rows.push(row.cells());
     }
-    let note = format!("{missed} planted bugs were not found");
+    let note = format!("undetected mutants: {missed}");
     say!("{note}");
     write_page(args.page.as_deref(), &HEADS, rows, note)?;
     Ok(if accused {
@@ -206,7 +206,7 @@ impl GeneralsRow {
             format!("`{}`{}", self.name(), if core { " ★" } else { "" }),
             self.planted.map_or("", |planted| planted.info.id).to_owned(),
             format!("{} of {}", self.found, self.campaigns),
-            format!("{generals}, {traitors} of them traitors"),
+            format!("{generals} ({traitors} Byzantine)"),
             self.finding.clone(),
             format!(
                 "{:.2} %",

@@ -1,4 +1,4 @@
-//! `perjury test --system om|sm`: agreements of Byzantine generals, with traitors who try to prevent them.
+//! `perjury test --system om|sm`: Byzantine agreement with adversarial traitors.
 
 mod campaigns;
 
@@ -44,13 +44,13 @@ pub struct Protocol {
 pub const PROTOCOLS: [Protocol; 2] = [
     Protocol {
         name: "om",
-        about: "the Byzantine generals with oral messages, OM(m): m + 1 synchronous rounds, and traitors who lie",
-        promise: "agreement with fewer traitors than a third",
+        about: "Byzantine generals with oral messages, OM(m): m + 1 synchronous rounds",
+        promise: "agreement if fewer than a third are traitors",
         messages: MessageKind::Oral,
     },
     Protocol {
         name: "sm",
-        about: "the Byzantine generals with signed messages, SM(m): nobody can change what another one signed",
+        about: "Byzantine generals with signed messages, SM(m): signatures cannot be forged",
         promise: "agreement with any number of traitors",
         messages: MessageKind::Signed,
     },
@@ -61,26 +61,26 @@ pub const SETTINGS: [Setting; 4] = [
     Setting {
         name: "traitors",
         values: "1 to the number of nodes",
-        default: "as many as the nodes bear, 2 at most",
-        help: "the most traitors that there are, and that the protocol is set up to bear",
+        default: "as many as are tolerated, at most 2",
+        help: "the maximum number of traitors, which the protocol is configured to tolerate",
     },
     Setting {
         name: "strategy",
         values: "a strategy's name",
-        default: "all of them in turn",
-        help: "how traitors lie",
+        default: "each in turn",
+        help: "how traitors behave",
     },
     Setting {
         name: "vector",
         values: "on, off",
         default: "off",
-        help: "every general commands once, so that all learn the same vector: interactive consistency",
+        help: "each general is the commander once, and all must learn the same vector (interactive consistency)",
     },
     Setting {
         name: "agreements",
         values: "1 to 1000000000",
         default: "2000",
-        help: "how many agreements to try at least",
+        help: "the minimum number of agreements to run",
     },
 ];
 
@@ -107,7 +107,10 @@ pub fn test_command(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
         .filter(|option| of_clients.contains(option))
         .collect();
     if !ignored.is_empty() {
-        say!("ignored, since generals have no clients: {}", ignored.join(", "));
+        say!(
+            "ignored, because the generals have no clients: {}",
+            ignored.join(", ")
+        );
     }
     let first = args.seed.unwrap_or_else(repeat::draw_seed);
     for run in 0..args.runs {
@@ -135,7 +138,7 @@ fn campaign(
     let usage = |problem: String| CommandError::Usage(problem);
     if !test.target.traitors.is_empty() {
         return Err(usage(format!(
-            "{} tries every set of traitors, so --traitor does not apply: use --set traitors=N and --set strategy=NAME",
+            "--traitor does not apply: {} tries every set of traitors\nhint: use --set traitors=N and --set strategy=NAME",
             protocol.name
         )));
     }
@@ -163,7 +166,7 @@ fn campaign(
     let number = |name: &str, value: &str, most: u64| match value.parse::<u64>() {
         Ok(number) if (1..=most).contains(&number) => Ok(number),
         _ => Err(usage(format!(
-            "{name} is {value:?}: give a number from 1 to {most}"
+            "invalid value {value:?} for {name}; expected a number from 1 to {most}"
         ))),
     };
     let given = settings.remove("traitors");
@@ -178,7 +181,7 @@ fn campaign(
         ),
         _ => {
             return Err(usage(format!(
-                "{} knows messages and generals, no machines: the only nemesis is {TRAITORS}",
+                "{} models only generals and messages, so its only nemesis is {TRAITORS}",
                 protocol.name
             )));
         }
@@ -190,7 +193,11 @@ fn campaign(
     let vector = match settings.remove("vector") {
         None | Some("off") => false,
         Some("on") => true,
-        Some(value) => return Err(usage(format!("vector is {value:?}: give on or off"))),
+        Some(value) => {
+            return Err(usage(format!(
+                "invalid value {value:?} for vector; expected on or off"
+            )));
+        }
     };
     let agreements = match settings.remove("agreements") {
         Some(value) => number("agreements", value, 1_000_000_000)?,
@@ -199,7 +206,7 @@ fn campaign(
     if let Some(name) = settings.keys().next() {
         let names: Vec<&str> = SETTINGS.iter().map(|setting| setting.name).collect();
         return Err(usage(format!(
-            "{} has no setting {name:?}; it has: {}",
+            "{} has no setting {name:?}; expected one of: {}",
             protocol.name,
             names.join(", ")
         )));
@@ -216,7 +223,7 @@ fn campaign(
     };
     match campaign.too_few() {
         Some(why) if !test.target.exceeds_tolerance && campaign.mistake != Some(Mistake::GuardMissing) => {
-            Err(usage(format!("{why} (--unsafe tries it all the same)")))
+            Err(usage(format!("{why}\nhint: --unsafe runs the test anyway")))
         }
         _ => Ok((campaign, planted)),
     }
@@ -233,9 +240,7 @@ fn find_planted_bug(
         perjury_node::testing::choices::mutant_of(protocol.name, name, |of| format!("add --system {of}"))?;
     let planted = PLANTED.iter().find(|planted| planted.info.name == name);
     planted.map(Some).ok_or_else(|| {
-        CommandError::Usage(format!(
-            "there is no planted bug {name}; `perjury list mutants` has them"
-        ))
+        CommandError::Usage(format!("unknown mutant {name}\nhint: see `perjury list mutants`"))
     })
 }
 
@@ -249,7 +254,7 @@ fn parse_strategy(name: &str, protocol: &Protocol) -> Result<Strategy, CommandEr
         .map(|works| works.to_string())
         .collect();
     Err(CommandError::Usage(format!(
-        "traitors cannot follow {name} in {}; they can: {}",
+        "the strategy {name} is not available in {}; expected one of: {}",
         protocol.name,
         others.join(", ")
     )))
@@ -367,7 +372,7 @@ fn build_findings(tally: &AgreementTally) -> Vec<Finding> {
             Counterexample::sentence,
         );
         let method = broken.map_or_else(String::new, |broken| {
-            format!("broken in {} of {} agreements", broken.times, tally.agreements)
+            format!("violated in {} of {} agreements", broken.times, tally.agreements)
         });
         Finding::new(condition.name().to_owned(), verdict, sentence, method)
             .with_evidence(0, broken.map(build_witness).into_iter().collect())

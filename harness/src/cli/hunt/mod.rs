@@ -1,4 +1,4 @@
-//! `perjury hunt`: many seeds in simulation.
+//! `perjury hunt`: runs many seeds in deterministic simulation.
 
 mod shard;
 
@@ -129,16 +129,16 @@ fn report_campaign(
     let unreached = tally.unreached_marks(all.iter().copied());
     if !unreached.is_empty() {
         let unreached: Vec<&str> = unreached.into_iter().collect();
-        say!("never reached: {}", unreached.join(", "));
+        say!("coverage marks never reached: {}", unreached.join(", "));
     }
     if let Some((seed, trouble)) = &tally.first_trouble {
         say!(
-            "{} runs ended without a verdict; the first, seed {seed}: {trouble}",
+            "runs without a verdict: {}; the first is seed {seed}: {trouble}",
             tally.trouble
         );
     }
     if tally.undecided > 0 {
-        say!("in {} runs a property stayed unknown", tally.undecided);
+        say!("runs with an undecided property: {}", tally.undecided);
     }
     for (unit, median, limit) in tally.costs.worst_medians() {
         say!("up to {median:.2} {unit} in the median run; the budget is {limit}");
@@ -169,9 +169,12 @@ fn report_campaign(
     let took = format_line(tally, &all, elapsed);
     let overspent = tally.costs.overspent.join("\n");
     ci::add(&match tally.found.len() {
-        0 if !overspent.is_empty() => format!("### hunt: too much was spent\n\n{overspent}\n\n{took}\n"),
-        0 => format!("### hunt: nothing found\n\n{took}\n"),
-        found => format!("### hunt: {found} runs failed, {} kinds\n\n{took}\n", kinds.len()),
+        0 if !overspent.is_empty() => format!("### hunt: budget exceeded\n\n{overspent}\n\n{took}\n"),
+        0 => format!("### hunt: no violation found\n\n{took}\n"),
+        found => format!(
+            "### hunt: {found} failed (distinct failures: {})\n\n{took}\n",
+            kinds.len()
+        ),
     });
     let mut out = crate::cli::stdout::lock();
     if as_json {
@@ -183,12 +186,12 @@ fn report_campaign(
                 let (shape, runs) = (kind.shape.join(", "), kind.runs);
                 writeln!(out, "  needs: {shape} ({runs} of the failed runs)")?;
             }
-            writeln!(out, "  again: {}", kept.repeat_command)?;
+            writeln!(out, "  rerun: {}", kept.repeat_command)?;
             if let Some((id, folder)) = &kept.run {
                 let store = store.as_given();
                 writeln!(
                     out,
-                    "  smaller: {} {id}{store}",
+                    "  shrink: {} {id}{store}",
                     repeat::program_invocation("shrink")
                 )?;
                 writeln!(out, "  kept in {}", folder.display())?;
@@ -321,7 +324,7 @@ fn store_failure(drawn: &DrawArgs, store: &StoreArg, found: &FailedRun) -> Store
         }
         // What was found is told all the same.
         Err(why) => {
-            say!("cannot keep the run of seed {}: {why}", found.seed);
+            say!("cannot store the run of seed {}: {why}", found.seed);
             None
         }
     };

@@ -1,4 +1,4 @@
-//! A hunt in shards: each writes a line for every run, and `merge` counts the lines as one machine counts its runs.
+//! Sharded hunts. Each shard writes one line per run, and `merge` tallies the lines as a single machine would tally its runs.
 
 use std::collections::BTreeMap;
 
@@ -78,13 +78,10 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
         let (index, names) = files.entry(shard.number()).or_default();
         let run = names
             .decode(line)
-            .map_err(|error| refuse(format!("its marks are damaged: {error}")))?;
+            .map_err(|error| refuse(format!("its coverage marks are corrupt: {error}")))?;
         let expected = campaign.first_seed.wrapping_add(shard.global_index(*index));
         if run.seed != expected {
-            return Err(refuse(format!(
-                "it has seed {} where {expected} belongs",
-                run.seed
-            )));
+            return Err(refuse(format!("found seed {} instead of {expected}", run.seed)));
         }
         // A shard's first run is repeated too: that shows whether it was made by the same program.
         let keep = tally.count_run(&run);

@@ -1,4 +1,4 @@
-//! `perjury matrix`: plants every bug, runs the tests that should find it, and says which were found.
+//! `perjury matrix`: tests each mutant and reports which ones were detected.
 
 pub mod processes;
 pub mod simulation;
@@ -26,14 +26,14 @@ pub fn matrix_command(args: &MatrixArgs) -> Outcome {
         .collect();
     if mutants.is_empty() {
         let problem = format!(
-            "{} has no such planted bug; see `perjury list mutants`",
+            "no mutant of {} matches\nhint: see `perjury list mutants`",
             args.system
         );
         return Err(CommandError::Usage(problem));
     }
     let first = args.part.choose_seed(args.seed)?;
     say!(
-        "{} planted bugs, {} campaigns each, seeds from {first}",
+        "mutants: {}, campaigns per mutant: {}, first seed: {first}",
         mutants.len(),
         args.campaigns
     );

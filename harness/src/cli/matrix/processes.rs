@@ -1,4 +1,4 @@
-//! The matrix on real processes: each run is a process of its own, as a user would start it.
+//! The matrix on real processes. Each run is a separate `perjury` process, started as a user would start it.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, Read, Write};
@@ -67,7 +67,9 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
     let running = RunningTests::default();
     let told = running.clone();
     let armed = InterruptGuard::new(move || {
-        say!("interrupted: the runs heal, stop, and are judged by what there is; once more to end at once");
+        say!(
+            "interrupted: healing faults, stopping, and checking the histories so far; press Ctrl-C again to quit at once"
+        );
         told.interrupt();
     })?;
     std::thread::scope(|scope| {
@@ -207,7 +209,7 @@ fn run(
     let printed: PrintedRun = serde_json::from_str(&last).map_err(|error| failed(&error.to_string()))?;
     let verdict = printed
         .verdict
-        .ok_or_else(|| failed("the run came to no verdict"))?;
+        .ok_or_else(|| failed("the run ended without a verdict"))?;
     Ok(build_cell(&printed.test, &verdict))
 }
 
@@ -234,7 +236,7 @@ fn build_cell(test: &TestRecord, verdict: &VerdictRecord) -> MatrixCell {
         let at = Some(failure.at).filter(|at| *at > 0);
         (
             if failure.node.is_some() {
-                "node died"
+                "node crashed"
             } else {
                 "did not recover"
             }
@@ -255,7 +257,7 @@ fn build_cell(test: &TestRecord, verdict: &VerdictRecord) -> MatrixCell {
 }
 
 fn format_line(mutant: &MutantInfo, cell: &MatrixCell) -> String {
-    let found = cell.found.as_deref().unwrap_or("not found");
+    let found = cell.found.as_deref().unwrap_or("not detected");
     let when = cell
         .evidence_s
         .map_or(String::new(), |seconds| format!(" after {seconds:.1} s"));
@@ -267,11 +269,11 @@ fn format_line(mutant: &MutantInfo, cell: &MatrixCell) -> String {
 }
 
 const HEADS: [&str; 7] = [
-    "planted bug",
+    "mutant",
     "id",
     "difficulty",
     "found",
-    "evidence after",
+    "detected after",
     "reached",
     "differed",
 ];
@@ -294,7 +296,7 @@ fn print_rows(rows: &[MutantRow], json: bool, page: Option<&Path>) -> Result<(),
         .iter()
         .filter(|row| row.cells.iter().any(|cell| cell.found.is_some()))
         .count();
-    let summary = format!("{found} of {} planted bugs were found", rows.len());
+    let summary = format!("detected {found} of {} mutants", rows.len());
     say!("{summary}");
     write_page(page, &HEADS, rows.iter().map(row_cells).collect(), summary)
 }

@@ -19,7 +19,7 @@ use crate::cli::{CommandError, Outcome};
 
 /// Hunts in simulation, with invariants and without, and prints a table.
 pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantInfo], seed: u64) -> Outcome {
-    let _armed = InterruptGuard::new(|| say!("interrupted: waiting for the runs that are under way"))?;
+    let _armed = InterruptGuard::new(|| say!("interrupted: waiting for the runs in progress"))?;
     let mut writer = create_writer(args, shards::ShardKind::Matrix, mutants, seed)?;
     // Rows are dealt out across systems.
     let mut is_ours = (0..).map(|row| args.part.shard.is_none_or(|shard| shard.contains(row)));
@@ -117,10 +117,10 @@ fn processor_time() -> Duration {
 }
 
 const HEADS: [&str; 14] = [
-    "planted bug",
+    "mutant",
     "id",
     "found",
-    "first by",
+    "first detected by",
     "runs",
     "simulated s",
     "CPU s",
@@ -130,7 +130,7 @@ const HEADS: [&str; 14] = [
     "CPU s",
     "reached",
     "differed",
-    "by a schedule",
+    "by schedule",
 ];
 
 fn print_row(out: &mut impl Write, row: &MatrixRow, json: bool) -> std::io::Result<()> {
@@ -189,7 +189,7 @@ fn row_cells(row: &MatrixRow) -> Vec<String> {
             .map(|(_, property)| property.as_str())
             .collect();
         let what = if broken.is_empty() {
-            "nothing broken".to_owned()
+            "no violation".to_owned()
         } else {
             broken.join(", ")
         };
@@ -219,7 +219,7 @@ fn cost_cells(sightings: &[&FirstFailure]) -> [String; 3] {
 /// What the rows come to, the core set first.
 fn describe_summary(rows: &[&MatrixRow]) -> Vec<String> {
     let core: Vec<&MatrixRow> = rows.iter().copied().filter(|row| row.core).collect();
-    [("of the core set", core), ("in all", rows.to_vec())]
+    [("core set", core), ("total", rows.to_vec())]
         .into_iter()
         .filter(|(_, rows)| !rows.is_empty())
         .map(|(which, rows)| {
@@ -247,8 +247,8 @@ fn describe_summary(rows: &[&MatrixRow]) -> Vec<String> {
                 Some(ViolationKind::History),
             );
             format!(
-                "{which}: of {} planted bugs, chance found {} in at least {} of {campaigns} campaigns, {} of them within 10 \
-                 CPU seconds, and {} by the history alone; with the schedules {}, {} and {}",
+                "{which}: of {} mutants, random search detected {} in at least {} of {campaigns} campaigns, {} of them \
+                 within 10 CPU seconds, and {} from the history alone; including directed schedules: {}, {} and {}",
                 rows.len(),
                 found.0,
                 (9 * campaigns).div_ceil(10),
@@ -273,8 +273,8 @@ fn describe_acquittal(row: &MatrixRow) -> String {
     let hours = hunts().map(|hunted| hunted.spent.virtual_s).sum::<f64>() / 3_600.0;
     let accused = hunts().filter(|hunted| !hunted.sightings.is_empty()).count();
     let verdict = match accused {
-        0 => "never accused".to_owned(),
-        times => format!("ACCUSED in {times} hunts"),
+        0 => "no false positives".to_owned(),
+        times => format!("FALSE POSITIVES ({times} of the hunts)"),
     };
     format!(
         "correct {}: {verdict} in {runs} runs, {hours:.1} simulated hours",

@@ -1,4 +1,4 @@
-//! `perjury probe`: cuts a cluster in two while clients ask every node, and says whether it stayed consistent or available.
+//! `perjury probe`: partitions a cluster while clients query every node, and reports whether it stayed consistent or available.
 
 mod output;
 
@@ -26,55 +26,56 @@ use super::{CommandError, Outcome, environments, repeat, spec, systems};
 /// The options of `probe`.
 #[derive(Clone, Debug, Args)]
 pub struct ProbeArgs {
-    /// System under test: a name from `perjury list systems`, or the file that describes it. `all` for a table of all bundled
-    /// ones, with other settings that promise something else, and with planted bugs that have to show.
+    /// System name, path to a system file, or `all`. See `perjury list systems`. `all` prints a table of the bundled systems,
+    /// including settings with other guarantees and mutants that the probe must detect.
     #[arg(long, env = "PERJURY_SYSTEM", default_value = "raft")]
     pub system: String,
-    /// Environment that the nodes run in: sim for bundled systems and process for others, if not given. Latencies in
-    /// simulation are those of its network, not of this machine.
+    /// Where the nodes run. Default: sim for bundled systems, otherwise process. Latencies in simulation are those of the
+    /// simulated network, not of this machine.
     #[arg(long, env = "PERJURY_ENV", value_enum)]
     pub env: Option<EnvironmentArg>,
-    /// Number of nodes in the cluster; 5 if not given, or as many as a system's file says.
+    /// Number of nodes. Default: 5, or the number in the system file.
     #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(3..=15))]
     pub nodes: Option<u16>,
-    /// Cut every node off from all others, instead of leaving the leader in a minority.
+    /// Isolate every node from all others. By default, the partition leaves the leader in a minority.
     #[arg(long, env = "PERJURY_ISOLATE")]
     pub isolate: bool,
-    /// Call the system broken if a read misses a write that was acknowledged longer ago than this.
+    /// Maximum staleness of a read. It is a violation if a read misses a write that was acknowledged longer ago than this.
     #[arg(long, env = "PERJURY_MAX_STALENESS", value_parser = duration)]
     pub max_staleness: Option<Duration>,
-    /// Consistency model that the system is held to, instead of the one that it promises: linearizable, sequential, regular or eventual.
+    /// Consistency model to check. One of linearizable, sequential, regular or eventual. Default: the one that the system
+    /// declares.
     #[arg(long, env = "PERJURY_EXPECT", value_name = "MODEL")]
     pub expect: Option<Guarantee>,
-    /// Network between the nodes of a system that does not come with the program.
+    /// Network between an external system's nodes.
     #[arg(long, env = "PERJURY_NETWORK", value_enum, default_value = "auto")]
     pub network: NetworkArg,
-    /// Duration of each of the three phases: healthy, partitioned, healed. At least 2 s, and twice what the system needs to
-    /// fail over or recover.
+    /// Duration of each phase. The phases are healthy, partitioned and healed. Use at least 2s, and twice the time that the
+    /// system needs to fail over or recover.
     #[arg(long, env = "PERJURY_PHASE", default_value = "5s", value_parser = duration)]
     pub phase: Duration,
-    /// Number of clients at each node.
+    /// Number of clients per node.
     #[arg(long, env = "PERJURY_CLIENTS", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=50))]
     pub clients: u32,
-    /// Operations per second, of all clients together.
+    /// Total operations per second.
     #[arg(long, env = "PERJURY_RATE", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..))]
     pub rate: u32,
-    /// Setting of the system, as NAME=VALUE; may be repeated. `perjury list settings` names them.
+    /// Change a system setting. Can be repeated. See `perjury list settings`.
     #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
     pub settings: Vec<(String, String)>,
-    /// Planted bug to test with; `perjury list mutants` names them.
+    /// Enable a mutant (a deliberate bug). See `perjury list mutants`.
     #[arg(long, env = "PERJURY_MUTANT")]
     pub mutant: Option<String>,
-    /// Seed of all random choices; drawn and printed if not given.
+    /// Random seed. Default: chosen at random and printed.
     #[arg(long, short, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
-    /// Time limit for checking each history; what is undecided by then is unknown.
+    /// Time limit for checking a history. Properties that are still undecided are reported as unknown.
     #[arg(long, env = "PERJURY_CHECK_LIMIT", default_value = "60s", value_parser = duration)]
     pub check_limit: Duration,
-    /// Where runs are kept.
+    /// Where runs are stored.
     #[command(flatten)]
     pub store: StoreArg,
-    /// Print one JSON object per system, instead of text.
+    /// Print one JSON object per system.
     #[arg(long, env = "PERJURY_JSON")]
     pub json: bool,
 }
@@ -148,13 +149,14 @@ pub(super) struct ProbeRow {
 /// Probes one system, or all.
 pub fn probe_command(args: &ProbeArgs) -> Outcome {
     if !(SHORTEST_PHASE..=LONGEST_PHASE).contains(&args.phase) {
-        let why = "--phase is between 2s and 1h: in less time even a correct system may not recover";
+        let why =
+            "--phase must be between 2s and 1h; in a shorter phase, even a correct system may not recover";
         return Err(CommandError::Usage(why.to_owned()));
     }
     let seed = args.seed.unwrap_or_else(repeat::draw_seed);
     let all = args.system == ALL_SYSTEMS;
     if all && (args.mutant.is_some() || args.expect.is_some() || !args.settings.is_empty()) {
-        let why = "--mutant, --expect and --set need one system: name it with --system";
+        let why = "--mutant, --expect and --set need one system\nhint: select it with --system";
         return Err(CommandError::Usage(why.to_owned()));
     }
     let mut rows = Vec::new();
@@ -214,7 +216,7 @@ fn candidates(args: &ProbeArgs) -> Vec<ProbeArgs> {
     let mut candidates = Vec::new();
     for system in registry::SYSTEMS {
         if choose_workload(system).is_none() {
-            say!("skipping {}, which keeps no registers", system.name);
+            say!("skipping {}, which has no registers", system.name);
             continue;
         }
         let usual = ProbeArgs {
@@ -259,7 +261,7 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, CommandError> {
         evidence.history = perjury_workloads::probe::additions_as_writes(evidence.history);
     }
     let partition = find_partition(&evidence).ok_or_else(|| {
-        CommandError::Harness("the partition did not take hold, or was not mended".to_owned())
+        CommandError::Harness("the partition did not take effect, or was not healed".to_owned())
     })?;
     let options = CheckOptions {
         budget: perjury_engine::checks::budget_within(args.check_limit),
@@ -304,7 +306,7 @@ fn test_spec(args: &ProbeArgs, seed: u64) -> Result<TestSpec, CommandError> {
     let (env, nodes) = (args.env.unwrap_or(env), args.nodes.unwrap_or(nodes));
     if nodes < 3 {
         return Err(CommandError::Usage(format!(
-            "a probe needs a majority and a minority, so 3 nodes or more, and {} has {nodes}",
+            "a probe needs 3 nodes or more to form a majority and a minority, but {} has {nodes}",
             args.system
         )));
     }

@@ -29,7 +29,7 @@ impl ProbeRow {
             settings += &format!(", {} nodes", self.nodes);
         }
         if self.isolate {
-            settings += ", each alone";
+            settings += ", all isolated";
         }
         match &self.mutant {
             Some(mutant) => format!("{mutant}{settings}"),
@@ -93,7 +93,7 @@ fn describe_sessions(probed: &Probed) -> String {
 fn describe_agreement(probed: &Probed) -> String {
     match probed.fate.agreed_after_ns {
         None => "never".to_owned(),
-        Some(0) => "at once".to_owned(),
+        Some(0) => "immediately".to_owned(),
         Some(after) => format_time(after),
     }
 }
@@ -103,13 +103,13 @@ pub fn render_table(out: &mut impl Write, rows: &[ProbeRow]) -> std::io::Result<
     let heads = [
         "system",
         "is",
-        "larger side: reads, writes answered",
-        "smaller side: reads, writes answered",
-        "stale reads while cut",
+        "majority: reads, writes served",
+        "minority: reads, writes served",
+        "stale reads during partition",
         "acknowledged writes lost, overwritten by the other side",
-        "all agree after",
+        "converged after",
         "session guarantees",
-        "healthy: read, write",
+        "healthy latency: read, write",
     ];
     writeln!(out, "{}", markdown_head(&heads))?;
     for row in rows {
@@ -210,7 +210,7 @@ pub fn render_details(out: &mut impl Write, row: &ProbeRow) -> std::io::Result<(
     writeln!(out)?;
     write_sessions(out, probed)?;
     writeln!(out)?;
-    writeln!(out, "again: {}", row.command)?;
+    writeln!(out, "rerun: {}", row.command)?;
     writeln!(out, "kept in {}", row.folder.display())
 }
 
@@ -239,7 +239,11 @@ fn write_base(out: &mut impl Write, probed: &Probed) -> std::io::Result<()> {
             lag.versions.map(|most| most.to_string()).join(" ")
         ));
     }
-    writeln!(out, "basically available (answered): {}", shares.join(", "))?;
+    writeln!(
+        out,
+        "basically available (requests served): {}",
+        shares.join(", ")
+    )?;
     writeln!(
         out,
         "soft state (versions behind, over time): {}",
@@ -247,7 +251,7 @@ fn write_base(out: &mut impl Write, probed: &Probed) -> std::io::Result<()> {
     )?;
     writeln!(
         out,
-        "eventually consistent (all agree after the partition): {}",
+        "eventually consistent (convergence after healing): {}",
         describe_agreement(probed)
     )
 }
@@ -263,7 +267,7 @@ fn write_sessions(out: &mut impl Write, probed: &Probed) -> std::io::Result<()> 
             .collect();
         writeln!(
             out,
-            "{guarantee}: kept for {} of {all} sessions",
+            "{guarantee}: held in {} of {all} sessions",
             all - broken.len()
         )?;
         if let Some(story) = broken.first().filter(|_| !shown) {

@@ -1,4 +1,4 @@
-//! The figures of a test so far.
+//! Running statistics of a test.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

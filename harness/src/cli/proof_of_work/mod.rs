@@ -1,4 +1,4 @@
-//! `perjury proof-of-work`: how probable it is that a confirmed payment is undone.
+//! `perjury proof-of-work`: measures the probability that a confirmed payment is reversed.
 
 mod picture;
 
@@ -19,7 +19,7 @@ const MAX_DEVIATIONS: f64 = 5.0;
 /// The options of `proof-of-work`.
 #[derive(Debug, Args)]
 pub struct ProofOfWorkArgs {
-    /// The attacker's shares of all mining power, in percent, comma-separated.
+    /// Attacker's shares of mining power, in percent. Comma-separated.
     #[arg(
         long,
         env = "PERJURY_SHARES",
@@ -28,21 +28,21 @@ pub struct ProofOfWorkArgs {
         value_parser = clap::value_parser!(u8).range(1..=49)
     )]
     pub shares: Vec<u8>,
-    /// Number of payments that are attacked, for each share.
+    /// Number of attacked payments per share.
     #[arg(long, env = "PERJURY_RUNS", default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(100..=1_000_000_000))]
     pub runs: u32,
-    /// Measure again in a network in which a block takes so long to the other honest miners, in mean intervals between two
-    /// blocks.
+    /// Also measure with this block propagation delay. The delay applies between honest miners, in units of the mean block
+    /// interval.
     #[arg(long, env = "PERJURY_DELAY", value_name = "INTERVALS", default_value_t = 0.0, value_parser = parse_intervals)]
     pub delay: f64,
-    /// Measure again in a network that is parted in two halves for so long after the payment, in mean intervals between two
-    /// blocks.
+    /// Also measure with a partition of this length. The network splits in half after the payment, for this many mean block
+    /// intervals.
     #[arg(long, env = "PERJURY_PARTITION", value_name = "INTERVALS", default_value_t = 0.0, value_parser = parse_intervals)]
     pub partition: f64,
-    /// Seed from which everything is drawn; drawn itself if not given.
+    /// Random seed. Default: chosen at random.
     #[arg(long, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
-    /// File to draw the result to, as SVG.
+    /// Write an SVG chart to this file.
     #[arg(long, env = "PERJURY_PICTURE", value_name = "FILE")]
     pub picture: Option<PathBuf>,
     /// Print one JSON object.
@@ -53,7 +53,7 @@ pub struct ProofOfWorkArgs {
 fn parse_intervals(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(number) if (0.0..=1_000.0).contains(&number) => Ok(number),
-        _ => Err("a number from 0 to 1000 is needed".to_owned()),
+        _ => Err("expected a number from 0 to 1000".to_owned()),
     }
 }
 
@@ -93,7 +93,7 @@ impl Measurement {
 /// Measures and prints the table.
 pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
     let seed = args.seed.unwrap_or_else(repeat::draw_seed);
-    say!("seed {seed}, {} payments for each share", args.runs);
+    say!("seed {seed}, {} payments per share", args.runs);
     let network = Network {
         delay: args.delay,
         partition: args.partition,
@@ -144,9 +144,9 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
         write_table(&mut out, &all, &describe_disturbance(&network))?;
         writeln!(
             out,
-            "\nWithout disturbance, what was measured is at most {exact:.1} standard deviations away from the exact formula, \
-             and {nakamoto:.1} from Nakamoto's.\n\
-             With punctual honest blocks, which Nakamoto's formula assumes, it is at most {punctual:.1} away from that."
+            "\nWithout network faults, the measurements are within {exact:.1} standard deviations of the exact formula, \
+             and {nakamoto:.1} of Nakamoto's.\nWith honest blocks at fixed intervals, as Nakamoto's formula assumes, \
+             they are within {punctual:.1} of his."
         )?;
     }
     Ok(if exact.max(punctual) > MAX_DEVIATIONS {

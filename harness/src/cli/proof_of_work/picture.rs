@@ -1,4 +1,4 @@
-//! The chances as a picture: confirmations to the right, the chance upwards on a logarithmic scale, a line for each share.
+//! The SVG chart: double-spend probability (logarithmic) against confirmations, with one line per attacker share.
 
 use std::fmt::Write;
 
@@ -43,9 +43,8 @@ fn visible_points(chances: Chances) -> impl Iterator<Item = (f64, f64)> {
 /// The picture, as SVG.
 pub(super) fn draw(all: &[Measurement]) -> String {
     let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" \
-         aria-label=\"The chance that a payment is undone, by its confirmations and the attacker's share\">\n\
-         <style>{STYLE}</style>\n"
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" aria-label=\"Probability \
+         of a double spend, by confirmations and the attacker's share\">\n<style>{STYLE}</style>\n"
     );
     // Nothing can go wrong where a string is written to.
     let _ = draw_frame(&mut svg, all.iter().any(|measured| measured.disturbed.is_some()));
@@ -125,7 +124,7 @@ fn draw_frame(svg: &mut String, disturbed: bool) -> std::fmt::Result {
         )?;
         writeln!(
             svg,
-            "<text x=\"{}\" y=\"{y}\">measured in a disturbed network</text>",
+            "<text x=\"{}\" y=\"{y}\">measured with network faults</text>",
             LEFT + 290.0
         )?;
     }

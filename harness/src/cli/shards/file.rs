@@ -130,9 +130,9 @@ impl ShardWriter {
             return false;
         }
         let folder = self.path.parent().unwrap_or(&self.path).display().to_string();
-        say!("this shard's result: {}", self.path.display());
+        say!("shard result: {}", self.path.display());
         say!(
-            "once all are there: {} {}",
+            "when all shards have finished: {} {}",
             repeat::program_invocation("merge"),
             repeat::shell_quote(&folder)
         );
@@ -211,19 +211,19 @@ impl ShardReader {
         if first.contains('\0') {
             return Err(invalid_file(
                 path,
-                "not UTF-8 text; unpack it, or copy it again as the shard wrote it",
+                "not UTF-8 text\nhint: decompress the file, or copy it again unchanged",
             ));
         }
         let header: Header = serde_json::from_str(first.trim_start_matches('\u{feff}')).map_err(|error| {
             invalid_file(
                 path,
-                format!("not the result of a shard, which is a file named *{SUFFIX} in its store ({error})"),
+                format!("not a shard result ({error})\nhint: each shard writes a file named *{SUFFIX} to its store"),
             )
         })?;
         if header.perjury != VERSION {
             return Err(invalid_file(
                 path,
-                format!("written by version {}, and this is {VERSION}", header.perjury),
+                format!("written by version {}, but this is {VERSION}", header.perjury),
             ));
         }
         let position = lines.position;
@@ -273,6 +273,6 @@ impl ShardReader {
         self.remaining -= 1;
         self.batch
             .pop_front()
-            .ok_or_else(|| invalid_file(&self.path, "it changed while it was read"))
+            .ok_or_else(|| invalid_file(&self.path, "the file changed while it was being read"))
     }
 }

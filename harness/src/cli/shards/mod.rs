@@ -23,8 +23,8 @@ const TASK_NUMBERS: [(&str, u32); 2] = [("JOB_COMPLETION_INDEX", 1), ("SLURM_ARR
 /// The option `--shard`.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct ShardArg {
-    /// Part of the campaign to run, as 3/16; `perjury merge` joins the results. With auto/16 the number is that of the task
-    /// in a Kubernetes Indexed Job or a Slurm array. Needs --seed.
+    /// Run one shard of the campaign, such as 3/16. Requires --seed; `perjury merge` combines the results. With auto/16, the
+    /// shard number is the task index of a Kubernetes Indexed Job or a Slurm array.
     #[arg(long, env = "PERJURY_SHARD", value_name = "K/N", value_parser = parse_shard)]
     pub shard: Option<Shard>,
 }
@@ -34,7 +34,7 @@ impl ShardArg {
     pub fn choose_seed(self, given: Option<u64>) -> Result<u64, CommandError> {
         if given.is_none() && self.shard.is_some() {
             return Err(CommandError::Usage(
-                "--shard needs --seed, the same for every shard".to_owned(),
+                "--shard needs --seed\nhint: give every shard the same seed".to_owned(),
             ));
         }
         Ok(given.unwrap_or_else(repeat::draw_seed))
@@ -52,7 +52,7 @@ impl ShardArg {
 }
 
 fn parse_shard(text: &str) -> Result<Shard, String> {
-    let malformed = || "write it as 3/16, or as auto/16".to_owned();
+    let malformed = || "expected K/N or auto/N, such as 3/16".to_owned();
     let (number, count) = text.split_once('/').ok_or_else(malformed)?;
     let count = count.trim().parse().map_err(|_| malformed())?;
     if number.trim() != "auto" {
@@ -60,10 +60,7 @@ fn parse_shard(text: &str) -> Result<Shard, String> {
     }
     for (variable, offset) in TASK_NUMBERS {
         if let Ok(value) = std::env::var(variable) {
-            let task = value
-                .trim()
-                .parse::<u32>()
-                .map_err(|_| "it is no number".to_owned());
+            let task = value.trim().parse::<u32>().map_err(|_| "not a number".to_owned());
             return task
                 .and_then(|task| Shard::try_from((task.saturating_add(offset), count)))
                 .map_err(|problem| format!("{variable} is {value:?}: {problem}"));
@@ -71,7 +68,7 @@ fn parse_shard(text: &str) -> Result<Shard, String> {
     }
     let variables = TASK_NUMBERS.map(|(variable, _)| variable).join(" nor ");
     Err(format!(
-        "neither {variables} is set; give the number, as in 1/{count}"
+        "neither {variables} is set; give the shard number, as in 1/{count}"
     ))
 }
 
@@ -89,16 +86,16 @@ pub fn finish(writer: Option<ShardWriter>, report: &dyn Fn() -> Outcome) -> Outc
 /// The options of `merge`.
 #[derive(Debug, Args)]
 pub struct MergeArgs {
-    /// Files that the shards wrote, or folders to search for them; the store if not given.
+    /// Shard files, or directories to search. Default: the store.
     #[arg(value_name = "PATH")]
     pub paths: Vec<PathBuf>,
-    /// For a matrix, file to write the table to as a page, too.
+    /// Also write a matrix to this HTML file.
     #[arg(long, value_name = "FILE")]
     pub page: Option<PathBuf>,
-    /// Where failures are kept.
+    /// Where failed runs are stored.
     #[command(flatten)]
     pub store: StoreArg,
-    /// Print JSON, as `hunt --json` or `matrix --json` does.
+    /// Print JSON. The format is that of `hunt --json` or `matrix --json`.
     #[arg(long, env = "PERJURY_JSON")]
     pub json: bool,
 }

@@ -37,7 +37,8 @@ impl ShardSet {
                 && let Some(difference) = find_difference(&other.header, &reader.header)
             {
                 return Err(CommandError::Usage(format!(
-                    "{} and {} are of different campaigns ({difference}); name the folder or the files of one",
+                    "{} and {} belong to different campaigns ({difference})\n\
+                     hint: pass the directory or the files of one campaign",
                     other.path.display(),
                     file.display()
                 )));
@@ -54,7 +55,7 @@ impl ShardSet {
         let Some(header) = readers.values().next().map(|reader| reader.header.clone()) else {
             let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
             return Err(CommandError::Usage(format!(
-                "no results of shards in {}; `hunt --shard` and `matrix --shard` write *{SUFFIX} into their store",
+                "no shard results in {}\nhint: `hunt --shard` and `matrix --shard` write *{SUFFIX} to their store",
                 paths.join(", ")
             )));
         };
@@ -73,7 +74,7 @@ impl ShardSet {
     /// The options of the campaign.
     pub fn options<T: DeserializeOwned>(&self) -> Result<T, CommandError> {
         serde_json::from_str(&self.header.options.to_string()).map_err(|error| {
-            CommandError::Usage(format!("the options in the shards' files are damaged: {error}"))
+            CommandError::Usage(format!("the options in the shard files are corrupt: {error}"))
         })
     }
 
@@ -137,7 +138,7 @@ fn find_files(folder: &Path, files: &mut BTreeSet<PathBuf>) -> std::io::Result<(
 
 fn find_difference(one: &Header, other: &Header) -> Option<String> {
     if one.command != other.command {
-        return Some("other commands".to_owned());
+        return Some("different commands".to_owned());
     }
     if one.shard.count() != other.shard.count() {
         return Some(format!(

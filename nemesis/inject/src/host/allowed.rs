@@ -1,39 +1,43 @@
-//! The faults that this machine allows for programs that we did not write; each is tried out with one of our own.
+//! Detects which faults this machine can inject into external programs, by trying each on a helper process.
 
-/// Whether their wall clocks can be bent.
+/// Checks that the wall clocks of external programs can be skewed.
 ///
 /// # Errors
-/// Why not, and what would allow it.
+///
+/// Returns the reason if they cannot, with a fix if there is one.
 #[cfg(target_os = "linux")]
 pub fn clocks() -> Result<(), String> {
     super::clocks::try_out().map_err(|error| error.to_string())
 }
 
-/// Whether their disks can lose what was not fsynced.
+/// Checks that the unsynced writes of external programs can be discarded.
 ///
 /// # Errors
-/// Why not, and what would allow it.
+///
+/// Returns the reason if they cannot, with a fix if there is one.
 #[cfg(target_os = "linux")]
 pub fn disks() -> Result<(), String> {
     super::disk::try_out().map_err(|error| error.to_string())
 }
 
-/// Whether their wall clocks can be bent.
+/// Checks that the wall clocks of external programs can be skewed.
 ///
 /// # Errors
-/// Why not.
+///
+/// Returns the reason if they cannot, with a fix if there is one.
 #[cfg(not(target_os = "linux"))]
 pub fn clocks() -> Result<(), String> {
-    Err("the clocks of other programs can be bent on Linux only".to_owned())
+    Err("clock faults for external systems require Linux".to_owned())
 }
 
-/// Whether their disks can lose what was not fsynced.
+/// Checks that the unsynced writes of external programs can be discarded.
 ///
 /// # Errors
-/// Why not.
+///
+/// Returns the reason if they cannot, with a fix if there is one.
 #[cfg(not(target_os = "linux"))]
 pub fn disks() -> Result<(), String> {
-    Err("the disks of other programs can be broken on Linux only".to_owned())
+    Err("disk faults for external systems require Linux".to_owned())
 }
 
 /// Whether their system calls can be intercepted, to see `sync` and to keep timed waits right under clock skew.

@@ -1,4 +1,4 @@
-//! Short commands, such as a description's `init` and `ready`: run to their end, within a limit.
+//! Runs short commands, such as a system file's `init` and `ready`, with a timeout.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};

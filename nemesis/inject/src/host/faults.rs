@@ -1,4 +1,4 @@
-//! A keeper's faults besides killing: bend its wall clock, and break its disk.
+//! The supervisor's clock and disk faults.
 
 use std::io;
 use std::path::Path;
@@ -67,10 +67,11 @@ impl ClockOffset {
 }
 
 impl Faults {
-    /// Puts a disk that can be broken over the directory of the program that is started next.
+    /// Mounts a fault-injecting disk over the directory of the next program to start.
     ///
     /// # Errors
-    /// If this machine or this user cannot do it: why, and what would allow it.
+    ///
+    /// If this machine or user cannot mount it. The error suggests a fix.
     pub fn mount(&mut self, directory: &Path) -> io::Result<()> {
         self.disk = Some(Disk::mount(directory)?);
         Ok(())
@@ -95,7 +96,7 @@ impl Faults {
         }
     }
 
-    /// Carries an order out, and returns its report if it has one.
+    /// Executes an order, and returns its report if it has one.
     pub fn obey(&mut self, order: Order) -> Option<Report> {
         let result = match order {
             Order::WriteBack => {
@@ -126,7 +127,7 @@ impl Faults {
     }
 
     fn disk(&self) -> io::Result<Arc<Disk>> {
-        let none = || io::Error::other("it has an ordinary disk");
+        let none = || io::Error::other("its disk was not set up for fault injection");
         self.disk.clone().ok_or_else(none)
     }
 
@@ -154,7 +155,7 @@ impl Faults {
         Ok(count)
     }
 
-    /// Does what it is time to do.
+    /// Performs the work that is due.
     pub fn tick(&mut self) {
         let (Some(bend), Some(clocks)) = (&mut self.bend, &mut self.clocks) else {
             return;
@@ -175,7 +176,7 @@ impl Faults {
         bend.shown_ms = wanted;
     }
 
-    /// How long there is nothing to do, if it is less than this.
+    /// The time until more work is due, capped at `most`.
     pub fn wait(&self, most: Duration) -> Duration {
         let Some((bend, every)) = self
             .bend

@@ -1,5 +1,5 @@
-//! The network interfaces of the namespace that this thread is in. No `ip` does this: whoever is not root loses the
-//! rights that a new user namespace gives with every program that is started.
+//! Configures network interfaces in the current thread's namespace. It does not run `ip`, because an unprivileged process loses
+//! its capabilities in a new user namespace when it executes a program.
 #![allow(unsafe_code)]
 
 use std::fs::{File, OpenOptions};
@@ -11,7 +11,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use nix::libc;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 
-/// Makes an interface, and a file that holds its other end: what is read there was sent, what is written is received.
+/// Creates a TUN interface. Reading the returned file yields outgoing packets, and writing it injects incoming ones.
 pub fn tun(name: &str) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).custom_flags(libc::O_NONBLOCK);

@@ -1,8 +1,8 @@
-//! The keeper: the parent of a program that we did not write, and of all that the program starts.
+//! The supervisor (`keeper`): the parent process of an external program and all its descendants.
 //!
-//! On Linux orphans become its children, so that a daemon that left its parent, its session and its environment behind
-//! is still known as this program's. When its standard input ends, because the control node wants it or is gone, it
-//! kills them all, frozen ones too, and ends. Until then it carries out the [`Order`]s that come there.
+//! On Linux it adopts orphans, so a daemon is still tracked after it has left its parent, session and environment. It executes
+//! the [`Order`]s on its standard input. When that input closes, because the control node closed it or died, it kills all
+//! descendants, including paused ones, and exits.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -38,7 +38,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long killed processes are waited for.
 const KILL_LIMIT: Duration = Duration::from_secs(5);
 
-/// An order to a keeper: one line of JSON on its standard input.
+/// A command for the supervisor: one line of JSON on its standard input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case")]
 pub enum Order {
@@ -76,7 +76,7 @@ pub enum Tail {
 pub struct LostWrites {
     /// How many files had changed since they were fsynced.
     pub files: u64,
-    /// How many bytes had.
+    /// The number of unsynced bytes.
     pub bytes: u64,
     /// The files that lost the most bytes, by their paths in the data directory.
     pub largest: Vec<(String, u64)>,
@@ -130,7 +130,7 @@ impl fmt::Display for LostWrites {
     }
 }
 
-/// A keeper's report: one line of JSON on its standard output.
+/// A supervisor's report: one line of JSON on its standard output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Report {
@@ -173,23 +173,24 @@ impl fmt::Display for Report {
 }
 
 impl Report {
-    /// Whether the program does not run any more, or never did.
+    /// Whether the program has exited or never started.
     pub fn is_end(&self) -> bool {
         matches!(self, Report::NotStarted(_) | Report::Ended { .. })
     }
 
-    /// Reads a line of a keeper.
+    /// Parses a line of the supervisor's output.
     pub fn parse(line: &str) -> Option<Self> {
         serde_json::from_str(line).ok()
     }
 }
 
-/// A command that runs a keeper; the program to keep and its arguments are to be added as arguments. What the program
-/// prints goes to the command's standard error. `this` is the file of this program; none for what is running. `disk` is
-/// the program's directory if its disk is to be broken.
+/// Builds the command that runs a supervisor; the caller appends the supervised program and its arguments. The program's output
+/// goes to the command's standard error. `this` is Perjury's executable, by default the running one. `disk` is the program's
+/// data directory, if it needs disk faults.
 ///
 /// # Errors
-/// If nobody knows which program is running.
+///
+/// If the path of the running executable is unknown.
 pub fn command(this: Option<&Path>, disk: Option<&Path>) -> io::Result<Command> {
     let mut command = spawn::this_program(this)?;
     command
@@ -202,10 +203,10 @@ pub fn command(this: Option<&Path>, disk: Option<&Path>) -> io::Result<Command> 
     Ok(command)
 }
 
-/// A receiver of a keeper's reports.
+/// A callback for a supervisor's reports.
 pub type OnReport = Box<dyn Fn(Report) + Send>;
 
-/// The control node's end: a program and all that it started. Dropping it kills them.
+/// The control node's handle to a program and its descendants. Dropping it kills them.
 #[derive(Debug)]
 pub struct KeeperHandle {
     keeper: Child,
@@ -213,19 +214,19 @@ pub struct KeeperHandle {
 }
 
 impl KeeperHandle {
-    /// Takes over a keeper's process, which has to survive this one (see [`Net::spawn`](crate::net::Net::spawn)).
+    /// Takes over a supervisor process, which must outlive this one (see [`Net::spawn`](crate::net::Net::spawn)).
     pub fn new(mut keeper: Child) -> Self {
         // `Child::wait` would close it, and that ends the program.
         let input = keeper.stdin.take();
         KeeperHandle { keeper, input }
     }
 
-    /// The keeper's own process.
+    /// The supervisor's process ID.
     pub fn id(&self) -> u32 {
         self.keeper.id()
     }
 
-    /// Where the keeper's [`Report`]s come from; it can be had once.
+    /// Takes the stream of [`Report`]s. Only the first call returns it.
     pub fn reports(&mut self) -> Option<ChildStdout> {
         self.keeper.stdout.take()
     }
@@ -243,7 +244,7 @@ impl KeeperHandle {
         std::thread::spawn(move || reports.for_each(on_report));
     }
 
-    /// Kills them all, and waits until they are gone.
+    /// Kills the program and its descendants, and waits for them to exit.
     pub fn kill(&mut self) {
         drop(self.input.take());
         // It ends at once.
@@ -278,7 +279,7 @@ impl Drop for KeeperHandle {
     }
 }
 
-/// Runs a keeper: `keeper [--disk DIRECTORY] [--steady-clock] PROGRAM ARGUMENTS…`.
+/// Runs a supervisor: `keeper [--disk DIRECTORY] [--steady-clock] PROGRAM ARGUMENTS…`.
 pub fn main(arguments: impl Iterator<Item = OsString>) -> ExitCode {
     match run_keeper(arguments) {
         Ok(()) => ExitCode::SUCCESS,
@@ -421,14 +422,13 @@ struct Faults;
 #[cfg(not(target_os = "linux"))]
 impl Faults {
     fn mount(&mut self, _: &Path) -> io::Result<()> {
-        Err(io::Error::other("disks can be broken on Linux only"))
+        Err(io::Error::other("disk faults for external systems require Linux"))
     }
 
     fn intercept_system_calls(&mut self, _: bool) {}
 
     fn obey(&mut self, order: Order) -> Option<Report> {
-        (order != Order::WriteBack)
-            .then(|| Report::NotDone("clocks and disks can be broken on Linux only".to_owned()))
+        (order != Order::WriteBack).then(|| Report::NotDone("clock and disk faults require Linux".to_owned()))
     }
 
     fn tick(&mut self) {}

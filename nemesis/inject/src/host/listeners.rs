@@ -1,4 +1,4 @@
-//! Where programs really listen, whatever they were told.
+//! Finds the addresses on which a program actually listens.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -8,7 +8,7 @@ use crate::host::processes;
 /// The state of a listening socket in `/proc/net/tcp`.
 const LISTENS: &str = "0A";
 
-/// The addresses at which the descendants of a process listen; nothing where the system does not tell.
+/// The addresses on which a process's descendants listen. Empty if the operating system does not report them.
 pub fn of(keeper: u32) -> Vec<String> {
     let mut found = BTreeSet::new();
     for process in processes::list_descendants(keeper).unwrap_or_default() {

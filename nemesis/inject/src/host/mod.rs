@@ -1,4 +1,4 @@
-//! Processes on this machine: how they are started, and why none of them outlives the control node.
+//! Starts and supervises local processes, and ensures that none outlives the control node.
 
 pub mod allowed;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -32,7 +32,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A program under a keeper, here or on another host. Dropping it kills the program and all that it started.
+/// A supervised program, local or remote. Dropping it kills the program and its descendants.
 pub trait Supervised: std::fmt::Debug + Send {
     /// Gives the keeper an order; the result is among its reports.
     fn send_order(&mut self, order: keeper::Order) -> io::Result<()>;

@@ -1,15 +1,16 @@
-//! Namespaces for those who are not root.
+//! Creates namespaces without root privileges.
 
 use std::fs;
 use std::io;
 
 use nix::sched::{CloneFlags, unshare};
 
-/// Puts this process, which may have one thread only, into new namespaces of these kinds; says whether that took a user
-/// namespace. Whoever may not make them may do so in a user namespace of their own, unless the system forbids that too.
+/// Moves this process, which must be single-threaded, into new namespaces of these kinds. Without the privilege to do so, it
+/// first creates a user namespace. Returns whether that was needed.
 ///
 /// # Errors
-/// Why not, and what would allow it.
+///
+/// If the system forbids both. The error suggests a fix.
 pub fn enter(kinds: CloneFlags) -> io::Result<bool> {
     // Root needs no user namespace, and keeps its rights to other users' files without one.
     if unshare(kinds).is_ok() {
@@ -17,8 +18,8 @@ pub fn enter(kinds: CloneFlags) -> io::Result<bool> {
     }
     own_user(kinds).map(|()| true).map_err(|error| {
         io::Error::other(format!(
-            "this user may not make namespaces ({error}): on Ubuntu `sudo sysctl -w \
-             kernel.apparmor_restrict_unprivileged_userns=0` allows it, in Docker `--security-opt seccomp=unconfined`"
+            "this user cannot create namespaces ({error}); on Ubuntu run `sudo sysctl -w \
+             kernel.apparmor_restrict_unprivileged_userns=0`, in Docker pass `--security-opt seccomp=unconfined`"
         ))
     })
 }

@@ -1,4 +1,4 @@
-//! Looking at processes: who started whom, and who holds which sockets.
+//! Inspects processes: their ancestry and their sockets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,8 +12,8 @@ use nix::unistd::Pid;
 /// More descriptors than this no run needs (and some systems refuse to grant "all").
 const MAX_DESCRIPTORS: u64 = 1 << 16;
 
-/// Asks for as many descriptors as this user may have, for this process and those that it starts: every client may have a
-/// connection to every node, and a keeper holds every file of the disk that it serves.
+/// Raises the file descriptor limit of this process and its children to the maximum. Every client may connect to every node,
+/// and a supervisor holds every file of its disk open.
 pub fn raise_descriptor_limit() {
     if let Ok((_, most)) = getrlimit(Resource::RLIMIT_NOFILE) {
         // If it is not granted, connections beyond the limit fail, and say so.
@@ -21,10 +21,11 @@ pub fn raise_descriptor_limit() {
     }
 }
 
-/// The parent of every process that there is.
+/// The parent of every process.
 ///
 /// # Errors
-/// If neither `/proc` nor `ps` tells.
+///
+/// If both `/proc` and `ps` fail.
 pub fn read_parents() -> io::Result<BTreeMap<u32, u32>> {
     if !cfg!(target_os = "linux") {
         let ps = Command::new("ps")
@@ -67,7 +68,7 @@ fn parse_parent(stat: &str) -> Option<u32> {
     rest.split_ascii_whitespace().nth(1)?.parse().ok()
 }
 
-/// All that descend from a process.
+/// The descendants of a process.
 ///
 /// # Errors
 /// See [`read_parents`].
@@ -83,7 +84,7 @@ pub fn list_descendants(process: u32) -> io::Result<BTreeSet<u32>> {
     Ok(parents.keys().copied().filter(descends).collect())
 }
 
-/// Sends a signal to all that descend from a process, those included that are born meanwhile, and says how many got it.
+/// Sends a signal to all descendants of a process, including those started meanwhile, and returns their number.
 ///
 /// # Errors
 /// See [`read_parents`].
@@ -102,10 +103,11 @@ pub fn signal_descendants(process: u32, signal: Signal) -> io::Result<usize> {
     }
 }
 
-/// The sockets that a process holds, by the kernel's numbers.
+/// The inodes of a process's sockets.
 ///
 /// # Errors
-/// If the process has ended, or this user may not look at it.
+///
+/// If the process has exited, or this user may not inspect it.
 pub fn list_sockets(process: u32) -> io::Result<impl Iterator<Item = u32>> {
     let entries = fs::read_dir(format!("/proc/{process}/fd"))?;
     Ok(entries.flatten().filter_map(|entry| {

@@ -1,6 +1,6 @@
 //! Intercepts selected system calls of a node's processes, by seccomp user notification (`seccomp_unotify(2)`).
 //!
-//! This is no sandbox. It lets the keeper see calls that neither FUSE nor the vDSO sees; all other calls run as usual.
+//! This is not a sandbox. It lets the supervisor see calls that neither FUSE nor the vDSO sees; all other calls run as usual.
 #![allow(unsafe_code)]
 
 use std::io;
@@ -141,7 +141,7 @@ impl Listener {
         })
     }
 
-    /// Lets the thread go on. This does nothing if a signal has interrupted the call.
+    /// Resumes the thread. This does nothing if a signal has interrupted the call.
     pub fn reply(&self, call: &Call, reply: Reply) {
         let (error, flags) = match reply {
             Reply::Continue => (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),

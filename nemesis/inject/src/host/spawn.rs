@@ -1,4 +1,4 @@
-//! Starting processes, always from one thread that lives as long as the program.
+//! Spawns all processes from one thread that lives as long as the program.
 //!
 //! On Linux a child can ask to be killed when its parent dies, but "parent" is the *thread* that started it: a child
 //! started from a thread that ends is killed in the middle of a run.
@@ -39,7 +39,7 @@ pub fn spawn_survivor(mut command: Command) -> io::Result<Child> {
     use std::os::unix::process::CommandExt as _;
 
     command.process_group(0);
-    let gone = || io::Error::other("the thread that starts processes is gone");
+    let gone = || io::Error::other("the thread that spawns processes has exited");
     let orders = SPAWNER.as_ref().ok_or_else(gone)?;
     let (reply, answer) = mpsc::channel();
     orders.send((command, reply)).map_err(|_| gone())?;

@@ -1,7 +1,7 @@
 //! Waits until a wall-clock deadline, while the wall clock is skewed.
 //!
 //! `pthread_cond_timedwait` and its relatives take a deadline that the program computed from its skewed clock, and the kernel
-//! would compare it with the real one. So the keeper holds these calls and ends them by the skewed clock.
+//! would compare it with the real one. So the supervisor holds these calls and ends them by the skewed clock.
 //!
 //! A held thread is not in the kernel's wait queue and misses `FUTEX_WAKE`. It is released when the futex word changes, and at
 //! intervals in case the word has changed back. That is a spurious wake-up, which futex(2) requires callers to tolerate.
@@ -39,7 +39,7 @@ pub fn rules() -> Vec<Rule> {
     futex.into_iter().chain([sleep]).collect()
 }
 
-/// A call that the keeper holds.
+/// A call that the supervisor holds.
 #[derive(Debug)]
 pub struct TimedWait {
     pub call: Call,

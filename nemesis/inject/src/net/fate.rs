@@ -1,4 +1,4 @@
-//! The fate of one packet under the faults of its link.
+//! Decides how a link's faults affect one packet.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -24,9 +24,9 @@ const LONGEST_DELAY_MEANS: f64 = 20.0;
 pub struct PacketFate {
     /// Whether it is dropped.
     pub dropped: bool,
-    /// How long it is held back. It keeps its place among the packets of the link.
+    /// Its delay. It keeps its position among the link's packets.
     pub delay: Duration,
-    /// How long it is held back besides, while others pass.
+    /// An additional delay, during which later packets may pass it.
     pub overtaken: Duration,
     /// How many copies of it arrive.
     pub copies: u32,
@@ -36,8 +36,8 @@ fn bump(count: &AtomicU64) {
     count.fetch_add(1, Ordering::Relaxed);
 }
 
-/// Draws a packet's fate and counts what is done to it. Every fault draws the same number of times for every
-/// packet, so that the fate of one packet does not shift the fates of all that follow.
+/// Randomly decides what happens to a packet, and updates the counters. Each fault consumes a fixed number of random values per
+/// packet, so the outcome for one packet does not affect later ones.
 pub fn draw_fate(faults: &[ActiveFault], rng: &mut ChaCha8Rng) -> PacketFate {
     let mut fate = PacketFate {
         copies: 1,

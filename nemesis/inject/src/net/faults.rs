@@ -1,4 +1,4 @@
-//! The faults of directed links, and what they did.
+//! The faults of directed links, and counts of the packets they affected.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -8,27 +8,27 @@ use perjury_nemesis::{Link, Node};
 
 use super::LinkFault;
 
-/// The packets of a link that a fault has hit.
+/// Counts of the packets that a fault affected on a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Hits {
     /// Dropped.
     pub dropped: u64,
-    /// Held back.
+    /// Delayed.
     pub delayed: u64,
-    /// Sent twice.
+    /// Duplicated.
     pub duplicated: u64,
-    /// Overtaken by later ones.
+    /// Reordered.
     pub reordered: u64,
 }
 
 impl Hits {
-    /// How many packets were mistreated, a packet counted once for each thing that was done to it.
+    /// The sum of all counts. A packet counts once per effect.
     pub fn total(&self) -> u64 {
         self.dropped + self.delayed + self.duplicated + self.reordered
     }
 }
 
-/// The same, while it is counted. One thread adds; another reads when it is over.
+/// The live counters behind [`Hits`]. One thread increments them, and another reads them afterwards.
 #[derive(Debug, Default)]
 pub struct HitCounters {
     /// See [`Hits::dropped`].
@@ -64,7 +64,7 @@ pub struct ActiveFault {
     pub counts: Arc<HitCounters>,
 }
 
-/// Something was stopped by these faults: counts it for those that cut.
+/// Counts a blocked transmission for each of these faults that cuts the link.
 pub fn count_stopped(faults: &[ActiveFault]) {
     for fault in faults.iter().filter(|fault| fault.fault == LinkFault::Cut) {
         fault.counts.dropped.fetch_add(1, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! Loopback as it is: every port is where it is, and no link can be cut.
+//! Plain loopback: direct connections and no network faults.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io;
@@ -61,10 +61,7 @@ impl Net for LoopbackNet {
     }
 
     fn unsupported_reason(&self, _: LinkFault) -> Option<String> {
-        Some(
-            "the nodes talk to each other directly on loopback, so no link between them can be cut"
-                .to_owned(),
-        )
+        Some("the nodes connect directly over loopback, so their links cannot be cut".to_owned())
     }
 }
 

@@ -1,4 +1,4 @@
-//! The network between nodes that we did not write: where each port is reached, and how links are cut.
+//! The network between external nodes: port addresses and link faults.
 //!
 //! A port has up to three addresses, so that links between nodes can be cut while clients still reach every node.
 
@@ -26,17 +26,17 @@ pub use loopback::LoopbackNet;
 #[cfg(target_os = "linux")]
 pub use {namespaces::Namespaces, proxies::Proxies};
 
-/// The clients' side of the network: whoever runs there is no node, and is never cut off.
+/// The clients' side of the network, which is never partitioned.
 pub const CLIENTS: Node = Node(0);
 
-/// Where a port of a node is.
+/// The addresses of a node's port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Address {
     /// Where the node has to listen.
     pub listen: SocketAddrV4,
-    /// Where the other nodes reach it, and what it has to announce.
+    /// The address that the node must advertise, at which other nodes reach it.
     pub announced: SocketAddrV4,
-    /// Where clients reach it, whatever is cut between nodes.
+    /// The address for clients, which faults do not affect.
     pub direct: SocketAddrV4,
 }
 
@@ -50,20 +50,20 @@ pub enum LinkFault {
 }
 
 impl LinkFault {
-    /// The reason why proxies cannot do it, if they cannot.
+    /// The reason why proxies cannot inject this fault, if any.
     pub fn refusal_by_proxies(self) -> Option<String> {
         let LinkFault::Packets(packets) = self else {
             return None;
         };
         (packets.loss_percent + packets.duplicate_percent + packets.reorder_percent > 0).then(|| {
-            "nodes talk through proxies here, which see streams, not packets: data can be late, but not lost, doubled \
-             or overtaken"
+            "the nodes connect through proxies, which see streams, not packets: data can be delayed, but not lost, \
+             duplicated or reordered"
                 .to_owned()
         })
     }
 }
 
-/// A network of nodes. Dropping it heals and removes whatever it made.
+/// A network of nodes. Dropping it heals all faults and releases its resources.
 pub trait Net: Send {
     /// The name, for a person: `loopback`, `proxies`, `namespaces`.
     fn name(&self) -> &'static str;
@@ -118,7 +118,7 @@ pub enum NetworkKind {
 }
 
 impl NetworkKind {
-    /// All, the best first.
+    /// All kinds, in order of preference.
     pub const ALL: [NetworkKind; 3] = [
         NetworkKind::Namespaces,
         NetworkKind::Proxies,
@@ -134,16 +134,17 @@ impl NetworkKind {
         }
     }
 
-    /// The one of this name.
+    /// Looks up a kind by name.
     pub fn find_by_name(name: &str) -> Option<NetworkKind> {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 }
 
-/// Starts a network for this many nodes; `seed` decides what becomes of packets on links with faults.
+/// Starts a network of `nodes` nodes. `seed` determines how faults affect packets.
 ///
 /// # Errors
-/// If this machine does not allow it: why, and what would.
+///
+/// If this machine or user does not support it. The error suggests a fix.
 pub fn start(kind: NetworkKind, nodes: u16, seed: u64) -> io::Result<Box<dyn Net>> {
     match kind {
         NetworkKind::Loopback => Ok(Box::new(LoopbackNet::default())),
@@ -154,21 +155,22 @@ pub fn start(kind: NetworkKind, nodes: u16, seed: u64) -> io::Result<Box<dyn Net
         #[cfg(not(target_os = "linux"))]
         NetworkKind::Namespaces | NetworkKind::Proxies => {
             let _ = (nodes, seed);
-            Err(io::Error::other("links between nodes can be cut on Linux only"))
+            Err(io::Error::other("network faults require Linux"))
         }
     }
 }
 
-/// The best network that this machine allows, and why it is not a better one, if it is not the best there is.
+/// Starts the best available network. If that is a fallback, also returns the reason.
 ///
 /// # Errors
-/// If links between nodes cannot be broken here at all.
+///
+/// If this machine supports no network faults.
 pub fn best_available(nodes: u16, seed: u64) -> io::Result<(Box<dyn Net>, Option<String>)> {
     match start(NetworkKind::Namespaces, nodes, seed) {
         Ok(net) => Ok((net, None)),
         Err(why) => {
             let net = start(NetworkKind::Proxies, nodes, seed)?;
-            let why = format!("links between nodes are proxies here, since {why}");
+            let why = format!("using proxies between the nodes, because {why}");
             Ok((net, Some(why)))
         }
     }

@@ -1,4 +1,4 @@
-//! The agent: this program on another host, where it starts, breaks and ends one node for the control node.
+//! The agent: this program on a remote host, where it starts and stops one node and injects its faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -28,7 +28,7 @@ use crate::net::{Net, Proxies, ports};
 /// How often logs are sent and the lease is looked at.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Runs an agent. With an argument it only greets, which tells its version.
+/// Runs an agent. With an argument, it only prints the greeting, which contains its version.
 pub fn main(mut arguments: impl Iterator<Item = OsString>) -> ExitCode {
     let greeted = writeln!(io::stdout(), "{GREETING}");
     match greeted.and_then(|()| arguments.next().map_or_else(serve, |_| Ok(()))) {
@@ -147,7 +147,7 @@ impl Agent {
             AgentRequest::Describe => return Ok(json!([self.folder.to_string_lossy(), own_addresses()])),
             AgentRequest::Listen(address) => {
                 let port = ports::free_port(is_free)?;
-                let refused = |error| io::Error::other(format!("cannot listen at {address} ({error})"));
+                let refused = |error| io::Error::other(format!("cannot listen on {address} ({error})"));
                 self.listener = Some(TcpListener::bind((address, port)).map_err(refused)?);
                 return Ok(port.into());
             }

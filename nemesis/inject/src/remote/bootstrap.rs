@@ -165,7 +165,7 @@ fn shake_hands(
         return Ok(input);
     };
     if !machine.starts_with("Linux") {
-        return Err(format!("it is {machine}, and hosts have to run Linux"));
+        return Err(format!("it is {machine}, but hosts must run Linux"));
     }
     let install = format!("install perjury {} there", env!("CARGO_PKG_VERSION"));
     if !cfg!(target_os = "linux") || !machine.ends_with(std::env::consts::ARCH) {
@@ -181,7 +181,7 @@ fn shake_hands(
         .join()
         .ok()
         .and_then(Result::ok)
-        .ok_or_else(|| failed("the upload broke off"))
+        .ok_or_else(|| failed("the upload was interrupted"))
 }
 
 /// Waits for the next line of the script or the agent; login scripts may print others.

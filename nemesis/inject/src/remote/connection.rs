@@ -77,7 +77,7 @@ fn dispatch_events(lines: &Receiver<String>, receivers: &Mutex<Receivers>) -> St
             Ok(line) if line.is_empty() => {}
             Ok(line) => match serde_json::from_str(&line) {
                 Ok((id, event)) => drop(lock(receivers).deliver(id, event)),
-                Err(error) => return format!("a message of its agent cannot be read ({error})"),
+                Err(error) => return format!("cannot parse a message from its agent ({error})"),
             },
             Err(RecvTimeoutError::Timeout) => return format!("no heartbeat for {} s", LEASE.as_secs()),
             Err(RecvTimeoutError::Disconnected) => return "the connection ended".to_owned(),

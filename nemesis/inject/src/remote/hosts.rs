@@ -1,8 +1,8 @@
-//! The hosts of a cluster as its network.
+//! The network of a cluster on remote hosts.
 //!
-//! Nodes listen at their hosts' real addresses, where clients reach them. Where links are to be broken, nodes know each other
-//! by loopback addresses, at which each host's agent forwards to the real ones. So a connection is mistreated on the host that
-//! opened it, and both ends of a link are told of its faults.
+//! Nodes listen on their hosts' real addresses, where clients reach them. For network faults, nodes address each other by
+//! loopback addresses, which each host's agent forwards to the real ones. Faults are therefore applied on the host that opened
+//! a connection, and both ends of a link are notified of its faults.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -67,7 +67,7 @@ impl Hosts {
         for (target, connection) in targets.iter().zip(&connections) {
             addresses.push(choose_address(target, connection, &addresses).map_err(|problem| {
                 io::Error::other(format!(
-                    "{problem}; `addresses` in the description says where each node listens"
+                    "{problem}; set each node's address with `addresses` in the system file"
                 ))
             })?);
         }
@@ -111,18 +111,20 @@ impl Hosts {
             })
     }
 
-    /// Checks that all hosts allow clocks to be bent.
+    /// Checks that all hosts support clock faults.
     ///
     /// # Errors
-    /// Which does not, and why.
+    ///
+    /// Names the host that does not, and the reason.
     pub fn try_clocks(&self) -> Result<(), String> {
         self.call_all(&AgentRequest::TryClocks)
     }
 
-    /// Checks that all hosts allow disks to be broken.
+    /// Checks that all hosts support disk faults.
     ///
     /// # Errors
-    /// Which does not, and why.
+    ///
+    /// Names the host that does not, and the reason.
     pub fn try_disks(&self) -> Result<(), String> {
         self.call_all(&AgentRequest::TryDisks)
     }
@@ -172,7 +174,7 @@ fn choose_address(
         .call(&AgentRequest::Listen(address))
         .map_err(|error| error.to_string())?;
     TcpStream::connect_timeout(&(address, port).into(), CONNECT_LIMIT).map_err(|error| {
-        format!("clients run here, and cannot reach host {name} at {address}:{port} ({error})")
+        format!("clients on this machine cannot reach host {name} at {address}:{port} ({error})")
     })?;
     Ok(address)
 }

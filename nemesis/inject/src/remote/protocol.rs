@@ -16,7 +16,7 @@ use crate::net::LinkFault;
 /// The agent's first line.
 pub const GREETING: &str = concat!("perjury-agent ", env!("CARGO_PKG_VERSION"));
 
-/// Either side gives the other up after this much silence.
+/// Each side considers the other dead after this long without a message.
 pub const LEASE: Duration = Duration::from_secs(6);
 
 const HEARTBEAT: Duration = Duration::from_millis(500);

@@ -1,4 +1,4 @@
-//! Decodes a node's HTTP responses. Whatever is not a whole response of ours leaves the outcome unknown.
+//! Decodes a node's HTTP responses. An incomplete or unrecognised response makes the outcome indeterminate.
 
 use perjury_checker::Quorum;
 use perjury_runner::Answer;
@@ -34,8 +34,7 @@ fn deserialize_present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Res
     PlainValue::deserialize(deserializer).map(|PlainValue(value)| Some(value))
 }
 
-/// What came of a call, as its client may conclude, and how far in the system's order the client has seen it by that, if
-/// the answer tells.
+/// The outcome of a call as its client can infer it, and the position in the system's order that the response reports, if any.
 pub fn interpret_response(call: &Call, end: &RequestEnd) -> (Answer, Option<u64>) {
     let unknown = |why: &str| (Answer::Unknown { error: why.into() }, None);
     match end {

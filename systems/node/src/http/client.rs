@@ -1,10 +1,10 @@
-//! Clients' connections, all on the control node's one thread.
+//! The clients' connections, all on the control node's single thread.
 //!
-//! A verdict stands or falls with knowing whether a request may have reached a node. So this speaks HTTP/1.1 itself,
-//! one request at a time on a connection, and knows of every byte whether the kernel took it: [`RequestEnd::NotSent`] is
-//! said only if it took none. It is also cheaper than a general client, which counts when the nodes under test want
-//! the same cores: for a request and its answer reqwest took 20 µs of processor time where the whole control node, with
-//! the runner and the recording, takes 9 µs.
+//! A sound verdict depends on knowing whether a request may have reached a node. This module therefore implements HTTP/1.1
+//! itself, with one request at a time per connection, and tracks which bytes the kernel accepted: it returns
+//! [`RequestEnd::NotSent`] only if there were none. It also uses less CPU than a general client, which matters because the
+//! nodes share the same cores: reqwest took 20 µs per request, whereas the whole control node, including the runner and
+//! recording, takes 9 µs.
 
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use rustc_hash::FxHashMap;
 /// The longest answer that is read.
 const MAX_ANSWER_BYTES: usize = 256 << 20;
 
-/// The end of a request.
+/// The outcome of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestEnd {
     /// A whole answer.
@@ -37,10 +37,10 @@ pub enum RequestEnd {
     TimedOut,
 }
 
-/// A request that came to its end.
+/// A finished request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FinishedRequest<Tag> {
-    /// Names the request.
+    /// Identifies the request.
     pub tag: Tag,
     /// The outcome.
     pub end: RequestEnd,
@@ -49,7 +49,7 @@ pub struct FinishedRequest<Tag> {
 /// A request to send.
 #[derive(Clone, Debug)]
 pub struct OutgoingRequest<Tag> {
-    /// Who sends it: requests of one lane to one place share a connection.
+    /// The sender. Requests from one lane to one node share a connection.
     pub lane: u64,
     /// The node, whatever its address is at the moment.
     pub place: u16,
@@ -59,7 +59,7 @@ pub struct OutgoingRequest<Tag> {
     pub bytes: Vec<u8>,
     /// When to give up.
     pub deadline: Instant,
-    /// Names it.
+    /// Identifies the request.
     pub tag: Tag,
 }
 
@@ -109,12 +109,12 @@ impl<Tag> Connections<Tag> {
         }
     }
 
-    /// The requests that came to their end since the last call.
+    /// Takes the requests that finished since the last call.
     pub fn take_finished(&mut self) -> std::vec::Drain<'_, FinishedRequest<Tag>> {
         self.ended.drain(..)
     }
 
-    /// Sends a request. Requests of one lane to one place must not overlap.
+    /// Sends a request. Requests from one lane to one node must not overlap.
     ///
     /// # Panics
     /// If they do.
@@ -141,7 +141,7 @@ impl<Tag> Connections<Tag> {
         let connection = &mut self.connections[index];
         assert!(
             connection.open.is_none(),
-            "lane {lane} already waits for an answer of node {place}"
+            "lane {lane} is already waiting for a response from node {place}"
         );
         self.earliest = Some(self.earliest.map_or(deadline, |earliest| earliest.min(deadline)));
         connection.open = Some(PendingRequest {
@@ -164,7 +164,7 @@ impl<Tag> Connections<Tag> {
         self.settle(index, outcome);
     }
 
-    /// Takes notice that a socket is ready; an event of another token is ignored.
+    /// Handles a socket's readiness event. Events with other tokens are ignored.
     pub fn on_ready(&mut self, event: &Event) {
         let Some(index) = event.token().0.checked_sub(self.first_token) else {
             return;
@@ -202,7 +202,7 @@ impl<Tag> Connections<Tag> {
         self.settle(index, outcome);
     }
 
-    /// Gives up requests whose time is over.
+    /// Times out the requests whose deadline has passed.
     pub fn expire_requests(&mut self, now: Instant) {
         if self.earliest.is_none_or(|earliest| now < earliest) {
             return;

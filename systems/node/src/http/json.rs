@@ -1,4 +1,4 @@
-//! Values of the store as JSON, where they are themselves: `null`, `7`, `"x"`, `[1, 2]`.
+//! Stored values as plain JSON: `null`, `7`, `"x"`, `[1, 2]`.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::ser::SerializeSeq as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A value that stands in JSON as itself.
+/// A value that is encoded as plain JSON.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlainValue(pub Value);
 
@@ -82,10 +82,11 @@ impl<'de> Visitor<'de> for ValueVisitor {
     }
 }
 
-/// Reads the parts of a transaction.
+/// Parses the steps of a transaction.
 ///
 /// # Errors
-/// What is wrong, with what would be right.
+///
+/// Describes the invalid step and the expected form.
 pub fn parse_transaction(parts: Vec<PlainValue>) -> Result<Vec<MicroOp>, String> {
     const PART_IS: &str = r#"a part of a transaction is ["read",key], ["write",key,value], ["append",key,value] or ["add",key,integer]"#;
     let parts = parts.iter().map(|PlainValue(part)| MicroOp::from_value(part));

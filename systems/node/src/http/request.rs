@@ -1,4 +1,4 @@
-//! The encoding of requests: calls as HTTP requests.
+//! Encodes workload calls as HTTP requests.
 
 use std::fmt::Write as _;
 
@@ -34,10 +34,11 @@ pub fn encode(method: &str, path: &str, session: Option<(u64, u64)>, body: &[u8]
     bytes
 }
 
-/// Encodes a workload's call, of a client that has `seen` so much: the greatest `position` of the answers it got.
+/// Encodes a workload's call. `seen` is the highest `position` in the responses that the client has received.
 ///
 /// # Errors
-/// Why the key-value interface has no such call.
+///
+/// If the key-value API does not support the call.
 pub fn encode_call(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Vec<u8>, String> {
     calls::build_request(call, session, seen).map(|request| encode_request(&request))
 }

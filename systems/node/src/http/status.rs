@@ -1,4 +1,4 @@
-//! The page by which a node tells what it is.
+//! A node's status page.
 
 use perjury_systems::replica::{MutantCounts, Status};
 use serde::{Deserialize, Serialize};
@@ -17,8 +17,8 @@ pub struct StatusPage {
     pub durable: u64,
     /// Sends and replies that wait for the disk.
     pub gated: usize,
-    /// How far the node's wall clock is ahead of the machine's, in milliseconds: it is bent.
+    /// The skew of the node's wall clock, in milliseconds ahead of the machine's.
     pub wall_ahead_ms: i64,
-    /// The counts of the planted bug.
+    /// The mutant's counters.
     pub mutant: MutantCounts,
 }

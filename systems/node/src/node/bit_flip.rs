@@ -1,4 +1,4 @@
-//! A bit that flips in a log at rest.
+//! Flips a bit in a stopped node's log.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -20,10 +20,11 @@ pub struct FlippedBit {
     mask: u8,
 }
 
-/// Flips a bit of a record in the log of a node that does not run: one that the node needs, and not the last, which would
-/// look as if a crash had torn it. None if there is no such record.
+/// Flips a bit in a record of a stopped node's log. It picks a record that the node needs, but not the last one, which would
+/// look like a torn write. Returns `None` if there is no such record.
 ///
 /// # Errors
+///
 /// If the log cannot be read or written.
 pub fn flip_bit(directory: &Path, rng: &mut ChaCha8Rng) -> io::Result<Option<FlippedBit>> {
     let mut records = needed_records(directory)?;

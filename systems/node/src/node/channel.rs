@@ -1,9 +1,9 @@
-//! A FIFO channel to another node, over frames that may be lost, doubled and overtaken.
+//! A FIFO channel to another node, over frames that may be lost, duplicated or reordered.
 //!
-//! Each end names its side of a connection by a number that rises; a connection is the pair of both. Frames of a
-//! connection are numbered from 0. What arrives too early waits a little for what is missing; if that does not come, the
-//! connection is broken: the end that noticed takes a new number, and the other end learns that from the next frame.
-//! What was sent through the connection before is void on arrival.
+//! Each end identifies its side by an increasing number, and the pair identifies a connection. A connection's frames are
+//! numbered from 0. A frame that arrives early waits briefly for the missing ones. If they do not arrive, the connection is
+//! reset: the end that noticed picks a new number, and the other end learns it from the next frame. Frames of the old
+//! connection are discarded on arrival.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -108,8 +108,8 @@ impl<M> Channel<M> {
         out.push(Arrival::Broken);
     }
 
-    /// Takes in a frame, with its message if it has one, at `now`; adds what comes of it to `out`. Says whether the
-    /// peer has to be greeted, since it does not know this end.
+    /// Processes a frame and its optional message at `now`, and appends the results to `out`. Returns whether the peer needs a
+    /// greeting because it does not know this end.
     pub fn receive_frame(
         &mut self,
         stamp: Stamp,

@@ -1,10 +1,10 @@
-//! A clock that can be bent. The machine's own is never touched: a node reads this one instead.
+//! A clock that can be skewed. Nodes read it instead of the machine's clock, which is never changed.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// How a clock is wrong; the default is not at all.
+/// The skew of a clock. The default is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClockSkew {
@@ -12,11 +12,11 @@ pub struct ClockSkew {
     pub offset_ms: i64,
     /// Both clocks run this much too fast, in parts per million.
     pub rate_ppm: i64,
-    /// The wall clock flips between right and wrong.
+    /// The wall clock alternates between correct and offset.
     pub strobe: Option<Strobe>,
 }
 
-/// A wall clock that flips.
+/// A wall clock that alternates between correct and offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Strobe {
@@ -49,7 +49,7 @@ impl NodeClock {
         }
     }
 
-    /// Bends it anew. The monotonic clock never jumps; the wall clock may, that is the point.
+    /// Changes the skew. The wall clock may jump, but the monotonic clock never does.
     pub fn set_fault(&mut self, real: Duration, bends: ClockSkew) {
         self.base_reading = self.monotonic(real);
         self.anchor = real;
@@ -65,7 +65,7 @@ impl NodeClock {
         self.base_reading + elapsed.mul_f64(self.rate())
     }
 
-    /// The wall clock, given the machine's. Drift counts from the moment when the clock was bent.
+    /// The wall clock, given the machine's. Drift accumulates from when the skew was set.
     pub fn wall(&self, real: Duration, machine: Duration) -> Duration {
         let drift =
             nanos(self.monotonic(real)) - nanos(self.base_reading) - nanos(real.saturating_sub(self.anchor));

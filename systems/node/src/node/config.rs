@@ -30,12 +30,11 @@ pub struct NodeConfig {
     pub trace: Option<PathBuf>,
     /// Where to reach the other nodes: the addresses of the control node's link proxies.
     pub peers: BTreeMap<NodeId, SocketAddr>,
-    /// How its clock is bent from the start.
+    /// The initial clock skew.
     pub clock: ClockSkew,
-    /// The disk's fault from the start.
+    /// The initial disk fault.
     pub disk: DiskCondition,
-    /// Its first turn, if it is led through a run in step: then it does nothing but what it is told with
-    /// [`NodeCommand::Turn`].
+    /// The first turn in lockstep mode. In that mode the node acts only on [`NodeCommand::Turn`].
     pub lockstep_run: Option<NextTurn>,
 }
 
@@ -60,9 +59,9 @@ pub enum NodeCommand {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskCondition {
-    /// Each fsync takes so many milliseconds longer, on average.
+    /// The mean extra latency of an fsync, in milliseconds.
     pub slow_ms: u64,
-    /// There is no room: a write is cut short, and fails.
+    /// The disk is full: a write is truncated and fails.
     pub full: bool,
 }
 
@@ -76,7 +75,7 @@ pub struct NextTurn {
     pub clocks: ClockReadings,
     /// The action.
     pub what: NodeAction,
-    /// Of what follows from it, only the first so many things are done; none for all.
+    /// Limits the turn to its first N effects. `None` executes all of them.
     pub done: Option<u64>,
 }
 

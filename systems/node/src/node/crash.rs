@@ -1,4 +1,4 @@
-//! Dying as a machine does that loses power: what had not been fsynced is gone, or torn.
+//! Simulates a power failure: writes that were not fsynced are lost or torn.
 
 use std::process;
 use std::sync::mpsc;

@@ -1,7 +1,7 @@
-//! The disk's thread: it writes and fsyncs what the protocol hands it, and says what is durable.
+//! The disk thread: writes and fsyncs the protocol's records, and reports which are durable.
 //!
-//! What the protocol writes waits in the node's own memory until the thread is free, and then goes to disk with one
-//! fsync, however many steps it came from. So a killed node really loses what it had not fsynced.
+//! Writes are buffered in the node's memory until the thread is idle, and then committed as a group with one fsync. A killed
+//! node therefore really loses its unsynced writes.
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -76,7 +76,7 @@ impl DiskHandle {
         })
     }
 
-    /// Takes something to write.
+    /// Queues a write.
     pub fn write<R: Replica>(&mut self, lsn: Lsn, what: LogWrite<R>) {
         match what {
             LogWrite::Record(record) => {
@@ -97,12 +97,12 @@ impl DiskHandle {
         }
     }
 
-    /// Takes leave of old records.
+    /// Allows old records to be deleted.
     pub fn release(&mut self, before: Lsn) {
         self.pending.push(DiskOperation::Release(before));
     }
 
-    /// Hands over what has gathered, if the thread is free.
+    /// Passes the queued writes to the thread, if it is idle.
     pub fn flush(&mut self) {
         if self.pending.is_empty() || (self.busy && !self.crashing) {
             return;
@@ -112,17 +112,17 @@ impl DiskHandle {
         let _ = self.jobs.send(DiskJob::Write(std::mem::take(&mut self.pending)));
     }
 
-    /// The thread is free again.
+    /// Notes that the thread is idle.
     pub fn on_idle(&mut self) {
         self.busy = false;
     }
 
-    /// This is wrong with the disk from now on.
+    /// Sets the disk fault.
     pub fn set_disk_fault(&mut self, disk_condition: DiskCondition) {
         let _ = self.jobs.send(DiskJob::Ail(disk_condition));
     }
 
-    /// Writes nothing more, and dies in a moment.
+    /// Stops writing and crashes the process shortly afterwards.
     pub fn crash(&mut self, tail: CrashTail) {
         self.crashing = true;
         let _ = self.jobs.send(DiskJob::Crash(tail));

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::de::{self, Deserialize, Deserializer, Visitor};
 
-/// The names of an enumeration's variants, in the order of their numbers, as its own deserialisation tells them.
+/// The names of an enum's variants in index order, taken from its `Deserialize` implementation.
 pub fn variant_names<'de, T: Deserialize<'de>>() -> &'static [&'static str] {
     match T::deserialize(VariantProbe) {
         Err(Variants(names)) => names,

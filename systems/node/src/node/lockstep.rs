@@ -1,5 +1,5 @@
-//! A node that is led through a run: it does one thing at a time, when the control node says so and with the clocks
-//! that it says. Its messages, its answers and its disk are real; only when anything happens is not its own affair.
+//! Lockstep mode: the node takes one step at a time, when the control node says so and with the clock readings it supplies.
+//! Messages, responses and disk writes are real; only the timing is controlled.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -43,7 +43,7 @@ pub(super) struct LockstepNode<R: Replica> {
 }
 
 impl<R: Replica> LockstepNode<R> {
-    /// A node that has started: `out` is what it wants done then.
+    /// A node that has just started, with its initial outputs in `out`.
     pub fn new(
         driver: Driver<R>,
         out: Vec<Output<R>>,
@@ -79,7 +79,7 @@ impl<R: Replica> LockstepNode<R> {
             match mail {
                 ProtocolInput::Command(NodeCommand::Turn(turn)) => next = Some(turn),
                 ProtocolInput::Command(NodeCommand::Stop) => break,
-                ProtocolInput::Command(_) => log("a node that is led in step only takes turns"),
+                ProtocolInput::Command(_) => log("a node in lockstep mode accepts only turns"),
                 other => {
                     self.take_in(other)?;
                 }

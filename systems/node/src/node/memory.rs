@@ -1,4 +1,4 @@
-//! A single node that answers from memory: what the control plane can do when the system costs nothing.
+//! A single in-memory node, for measuring the harness's own throughput.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 /// How many clients' last answers are kept for retries.
 const CACHED_ANSWERS: usize = 4096;
 
-/// A store in memory. Every node stands for itself: with more than one, clients see as many stores.
+/// An in-memory store without replication: each node is a separate store.
 #[derive(Clone, Debug)]
 pub struct MemoryStore {
     me: NodeId,
@@ -23,7 +23,7 @@ pub struct MemoryStore {
     sessions: Sessions,
 }
 
-/// Nodes of this system have nothing to say, and nothing to write down.
+/// The empty type of this system's messages and records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Nothing {}
 
@@ -39,12 +39,12 @@ impl Replica for MemoryStore {
     fn validate(cluster: &Cluster) -> Result<(), ConfigError> {
         if let Some(name) = cluster.settings.keys().next() {
             return Err(ConfigError(format!(
-                "memory has no settings, so none called {name:?}"
+                "unknown setting {name:?}: the system memory has no settings"
             )));
         }
         if let Some(name) = &cluster.mutant {
             return Err(ConfigError(format!(
-                "memory has no mutants, so none called {name:?}"
+                "unknown mutant {name:?}: the system memory has no mutants"
             )));
         }
         Ok(())
@@ -66,7 +66,7 @@ impl Replica for MemoryStore {
         };
         let result = match (&request.command, request.session) {
             (Command::Reconfigure(_) | Command::Transfer { .. }, _) => Err(Failure::Invalid {
-                reason: "memory is one node and stays one".into(),
+                reason: "the system memory supports only one node".into(),
             }),
             (command, Some(session)) if self.store.read(command).is_none() => {
                 match self.sessions.admit_request(session) {

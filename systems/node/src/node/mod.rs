@@ -1,8 +1,8 @@
 //! A node's process: one replica with sockets, a disk and a clock.
 //!
-//! The process is started by the control node with its standard input and output as a line to it: the first line
-//! in is the [`NodeConfig`], further lines are [`NodeCommand`]s; lines out are [`NodeReport`]s. When the input ends the
-//! control node is gone, and the process exits at once.
+//! The control node starts the process and controls it over standard input and output. The first input line is the
+//! [`NodeConfig`], further lines are [`NodeCommand`]s; output lines are [`NodeReport`]s. When the input ends the control node
+//! is gone, and the process exits at once.
 //!
 //! ```text
 //!  HTTP tasks ──┐                       ┌─> peers: one queue and one connection each
@@ -10,8 +10,8 @@
 //!  stdin thread ┘                       └─> replies
 //! ```
 //!
-//! Sockets and the protocol share one thread (nodes outnumber cores, so that hand-overs between threads would cost
-//! more than they bring); only the disk has its own, so that the protocol goes on while an fsync takes its time.
+//! Sockets and the protocol share one thread because nodes outnumber cores, so more threads would only add overhead. The disk
+//! has its own thread, so that an fsync does not block the protocol.
 
 pub mod bit_flip;
 mod channel;
@@ -56,7 +56,7 @@ pub fn main() -> ExitCode {
         Ok(config) => systems::run(config),
         Err(error) => exit_with(
             EXIT_START,
-            &format!("the configuration on standard input is wrong: {error}"),
+            &format!("invalid configuration on standard input: {error}"),
         ),
     }
 }

@@ -6,11 +6,11 @@
 //! └───────────┴─────────────┴───────────┴──────────────────┘
 //! ```
 //!
-//! Each node connects to every other and only writes on that connection; it reads on those that others make. Every
-//! frame stands for itself, so that a proxy between two nodes can drop, hold back, double and reorder frames.
+//! Each node connects to every other and only writes on that connection; it reads on those that others make. Frames are
+//! self-contained, so that a proxy between two nodes can drop, delay, duplicate and reorder frames.
 //!
 //! For systems that need FIFO channels the version is 2, and the message is followed by a stamp of three u64 (see
-//! [`super::channel`]); a frame that only greets has the byte 255 for a message, which no message begins with.
+//! [`super::channel`]); a greeting frame has the byte 255 in place of a message, and no message starts with that byte.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -101,14 +101,14 @@ impl Peers {
         self.queues.contains_key(&peer)
     }
 
-    /// Takes a message, with its stamp if it goes through a channel; it leaves with [`Peers::flush`].
+    /// Queues a message, with its stamp if it uses a channel. [`Peers::flush`] sends it.
     pub fn send(&mut self, to: NodeId, message: &impl Serialize, stamp: Option<Stamp>) {
         self.enqueue_frame(to, stamp, |buffer| {
             postcard::to_extend(message, buffer).expect("a message can be encoded into memory")
         });
     }
 
-    /// Tells a peer of this end of the channel.
+    /// Sends a peer the stamp of this end of the channel.
     pub fn greet_peer(&mut self, to: NodeId, stamp: Stamp) {
         self.enqueue_frame(to, Some(stamp), |mut buffer| {
             buffer.push(GREETING);
@@ -134,16 +134,14 @@ impl Peers {
         }
         let length = queue.fresh.len() - begin - 4;
         if length > MAX_FRAME_BYTES {
-            super::log(&format!(
-                "a message of {length} bytes for {to} is too long and is dropped"
-            ));
+            super::log(&format!("dropped a message for {to}: {length} bytes is too long"));
             queue.fresh.truncate(begin);
             return;
         }
         queue.fresh[begin..begin + 4].copy_from_slice(&(length as u32).to_le_bytes());
     }
 
-    /// Lets go of everything that was taken.
+    /// Sends all queued messages.
     pub fn flush(&mut self) {
         for queue in self.queues.values_mut().filter(|queue| !queue.fresh.is_empty()) {
             let mut waiting = queue
@@ -245,7 +243,7 @@ where
                         .ok_or_else(|| bad("a frame has no stamp"))?;
                     (content, Some(Stamp::decode(stamp)))
                 }
-                _ => return Err(bad("a frame has another version")),
+                _ => return Err(bad("a frame has an unsupported version")),
             };
             let from = NodeId(u16::from_le_bytes([frame[1], frame[2]]));
             let message = match content {

@@ -1,4 +1,4 @@
-//! The protocol's loop: mailbox in, one turn of the driver, effects out.
+//! The protocol loop: takes input from the mailbox, runs one turn of the driver, and executes its effects.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -103,7 +103,7 @@ async fn serve<R: Replica>(
             let _ = tell_disk.send(ProtocolInput::Disk(event));
         },
     )
-    .map_err(cannot("cannot start the disk's thread"))?;
+    .map_err(cannot("cannot start the disk thread"))?;
 
     let for_peers = TcpListener::bind(("127.0.0.1", 0))
         .await
@@ -131,7 +131,7 @@ async fn serve<R: Replica>(
     std::thread::Builder::new()
         .name("control".into())
         .spawn(move || listen_to_control(&|command| drop(obey.send(ProtocolInput::Command(command)))))
-        .map_err(cannot("cannot start the control's thread"))?;
+        .map_err(cannot("cannot start the control thread"))?;
 
     let trace = config
         .trace
@@ -191,7 +191,7 @@ fn listen_to_control(obey: &dyn Fn(NodeCommand)) {
         let Ok(line) = line else { break };
         match serde_json::from_str(&line) {
             Ok(command) => obey(command),
-            Err(error) => log(&format!("a command that makes no sense: {error}: {line}")),
+            Err(error) => log(&format!("invalid command: {error}: {line}")),
         }
     }
     std::process::exit(0);
@@ -272,7 +272,7 @@ impl<R: Replica> ProtocolThread<R> {
                     }
                     ProtocolInput::Command(NodeCommand::Crash(tail)) => self.disk.crash(tail),
                     ProtocolInput::Command(NodeCommand::Turn(_)) => {
-                        log("a node that goes its own way takes no turns")
+                        log("only a node in lockstep mode accepts turns")
                     }
                     ProtocolInput::Command(NodeCommand::Stop) => return self.carry_out(),
                 }

@@ -1,4 +1,4 @@
-//! A node's side: requests in, answers out.
+//! A node's HTTP server.
 
 use std::sync::Arc;
 
@@ -55,7 +55,7 @@ pub(crate) async fn serve(listener: TcpListener, me: NodeId, ask: Arc<dyn Fn(Ser
         let _ = stream.set_nodelay(true);
     });
     if let Err(error) = axum::serve(listener, router).await {
-        super::log(&format!("cannot serve clients any more: {error}"));
+        super::log(&format!("cannot serve clients any longer: {error}"));
     }
 }
 

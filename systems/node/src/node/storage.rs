@@ -6,10 +6,10 @@
 //! snapshot-00000000000000004710.snap   one frame that holds the snapshot written at that position
 //! ```
 //!
-//! A frame's payload begins with a tag: 0, then a record in postcard; or 1, the mark that a snapshot was written at
-//! this position. Records and snapshots so share one order, and a gap in it shows that something is missing. The
-//! mark is written once the snapshot's file is whole and in its place, so that a mark without the file is damage; a
-//! file without the mark is a crash between the two, and the snapshot counts.
+//! A frame's payload begins with a tag: 0, then a record in postcard; or 1, the mark that a snapshot was written at this
+//! position. Records and snapshots thus share one order, and a gap in it shows that something is missing. The mark is written
+//! once the snapshot's file is complete and in place. A mark without the file therefore means corruption. A file without the
+//! mark means a crash between the two, and the snapshot is valid.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -72,16 +72,17 @@ pub struct OpenedStorage<Record> {
     pub store: LogWriter,
     /// Bytes of a torn last write that were cut off.
     pub torn_bytes: u64,
-    /// Whether a planted mistake let damage pass.
+    /// Whether a mutant ignored corruption.
     pub ignored_damage: bool,
     /// The torn last record, if only its checksum tells.
     torn: Option<Record>,
 }
 
 impl<Record: Serialize> OpenedStorage<Record> {
-    /// Takes a torn last record for a whole one, as a reader without checksums does. Only a planted mistake calls this.
+    /// Accepts a torn last record as complete, as a reader without checksums would. Only a mutant calls this.
     ///
     /// # Errors
+    ///
     /// If the log cannot be written.
     pub fn accept_torn_record(&mut self) -> io::Result<()> {
         let Some(record) = self.torn.take() else {
@@ -128,8 +129,8 @@ fn sync_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Opens a directory, creating it if it is missing, and reads what is durable in it. Who is `careless` ends a log that is
-/// damaged in the middle there, as only a planted mistake does.
+/// Opens a directory, creating it if it is missing, and reads what is durable in it. With `careless`, which only a mutant sets,
+/// a log that is corrupt in the middle is truncated there.
 ///
 /// # Errors
 /// [`OpenError::Corrupt`] for anything that a crash cannot have caused.
@@ -159,7 +160,7 @@ pub fn open<Record: DeserializeOwned>(
                 _ => {
                     return Err(corrupt(
                         &path,
-                        "it is not the whole snapshot that its name promises".into(),
+                        "the snapshot is incomplete or does not match its file name".into(),
                     ));
                 }
             }
@@ -180,7 +181,7 @@ pub fn open<Record: DeserializeOwned>(
             if first > Lsn(1) && newest == Lsn(0) {
                 return Err(corrupt(
                     &path,
-                    "older segments are gone, and there is no snapshot".into(),
+                    "older segments are missing, and there is no snapshot".into(),
                 ));
             }
             end = Lsn(first.0 - 1);
@@ -216,13 +217,13 @@ pub fn open<Record: DeserializeOwned>(
                 Some((&SNAPSHOT_MARK, [])) => {
                     return Err(corrupt(
                         &path,
-                        format!("the snapshot of position {} is gone", lsn.0),
+                        format!("the snapshot at position {} is missing", lsn.0),
                     ));
                 }
                 _ => {
                     return Err(corrupt(
                         &path,
-                        format!("position {} holds nothing that is known", lsn.0),
+                        format!("unknown record type at position {}", lsn.0),
                     ));
                 }
             }
@@ -338,7 +339,7 @@ impl LogWriter {
     /// Writes frames, the last of which has position `last`.
     ///
     /// # Errors
-    /// What the file system says; the node must stop.
+    /// Any I/O error; the node must stop.
     pub fn write(&mut self, frames: &[u8], last: Lsn) -> io::Result<()> {
         if self.length >= SEGMENT_BYTES {
             self.sync()?;
@@ -357,7 +358,7 @@ impl LogWriter {
     /// Makes everything written so far durable.
     ///
     /// # Errors
-    /// What the file system says; what is on disk is then unknown, and the node must stop.
+    /// Any I/O error; what is on disk is then unknown, and the node must stop.
     pub fn sync(&mut self) -> io::Result<()> {
         self.segment.sync_data()
     }
@@ -365,7 +366,7 @@ impl LogWriter {
     /// Writes a snapshot and makes it, and everything before it, durable.
     ///
     /// # Errors
-    /// What the file system says, or a snapshot that is too long; the node must stop.
+    /// Any I/O error, or a snapshot that is too long; the node must stop.
     pub fn snapshot(&mut self, lsn: Lsn, bytes: &[u8]) -> io::Result<()> {
         let (temporary, path) = self.write_temporary_snapshot(lsn, bytes)?;
         fs::rename(&temporary, &path)?;
@@ -423,7 +424,7 @@ impl LogWriter {
     /// Deletes the segments that hold only positions below `before`.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Any I/O error.
     pub fn release(&mut self, before: Lsn) -> io::Result<()> {
         // A segment ends where the next begins; the last one is being written and stays.
         let gone = self

@@ -1,4 +1,4 @@
-//! The systems that a node's process can run, by name: the bundled ones, and the one that answers from memory.
+//! The systems that a node process can run, by name: the bundled ones and the in-memory store.
 
 use std::process::ExitCode;
 
@@ -35,7 +35,7 @@ pub fn names() -> Vec<&'static str> {
 /// Checks a system's settings and mutant before any process is started.
 ///
 /// # Errors
-/// An unknown system, setting or mutant, or a value out of range, with what would be right.
+/// An unknown system, setting or mutant, or a value out of range, with the valid choices.
 pub fn validate(system: &str, cluster: &Cluster) -> Result<(), ConfigError> {
     with_runnable!(system, R => R::validate(cluster)).unwrap_or_else(|| Err(unknown_system(system)))
 }
@@ -54,7 +54,7 @@ pub fn message_kinds(system: &str) -> &'static [&'static str] {
 
 fn unknown_system(system: &str) -> ConfigError {
     ConfigError(format!(
-        "there is no system {system:?}; there are: {}",
+        "unknown system {system:?}; expected one of: {}",
         names().join(", ")
     ))
 }

@@ -1,7 +1,7 @@
 //! A replica's trace file, for invariants that are checked after the run.
 //!
-//! Each line is `{"at":…,"trace":…}`; `at` is the machine's wall clock in nanoseconds, never bent, so that the
-//! files of several nodes can be merged. A traitor also writes its lies, as `{"at":…,"lie":…}`.
+//! Each line is `{"at":…,"trace":…}`; `at` is the machine's wall clock in nanoseconds, never skewed, so that the
+//! files of several nodes can be merged. A Byzantine node also records its false messages, as `{"at":…,"lie":…}`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};

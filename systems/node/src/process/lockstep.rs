@@ -1,6 +1,6 @@
-//! Leads real processes through a run that was simulated, in step: one of them does one thing at a time, with the
-//! clocks that it had there, and the next thing happens when it has. So what the run shows does not depend on how fast
-//! this machine is; whether the processes do the same as the simulated nodes is seen after every turn.
+//! Replays a simulated run on real processes in lockstep. One process at a time takes one step, with the clock readings from
+//! the simulation, so the result does not depend on this machine's speed. After each turn, the process's behaviour is compared
+//! with the simulated node's.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -187,7 +187,7 @@ impl LockstepReplay<'_> {
                 .environment
                 .nodes
                 .wipe(*node)
-                .map_err(|error| format!("the disk of {node} cannot be emptied: {error}")),
+                .map_err(|error| format!("cannot clear the disk of {node}: {error}")),
             LockstepEvent::Input { input, replied } => self.feed_runner(at, input, *replied),
         }
     }
@@ -218,7 +218,7 @@ impl LockstepReplay<'_> {
             TurnKind::Disconnected { peer } => NodeAction::Disconnected { peer: *peer },
             TurnKind::Message { from, name, nth } => {
                 let kind = self.lockstep_run.kinds.iter().position(|kind| kind == name);
-                let kind = kind.ok_or_else(|| format!("there is no message {name}"))?;
+                let kind = kind.ok_or_else(|| format!("unknown message {name}"))?;
                 let link = Link {
                     from: *from,
                     to: node,
@@ -244,7 +244,7 @@ impl LockstepReplay<'_> {
                     }
                     None => (Ok(request::encode_request(request)), Tag::Operator),
                 };
-                let bytes = bytes.map_err(|why| format!("{node} cannot be asked: {why}"))?;
+                let bytes = bytes.map_err(|why| format!("cannot send a request to {node}: {why}"))?;
                 self.send_request(node, bytes, tag)?;
                 NodeAction::Request
             }
@@ -254,7 +254,7 @@ impl LockstepReplay<'_> {
             self.environment.nodes.starts_in_lockstep(node, turn);
             self.environment
                 .start_node(node)
-                .map_err(|error| format!("{node} cannot be started: {error}"))?;
+                .map_err(|error| format!("cannot start {node}: {error}"))?;
         } else {
             self.environment.nodes.take_turn(node, turn);
         }
@@ -267,7 +267,7 @@ impl LockstepReplay<'_> {
         self.result.turns += 1;
         if effect != simulated.effect && self.result.difference.is_none() {
             self.result.difference = Some(format!(
-                "turn {} ({node}, {:.6} s: {what:?}) came out otherwise than in the simulation",
+                "turn {} ({node}, {:.6} s: {what:?}) differs from the simulation",
                 self.result.turns,
                 since.as_secs_f64()
             ));
@@ -315,7 +315,7 @@ impl LockstepReplay<'_> {
 
     fn send_request(&mut self, node: Node, bytes: Vec<u8>, tag: Tag) -> Result<(), Stopped> {
         let address = self.environment.nodes.http_address(node);
-        let address = address.ok_or_else(|| format!("{node} serves nobody"))?;
+        let address = address.ok_or_else(|| format!("{node} is not serving clients"))?;
         self.requests_sent += 1;
         self.environment.connections.send(OutgoingRequest {
             lane: self.requests_sent,
@@ -338,7 +338,7 @@ impl LockstepReplay<'_> {
                 break effect;
             }
             if let Some((_, how)) = self.exited.take_if(|(exited, _)| *exited == node) {
-                return Err(format!("{node}, which was to take a turn ({what}), {how}"));
+                return Err(format!("during its turn ({what}), {node} {how}"));
             }
             self.listen(deadline, || {
                 format!(
@@ -350,12 +350,14 @@ impl LockstepReplay<'_> {
         let sent = self.outputs.get(&node).map_or(0, |life| life.sent.total());
         while self.environment.links.arrived_from(node) < sent {
             if Instant::now() > deadline {
-                return Err(format!("what {node} sent did not leave it"));
+                return Err(format!("a message from {node} was never transmitted"));
             }
             std::thread::sleep(LOOK_EVERY);
         }
         while self.responses < self.outputs.values().map(|life| life.answered.total()).sum() {
-            self.listen(deadline, || format!("what {node} answered did not leave it"))?;
+            self.listen(deadline, || {
+                format!("a response from {node} was never transmitted")
+            })?;
         }
         Ok(effect)
     }
@@ -370,7 +372,7 @@ impl LockstepReplay<'_> {
                 life.answered.ends();
                 return Ok(how);
             }
-            self.listen(deadline, || format!("{node} was to die and did not"))?;
+            self.listen(deadline, || format!("{node} did not crash as scheduled"))?;
         }
     }
 
@@ -381,7 +383,7 @@ impl LockstepReplay<'_> {
                 return Ok(answer);
             }
             self.listen(deadline, || {
-                "a client was to have an answer and has none".to_owned()
+                "a client did not receive its expected response".to_owned()
             })?;
         }
     }
@@ -394,7 +396,7 @@ impl LockstepReplay<'_> {
         let mut events = Events::with_capacity(64);
         self.environment
             .wait(&mut events, Some(left))
-            .map_err(|error| format!("nothing can be waited for: {error}"))?;
+            .map_err(|error| format!("cannot wait for events: {error}"))?;
         for event in &events {
             if event.token().0 >= super::FIRST_CONNECTION {
                 self.environment.connections.on_ready(event);

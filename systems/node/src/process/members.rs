@@ -1,5 +1,5 @@
-//! Changing the members of a cluster by its own means, as an operator would: ask the leader, or any node where none
-//! leads, until it is done.
+//! Changes a cluster's membership through its API, as an operator would: retries the request on the leader, or on any node of a
+//! leaderless system, until it succeeds.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -48,12 +48,12 @@ impl MembershipRepair {
         }
     }
 
-    /// When to go on.
+    /// When the next step is due.
     pub fn next(&self) -> Instant {
         self.next
     }
 
-    /// Asks a member back, if it is time to look and one is missing.
+    /// Asks a missing member to rejoin, if a check is due.
     pub fn go_on(
         &mut self,
         now: Instant,
@@ -139,11 +139,11 @@ impl MembershipChange {
             request_open: false,
             refused: false,
             hint: None,
-            last: "nobody could be asked".to_owned(),
+            last: "no node was available for the request".to_owned(),
         }
     }
 
-    /// When to go on.
+    /// When the next step is due.
     pub fn next(&self) -> Instant {
         if self.request_open {
             self.deadline
@@ -152,7 +152,7 @@ impl MembershipChange {
         }
     }
 
-    /// Takes in an answer.
+    /// Handles a response.
     pub fn on_answered(&mut self, end: &RequestEnd, now: Instant) {
         self.request_open = false;
         self.refused = matches!(end, RequestEnd::Response { status: 400, .. });
@@ -175,7 +175,7 @@ impl MembershipChange {
         }
     }
 
-    /// Asks for the next step, if it is time to.
+    /// Requests the next step if it is due.
     pub fn go_on(
         &mut self,
         now: Instant,
@@ -198,7 +198,7 @@ impl MembershipChange {
             }
         }
         let Some(&node) = self.nodes.front() else {
-            let word = if self.leaving { "left" } else { "joined again" };
+            let word = if self.leaving { "left" } else { "rejoined" };
             return ChangeProgress::Done(format!(
                 "{} {word} after {:.1} s",
                 self.names,
@@ -206,7 +206,7 @@ impl MembershipChange {
             ));
         };
         if now >= self.deadline {
-            let word = if self.leaving { "let go" } else { "let in again" };
+            let word = if self.leaving { "removed" } else { "added back" };
             let limit = (self.deadline - self.since).as_secs();
             return ChangeProgress::Failed(format!("{node} was not {word} within {limit} s: {}", self.last));
         }

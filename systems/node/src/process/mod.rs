@@ -1,9 +1,7 @@
-//! The environment of real processes: it starts a cluster, carries out what a runner decides, and tells it what
-//! happens.
+//! The environment of real processes: starts a cluster, executes the runner's actions, and reports events back to it.
 //!
-//! One thread does all of it: it owns the runner, the clients' connections and the nodes' processes, and waits for
-//! all of them in one poll. Only the links between nodes have their own thread ([`link`]), so that a busy client
-//! does not hold up the protocol.
+//! A single thread owns the runner, the client connections and the node processes, and waits for all of them in one poll. Only
+//! the links between nodes have their own thread ([`link`]), so that a busy client does not delay the protocol.
 
 mod faults;
 pub mod link;
@@ -97,7 +95,8 @@ impl ProcessEnvironment {
     /// Starts all nodes and waits until they listen.
     ///
     /// # Errors
-    /// If the machine does not give what is needed, or a node does not come up: nothing is left running then.
+    ///
+    /// If a resource is unavailable, or a node fails to start. No process is left running.
     pub fn start(mut config: ClusterConfig) -> Result<Self, StartError> {
         let cannot = |what: &str, error: std::io::Error| StartError(format!("{what}: {error}"));
         config.validate().map_err(|error| StartError(error.0))?;
@@ -116,7 +115,7 @@ impl ProcessEnvironment {
         let data = tempfile::Builder::new()
             .prefix("perjury-")
             .tempdir_in(&root)
-            .map_err(|error| cannot(&format!("cannot make a directory in {}", root.display()), error))?
+            .map_err(|error| cannot(&format!("cannot create a directory in {}", root.display()), error))?
             .keep();
         if !config.keep_data {
             guard.remove(&data);
@@ -164,7 +163,7 @@ impl ProcessEnvironment {
         Ok(environment)
     }
 
-    /// When a run that is led in step began, since the Unix epoch.
+    /// The start time of a lockstep run, since the Unix epoch.
     pub fn began(&self) -> Option<Duration> {
         self.lockstep_run.as_ref().map(|lockstep_run| lockstep_run.began)
     }
@@ -208,7 +207,7 @@ impl ProcessEnvironment {
                 )));
             };
             self.wait(&mut events, Some(left))
-                .map_err(|error| StartError(format!("cannot wait: {error}")))?;
+                .map_err(|error| StartError(format!("cannot wait for events: {error}")))?;
             for event in &events {
                 for (node, heard) in self.read_node_output(event.token()) {
                     match heard {
@@ -246,14 +245,14 @@ impl ProcessEnvironment {
             .collect()
     }
 
-    /// Lets a directory go when this process does, however it dies; whoever made it removes it otherwise.
+    /// Has a directory removed if this process dies. Otherwise its creator removes it.
     pub fn remove_with_us(&mut self, directory: &std::path::Path) {
         if let Some(guard) = &mut self.guard {
             guard.remove(directory);
         }
     }
 
-    /// Stops everything and says what there is to say.
+    /// Stops everything and returns the summary.
     pub fn stop(self) -> Summary {
         self.stop_since(Instant::now())
     }

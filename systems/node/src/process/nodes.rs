@@ -1,4 +1,4 @@
-//! The nodes' processes: starting, freezing, killing, and hearing from them.
+//! Starts, pauses and kills node processes, and reads their reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
@@ -114,7 +114,7 @@ impl Nodes {
         self.slots.keys().copied().collect()
     }
 
-    /// Those that are members from the start, if the system lets members go and come; nobody otherwise.
+    /// The initial members, or none if the system does not support membership changes.
     pub fn members(&self) -> Vec<Node> {
         let system = registry::find_system(&self.config.setup.system);
         if system.is_none_or(|system| system.unsupported_faults.contains(&kinds::MEMBERSHIP)) {
@@ -124,7 +124,7 @@ impl Nodes {
         members.into_iter().map(|member| Node(member.0)).collect()
     }
 
-    /// Those whose processes run, frozen or not.
+    /// The nodes whose processes exist, including paused ones.
     pub fn running_nodes(&self) -> Vec<Node> {
         self.slots
             .iter()
@@ -138,7 +138,7 @@ impl Nodes {
         self.slots.get(&node)?.running.as_ref()?.http
     }
 
-    /// How many times each node was started again.
+    /// The number of restarts of each node.
     pub fn restarts(&self) -> BTreeMap<Node, u64> {
         self.slots
             .iter()
@@ -210,7 +210,7 @@ impl Nodes {
         self.slots.contains_key(&node).then_some(node)
     }
 
-    /// Reads what a node says.
+    /// Reads a node's reports.
     pub fn listen(&mut self, node: Node, links: &Links, guard: &mut Guard) -> Vec<NodeNews> {
         let mut heard = Vec::new();
         let log = self.log_path(node);
@@ -276,7 +276,7 @@ impl Nodes {
                 || (slot.flip.is_some() && code == Some(EXIT_CORRUPT.into()));
             let reason = match status {
                 Ok(status) => describe_exit(status, &log),
-                Err(error) => format!("nobody knows how: {error}"),
+                Err(error) => format!("ended with an unknown status: {error}"),
             };
             heard.push(NodeNews::Exited {
                 asked: running.stop_requested || expected_exit,
@@ -312,7 +312,7 @@ impl Nodes {
         }
     }
 
-    /// Tells a node to die in a moment; [`NodeNews::Crashing`] and [`NodeNews::Exited`] follow, unless it is frozen.
+    /// Tells a node to crash shortly; [`NodeNews::Crashing`] and [`NodeNews::Exited`] follow, unless it is paused.
     pub fn crash(&mut self, node: Node, command: NodeCommand) {
         if let Some(running) = self.process_mut(node) {
             running.stop_requested = true;
@@ -320,7 +320,7 @@ impl Nodes {
         }
     }
 
-    /// Has a node start with this turn, and do nothing that it is not told.
+    /// Makes a node start in lockstep mode with this turn.
     pub fn starts_in_lockstep(&mut self, node: Node, turn: NextTurn) {
         if let Some(slot) = self.slots.get_mut(&node) {
             slot.first_turn = Some(turn);
@@ -339,12 +339,12 @@ impl Nodes {
         std::fs::remove_dir_all(self.data.join(node.to_string()))
     }
 
-    /// Tells a node to end by itself; [`NodeNews::Exited`] follows, unless it is frozen.
+    /// Tells a node to exit; [`NodeNews::Exited`] follows, unless it is paused.
     pub fn ask_to_stop(&mut self, node: Node) {
         self.crash(node, NodeCommand::Stop);
     }
 
-    /// Freezes a node's process; false if there is none.
+    /// Pauses a node's process. Returns false if there is none.
     pub fn pause(&mut self, node: Node, fault: u32) -> bool {
         let Some(slot) = self.slots.get_mut(&node) else {
             return false;
@@ -355,7 +355,7 @@ impl Nodes {
             .is_some_and(|running| send_signal(running, Signal::SIGSTOP))
     }
 
-    /// Lets a node's process go on, unless another fault keeps it frozen; false if the signal cannot be sent.
+    /// Resumes a node's process, unless another fault keeps it paused. Returns false if the signal cannot be sent.
     pub fn resume(&mut self, node: Node, fault: u32) -> bool {
         let Some(slot) = self.slots.get_mut(&node) else {
             return false;
@@ -367,7 +367,7 @@ impl Nodes {
         }
     }
 
-    /// Bends a node's clock, or (none) sets right what this fault bent; false if it has no process.
+    /// Skews a node's clock, or with `None` removes this fault's skew. Returns false if the node has no process.
     pub fn set_clock_fault(&mut self, node: Node, fault: u32, bend: Option<ClockFault>) -> bool {
         let Some(slot) = self.slots.get_mut(&node) else {
             return false;
@@ -382,7 +382,7 @@ impl Nodes {
             .is_some_and(|running| send_command(running, NodeCommand::Clock(bends)))
     }
 
-    /// This is wrong with a node's disk from now on.
+    /// Sets a node's disk fault.
     pub fn set_disk_fault(&mut self, node: Node, disk_condition: DiskCondition) {
         let Some(slot) = self.slots.get_mut(&node) else {
             return;
@@ -407,7 +407,7 @@ impl Nodes {
         Ok(slot.flip.is_some())
     }
 
-    /// Flips it back. A node that started all the same has cut it off.
+    /// Restores the flipped bit. A node that started despite it has truncated that record.
     pub fn flip_back(&mut self, node: Node) -> io::Result<()> {
         match self.slots.get_mut(&node) {
             Some(slot) if slot.running.is_none() => slot.flip.take().map_or(Ok(()), FlippedBit::undo),

@@ -1,4 +1,4 @@
-//! Looking at the nodes' status pages, as an operator's dashboard would.
+//! Polls the nodes' status pages.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -53,12 +53,12 @@ impl StatusPoller {
         }
     }
 
-    /// When to look next.
+    /// When the next poll is due.
     pub fn next(&self) -> Option<Instant> {
         self.next
     }
 
-    /// Looks if it is time to.
+    /// Polls if a poll is due.
     pub fn poll_if_due(&mut self, now: Instant, nodes: &Nodes, connections: &mut Connections<Tag>) {
         if self.next.is_none_or(|next| now >= next) {
             self.next = Some(now + POLL_INTERVAL);
@@ -66,7 +66,7 @@ impl StatusPoller {
         }
     }
 
-    /// Looks at every node that is up and not being looked at.
+    /// Polls every running node that has no poll pending.
     pub fn look_now(&mut self, now: Instant, nodes: &Nodes, connections: &mut Connections<Tag>) {
         for (&node, seen) in self.pages.iter_mut().filter(|(_, seen)| !seen.poll_open) {
             let Some(address) = nodes.http_address(node) else {
@@ -85,12 +85,12 @@ impl StatusPoller {
         }
     }
 
-    /// Whether any look has not come to its end.
+    /// Whether any poll is pending.
     pub fn is_looking(&self) -> bool {
         self.pages.values().any(|seen| seen.poll_open)
     }
 
-    /// Takes in what a look found.
+    /// Handles the result of a poll.
     pub fn on_page(&mut self, node: Node, end: &RequestEnd, now: Instant) {
         let Some(seen) = self.pages.get_mut(&node) else {
             return;
@@ -116,7 +116,7 @@ impl StatusPoller {
         }
     }
 
-    /// How the cluster looks.
+    /// The observed state of the cluster.
     pub fn view(&self, nodes: &Nodes) -> ClusterView {
         let leader = self
             .pages
@@ -160,7 +160,7 @@ impl StatusPoller {
         Some((nodes(&status.voters), nodes(&status.learners)))
     }
 
-    /// Since when a node has answered nothing; none if it never did.
+    /// The time of a node's last response, if there was one.
     pub fn last_answer(&self, node: Node) -> Option<Instant> {
         self.pages.get(&node)?.answered_at
     }
@@ -177,7 +177,7 @@ impl StatusPoller {
         self.pages.get(&node).map_or(0, |seen| seen.wall_ahead_ms)
     }
 
-    /// The last that was seen of every incarnation.
+    /// The last mutant counters seen from each incarnation.
     pub fn mutant_counts(&self) -> impl Iterator<Item = MutantCounts> + '_ {
         self.counts.values().copied()
     }

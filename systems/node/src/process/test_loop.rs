@@ -1,4 +1,4 @@
-//! The loop that drives a test: inputs to the runner, its actions to the world.
+//! The test loop: passes inputs to the runner and executes its actions.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -35,8 +35,7 @@ struct TestLoop<'a> {
 }
 
 impl ProcessEnvironment {
-    /// Runs a test to its end: feeds `step` with inputs, carries out its actions, tells `listener` what it is to be
-    /// told, and stops the cluster.
+    /// Runs a test to completion: passes inputs to `step`, executes its actions, notifies `listener`, and stops the cluster.
     pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Summary {
         if let Some(lockstep_run) = self.lockstep_run.take() {
             return self.run_in_lockstep(lockstep_run, step, listener);

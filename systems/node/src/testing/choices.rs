@@ -10,7 +10,7 @@ use perjury_systems::replica::Cluster;
 /// The workload of a system that lists none.
 const ANY_WORKLOAD: &str = "cas";
 
-/// The planted bug, and the settings: the bug's own, which unmask it, where the user gave no other.
+/// Resolves the mutant and the settings. The settings that expose the mutant apply unless the user overrides them.
 pub fn resolve_mutant(
     system: &str,
     mutant: Option<&str>,
@@ -21,11 +21,8 @@ pub fn resolve_mutant(
         return Ok((None, given));
     };
     let name = mutant_of(system, name, |of| format!("add --system {of}"))?;
-    let info = registry::find_mutant(&name).ok_or_else(|| {
-        Error::Usage(format!(
-            "there is no planted bug {name}; `perjury list mutants` has them"
-        ))
-    })?;
+    let info = registry::find_mutant(&name)
+        .ok_or_else(|| Error::Usage(format!("unknown mutant {name}\nhint: see `perjury list mutants`")))?;
     let mut settings: BTreeMap<String, String> = info
         .unmasking_settings()
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
@@ -34,11 +31,11 @@ pub fn resolve_mutant(
     Ok((Some(name), settings))
 }
 
-/// The workload that is asked for, or the system's usual one that judges what it promises under these settings.
+/// The requested workload, or the system's default workload for its guarantee under these settings.
 ///
 /// # Errors
-/// If the system does not serve this workload, with those that it serves; or if the workload asks more of the system than
-/// it promises.
+///
+/// If the system does not support the workload, or the workload checks more than the system guarantees.
 pub fn choose_workload<'a>(
     system: &str,
     given: Option<&'a str>,
@@ -68,24 +65,24 @@ pub fn choose_workload<'a>(
         // An unknown workload is reported with the list of known ones.
         Some(name) if perjury_workloads::find(name).is_none() => Ok(name),
         Some(name) if !known.workloads.contains(&name) => Err(Error::Usage(format!(
-            "{system} does not serve the workload {name}; it serves: {}",
+            "{system} does not support the workload {name}; expected one of: {}",
             known.workloads.join(", ")
         ))),
         Some(name) if !judges(name) => Err(Error::Usage(format!(
-            "with these settings {system} promises sequential consistency, but the workload {name} checks linearizability, \
-             so a correct system would fail; use --workload register, which checks what is promised"
+            "with these settings {system} guarantees sequential consistency, but the workload {name} checks \
+             linearizability, so a correct system would fail\nhint: --workload register checks the guaranteed model"
         ))),
         Some(name) => Ok(name),
     }
 }
 
-/// A mutant's whole name; the system's may be left out. `mend` says what would be right for one of another system.
+/// A mutant's full name; `name` may omit the system. `mend` supplies the hint for a mutant of another system.
 pub fn mutant_of(system: &str, name: &str, mend: impl Fn(&str) -> String) -> Result<String> {
     match name.split_once('/') {
         None => Ok(format!("{system}/{name}")),
         Some((of, _)) if of == system => Ok(name.to_owned()),
         Some((of, _)) => Err(Error::Usage(format!(
-            "{name} is a planted bug of {of}, not of {system}; {}",
+            "{name} is a mutant of {of}, not of {system}; {}",
             mend(of)
         ))),
     }

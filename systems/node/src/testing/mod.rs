@@ -34,7 +34,7 @@ pub struct BundledSystem {
 }
 
 impl BundledSystem {
-    /// One that repeats a simulated run.
+    /// A system that replays a simulated run.
     pub fn repeating(case: ReplayCase) -> Self {
         BundledSystem {
             case: Some(case),
@@ -82,7 +82,7 @@ impl Environment for BundledSystem {
             && spec.plan.is_none()
         {
             return Err(Error::Usage(format!(
-                "{system} has no leader: choose another --target"
+                "{system} has no leader\nhint: choose another --target"
             )));
         }
         (record.mutant, record.settings) =

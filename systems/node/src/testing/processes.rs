@@ -33,13 +33,13 @@ pub fn prepare(system: &BundledSystem, record: &TestRecord) -> Result<(Runner, C
 
 /// Makes the processes follow a simulated run step by step. If they cannot, they get only its timed faults.
 fn follow(case: &ReplayCase, runner: &mut Runner, config: &mut ClusterConfig, events: &Events) -> Result<()> {
-    events.note("simulating the run first, to know each node's steps; a long run takes a while");
+    events.note("simulating the run first to record each node's steps; a long run takes a while");
     let (lockstep, as_simulated) =
         perjury_simulator::record_lockstep(&case.setup, case.invariants).map_err(Error::usage)?;
     if let Some(obstacle) = lockstep.log.obstacle {
         events.note(format_args!(
-            "in this run {obstacle}, which real processes cannot repeat step by step: they get only its \
-             settings and its timed faults (--env sim repeats all of it)"
+            "in this run {obstacle}, which real processes cannot replay step by step; using only its settings and timed \
+             faults (--env sim replays all of it)"
         ));
     } else {
         *runner = as_simulated;
@@ -117,13 +117,13 @@ fn report_lockstep(
     events: &Events,
 ) {
     if let Some(why) = &led.stopped {
-        finished.trouble.push(format!(
-            "the processes could not follow the run to its end: {why}"
-        ));
+        finished
+            .trouble
+            .push(format!("the processes could not replay the whole run: {why}"));
     }
     match &led.difference {
         Some(difference) => events.note(format_args!(
-            "the processes deviated from the simulated nodes: {difference}"
+            "the processes diverged from the simulated nodes: {difference}"
         )),
         None => events.note(format_args!("{} steps, all as in the simulation", led.turns)),
     }
@@ -135,16 +135,9 @@ fn report_lockstep(
         // It is a property of the states, which no trace shows.
         let property = property_of(unseen);
         more.retain(|finding| finding.property != property || finding.verdict == Verdict::Invalid);
-        let sentence = format!(
-            "After turn {turns}, with all nodes in the states of the simulation until then: {unseen}."
-        );
+        let sentence = format!("After turn {turns}, up to which all nodes matched the simulation: {unseen}.");
         let witnesses = vec![Witness::from_story(vec![sentence.clone()])];
-        let finding = Finding::new(
-            property,
-            Verdict::Invalid,
-            sentence,
-            "states of the nodes, turn by turn",
-        );
+        let finding = Finding::new(property, Verdict::Invalid, sentence, "node states, turn by turn");
         more.push(finding.with_evidence(0, witnesses));
     }
 }

@@ -8,7 +8,7 @@ use perjury_results::TestRecord;
 use perjury_systems::nwr::{Nwr, Settings};
 use perjury_systems::replica::{Cluster, Replica};
 
-/// Refuses settings with which a store loses elements of sets without breaking a promise.
+/// Rejects settings under which a correct store may lose elements of a set.
 pub fn refuse_unsound_sets(system: &str, workload: &str, settings: &BTreeMap<String, String>) -> Result<()> {
     if system != Nwr::NAME || workload != "set" {
         return Ok(());
@@ -21,19 +21,19 @@ pub fn refuse_unsound_sets(system: &str, workload: &str, settings: &BTreeMap<Str
         return Ok(());
     }
     Err(Error::Usage(
-        "nwr keeps every element of a set only with --set versions=vector (concurrent additions stand side by side), --set \
-         reads=abd (what was read stays) and a strict quorum, W + R > N: with less, a test would accuse a store that keeps its promise"
+        "nwr preserves every element of a set only with --set versions=vector (keeps concurrent additions), --set \
+         reads=abd (writes back what was read) and a strict quorum, W + R > N; otherwise the test would report false \
+         positives"
             .to_owned(),
     ))
 }
 
-/// What a run is judged by, and why, if that is not always linearizability; a warning if it is less than registers usually
-/// promise.
+/// Explains which consistency model is checked, for systems where it depends on the settings. Warns if it is weaker than
+/// registers usually guarantee.
 pub fn describe_promise(record: &TestRecord, cluster: &Cluster) -> Option<String> {
     let promise = perjury_simulator::promise_for(&record.system, cluster);
     if promise == Promise::Sequential {
-        let what =
-            "checked for sequential consistency: reads may be stale, but no client sees the store go back";
+        let what = "checked for sequential consistency: reads may be stale, but no client sees an older state after a newer one";
         return Some(what.to_owned());
     }
     if record.system != Nwr::NAME || record.workload != "register" {
@@ -46,7 +46,7 @@ pub fn describe_promise(record: &TestRecord, cluster: &Cluster) -> Option<String
     Some(match promise {
         Promise::Sequential => return None,
         Promise::Linearizable => {
-            format!("checked for linearizability: {sizes}, and reads store what they return")
+            format!("checked for linearizability: {sizes}, and reads write back what they return")
         }
         Promise::Regular => {
             format!("checked for regularity: {sizes} (for linearizability, add --set reads=abd)")
@@ -55,13 +55,13 @@ pub fn describe_promise(record: &TestRecord, cluster: &Cluster) -> Option<String
             let why = if w + r <= n {
                 "a read quorum may miss a write quorum"
             } else if settings.sloppy {
-                "stand-ins count as replicas, and a read quorum may miss them"
+                "a sloppy quorum counts fallback nodes, which a read quorum may miss"
             } else {
-                "clocks that disagree can order versions wrongly"
+                "clock skew can misorder versions"
             };
             format!(
-                "warning: {sizes}: {why}, so reads may be stale; only reads of values that nobody wrote count as violations, \
-                 and staleness is measured"
+                "warning: {sizes}: {why}, so reads may be stale; staleness is measured, and only reads of values that \
+                 were never written count as violations"
             )
         }
     })

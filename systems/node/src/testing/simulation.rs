@@ -57,7 +57,7 @@ pub fn run(mut case: ReplayCase, context: &mut RunContext<'_>) -> Result<(Execut
         outcome.events,
         outcome.virtual_ns as f64 / 1e9,
         if breach.is_some() {
-            " until an invariant broke"
+            " until an invariant was violated"
         } else {
             ""
         },
@@ -102,7 +102,7 @@ pub fn run(mut case: ReplayCase, context: &mut RunContext<'_>) -> Result<(Execut
     if !outcome.observations.is_empty() {
         let node_seconds = f64::from(setup.options.nodes) * outcome.virtual_ns as f64 / 1e9;
         events.note(format_args!(
-            "a node sent {:.1} messages a second on average",
+            "each node sent {:.1} messages per second on average",
             outcome.packets.0 as f64 / node_seconds
         ));
     }
@@ -124,7 +124,7 @@ pub fn run(mut case: ReplayCase, context: &mut RunContext<'_>) -> Result<(Execut
     Ok((executed, compared))
 }
 
-/// A run that was not run yet.
+/// A case that has not been run yet.
 pub fn new_case(setup: Setup, invariants: bool) -> ReplayCase {
     ReplayCase {
         version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -1,4 +1,4 @@
-//! The traitors of a test: those that `--traitor` names, or as many as the system tolerates, drawn from the seed.
+//! The Byzantine nodes of a test: those that `--traitor` names, or as many as the system tolerates, chosen from the seed.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use perjury_systems::registry;
 use perjury_systems::replica::NodeId;
 use perjury_systems::traitor::Lie;
 
-/// Chooses the traitors and their strategies. More than the system tolerates need `--unsafe`.
+/// Chooses the Byzantine nodes and their strategies. Exceeding the system's tolerance requires `--unsafe`.
 pub fn choose(target: &Bundled, nodes: u16, nemesis: &Nemesis, seed: u64) -> Result<BTreeMap<Node, String>> {
     let refuse = |problem: String| Err(Error::Usage(problem));
     if !nemesis.has_traitors() {
@@ -21,7 +21,7 @@ pub fn choose(target: &Bundled, nodes: u16, nemesis: &Nemesis, seed: u64) -> Res
     let name = &target.system;
     let Some(system) = registry::find_system(name) else {
         return refuse(format!(
-            "only nodes of bundled systems can be made to lie, not those of {name}"
+            "only bundled systems support Byzantine nodes, and {name} is external"
         ));
     };
     let tolerated = (system.max_traitors)(nodes);
@@ -51,12 +51,13 @@ pub fn choose(target: &Bundled, nodes: u16, nemesis: &Nemesis, seed: u64) -> Res
     let count = traitors.len() as u16;
     if count > tolerated && !target.exceeds_tolerance {
         let remedy = match system.nodes_for_traitors(count) {
-            Some(needed) => format!("that takes {needed} nodes"),
+            Some(needed) => format!("that requires {needed} nodes"),
             None => "pbft, om and sm tolerate traitors".to_owned(),
         };
         let lie = if count == 1 { "lies" } else { "lie" };
         return refuse(format!(
-            "{name} with {nodes} nodes promises nothing if {count} of them {lie}: {remedy}; --unsafe runs the test all the same"
+            "{name} with {nodes} nodes guarantees nothing if {count} of them {lie}: {remedy}\n\
+             hint: --unsafe runs the test anyway"
         ));
     }
     Ok(traitors

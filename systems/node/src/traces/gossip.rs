@@ -1,4 +1,4 @@
-//! Condenses what nodes came to know into the record from which a report draws spread and beliefs.
+//! Summarises the nodes' observations for the report's charts of gossip propagation and membership views.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ const MAX_SUBJECTS: usize = 15;
 /// No further node's doubts are kept once there are so many.
 const MAX_BELIEFS: usize = 5_000;
 
-/// When which node came to know what, in nanoseconds since the start.
+/// An observation by a node, with its time in nanoseconds since the start.
 pub type Observed = (u64, Node, Observation);
 
 /// The record of observations that are in the order of time; none if there are none.

@@ -1,7 +1,7 @@
-//! The protocol's own invariants, judged on what the nodes of a run wrote down of themselves.
+//! Checks the protocol's invariants against the traces that the nodes recorded.
 //!
-//! Clients see only some of what goes wrong inside: two leaders of one term are a broken promise of the protocol
-//! even if no client happened to be told a lie. The nodes' traces show it.
+//! Clients see only some internal errors. Two leaders in one term violate the protocol even if no client saw a wrong result,
+//! and only the traces show it.
 
 pub mod gossip;
 
@@ -27,11 +27,11 @@ use serde::de::DeserializeOwned;
 pub struct TraceJudgement {
     /// None for a system that has no invariants over traces.
     pub finding: Option<Finding>,
-    /// The broken invariant, and the steps that prove it.
+    /// The violated invariant, and the steps that prove the violation.
     pub breach: Option<(Breach, BreachRecord)>,
     /// When nodes took up their terms.
     pub elections: Vec<Election>,
-    /// The steps that a report draws.
+    /// The steps shown in the report.
     pub observed: Vec<gossip::Observed>,
 }
 
@@ -43,7 +43,7 @@ struct TraceEntry<T> {
     lie: Option<Datum>,
 }
 
-/// Judges the traces in `folder`. `began` is the wall clock, since the Unix epoch, when the run began.
+/// Checks the traces in `folder`. `began` is the wall clock, since the Unix epoch, when the run began.
 ///
 /// # Errors
 /// If a trace cannot be read.
@@ -76,7 +76,7 @@ fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
         let (verdict, sentence) = match entries.len() as u64 {
             0 => (
                 Verdict::Unknown,
-                "The nodes recorded no steps, so nothing can be said.".to_owned(),
+                "The nodes recorded no steps, so the invariants could not be checked.".to_owned(),
             ),
             steps => (
                 Verdict::Valid,
@@ -113,13 +113,13 @@ fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
     Ok(judgement)
 }
 
-/// Says that nothing broke an invariant, and what was measured besides.
+/// Reports that no invariant was violated, with any measurements.
 pub fn describe_unbroken(count: u64, of: &str, measured: Option<&str>) -> String {
     let measured = measured.map(|told| format!(" {told}")).unwrap_or_default();
-    format!("No invariant of the protocol was broken in {count} {of}.{measured}")
+    format!("No protocol invariant was violated in {count} {of}.{measured}")
 }
 
-/// The steps that prove a breach, as a run's folder keeps them.
+/// The steps that prove an invariant violation, in the form stored with the run.
 pub fn proving_steps(system: &str, lines: &[TranscriptLine], breach: &Breach) -> Vec<TracedStep> {
     let steps = prove_breach(system, lines, breach).into_iter();
     steps

@@ -1,16 +1,16 @@
 //! The code that replaces the kernel's clock functions in a process.
 #![allow(unsafe_code)]
 
-/// How long it is.
+/// The length of the code in bytes.
 pub const LENGTH: usize = 256;
 
-/// Where its parts are. It begins with the number of the offset that counts, of the two that follow: what is written
-/// while somebody reads is never the one that is read. An offset is seconds and nanoseconds, eight bytes each.
+/// The position of the two clock offsets. They follow the index of the active one, so a writer never modifies the offset being
+/// read. An offset is seconds and nanoseconds, eight bytes each.
 pub const OFFSETS: usize = 8;
 /// The length of an offset.
 pub const OFFSET: usize = 16;
-/// What follows is the same in every process: three numbers of four bytes, where `clock_gettime`, `gettimeofday` and
-/// `time` begin, and the code itself.
+/// The position of the part that is identical in every process: the four-byte entry points of `clock_gettime`, `gettimeofday`
+/// and `time`, followed by the code.
 pub const ENTRIES: usize = OFFSETS + 2 * OFFSET;
 
 std::arch::global_asm!(

@@ -1,18 +1,19 @@
-//! Where nobody has written yet what a process is to run instead of the kernel's code.
+//! A stub for architectures that have no replacement for the vDSO's clock functions.
 
 use std::io;
 
-/// Clocks that cannot be bent.
+/// A stub: clocks cannot be skewed on this architecture.
 #[derive(Debug)]
 pub struct Clocks;
 
-/// Why not.
+/// Reports that clock faults are unsupported.
 ///
 /// # Errors
+///
 /// Always.
 pub fn try_out() -> io::Result<()> {
     Err(io::Error::other(
-        "the clocks of other programs can be bent on x86-64 only",
+        "clock faults for external systems require x86-64",
     ))
 }
 

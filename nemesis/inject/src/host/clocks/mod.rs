@@ -1,10 +1,9 @@
-//! The wall clocks of programs that we did not write, bent inside their processes; the machine's is never touched.
+//! Skews the wall clocks of external programs inside their processes. The machine's clock is never changed.
 //!
-//! A program learns the time from code that the kernel puts into its memory (the vDSO). In the processes of a node other
-//! code takes its place, which asks the kernel and adds an offset. That works for every program that links to nothing
-//! special, Go's and Java's included, and costs each look at the clock a system call. Monotonic clocks stay as they are:
-//! the kernel measures waits by them, and would not know that they are bent. Waits until a time of the wall clock are
-//! handled by [`timed_waits`](super::timed_waits).
+//! A program reads the time through the vDSO, code that the kernel maps into its memory. In a node's processes, that code is
+//! replaced by code that makes the system call and adds an offset. This needs no special linking, so it also works for Go and
+//! Java, and costs one system call per clock read. Monotonic clocks are not skewed, because the kernel measures waits by them
+//! and would not know about the offset. [`timed_waits`](super::timed_waits) handles waits with a wall-clock deadline.
 
 mod code;
 mod threads;
@@ -43,7 +42,7 @@ struct Vdso {
 
 impl Vdso {
     fn new() -> io::Result<Self> {
-        let unknown = || io::Error::other("this kernel's code for telling the time is not as expected");
+        let unknown = || io::Error::other("this kernel's vDSO has an unexpected layout");
         let own = std::process::id();
         let place = find_vdso(own)?.ok_or_else(unknown)?;
         let mut image = vec![0; (place.end - place.start) as usize];
@@ -98,7 +97,7 @@ impl SkewedProcess {
         let mut header = vec![0; vdso.header.len()];
         memory.read_exact_at(&mut header, place.start)?;
         if header != vdso.header {
-            return Err(io::Error::other("it is no 64-bit program"));
+            return Err(io::Error::other("not a 64-bit program"));
         }
         let bent = SkewedProcess {
             memory,
@@ -125,7 +124,7 @@ impl SkewedProcess {
             drop(stopped);
             std::thread::sleep(Duration::from_millis(1));
         }
-        Err(io::Error::other("it asks for the time without end"))
+        Err(io::Error::other("it never leaves the vDSO's clock functions"))
     }
 
     fn write(&self, functions: [u64; 3]) -> io::Result<()> {
@@ -162,7 +161,7 @@ impl SkewedProcess {
     }
 }
 
-/// The wall clocks of the processes that descend from one. All calls have to come from one thread.
+/// The wall clocks of a process's descendants. All calls must come from one thread.
 #[derive(Debug)]
 pub struct Clocks {
     vdso: Vdso,
@@ -170,10 +169,11 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    /// None is bent yet.
+    /// Starts with no clock skewed.
     ///
     /// # Errors
-    /// If this kernel is not known well enough.
+    ///
+    /// If this kernel's vDSO is not supported.
     pub fn new() -> io::Result<Self> {
         Ok(Clocks {
             vdso: Vdso::new()?,
@@ -181,11 +181,12 @@ impl Clocks {
         })
     }
 
-    /// Puts the clocks of all that descend from a process ahead of the machine's (behind, if negative), and says how
-    /// many processes there are. Those that are born later have to be told again.
+    /// Sets the clock offset of all descendants of a process (negative is behind), and returns their number. Processes started
+    /// later need another call.
     ///
     /// # Errors
-    /// If this user may not change one of them.
+    ///
+    /// If this user may not modify one of them.
     pub fn set(&mut self, ancestor: u32, offset_ms: i64) -> io::Result<usize> {
         loop {
             let all = processes::list_descendants(ancestor)?;
@@ -214,16 +215,17 @@ impl Clocks {
         }
     }
 
-    /// The same for those that were there when they were last [set](Clocks::set).
+    /// Changes the offset of the processes found by the last [`set`](Clocks::set).
     pub fn show(&mut self, offset_ms: i64) {
         self.bent.retain(|_, bent| bent.show(offset_ms).unwrap_or(false));
     }
 }
 
-/// Bends the clock of a small process of our own.
+/// Tests clock skew on a helper process.
 ///
 /// # Errors
-/// Why this machine or this user cannot do it.
+///
+/// If this machine or user does not support it.
 pub fn try_out() -> io::Result<()> {
     let mut command = spawn::this_program(None)?;
     // It waits for the end of its input.
@@ -234,9 +236,10 @@ pub fn try_out() -> io::Result<()> {
     let _ = child.wait();
     match result {
         Ok(Some(mut bent)) => bent.show(0).map(drop),
-        Ok(None) => Err(io::Error::other("a process died of it")),
+        Ok(None) => Err(io::Error::other("the test process died")),
         Err(error) => Err(io::Error::other(format!(
-            "the memory of another process cannot be changed ({error}): `sudo sysctl -w kernel.yama.ptrace_scope=1` allows it"
+            "cannot write to another process's memory ({error}); to allow it, run `sudo sysctl -w \
+             kernel.yama.ptrace_scope=1`"
         ))),
     }
 }

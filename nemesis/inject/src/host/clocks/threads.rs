@@ -1,4 +1,4 @@
-//! All threads of a process, stopped while its memory is changed.
+//! Stops all threads of a process while its memory is modified.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,12 +9,12 @@ use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
-/// Stopped threads, with the signal that each was about to be given. Dropping this lets them go on.
+/// Stopped threads, each with its pending signal. Dropping this resumes them.
 #[derive(Debug)]
 pub struct StoppedThreads(BTreeMap<i32, Option<Signal>>);
 
 impl StoppedThreads {
-    /// Stops them all, those included that are born meanwhile. Only the thread that stopped them may let them go on.
+    /// Stops all threads, including those created meanwhile. Only the calling thread may resume them.
     pub fn all(process: u32) -> io::Result<Self> {
         let mut stopped = StoppedThreads(BTreeMap::new());
         loop {
@@ -50,7 +50,7 @@ impl StoppedThreads {
         Ok(())
     }
 
-    /// Where each of them is in the program.
+    /// The program counter of each thread.
     pub fn program_counters(&self) -> io::Result<Vec<u64>> {
         let place = |thread: &i32| ptrace::getregs(Pid::from_raw(*thread)).map(|registers| registers.rip);
         Ok(self.0.keys().map(place).collect::<Result<_, _>>()?)

@@ -1,4 +1,4 @@
-//! The directory as its programs see it: everything is passed on to the files below, and what changes is remembered.
+//! The FUSE file system: passes operations through to the underlying files and records the changes.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;

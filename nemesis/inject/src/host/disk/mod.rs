@@ -1,8 +1,8 @@
-//! A directory that forgets, when its programs are killed, what they had not fsynced: a file system of our own (FUSE)
-//! over the directory, which only they see.
+//! A FUSE file system that discards unsynced writes when a node is killed. It is mounted over the data directory, and only the
+//! node's processes see it.
 //!
-//! It ends with the process that serves it, and leaves an ordinary directory behind. Names of files count as durable at
-//! once. FUSE is not told of `sync` and `syncfs`; the keeper intercepts them and calls [`Disk::sync`].
+//! The mount ends with the process that serves it and leaves an ordinary directory. Directory entries are treated as
+//! immediately durable. FUSE does not receive `sync` and `syncfs`, so the supervisor intercepts them and calls [`Disk::sync`].
 
 mod files;
 mod fuse;
@@ -62,11 +62,11 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Puts it over a directory, for this process and all that it starts from now on. This process may have one thread
-    /// only.
+    /// Mounts the disk over a directory, for this process and its future children. The process must be single-threaded.
     ///
     /// # Errors
-    /// If this machine or this user cannot do it: why, and what would allow it.
+    ///
+    /// If this machine or user cannot mount it. The error suggests a fix.
     pub fn mount(directory: &Path) -> io::Result<Arc<Self>> {
         let mut options = OpenOptions::new();
         // What is below stays in reach through this.
@@ -84,7 +84,7 @@ impl Disk {
             .open("/dev/fuse")
             .map_err(|error| {
                 io::Error::other(format!(
-                    "/dev/fuse cannot be used ({error}): `sudo modprobe fuse && sudo chmod 666 /dev/fuse` allows it"
+                    "cannot use /dev/fuse ({error}); to allow it, run `sudo modprobe fuse && sudo chmod 666 /dev/fuse`"
                 ))
             })?;
         let disk = Arc::new(Disk {
@@ -122,7 +122,7 @@ impl Disk {
         self.changed.notify_all();
     }
 
-    /// Makes each fsync take longer by this, and says how many did since this was last asked.
+    /// Adds this delay to each fsync, and returns how many were delayed since the last call.
     pub fn slow_down(&self, by: Duration) -> u64 {
         self.set(if by.is_zero() {
             FsyncFault::Quick
@@ -132,19 +132,20 @@ impl Disk {
         self.slowed.swap(0, Ordering::Relaxed)
     }
 
-    /// Lets no fsync come to its end, so that there is something to lose.
+    /// Blocks all fsyncs, so that unsynced writes accumulate.
     pub fn stall_fsyncs(&self) {
         self.set(FsyncFault::Held);
     }
 
-    /// Lets all fsyncs fail, so that those who wait for one can die.
+    /// Fails all fsyncs, so that processes blocked in one can exit.
     pub fn fail_fsyncs(&self) {
         self.set(FsyncFault::Failing);
     }
 
-    /// Undoes what was not fsynced. All who could write have to be dead.
+    /// Undoes unsynced writes. All writers must have exited.
     ///
     /// # Errors
+    ///
     /// If the files cannot be written.
     pub fn lose_unsynced(&self, tail: Tail) -> io::Result<LostWrites> {
         self.unsynced.lose_all(tail, &self.root, Instant::now())
@@ -211,10 +212,11 @@ impl Disk {
     }
 }
 
-/// Puts such a disk over a directory of our own, and runs a small process there.
+/// Tests the disk by mounting it over a temporary directory and running a helper process there.
 ///
 /// # Errors
-/// If this machine or this user cannot do it: why, and what would allow it.
+///
+/// If this machine or user cannot mount it. The error suggests a fix.
 pub fn try_out() -> io::Result<()> {
     let directory = tempfile::tempdir()?;
     let mut command = keeper::command(None, Some(directory.path()))?;
@@ -231,6 +233,6 @@ pub fn try_out() -> io::Result<()> {
         Some(Report::Ended { .. }) => Ok(()),
         Some(Report::NotStarted(why)) => Err(io::Error::other(why)),
         Some(other) => Err(io::Error::other(other.to_string())),
-        None => Err(io::Error::other("a process died of it")),
+        None => Err(io::Error::other("the test process died")),
     }
 }

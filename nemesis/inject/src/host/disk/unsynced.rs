@@ -88,7 +88,7 @@ impl DirtyFiles {
         Ok(())
     }
 
-    /// A file was fsynced, or is gone.
+    /// Forgets a file that was fsynced or deleted.
     pub fn forget(&self, number: u64) {
         self.lock().remove(&number);
     }
@@ -143,7 +143,7 @@ impl DirtyFile {
     }
 }
 
-/// A place as a path. It is the only name that every call takes.
+/// The path of a file descriptor, which is the only form that every system call accepts.
 pub fn path(place: &File) -> PathBuf {
     Path::new("/proc/self/fd").join(place.as_raw_fd().to_string())
 }

@@ -1,9 +1,9 @@
-//! The guard: a small process that kills the nodes when the control node is gone.
+//! The guard: a small process that cleans up if the control node dies.
 //!
-//! Nodes die with the control node by themselves: on Linux the kernel sees to it, and everywhere their standard input
-//! ends. But a frozen node reads nothing, and other systems have no such kernel; and nobody removes the data
-//! directories. So the control node holds a pipe to the guard and tells it what there is; when the pipe ends without
-//! a farewell, the guard kills and removes what is left.
+//! Nodes normally exit with the control node: Linux signals them, and on every platform their standard input closes. But a
+//! paused node reads no input, other kernels send no signal, and the data directories would remain. So the control node
+//! registers processes and directories with the guard over a pipe. If the pipe closes before the guard is dismissed, the guard
+//! kills the processes and removes the directories.
 
 mod shared_memory;
 
@@ -19,7 +19,7 @@ use nix::unistd::Pid;
 use super::spawn;
 use crate::subprocess;
 
-/// The control node's end. Dropping it lets the guard do its work.
+/// The control node's handle to the guard. Dropping it triggers the cleanup.
 #[derive(Debug)]
 pub struct Guard {
     process: Child,
@@ -40,22 +40,22 @@ impl Guard {
         Ok(Guard { process, pipe })
     }
 
-    /// There is a process to kill.
+    /// Registers a process to kill.
     pub fn watch(&mut self, pid: u32) {
         self.write_line(&format!("watch {pid}"));
     }
 
-    /// The process is gone, and its number may come to mean another.
+    /// Unregisters a process that has exited, because its ID may be reused.
     pub fn forget(&mut self, pid: u32) {
         self.write_line(&format!("forget {pid}"));
     }
 
-    /// There is a directory to remove.
+    /// Registers a directory to remove.
     pub fn remove(&mut self, directory: &Path) {
         self.write_line(&format!("remove {}", directory.display()));
     }
 
-    /// Everything is cleaned up.
+    /// Dismisses the guard after everything has been cleaned up.
     pub fn dismiss(mut self) {
         self.write_line("dismiss");
         drop(self.pipe.take());

@@ -1,5 +1,5 @@
-//! The process that makes the namespaces. It has one thread, as a new user namespace demands, and ends when it has
-//! handed everything over: a namespace lives as long as somebody holds it.
+//! The helper process that creates the namespaces. It is single-threaded, as creating a user namespace requires. It exits after
+//! passing on the descriptors, which keep the namespaces alive.
 
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -30,7 +30,7 @@ const NAME: &str = "eth0";
 pub(super) struct Namespace {
     /// Its network namespace.
     pub space: OwnedFd,
-    /// The far end of its only wire: packets as the node sends them, and as it receives them.
+    /// The TUN device that carries the node's packets in both directions.
     pub wire: File,
 }
 
@@ -70,7 +70,7 @@ pub(super) fn create_namespaces(nodes: u16) -> io::Result<NamespaceSet> {
     if fds.len() < wanted {
         let why = String::from_utf8_lossy(&text[..length]).into_owned();
         return Err(io::Error::other(if why.is_empty() {
-            "the helper died".to_owned()
+            "the namespace helper process died".to_owned()
         } else {
             why
         }));
@@ -133,7 +133,7 @@ fn make(nodes: u16) -> Result<NamespaceSet, String> {
     let user = if own {
         let open = File::open("/proc/self/ns/user");
         Some(
-            open.map_err(|error| format!("no user namespace: {error}"))?
+            open.map_err(|error| format!("cannot create a user namespace: {error}"))?
                 .into(),
         )
     } else {
@@ -151,9 +151,9 @@ fn create_namespace(node: Node) -> Result<Namespace, String> {
         unshare(CloneFlags::CLONE_NEWNET)?;
         Ok(File::open("/proc/self/ns/net")?.into())
     };
-    let space = make().map_err(|error: io::Error| format!("cannot make a network namespace: {error}"))?;
+    let space = make().map_err(|error: io::Error| format!("cannot create a network namespace: {error}"))?;
     let wire = interfaces::tun(NAME).map_err(|error| {
-        format!("/dev/net/tun cannot be used ({error}): `sudo modprobe tun && sudo chmod 666 /dev/net/tun` allows it")
+        format!("cannot use /dev/net/tun ({error}); to allow it, run `sudo modprobe tun && sudo chmod 666 /dev/net/tun`")
     })?;
     let up = interfaces::set_address(NAME, address(node), Ipv4Addr::new(255, 255, 0, 0))
         .and_then(|()| interfaces::bring_up(NAME))

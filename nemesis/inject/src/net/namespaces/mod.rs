@@ -1,8 +1,7 @@
-//! A network of its own for processes that we did not write: each node in a network namespace, and a switch that sees
-//! every packet.
+//! A private network for external programs: one network namespace per node, connected by a switch that sees every packet.
 //!
-//! Nodes have real addresses, so there is nothing to announce and nothing that goes around the switch; UDP, loss,
-//! duplicates, overtaking and true one-way cuts work. They reach nobody but each other and the clients.
+//! Nodes have real addresses, so they need no separate advertised address and cannot bypass the switch. UDP, loss, duplication,
+//! reordering and one-way partitions all work. Nodes can reach only each other and the clients.
 
 pub mod helper;
 mod switch;
@@ -58,10 +57,11 @@ fn node_at(address: Ipv4Addr) -> Option<Node> {
 }
 
 impl Namespaces {
-    /// A network for this many nodes; `seed` decides what becomes of packets on links with faults.
+    /// Starts a network of `nodes` nodes. `seed` determines how faults affect packets.
     ///
     /// # Errors
-    /// If this machine or this user cannot do it: why, and what would allow it.
+    ///
+    /// If this machine or user does not support it. The error suggests a fix.
     pub fn start(nodes: u16, seed: u64) -> io::Result<Self> {
         let helper::NamespaceSet { user, places } = helper::create_namespaces(nodes)?;
         let (spaces, wires) = places.into_iter().map(|place| (place.space, place.wire)).unzip();
@@ -110,7 +110,7 @@ impl Net for Namespaces {
 
     fn spawn(&mut self, node: Node, mut command: Command) -> io::Result<Child> {
         let space = self.spaces.get(usize::from(node.0));
-        let space = space.ok_or_else(|| io::Error::other(format!("there is no {node}")))?;
+        let space = space.ok_or_else(|| io::Error::other(format!("unknown node {node}")))?;
         let user = self.user.as_ref().map(OwnedFd::try_clone).transpose()?;
         sys::enter(&mut command, user, space.try_clone()?);
         spawn::spawn_survivor(command)

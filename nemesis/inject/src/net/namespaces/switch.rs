@@ -1,4 +1,4 @@
-//! The thread that carries every packet from one node's wire to another's, unless a fault wills otherwise.
+//! The thread that forwards packets between nodes and applies link faults.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};

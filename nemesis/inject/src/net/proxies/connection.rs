@@ -1,4 +1,4 @@
-//! One connection through a proxy: two streams that go on, wait or are late as the links say.
+//! One proxied connection: two streams that are forwarded, blocked or delayed according to the link faults.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
@@ -25,7 +25,7 @@ const MAX_ROUNDS: usize = 32;
 pub(super) struct Connection {
     pub caller: Caller,
     pub node: Node,
-    /// When it is to be pumped if nothing happens before.
+    /// When to move data next, unless an event comes first.
     pub alarm: Option<Instant>,
     target: SocketAddr,
     caller_end: TcpStream,
@@ -70,18 +70,18 @@ impl Connection {
         &mut self.caller_end
     }
 
-    /// The caller will send no more.
+    /// Notes that the caller has stopped sending.
     pub fn hangs_up(&mut self) {
         self.hung_up = true;
     }
 
-    /// Whether all has been said.
+    /// Whether both streams are finished.
     pub fn is_finished(&self) -> bool {
         self.flows.iter().all(|flow| flow.finished)
     }
 
-    /// Moves all that can be moved now, and says when there is more to do if nothing happens before. An error means
-    /// that it is over: see [`Connection::reset`].
+    /// Forwards all data that is ready, and returns when to call again if no event comes first. An error ends the connection:
+    /// see [`Connection::reset`].
     pub fn move_data(
         &mut self,
         ways: Ways<'_>,
@@ -167,7 +167,7 @@ impl Connection {
         Ok(None)
     }
 
-    /// Both processes see a reset, as after the death of the other.
+    /// Resets both sides, as if each one's peer had died.
     pub fn reset(self) {
         for end in [Some(self.caller_end), self.node_end].into_iter().flatten() {
             // If it fails, the connection is closed instead.

@@ -1,10 +1,10 @@
-//! Links between processes that we did not write, for any user: a proxy before each port of each node.
+//! Links between external programs that need no privileges: one TCP proxy for each port of each node.
 //!
-//! All nodes reach a port at the same address, so the proxy has to find out who calls: the node whose process holds the
-//! caller's socket. Clients go to the nodes directly, so that a refused connection proves to them that nothing happened.
+//! All nodes reach a port at the same address, so the proxy identifies the caller by the process that owns its socket. Clients
+//! connect to the nodes directly, so a refused connection proves that the request definitely failed.
 //!
-//! What differs from a network that is cut: the caller's own kernel accepts the connection, and acknowledges what is
-//! written to it, until it is full. And only TCP passes here.
+//! Unlike in a real partition, the caller's kernel still accepts the connection and acknowledges writes until its buffer is
+//! full. Only TCP is supported.
 
 mod connection;
 mod owner;
@@ -58,10 +58,11 @@ fn announced_address(node: Node) -> Ipv4Addr {
 }
 
 impl Proxies {
-    /// A network for this many nodes; `seed` decides how long delays are.
+    /// Starts a network of `nodes` nodes. `seed` determines the delays.
     ///
     /// # Errors
-    /// If this machine cannot do it, and why.
+    ///
+    /// If this machine does not support it.
     pub fn start(nodes: u16, seed: u64) -> io::Result<Self> {
         Self::start_for(None, nodes, seed)
     }
@@ -131,7 +132,7 @@ impl Proxies {
                 target,
                 open: true,
             };
-            let gone = |_| io::Error::other("the thread that serves the proxies is gone");
+            let gone = |_| io::Error::other("the proxy thread has exited");
             self.doors.send(door).map_err(gone)?;
             self.wake();
         }
@@ -156,7 +157,7 @@ fn knows_callers(sockets: &Sockets) -> io::Result<()> {
     match sockets.find_connected(near, far) {
         Ok(Some(_)) => Ok(()),
         _ => Err(io::Error::other(
-            "this kernel does not say whose a connection is (sock_diag)",
+            "this kernel does not report which process owns a connection (sock_diag)",
         )),
     }
 }
@@ -201,7 +202,7 @@ impl Net for Proxies {
     fn leaks(&mut self) -> Vec<String> {
         let remote = self.shared.only_node.map(|_| &self.served);
         let found = owner::leaks(&self.shared.roots, &self.sockets, remote);
-        found.unwrap_or_else(|error| vec![format!("nobody knows what connections there are: {error}")])
+        found.unwrap_or_else(|error| vec![format!("cannot list connections: {error}")])
     }
 
     fn unsupported_reason(&self, how: LinkFault) -> Option<String> {

@@ -25,12 +25,12 @@ pub enum Caller {
     Gone,
 }
 
-/// The first process of each node, from which all others of it descend.
+/// The root process of each node.
 #[derive(Debug, Default)]
 pub struct Roots(Mutex<BTreeMap<u32, Node>>);
 
 impl Roots {
-    /// From now on this process and all that descend from it are the node's.
+    /// Assigns a process and its descendants to a node.
     pub fn add(&self, process: u32, node: Node) {
         self.lock().insert(process, node);
     }
@@ -39,7 +39,7 @@ impl Roots {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// All processes of nodes that there are.
+    /// The current processes of all nodes.
     pub fn list_processes(&self) -> io::Result<Vec<(u32, Node)>> {
         let parents = processes::read_parents()?;
         let mut roots = self.lock();
@@ -62,7 +62,7 @@ impl Roots {
     }
 }
 
-/// Says who calls.
+/// Identifies the node that opened a connection.
 #[derive(Debug)]
 pub struct Callers {
     sockets: Sockets,
@@ -104,7 +104,7 @@ impl Callers {
         Ok(still.map_or(Caller::Gone, |_| Caller::Outside))
     }
 
-    /// Whether anybody listens there; yes if the kernel does not say.
+    /// Whether a socket listens on this address. True if the kernel cannot be queried.
     pub fn has_listener(&self, at: SocketAddrV4) -> bool {
         self.sockets.is_listening(at).unwrap_or(true)
     }
@@ -118,8 +118,8 @@ impl Callers {
     }
 }
 
-/// Connections between nodes that no proxy sees, a sentence each: what a cut would not touch. `remote` has the
-/// ports of all nodes if the others are on other hosts, so that only one end of a connection is seen here.
+/// Describes each connection between nodes that bypasses the proxies and would survive a partition. If the other nodes are on
+/// other hosts, only one end of a connection is visible here, and `remote` lists the ports of all nodes.
 pub fn leaks(
     roots: &Roots,
     sockets: &Sockets,
@@ -131,7 +131,7 @@ pub fn leaks(
         match processes::list_sockets(process) {
             Ok(all) => owners.extend(all.map(|inode| (inode, node))),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => found.push(format!(
-                "{node} has a process (number {process}) whose connections this user may not see"
+                "this user cannot inspect the connections of {node}'s process {process}"
             )),
             // It has just ended.
             Err(_) => {}

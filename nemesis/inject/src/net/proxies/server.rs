@@ -66,7 +66,7 @@ pub(super) struct ProxiedPort {
     pub listener: TcpListener,
     pub at: SocketAddrV4,
     pub target: SocketAddrV4,
-    /// Whether the node listens, and hence the door does.
+    /// Whether the node is listening, and therefore its proxy too.
     pub open: bool,
 }
 

@@ -1,6 +1,6 @@
-//! The kernel's table of sockets: asked over netlink (`sock_diag`), which any user may.
+//! Queries the kernel's socket table over netlink (`sock_diag`), which needs no privileges.
 //!
-//! `/proc/net/tcp` says the same, but takes milliseconds however few sockets there are.
+//! `/proc/net/tcp` has the same data, but reading it takes milliseconds even with few sockets.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -10,7 +10,7 @@ use rustix::net::{
     AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with,
 };
 
-/// The kernel's number of a socket; also what `/proc/PID/fd` calls it.
+/// A socket's inode number, as shown in `/proc/PID/fd`.
 pub type Inode = u32;
 
 /// What is asked for: `SOCK_DIAG_BY_FAMILY`, with `NLM_F_REQUEST`, and `NLM_F_DUMP` for all sockets.
@@ -35,8 +35,8 @@ const ANY_STATE: u32 = u32::MAX;
 const ESTABLISHED: u32 = 1 << 1;
 const CLOSED: u32 = 1 << 7;
 
-/// A socket as the kernel lists it. IPv6 sockets that speak IPv4, as Java's do, have IPv4 addresses; what is really
-/// IPv6 has none.
+/// A socket as the kernel lists it. IPv6 sockets that carry IPv4, as Java's do, have IPv4 addresses; true IPv6 sockets have
+/// none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Socket {
     pub local: SocketAddrV4,
@@ -44,7 +44,7 @@ pub struct Socket {
     pub inode: Inode,
 }
 
-/// A line to the kernel.
+/// A netlink connection to the kernel.
 #[derive(Debug)]
 pub struct Sockets(OwnedFd);
 
@@ -71,18 +71,18 @@ impl Sockets {
         Ok(found.map(|socket| socket.inode).filter(|inode| *inode != 0))
     }
 
-    /// Whether anybody listens there.
+    /// Whether a socket listens on this address.
     pub fn is_listening(&self, at: SocketAddrV4) -> io::Result<bool> {
         let nobody = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
         self.find_connected(at, nobody).map(|inode| inode.is_some())
     }
 
-    /// All connections that stand, by TCP.
+    /// All established TCP connections.
     pub fn list_connections(&self) -> io::Result<Vec<Socket>> {
         self.all(TCP, ESTABLISHED)
     }
 
-    /// All sockets for UDP that anybody may send to. (A socket without a peer is "closed".)
+    /// All unconnected UDP sockets, which the kernel lists as "closed".
     pub fn list_datagrams(&self) -> io::Result<Vec<Socket>> {
         self.all(UDP, CLOSED)
     }

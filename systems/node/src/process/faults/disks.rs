@@ -1,4 +1,4 @@
-//! Disks that break, and their repair.
+//! Injects and heals disk faults.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -57,7 +57,7 @@ impl ProcessEnvironment {
                 if let Some(active) = self.faults.active.get_mut(&id) {
                     active.stage = FaultStage::Injected;
                 }
-                let problem = format!("cannot damage the log of {node}: {error}");
+                let problem = format!("cannot corrupt the log of {node}: {error}");
                 self.faults.report_injected(id, Err(problem));
                 return;
             }
@@ -118,9 +118,9 @@ pub(super) fn effect_of(active: &ActiveFault, defect: DiskFault) -> FaultEffect 
     let who = list_nodes(&active.felt);
     let evidence = match defect {
         DiskFault::Slow { fsync_ms } => format!("fsyncs of {who} took about {fsync_ms} ms longer"),
-        DiskFault::Full => format!("{who} stopped, since the disk was full"),
+        DiskFault::Full => format!("{who} stopped because the disk was full"),
         DiskFault::FlippedBit if active.felt.is_empty() => {
-            format!("{} had no record that could be damaged", list_nodes(&active.hit))
+            format!("{} had no record to corrupt", list_nodes(&active.hit))
         }
         DiskFault::FlippedBit => format!(
             "a bit flipped in the log of {who}; {} refused to start from it",

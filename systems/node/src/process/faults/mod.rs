@@ -1,4 +1,4 @@
-//! Carrying faults out, mending them, and saying honestly what they did.
+//! Injects and heals faults, and reports their observed effects.
 
 mod disks;
 
@@ -98,12 +98,12 @@ impl ProcessFaults {
         active.chain(repair.map(MembershipRepair::next)).min()
     }
 
-    /// Every node is to serve from now on, or need not any more.
+    /// Sets whether every node is required to serve requests.
     pub fn set_recovering(&mut self, recovers: bool, now: Instant) {
         self.repair = recovers.then(|| MembershipRepair::new(now));
     }
 
-    /// Takes in what a node said about a change of the members.
+    /// Handles a node's response to a membership change.
     pub fn member_answered(&mut self, fault: u32, end: &RequestEnd, now: Instant) {
         if let Some(change) = self
             .active
@@ -154,7 +154,7 @@ impl ProcessEnvironment {
                     .collect();
                 result = Some(FaultEffect::new(
                     !active.hit.is_empty(),
-                    format!("froze {}", list_nodes(&active.hit)),
+                    format!("paused {}", list_nodes(&active.hit)),
                 ));
             }
             ResolvedFault::Clock { nodes, bend } => {
@@ -167,7 +167,7 @@ impl ProcessEnvironment {
                     .collect();
                 result = Some(FaultEffect::new(
                     false,
-                    format!("bent the clocks of {}", list_nodes(&active.hit)),
+                    format!("skewed the clocks of {}", list_nodes(&active.hit)),
                 ));
             }
             ResolvedFault::Disk { nodes, defect } => {
@@ -215,8 +215,7 @@ impl ProcessEnvironment {
     /// Mends a fault; that it is done, or why not, is among [`ProcessFaults::take_finished`] then or later.
     pub(super) fn heal(&mut self, id: u32, now: Instant) {
         let Some(active) = self.faults.active.get_mut(&id) else {
-            self.faults
-                .report_healed(id, Err("there is no such fault".to_owned()));
+            self.faults.report_healed(id, Err("unknown fault".to_owned()));
             return;
         };
         if active.stage != FaultStage::Injected {
@@ -242,7 +241,7 @@ impl ProcessEnvironment {
                     self.faults.report_healed(id, Ok(result));
                 } else {
                     self.faults
-                        .report_healed(id, Err(format!("cannot let {} go on", list_nodes(&stuck))));
+                        .report_healed(id, Err(format!("cannot resume {}", list_nodes(&stuck))));
                 }
             }
             ResolvedFault::Clock { nodes, bend } => {
@@ -274,7 +273,7 @@ impl ProcessEnvironment {
             }
             if let Err(error) = self.start_node(node) {
                 self.faults
-                    .report_healed(id, Err(format!("cannot start {node} again: {error}")));
+                    .report_healed(id, Err(format!("cannot restart {node}: {error}")));
                 return;
             }
             if self.nodes.http_address(node).is_none() {
@@ -300,7 +299,7 @@ impl ProcessEnvironment {
             format!("{node} was silent for {:.1} s", (now - last).as_secs_f64())
         };
         if hit.is_empty() {
-            return "nobody was there to be frozen".to_owned();
+            return "no running node to pause".to_owned();
         }
         hit.iter().map(silent).collect::<Vec<_>>().join(", ")
     }

@@ -1,4 +1,4 @@
-//! Finding frames in a stream of bytes.
+//! Splits a byte stream into frames.
 
 use crate::node::{FRAME_HEADER_BYTES, MAX_FRAME_BYTES};
 

@@ -1,4 +1,4 @@
-//! A link on which only those messages arrive that are let through, one by one.
+//! A link that holds every message until it is explicitly released.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,7 +11,7 @@ use crate::node::FRAME_HEADER_BYTES;
 /// A message of a link: its kind's number, and which one of its kind it is, counted from 1.
 pub type Nth = (usize, u32);
 
-/// When each message arrives that does, as often as it does.
+/// The arrival times of each message, one per delivery.
 pub type Arrivals = BTreeMap<Nth, Vec<Instant>>;
 
 /// The schedule that all links share while they hold messages back.
@@ -24,7 +24,7 @@ pub struct HoldSchedule {
 }
 
 impl HoldSchedule {
-    /// Links on which this arrives, at the time `now`.
+    /// Creates a schedule with these arrivals, starting at `now`.
     pub fn new(arrivals: BTreeMap<Link, Arrivals>, now: Instant) -> Arc<Self> {
         let now = Mutex::new(now);
         Arc::new(HoldSchedule { arrivals, now })
@@ -57,7 +57,7 @@ impl HeldMessages {
         }
     }
 
-    /// Takes in a frame. Says what time it is and when it arrives.
+    /// Holds a frame, and returns the current time and its arrival times.
     pub fn hold_frame(&mut self, frame: &[u8]) -> (Instant, &[Instant]) {
         // Postcard numbers the variants of an enumeration; all systems have fewer than the 128 that fit a byte.
         let kind = frame

@@ -1,4 +1,4 @@
-//! Every message that passes a link, taken down.
+//! Records the messages on each link.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -43,7 +43,7 @@ impl LinkMessageLog {
         at.saturating_duration_since(self.epoch).as_nanos() as u64
     }
 
-    /// A frame passed, or did not.
+    /// Records a delivered or dropped frame.
     pub fn add(&self, link: Link, frame: &[u8], at: Instant, arrived: Option<Instant>, fate: Fate) {
         let mut messages = self.messages();
         // Postcard numbers the variants of an enumeration; all systems have fewer than the 128 that fit a byte.

@@ -1,7 +1,7 @@
 //! Directed links between nodes, each through a proxy of the control node.
 //!
 //! A node connects to the proxy instead of to its peer. The proxy understands frames (see [`crate::node`]), so it can
-//! drop, hold back, double and reorder single messages of one direction while the connections stay up, as a network
+//! drop, delay, duplicate and reorder single messages of one direction while the connections stay up, as a network
 //! between machines would. One thread serves all links; a frame that no fault touches is copied once.
 
 mod frames;
@@ -42,12 +42,12 @@ pub struct Links {
 }
 
 impl Links {
-    /// Opens a listener for every directed link between `nodes` and begins to serve. With `kinds`, the names of the
-    /// system's messages by their numbers, every message is taken down. With `holding`, only what is let through
-    /// arrives.
+    /// Opens a listener for every directed link between `nodes` and starts forwarding. With `kinds`, the system's message names
+    /// by index, it records every message. With `holding`, it delivers only released messages.
     ///
     /// # Errors
-    /// If the machine has no more ports, descriptors or threads.
+    ///
+    /// If the machine runs out of ports, descriptors or threads.
     pub fn start(
         nodes: &[Node],
         seed: u64,
@@ -105,7 +105,7 @@ impl Links {
         self.control.wake();
     }
 
-    /// Lets a message through that was held back.
+    /// Releases a held message.
     pub fn let_through(&self, link: Link, message: Nth) {
         if let Some(state) = self.links.get(&link) {
             state.let_through(message);
@@ -121,15 +121,14 @@ impl Links {
             .sum()
     }
 
-    /// Mistreats packets of a link until [`Links::heal`]; takes hold with the next packet. A link that does not
-    /// exist has no packets to mistreat.
+    /// Applies a fault to a link from the next packet until [`Links::heal`]. Does nothing if the link does not exist.
     pub fn impair_link(&self, id: u32, link: Link, how: LinkFault) {
         if let Some(state) = self.links.get(&link) {
             state.faults.add(id, how);
         }
     }
 
-    /// Ends a mistreatment and says what it did.
+    /// Heals a fault and returns counts of the affected packets.
     pub fn heal(&self, id: u32, link: Link) -> Hits {
         self.links
             .get(&link)

@@ -152,7 +152,7 @@ impl Proxy {
         }
     }
 
-    /// Holds everything back until it is let through, if there is something to hold it.
+    /// Holds all messages until they are released, if `held` is given.
     pub fn with_held_messages(mut self, held: Option<HeldMessages>) -> Self {
         self.held = held;
         self

@@ -41,7 +41,7 @@ impl LinkState {
         all.push(message);
     }
 
-    /// What is to be let through since this was last asked.
+    /// Takes the messages released since the last call.
     pub fn take_let_through(&self) -> Vec<Nth> {
         std::mem::take(&mut *self.let_through.lock().unwrap_or_else(PoisonError::into_inner))
     }
