@@ -58,4 +58,4 @@ pub use record::{
 };
 pub use run::RunWriter;
 pub use store::{LATEST, ListedRun, RunStore};
-pub use words::describe_leader;
+pub use words::{describe_leader, plural};

@@ -29,7 +29,7 @@ pub(crate) fn count(number: u64) -> String {
 }
 
 /// `1 fault`, `3 faults`, `2 branches`.
-pub(crate) fn plural(number: u64, one: &str) -> String {
+pub fn plural(number: u64, one: &str) -> String {
     let end = if one.ends_with('s') || one.ends_with("ch") {
         "es"
     } else {

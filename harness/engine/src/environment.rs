@@ -8,7 +8,7 @@ use perjury_checker::quorum::Promise;
 use perjury_checker::{Finding, History};
 use perjury_nemesis::{FaultSort, Nemesis};
 use perjury_results::TestRecord;
-use perjury_runner::{Failover, FinishedTest, Notice, Phase, Runner};
+use perjury_runner::{FinishedTest, Notice, Phase, Runner};
 use perjury_workloads::Workload;
 
 use crate::error::{Error, Result};
@@ -17,6 +17,7 @@ use crate::events::{Event, Events};
 use crate::executed::ExecutedTest;
 use crate::expect::Expectation;
 use crate::notices::NoticeWriter;
+use crate::profile::Profile;
 use crate::record;
 use crate::spec::TestSpec;
 
@@ -66,21 +67,6 @@ pub trait Environment {
     fn redact(&self, record: &TestRecord) -> TestRecord {
         record.clone()
     }
-}
-
-/// What planning needs to know about a system, besides its record.
-#[derive(Clone, Debug, Default)]
-pub struct Profile {
-    /// The system's part in the default name of the test.
-    pub short_name: String,
-    /// For an external system: how long it takes to fail over.
-    pub failover: Option<Failover>,
-    /// Whether an external system reports its leader.
-    pub reports_leader: bool,
-    /// The shortest recovery limit with which a correct cluster passes, in milliseconds.
-    pub least_recovery_limit_ms: u64,
-    /// The clock drift that the system tolerates, if it states one.
-    pub drift_limit_ppm: Option<u32>,
 }
 
 /// Faults that cannot be injected, each with the reason.

@@ -8,7 +8,7 @@ use perjury_nemesis::{Nemesis, NemesisError, Options, Plan, stream};
 use perjury_results::TestRecord;
 use perjury_runner::Failover;
 
-use crate::environment::Profile;
+use crate::profile::Profile;
 use crate::spec::TestSpec;
 
 /// The length of the main phase, unless the options or long faults decide it.

@@ -124,14 +124,14 @@ const FEW_OPTIONS: usize = 8;
 const FOOTER: &str = "Example: perjury test --nemesis partition --time-limit 10s\n\n\
                       Exit codes: 0 valid, 1 violation, 2 unknown, 130 interrupted, 254 usage error,\n255 harness error.";
 
-/// Arranges the help of the program and of each command.
-pub fn arrange(program: Command) -> Command {
+/// Arranges the help of the program and of each command. The few options of `-h` get no headings.
+pub fn arrange(program: Command, is_short: bool) -> Command {
     let (short, long) = (list_commands(&program, false), list_commands(&program, true));
     program
         .help_template("{about}\n\n{usage-heading} {usage}{after-help}")
         .after_help(short)
         .after_long_help(long)
-        .mut_subcommands(arrange_options)
+        .mut_subcommands(|command| arrange_options(command, is_short))
 }
 
 fn list_commands(program: &Command, long: bool) -> String {
@@ -165,7 +165,7 @@ fn list_commands(program: &Command, long: bool) -> String {
     format!("{text}{more}\n\n{FOOTER}")
 }
 
-fn arrange_options(command: Command) -> Command {
+fn arrange_options(command: Command, is_short: bool) -> Command {
     let has_many = command.get_arguments().count() > FEW_OPTIONS;
     // For `check`, `--keys` is about the input.
     let reads_files = command.get_name() == "check";
@@ -177,7 +177,7 @@ fn arrange_options(command: Command) -> Command {
         }
         let group = OPTIONS
             .iter()
-            .find(|(_, names)| has_many && names.contains(&&*name));
+            .find(|(_, names)| has_many && !is_short && names.contains(&&*name));
         match group {
             Some(_) if reads_files && name == "keys" => option.help_heading("Input"),
             Some((heading, _)) => option.help_heading(heading),

@@ -83,8 +83,9 @@ pub fn main() -> ExitCode {
 }
 
 fn dispatch() -> Outcome {
+    let asks_for_short_help = std::env::args_os().any(|word| word == "-h");
     let command = config::apply(
-        flags_in_the_environment(help::arrange(Cli::command())),
+        flags_in_the_environment(help::arrange(Cli::command(), asks_for_short_help)),
         Path::new(config::FILE),
     )
     .map_err(|error| CommandError::Usage(error.to_string()))?;

@@ -5,7 +5,7 @@ use std::io::{IsTerminal, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use perjury_results::{Evidence, PrunePolicy, RunFolder, RunStore, Timestamp, console};
+use perjury_results::{Evidence, PrunePolicy, RunFolder, RunStore, Timestamp, console, plural};
 use perjury_runner::exit;
 
 use super::parse::duration;
@@ -182,6 +182,10 @@ pub fn prune_command(args: &PruneArgs) -> Outcome {
     } else {
         "deleted"
     };
-    say!("{} runs {verb}, {:.1} MB", pruned.len(), bytes as f64 / 1e6);
+    say!(
+        "{} {verb}, {:.1} MB",
+        plural(pruned.len() as u64, "run"),
+        bytes as f64 / 1e6
+    );
     Ok(exit::VALID)
 }

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use perjury_results::{DecisiveRecord, LikelihoodRecord, MomentRecord, RunFolder, SCHEMA};
+use perjury_results::{DecisiveRecord, LikelihoodRecord, MomentRecord, RunFolder, SCHEMA, plural};
 use perjury_runner::exit;
 use perjury_simulator::{ExpectedOutcome, Likelihood, LikelihoodOptions, ReplayCase, RunSize, ShrinkBudget};
 
@@ -63,11 +63,11 @@ const MAX_LINES: usize = 40;
 
 fn describe_size(size: &RunSize) -> String {
     format!(
-        "{} actions, {} messages delivered, {} operations, {} nodes, {:.3} s",
-        size.actions,
-        size.delivered,
-        size.operations,
-        size.nodes,
+        "{}, {} delivered, {}, {}, {:.3} s",
+        plural(size.actions as u64, "action"),
+        plural(size.delivered, "message"),
+        plural(size.operations, "operation"),
+        plural(size.nodes.into(), "node"),
         size.virtual_ns as f64 / 1e9
     )
 }

@@ -64,12 +64,12 @@ pub fn refuses() -> Result<(), Failed> {
     for (replaced, options, code, words) in [
         (("", ""), "--nemesis packets-loss", 254, "streams, not packets"),
         (("", ""), "--network namespaces", 254, "on other hosts"),
-        (("", ""), "--nodes 5", 254, "`addresses` names 4"),
-        (("{{ data }}", "{{ shared }}"), "", 254, "none in common"),
+        (("", ""), "--nodes 5", 254, "of the 5 nodes, but has 4"),
+        (("{{ data }}", "{{ shared }}"), "", 254, "no shared directory"),
         (("{{ name }}", "{{ nmae }}"), "", 254, "mykv.toml:1: `exec`"),
         (("[node]", "[node]\nhosts = [\"a\"]"), "", 254, "at the top"),
         (("127.3.0.1", "a"), "", 254, "IPv4 addresses"),
-        (("[\"docker\"]", "[\"gone\"]"), "", 254, "`copy` names gone"),
+        (("[\"docker\"]", "[\"gone\"]"), "", 254, "`copy` lists gone"),
         (("", ""), "--nodes 4", 255, "No such container: n4"),
         (("127.3.0.2", "127.3.0.1"), "", 255, "the same address"),
         (

@@ -81,19 +81,19 @@ const MISTAKES: &[Mistake] = &[
         name: "a time-out that is called not done",
         store: "relays",
         written: ("[client]", "[client]\nfail = \"status == 504\""),
-        words: "`fail` says too much",
+        words: "`fail` matches too many errors",
     },
     Mistake {
         name: "one address for listening and calling",
         store: "none",
         written: ("{{ all.http }}", "{{ all.http.listen }}"),
-        words: "a partition would cut nothing",
+        words: "a partition would not affect",
     },
     Mistake {
         name: "reads from a cache",
         store: "reads-a-cache",
         written: ("", ""),
-        words: "read old values",
+        words: "stale reads in",
     },
     Mistake {
         name: "a compare-and-set that always succeeds",
@@ -117,19 +117,19 @@ const MISTAKES: &[Mistake] = &[
         name: "a port by number",
         store: "none",
         written: ("{{ http.listen }}", "127.0.0.1:8080"),
-        words: "write {{ http.listen }}",
+        words: "pass {{ http.listen }}",
     },
     Mistake {
         name: "a program that becomes a daemon",
         store: "becomes-a-daemon",
         written: ("", ""),
-        words: "has to stay in the foreground",
+        words: "must stay in the foreground",
     },
     Mistake {
         name: "a program that takes the same port on every node",
         store: "takes-one-port",
         written: ("", ""),
-        words: "found its address in use",
+        words: "its address is already in use",
     },
 ];
 
@@ -204,7 +204,7 @@ fn checked() -> Result<(), Failed> {
         (
             "ready ",
             "redy ",
-            "mykv.toml:3: a node has no key `redy`; did you mean `ready`?",
+            "mykv.toml:3: unknown key `redy` in [node]; did you mean `ready`?",
         ),
         ("write =", "wriet =", "did you mean `write`?"),
         ("{{ all.http }}", "{{ all.htpp }}", "did you mean {{ http }}?"),

@@ -152,7 +152,7 @@ fn lost_commits() -> Result<(), Failed> {
     return {'ok': True, 'value': op['value']}";
     let folder = scripted("['txn']", forgets_old_keys, "promises = \"read-committed\"")?;
     let options = ["--recovery-limit", "2s", "--keys", "5"];
-    test(&folder, &options, 1, &["lost writes: committed appends"]).map(drop)
+    test(&folder, &options, 1, &["invalid durability"]).map(drop)
 }
 
 fn failed_write() -> Result<(), Failed> {
@@ -250,5 +250,5 @@ fn validated() -> Result<(), Failed> {
         folder.path(),
         &described("none")?.replace("[node]", "[node]\nfailover = \"soon\""),
     )?;
-    test(&folder, &[], 254, &["mykv.toml:2: `failover` is a duration"]).map(drop)
+    test(&folder, &[], 254, &["mykv.toml:2: `failover` must be a duration"]).map(drop)
 }

@@ -68,7 +68,7 @@ fn a_folder_of_jepsen_is_taken_for_its_history() {
     ends_with(
         &mut perjury(folder.path(), "check run"),
         1,
-        &["history.edn is taken", "phantom"],
+        &["reading history.edn", "phantom"],
     );
 }
 

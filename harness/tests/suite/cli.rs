@@ -87,7 +87,7 @@ fn wrong_usage_is_254_and_names_the_mend() {
             "--output",
             "x",
         ],
-        &["--format kv-log cannot hold"],
+        &["--format kv-log cannot represent"],
     );
     refuses(&["generate", "--keys", "2", "--format", "etcd-log"], &["--keys"]);
     refuses(&["generate", "--output", "no/such/folder"], &["no/such/folder"]);
@@ -414,7 +414,7 @@ fn the_environment_is_obeyed_and_a_wrong_value_in_it_refused_by_its_name() {
 }
 
 #[test]
-fn sizes_of_quorums_are_told_as_they_were_given() {
+fn the_rerun_command_has_the_sizes_of_quorums() {
     let folder = tempfile::tempdir().expect("a directory");
     let given = "--system nwr --n 3 --w 2 --r 2 --set reads=abd --env sim --time-limit 1s --seed 1";
     let arguments: Vec<&str> = ["test"].into_iter().chain(given.split(' ')).collect();
@@ -424,7 +424,7 @@ fn sizes_of_quorums_are_told_as_they_were_given() {
         serde_json::from_slice(&record.expect("a record")).expect("the record is JSON");
     let again = record["command"].as_str().expect("a command");
     assert!(
-        again.contains("--n 3 --w 2 --r 2 --set reads=abd"),
+        again.contains("--set n=3 --set w=2 --set r=2 --set reads=abd"),
         "{again}: {}",
         text(&run.stderr)
     );
@@ -566,7 +566,7 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
     let told = text(&likely.stdout);
     let report = told
         .lines()
-        .find_map(|line| line.strip_prefix("drawn in "))
+        .find_map(|line| line.strip_prefix("chart added to "))
         .expect("a report");
     let report = std::fs::read_to_string(folder.path().join(report)).expect("the report");
     assert!(report.contains("Probability of the failure"));

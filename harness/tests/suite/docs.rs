@@ -162,7 +162,7 @@ fn short_help_fits_on_a_screen_and_lists_fit_the_terminal() {
     helps.extend(commands().iter().map(|command| print(&[command, "-h"], 80)));
     assert!(helps.len() > 20);
     for help in &helps {
-        assert!(help.lines().count() <= 40, "{help}");
+        assert!(help.lines().count() <= 30, "{help}");
     }
     let lists = ["systems", "settings", "workloads", "nemeses", "models", "formats"]
         .map(|kind| print(&["list", kind], 80));

@@ -65,7 +65,7 @@ fn the_table_of_all_systems_is_the_expected_one() {
         ("zab", "CP"),
         ("zab read-only=on reads=local", "CP writes, AP reads"),
         ("nwr", "CP"),
-        ("nwr, 3 nodes, each alone", "neither"),
+        ("nwr, 3 nodes, all isolated", "neither"),
         ("nwr r=1 w=1, 3 nodes", "AP"),
         ("nwr n=4 r=1 sloppy=on w=2", "AP"),
         ("gossip", "AP"),

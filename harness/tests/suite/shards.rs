@@ -122,9 +122,9 @@ fn a_matrix_has_the_same_rows() {
 fn incomplete_or_mismatched_shards_are_never_valid() {
     let machine = Machine::new();
     let hunt = "hunt --nodes 1 --runs 4 --seed 1 --shard";
-    machine.expect("merge .", 254, "no results of shards");
+    machine.expect("merge .", 254, "no shard results");
     machine.expect("hunt --shard 1/2", 254, "needs --seed");
-    machine.expect(&format!("{hunt} 0/2"), 254, "from 1 to 2");
+    machine.expect(&format!("{hunt} 0/2"), 254, "expected 1 to 2");
     machine.expect(&format!("{hunt} auto/2"), 254, "JOB_COMPLETION_INDEX");
     machine.expect(&format!("JOB_COMPLETION_INDEX=0 {hunt} auto/2"), 0, "1-of-2");
     machine.expect("merge", 2, "missing shards: 2");
@@ -142,7 +142,7 @@ fn incomplete_or_mismatched_shards_are_never_valid() {
         (text[..text.len() - 60].to_owned(), 2, "unfinished shards: 2"),
         (String::new(), 2, "missing shards: 2"),
         (text.replace(lines[2], ""), 254, "the shard wrote 2"),
-        (text.replace(lines[2], lines[1]), 254, "seed 2 where 4 belongs"),
+        (text.replace(lines[2], lines[1]), 254, "seed 2 instead of 4"),
         (text.replace(lines[2], "?\n"), 254, "line 3 is damaged"),
         (text.replace("\"runs\":4", "\"runs\":5"), 254, "runs is 4 and 5"),
         (text.replace("\"events\":", "\"events\":1"), 254, "the same build"),

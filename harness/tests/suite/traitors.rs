@@ -20,8 +20,8 @@ fn check(arguments: &str, code: i32, words: &str) {
 #[test]
 fn traitors_that_cannot_be_or_cannot_be_tolerated_are_refused() {
     check("--system raft", 254, "--unsafe");
-    check("--system pbft --nodes 3", 254, "takes 4 nodes");
-    check("--system pbft --traitor n1,n2", 254, "takes 7 nodes");
+    check("--system pbft --nodes 3", 254, "requires 4 nodes");
+    check("--system pbft --traitor n1,n2", 254, "requires 7 nodes");
     check("--system pbft --traitor n6", 254, "n1 to n5");
     check("--system pbft --traitor n1,n1=silent", 254, "twice");
     check("--system pbft --traitor n1=fib", 254, "equivocate");
@@ -39,7 +39,7 @@ fn a_cluster_whose_traitor_leaves_no_node_to_spare_need_not_serve_during_faults(
     check(
         "--system pbft --nodes 4 --traitor n4=silent --nemesis partition-leader --rate 20",
         0,
-        "with 1 traitor",
+        "with 1 Byzantine node",
     );
 }
 

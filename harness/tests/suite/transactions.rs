@@ -69,7 +69,7 @@ fn files_are_recognised_and_judged_at_the_level_that_is_asked_for() {
         (
             "bank.jsonl --model bank --isolation serializable",
             254,
-            "--isolation goes with",
+            "--isolation applies only to",
         ),
         ("skew.jsonl --initial 3", 254, "--initial"),
     ] {

@@ -80,7 +80,7 @@ fn a_violation_is_told_though_its_run_cannot_be_kept() {
     let hunt = [&FINDS[..], &["--store", "file/runs"]].concat();
     let told = ends_with(&mut perjury(folder.path(), &hunt), 1);
     assert!(
-        told.contains("  again: ") && told.contains("cannot keep the run"),
+        told.contains("  rerun: ") && told.contains("cannot store the run"),
         "{told}"
     );
 }
@@ -90,7 +90,7 @@ fn commands_that_are_printed_look_where_the_runs_are() {
     let folder = tempfile::tempdir().expect("a folder");
     let hunt = [&FINDS[..], &["--store", "my runs"]].concat();
     let told = ends_with(&mut perjury(folder.path(), &hunt), 1);
-    let smaller = told.lines().find(|line| line.contains("smaller: "));
+    let smaller = told.lines().find(|line| line.contains("shrink: "));
     assert!(
         smaller.is_some_and(|line| line.ends_with("--store 'my runs'")),
         "{told}"
@@ -192,7 +192,7 @@ fn a_run_has_the_same_verdict_in_every_command_and_file() {
             "--maelstrom 'sh dies.sh' -w echo --nodes 1",
             1,
             "✗ INVALID",
-            "system: invalid. n1 died",
+            "system: invalid. n1 crashed",
         ),
         (
             "--maelstrom false -w lin-kv --nodes 1",

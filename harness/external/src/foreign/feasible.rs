@@ -166,7 +166,8 @@ impl ProbeCache {
                 reorder_percent: 1,
                 ..calm
             },
-            _ => return self.link_obstacle(network, LinkFault::Cut),
+            _ if part.kind() == kinds::PARTITION => return self.link_obstacle(network, LinkFault::Cut),
+            _ => return Some("external systems do not support it".to_owned()),
         };
         self.link_obstacle(network, LinkFault::Packets(packets))
     }

@@ -77,7 +77,7 @@ impl<R: Replica> Environment<R> {
                 }
                 told = Some(FaultEffect::new(
                     active.hits > 0,
-                    format!("froze {}", plural(active.hits, "process")),
+                    format!("paused {}", plural(active.hits, "process")),
                 ));
             }
             ResolvedFault::Clock { nodes, bend } => {

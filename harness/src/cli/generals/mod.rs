@@ -18,7 +18,7 @@ use perjury_generals::{
     Strategy,
 };
 use perjury_nemesis::catalogue::TRAITORS;
-use perjury_results::{AgreementRecord, MutantSeen, RunStore, SCHEMA, TestRecord, TriedRecord};
+use perjury_results::{AgreementRecord, MutantSeen, RunStore, SCHEMA, TestRecord, TriedRecord, plural};
 use perjury_runner::{Summary, exit};
 use perjury_systems::skeleton::settings::Setting;
 
@@ -368,7 +368,7 @@ fn build_findings(tally: &AgreementTally) -> Vec<Finding> {
             Verdict::Valid
         };
         let sentence = broken.map_or_else(
-            || format!("It held in {} agreements.", tally.agreements),
+            || format!("It held in {}.", plural(tally.agreements, "agreement")),
             Counterexample::sentence,
         );
         let method = broken.map_or_else(String::new, |broken| {

@@ -7,6 +7,7 @@ use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use perjury_results::plural;
 use perjury_runner::{Options, exit};
 use perjury_simulator::{
     Campaign, FailedRun, FailureGroup, Setup, Shard, ShrinkBudget, Swarm, Tally, all_marks, group_failures,
@@ -78,7 +79,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     let campaign = options.campaign(args.jobs)?;
     match campaign.runs {
         u64::MAX => say!("seeds from {first_seed}"),
-        runs => say!("up to {runs} runs, seeds from {first_seed}"),
+        runs => say!("up to {}, seeds from {first_seed}", plural(runs, "run")),
     }
     let shard = args.part.shard.unwrap_or(Shard::WHOLE);
     let create = |shard| ShardWriter::create(&args.store, ShardKind::Hunt, shard, serde_json::json!(options));
@@ -201,7 +202,7 @@ fn report_campaign(
             writeln!(out, "{sentence}")?;
         }
         if tally.is_clean() {
-            writeln!(out, "no violation in {} runs", tally.runs)?;
+            writeln!(out, "no violation in {}", plural(tally.runs, "run"))?;
         }
     }
     Ok(if !tally.is_clean() {
@@ -276,9 +277,10 @@ fn format_line(tally: &Tally, all: &[&str], took: Duration) -> String {
     };
     let faults: u64 = tally.faults.values().sum::<u64>() + tally.struck;
     format!(
-        "{} runs{speed}; {} operations, {faults} faults; {} of {} marks reached; {} failed",
-        tally.runs,
-        tally.operations,
+        "{}{speed}; {}, {}; {} of {} marks reached; {} failed",
+        plural(tally.runs, "run"),
+        plural(tally.operations, "operation"),
+        plural(faults, "fault"),
         reached,
         all.len(),
         tally.failed,

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
+use perjury_results::plural;
 use perjury_runner::{Options, exit};
 use perjury_simulator::{FirstFailure, Matrix, MatrixRow, Setup, ViolationKind};
 use perjury_systems::registry::System;
@@ -277,7 +278,8 @@ fn describe_acquittal(row: &MatrixRow) -> String {
         times => format!("FALSE POSITIVES ({times} of the hunts)"),
     };
     format!(
-        "correct {}: {verdict} in {runs} runs, {hours:.1} simulated hours",
-        row.system
+        "correct {}: {verdict} in {}, {hours:.1} simulated hours",
+        row.system,
+        plural(runs, "run")
     )
 }

@@ -183,9 +183,14 @@ fn an_option_without_an_effect_is_an_error() {
     let (register, queue) = ("0 write 1; 1 read nil > 1", "0 enqueue 1; 1 dequeue nil > 1");
     let lists = "0 txn [[:append 1 5]]; 1 txn [[:r 1 nil]] > [[:r 1 [5]]]";
     expect(&[
-        (register, "--isolation serializable", 254, "--isolation goes with"),
-        (register, "--overdrafts", 254, "--overdrafts goes with"),
-        (register, "--total 5", 254, "--total goes with"),
+        (
+            register,
+            "--isolation serializable",
+            254,
+            "--isolation applies only to",
+        ),
+        (register, "--overdrafts", 254, "--overdrafts applies only to"),
+        (register, "--total 5", 254, "--total applies only to"),
         (register, "--keys values", 254, "--keys values does not apply"),
         (
             register,
@@ -199,9 +204,9 @@ fn an_option_without_an_effect_is_an_error() {
             254,
             "--keys field does not apply",
         ),
-        (queue, "--initial 1", 254, "--initial goes with"),
-        (queue, "--nil-read absent", 254, "--nil-read goes with"),
-        (lists, "--keys values", 254, "--keys goes with"),
+        (queue, "--initial 1", 254, "--initial applies only to"),
+        (queue, "--nil-read absent", 254, "--nil-read applies only to"),
+        (lists, "--keys values", 254, "--keys applies only to"),
         (lists, "--model rw-register", 254, "list-append"),
         (
             "0 read nil > {0 5, 1 5}",
@@ -322,10 +327,10 @@ fn every_read_of_a_bank_is_added_up() {
     };
     let even = "{0 50, 1 50}";
     expect(&[
-        (&bank(even, "{0 45}"), "", 1, "saw 45 in 1 account"),
+        (&bank(even, "{0 45}"), "", 1, "total of 45 in 1 account"),
         (&bank(even, "{1 100}"), "", 0, "total of 100"),
         (&bank(even, "{0 44.5, 1 55.50}"), "", 0, "total of 100"),
-        (&bank(even, "{0 44.51M, 1 55.5M}"), "", 1, "saw 100.01"),
+        (&bank(even, "{0 44.51M, 1 55.5M}"), "", 1, "total of 100.01"),
         (
             &bank(even, "{0 33.333333333333336, 1 66.66666666666667}"),
             "",
@@ -338,11 +343,11 @@ fn every_read_of_a_bank_is_added_up() {
             1,
             "negative balance of -0.5",
         ),
-        (&bank("[50 50]", "[45 50]"), "", 1, "saw 95"),
+        (&bank("[50 50]", "[45 50]"), "", 1, "total of 95"),
         (&bank(even, "{0 :locked, 1 55}"), "", 2, "operation 2 read"),
         (&bank(even, "nil"), "", 2, "operation 2 read"),
         (&bank(even, even), "--total 100.0", 0, "valid"),
-        (&bank(even, even), "--total 120", 1, "hold 120"),
+        (&bank(even, even), "--total 120", 1, "instead of 120"),
         (&bank(even, even), "--total much", 254, "expected a number"),
         (
             &(bank(even, even) + "; 0 deposit 5; 0 read nil > {0 55, 1 50}"),

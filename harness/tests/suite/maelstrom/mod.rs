@@ -90,7 +90,7 @@ fn a_message_that_is_told_once_is_lost_and_one_that_is_told_again_is_not() {
         "broadcast",
         &cut,
         0,
-        "messages between nodes for each operation",
+        "messages between nodes per operation",
     );
     let crash = ["--nemesis", "kill", "--interval", "1s"];
     ends("broadcast_again.py", "broadcast", &crash, 0, "VALID");
@@ -140,26 +140,20 @@ fn missing_and_malformed_replies_are_named() {
 #[ignore = "needs Python 3"]
 fn efficiency_can_be_asked_for() {
     let few = ["--set", "messages-per-op=0.1"];
-    ends(
-        "broadcast.py",
-        "broadcast",
-        &few,
-        1,
-        "where at most 0.1 were asked for",
-    );
+    ends("broadcast.py", "broadcast", &few, 1, "above the limit of 0.1");
 }
 
 #[test]
 #[ignore = "needs Python 3"]
 fn what_is_no_message_is_said_with_the_mend() {
     ends("talks", "echo", &[], 255, "belongs on standard error");
-    ends("echo", "cas", &[], 254, "is no workload of Maelstrom's");
+    ends("echo", "cas", &[], 254, "unknown Maelstrom workload");
     ends(
         "echo",
         "echo",
         &["--nemesis", "clock"],
         254,
-        "is not possible with --maelstrom",
+        "--maelstrom supports only",
     );
     ends("echo", "echo", &["--set", "latency=3"], 254, "latency-ms");
 }

@@ -211,7 +211,7 @@ fn select_reads(steps: &Json, reply: &mut Reply) -> Result<(), String> {
     let returned = rows.values.len();
     if reads > 0 && reads != returned && reads != rows.before_commit {
         return Err(format!(
-            "the transaction has {reads} reads, and {returned} statements returned rows"
+            "reads in the transaction: {reads}; statements that returned rows: {returned}"
         ));
     }
     rows.values.truncate(reads);
@@ -240,7 +240,7 @@ fn with_reads(steps: &Json, read: Json) -> RequestOutcome {
     if values.len() != reads.len() {
         let (read, came) = (reads.len(), values.len());
         return RequestOutcome::Unknown(format!(
-            "the transaction has {read} reads, and {came} values came back"
+            "reads in the transaction: {read}; values in the response: {came}"
         ));
     }
     reads

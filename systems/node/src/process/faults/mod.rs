@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use perjury_nemesis::{ClockFault, Crash, Link, Node, ResolvedFault, kinds, list_nodes};
+use perjury_results::plural;
 use perjury_runner::{FaultEffect, Input};
 
 use super::ProcessEnvironment;
@@ -209,7 +210,7 @@ impl ProcessEnvironment {
         for &link in links {
             self.links.impair_link(id, link, how);
         }
-        FaultEffect::new(false, format!("{word} {} links", links.len()))
+        FaultEffect::new(false, format!("{word} {}", plural(links.len() as u64, "link")))
     }
 
     /// Mends a fault; that it is done, or why not, is among [`ProcessFaults::take_finished`] then or later.
@@ -480,13 +481,13 @@ fn packets_effect(hits: &[(Link, Hits)]) -> FaultEffect {
         .map(|(word, count)| format!("{word} {count}"))
         .collect();
     let evidence = if words.is_empty() {
-        format!("no packet passed on {} links", hits.len())
+        format!("no packet passed on {}", plural(hits.len() as u64, "link"))
     } else {
         format!(
-            "{} packets on {} of {} links",
+            "{} packets on {} of {}",
             words.join(", "),
             links.len(),
-            hits.len()
+            plural(hits.len() as u64, "link")
         )
     };
     FaultEffect {

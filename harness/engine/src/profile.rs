@@ -1,0 +1,18 @@
+//! The timing of a system, as its environment reports it.
+
+use perjury_runner::Failover;
+
+/// What planning needs to know about a system, besides its record.
+#[derive(Clone, Debug, Default)]
+pub struct Profile {
+    /// The system's part in the default name of the test.
+    pub short_name: String,
+    /// For an external system: how long it takes to fail over.
+    pub failover: Option<Failover>,
+    /// Whether an external system reports its leader.
+    pub reports_leader: bool,
+    /// The shortest recovery limit with which a correct cluster passes, in milliseconds.
+    pub least_recovery_limit_ms: u64,
+    /// The clock drift that the system tolerates, if it states one.
+    pub drift_limit_ppm: Option<u32>,
+}
