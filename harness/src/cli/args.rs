@@ -111,7 +111,7 @@ pub struct TestArgs {
     pub txn: TransactionArgs,
     /// How long to run clients and faults. Default: 30s; for an external cluster with faults, long enough for several
     /// failovers.
-    #[arg(long, short, env = "PERJURY_TIME_LIMIT", value_parser = seconds_or_duration)]
+    #[arg(long, short, env = "PERJURY_TIME_LIMIT", value_name = "TIME", value_parser = seconds_or_duration)]
     pub time_limit: Option<Duration>,
     /// Client timeout per request. The outcome of a request that times out is indeterminate.
     #[arg(long, env = "PERJURY_REQUEST_TIMEOUT", default_value = "1s", value_parser = duration)]
@@ -303,7 +303,7 @@ pub struct MatrixArgs {
     #[arg(long, short, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
     /// Duration of each run (processes only). This is the main phase; in simulation its duration is random.
-    #[arg(long, short, env = "PERJURY_TIME_LIMIT", default_value = "60s", value_parser = duration)]
+    #[arg(long, short, env = "PERJURY_TIME_LIMIT", value_name = "TIME", default_value = "60s", value_parser = duration)]
     pub time_limit: Duration,
     /// Mean time between faults (processes only). Measured from the start of one fault to the start of the next.
     #[arg(long, env = "PERJURY_INTERVAL", default_value = "1s", value_parser = duration)]

@@ -274,7 +274,7 @@ fn a_history_that_was_cut_short_is_checked_and_a_damaged_one_is_refused_with_its
     std::fs::write(&file, &history[..history.len() - 10]).expect("written");
     let verdict = perjury(folder.path(), &["check", "history.jsonl", "--model", "register"]);
     assert_eq!(verdict.status.code(), Some(0), "{}", text(&verdict.stderr));
-    assert!(text(&verdict.stderr).contains("cut short"));
+    assert!(text(&verdict.stderr).contains("ignored the last line"));
 
     let mut damaged: Vec<String> = text(&history).lines().map(str::to_owned).collect();
     damaged[6] = "{\"index\": oh}".to_owned();
