@@ -94,7 +94,7 @@ impl fmt::Display for ReadAs {
         );
         told.extend(self.nil_read.map(|meaning| {
             let meaning = match meaning {
-                "the key was absent" => "nothing was there",
+                "absent" => "the key was absent",
                 "unknown" => "not recorded",
                 _ => "either the key was absent or the value was not recorded",
             };

@@ -91,7 +91,7 @@ impl Finding {
             _ if self.levels.is_empty() => return None,
             Some(held) => held,
             None if self.levels.iter().any(|level| level.verdict == Verdict::Unknown) => {
-                "no weaker model that could be decided".to_owned()
+                "no weaker model was shown to hold".to_owned()
             }
             None => "none of the weaker models".to_owned(),
         };

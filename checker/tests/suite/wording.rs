@@ -114,3 +114,15 @@ fn a_transactional_headline_names_only_the_anomaly_of_the_first_counterexample()
         "{rest}"
     );
 }
+
+#[test]
+fn each_meaning_of_a_null_read_has_its_own_words() {
+    let words = ["absent", "unknown", "either"].map(|meaning| {
+        let read_as = perjury_checker::judging::ReadAs {
+            nil_read: Some(meaning),
+            ..Default::default()
+        };
+        read_as.to_string()
+    });
+    assert!(words[0] != words[2] && words[1] != words[2], "{words:?}");
+}

@@ -31,7 +31,7 @@ pub struct ListArgs {
 /// The subject of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum ListSubject {
-    /// Bundled systems.
+    /// Bundled and external systems.
     Systems,
     /// Settings of the bundled systems.
     Settings,

@@ -115,7 +115,7 @@ fn what_is_judged_can_be_kept_as_a_run_and_shown_beside_a_job() {
             .env("GITHUB_ACTIONS", "true")
             .env("GITHUB_STEP_SUMMARY", "summary.md"),
         1,
-        &["::error title=", "kept in"],
+        &["::error title=", "saved in"],
     );
     let here = |name: &str| {
         std::fs::read_to_string(folder.path().join(name))

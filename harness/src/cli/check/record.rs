@@ -77,7 +77,7 @@ pub fn store_judgement(
     if let Some(store) = &args.store {
         let (folder, _) =
             perjury_engine::store_history(store, &evidence.test, &verdict, &evidence.history.into_events())?;
-        say!("kept in {}", printable(folder.path()));
+        say!("saved in {}", printable(folder.path()));
     }
     Ok(())
 }

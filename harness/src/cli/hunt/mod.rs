@@ -195,7 +195,7 @@ fn report_campaign(
                     "  shrink: {} {id}{store}",
                     repeat::program_invocation("shrink")
                 )?;
-                writeln!(out, "  kept in {}", folder.display())?;
+                writeln!(out, "  saved in {}", folder.display())?;
             }
         }
         for sentence in &tally.costs.overspent {
@@ -277,7 +277,7 @@ fn format_line(tally: &Tally, all: &[&str], took: Duration) -> String {
     };
     let faults: u64 = tally.faults.values().sum::<u64>() + tally.struck;
     format!(
-        "{}{speed}; {}, {}; {} of {} marks reached; {} failed",
+        "{}{speed}; {}, {}; {} of {} coverage marks reached; {} failed",
         plural(tally.runs, "run"),
         plural(tally.operations, "operation"),
         plural(faults, "fault"),

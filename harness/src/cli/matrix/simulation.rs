@@ -248,9 +248,10 @@ fn describe_summary(rows: &[&MatrixRow]) -> Vec<String> {
                 Some(ViolationKind::History),
             );
             format!(
-                "{which}: of {} mutants, random search detected {} in at least {} of {campaigns} campaigns, {} of them \
-                 within 10 CPU seconds, and {} from the history alone; including directed schedules: {}, {} and {}",
-                rows.len(),
+                "{which}: of {}, random search detected {} in at least {} of {campaigns} campaigns, {} of them \
+                 within 10 CPU seconds, and {} from the history alone; with scripted schedules, \
+                 {} were detected, {} within 10 CPU seconds and {} from the history alone",
+                plural(rows.len() as u64, "mutant"),
                 found.0,
                 (9 * campaigns).div_ceil(10),
                 soon.0,

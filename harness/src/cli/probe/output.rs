@@ -102,7 +102,7 @@ fn describe_agreement(probed: &Probed) -> String {
 pub fn render_table(out: &mut impl Write, rows: &[ProbeRow]) -> std::io::Result<()> {
     let heads = [
         "system",
-        "is",
+        "result",
         "majority: reads, writes served",
         "minority: reads, writes served",
         "stale reads during partition",
@@ -203,7 +203,7 @@ pub fn render_details(out: &mut impl Write, row: &ProbeRow) -> std::io::Result<(
     write_base(out, probed)?;
     writeln!(
         out,
-        "last acknowledged writes to {} keys: {} lost, {} overwritten by the other side's, {} read \
+        "last acknowledged writes to {} keys: {} lost, {} overwritten by the other side, {} read \
          differently at different nodes",
         fate.keys, fate.lost, fate.discarded, fate.differing
     )?;
@@ -211,7 +211,7 @@ pub fn render_details(out: &mut impl Write, row: &ProbeRow) -> std::io::Result<(
     write_sessions(out, probed)?;
     writeln!(out)?;
     writeln!(out, "rerun: {}", row.command)?;
-    writeln!(out, "kept in {}", row.folder.display())
+    writeln!(out, "saved in {}", row.folder.display())
 }
 
 /// PACELC and the three parts of BASE.

@@ -223,7 +223,7 @@ fn a_stored_run_takes_no_options_of_files() {
     let run = |arguments: &str, code, said| ends_with(&mut perjury(folder.path(), arguments), code, &[said]);
     run("test --system om --nodes 4 --seed 1", 0, "VALID");
     run("check latest", 0, "valid");
-    run("check latest --store again --report page.html", 0, "kept in");
+    run("check latest --store again --report page.html", 0, "saved in");
     run("check latest --model register", 254, "no client history");
     run("test --env sim --nodes 3 --time-limit 3s --seed 1", 0, "VALID");
     for option in [

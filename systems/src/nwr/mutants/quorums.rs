@@ -31,7 +31,7 @@ crate::skeleton::rules::planted_bugs! { "nwr":
     Q16 core Easy "partial-write-reported-fail": "reports a write that missed its quorum as definitely failed",
         source: "Scylla 4.2 (Jepsen): aborted reads",
         test: "register" under "partition" at "store",
-        finding: "a failed write is read (G1)",
+        finding: "a failed write is read",
         mistake: ShortOfQuorum(|_| PartialWriteAnswer::Refused);
     Q17 more Easy "partial-write-reported-ok": "reports a write that missed its quorum as successful",
         source: "MongoDB 2.4 (Jepsen)",
@@ -41,7 +41,7 @@ crate::skeleton::rules::planted_bugs! { "nwr":
     Q29 more Easy "quorum-sum-geq": "treats W + R = N as a strict quorum",
         source: "Gifford §2: more than N",
         test: "register" under "none" with "w=1",
-        finding: "a stale read (G2)",
+        finding: "a stale read",
         mistake: Intersect(|w, r, n| w + r >= n);
     Q24 core Easy "serve-before-transfer": "reads from a key's new replicas before they have the data",
         source: "riak_kv #1754; Scylla 4.2 (Jepsen)",

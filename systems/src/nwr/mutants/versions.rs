@@ -27,12 +27,12 @@ crate::skeleton::rules::planted_bugs! { "nwr":
     Q10 core Easy "local-clock-tags": "takes the counter of a version from its own wall clock",
         source: "Cassandra (Jepsen), The trouble with timestamps",
         test: "register" under "clock",
-        finding: "a later write with an older version (G3), a lost write",
+        finding: "a later write with an older version, a lost write",
         mistake: Counter(|_, wall_us| wall_us);
     Q12 more Easy "tag-counter-volatile": "numbers versions from a local counter instead of querying a quorum first",
         source: "ABD with several writers",
         test: "register" under "kill",
-        finding: "a later write with an older version (G3)",
+        finding: "a later write with an older version",
         mistake: AsksBeforeWriting(|| false);
     Q21 core Easy "vv-actor-reused": "reuses its version-vector actor after losing that actor's counter",
         source: "riak_kv #679, #1094",
