@@ -72,7 +72,7 @@ impl ProgressDisplay {
                 if self.drawn_at.elapsed() < DRAW_EVERY {
                     return;
                 }
-                let into = self.tally.into_main(self.limit);
+                let into = self.tally.time_in_main(self.limit);
                 bar.set_position(into.as_millis() as u64);
                 bar.set_prefix(format!(
                     "{} {}/{} s",

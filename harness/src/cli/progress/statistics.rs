@@ -146,7 +146,7 @@ impl LiveStatistics {
     }
 
     /// How far the main phase has come.
-    pub fn into_main(&self, limit: Duration) -> Duration {
+    pub fn time_in_main(&self, limit: Duration) -> Duration {
         self.main_began.map_or(Duration::ZERO, |began| {
             Duration::from_nanos(self.now - began).min(limit)
         })
