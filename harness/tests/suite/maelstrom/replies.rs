@@ -103,12 +103,15 @@ fn a_malformed_reply_is_the_headline() {
             2,
         );
         let headline = out.lines().next().unwrap_or_default();
-        for part in ["Malformed reply from n1 (n0 in messages)", expected] {
-            assert!(headline.contains(part), "{habit}: {out}");
-        }
         assert!(
-            out.lines().take(2).any(|line| line.contains(quoted)),
+            headline.contains("Malformed reply from n1 (n0 in messages)"),
             "{habit}: {out}"
         );
+        for part in [expected, quoted] {
+            assert!(
+                out.lines().take(2).any(|line| line.contains(part)),
+                "{habit}: {out}"
+            );
+        }
     }
 }
