@@ -63,14 +63,22 @@ pub(super) fn print_list(
     rows: &[Vec<&str>],
     width: Option<usize>,
 ) -> io::Result<()> {
-    let room = width.map_or(usize::MAX, |width| width.saturating_sub(15).max(NARROWEST_COLUMN));
+    let label = heads[1..]
+        .iter()
+        .map(|head| head.chars().count())
+        .max()
+        .unwrap_or(0);
+    let indent = label + 5;
+    let room = width.map_or(usize::MAX, |width| {
+        width.saturating_sub(indent).max(NARROWEST_COLUMN)
+    });
     for row in rows {
         writeln!(out, "{}", row[0])?;
         for (head, cell) in heads.iter().zip(row).skip(1) {
             writeln!(
                 out,
-                "    {head:<11}{}",
-                wrap(cell, room).join(&format!("\n{:15}", ""))
+                "    {head:<label$} {}",
+                wrap(cell, room).join(&format!("\n{:indent$}", ""))
             )?;
         }
     }
@@ -93,14 +101,26 @@ fn wrap(cell: &str, width: usize) -> Vec<String> {
         .collect()
 }
 
-/// A row of a table in Markdown.
-pub(super) fn markdown_row(cells: &[String]) -> String {
-    format!("| {} |", cells.join(" | "))
+/// Begins a table whose rows are printed as they become known. It is Markdown, except in a terminal.
+pub(super) fn print_head(out: &mut impl Write, heads: &[&str]) -> io::Result<()> {
+    match terminal_width() {
+        Some(_) => Ok(()),
+        None => writeln!(out, "| {} |\n|{}", heads.join(" | "), "---|".repeat(heads.len())),
+    }
 }
 
-/// The head of a table in Markdown.
-pub(super) fn markdown_head(heads: &[&str]) -> String {
-    format!("| {} |\n|{}", heads.join(" | "), "---|".repeat(heads.len()))
+/// Prints a row of such a table. These are too wide for a terminal, where each cell gets a labelled line.
+pub(super) fn print_row(out: &mut impl Write, heads: &[&str], cells: &[String]) -> io::Result<()> {
+    let Some(width) = terminal_width() else {
+        return writeln!(out, "| {} |", cells.join(" | "));
+    };
+    let plain: Vec<String> = cells.iter().map(|cell| cell.replace('`', "")).collect();
+    print_list(
+        out,
+        heads,
+        &[plain.iter().map(String::as_str).collect()],
+        Some(width),
+    )
 }
 
 /// Writes the table as a page, if one is wanted.

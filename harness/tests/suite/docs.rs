@@ -171,3 +171,22 @@ fn short_help_fits_on_a_screen_and_lists_fit_the_terminal() {
         assert!(line.chars().count() <= 80, "{line}");
     }
 }
+
+#[test]
+fn a_table_of_results_is_markdown_in_a_pipe_and_fits_a_terminal() {
+    let matrix = [
+        "matrix",
+        "--system",
+        "om",
+        "--only",
+        "flat-majority",
+        "--campaigns",
+        "1",
+        "--seed",
+        "1",
+    ];
+    assert!(print(&matrix, 0).starts_with("| mutant |"));
+    let fitted = print(&matrix, 50);
+    assert!(fitted.starts_with("om/flat-majority\n    id "), "{fitted}");
+    assert!(fitted.lines().all(|line| line.chars().count() <= 50), "{fitted}");
+}

@@ -11,7 +11,7 @@ use perjury_runner::exit;
 use super::{AGREEMENTS, Protocol, run_once};
 use crate::cli::args::{HuntArgs, MatrixArgs};
 use crate::cli::interrupt::{InterruptGuard, is_interrupted};
-use crate::cli::table::{markdown_head, markdown_row, write_page};
+use crate::cli::table::{self, write_page};
 use crate::cli::{CommandError, Outcome, repeat};
 use perjury_engine::{Bundled, Target, TestSpec};
 
@@ -93,7 +93,7 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
     let _armed = InterruptGuard::new(|| say!("interrupted: the table is incomplete"))?;
     let mut out = crate::cli::stdout::lock();
     if !args.json {
-        writeln!(out, "{}", markdown_head(&HEADS))?;
+        table::print_head(&mut out, &HEADS)?;
     }
     let correct = args.only.is_empty().then_some(None);
     let (mut rows, mut accused, mut missed) = (Vec::new(), false, 0);
@@ -107,7 +107,7 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
         if args.json {
             writeln!(out, "{}", row.to_json())?;
         } else {
-            writeln!(out, "{}", markdown_row(&row.cells()))?;
+            table::print_row(&mut out, &HEADS, &row.cells())?;
         }
         out.flush()?;
         rows.push(row.cells());

@@ -19,7 +19,7 @@ use super::create_writer;
 use crate::cli::args::MatrixArgs;
 use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::shards::{self, MergeArgs, ShardKind, ShardSet};
-use crate::cli::table::{markdown_head, markdown_row, write_page};
+use crate::cli::table::{self, write_page};
 use crate::cli::{CommandError, Outcome, repeat};
 use perjury_inject::host::spawn;
 
@@ -287,9 +287,9 @@ fn print_rows(rows: &[MutantRow], json: bool, page: Option<&Path>) -> Result<(),
             writeln!(out, "{json}")?;
         }
     } else {
-        writeln!(out, "{}", markdown_head(&HEADS))?;
+        table::print_head(&mut out, &HEADS)?;
         for row in rows {
-            writeln!(out, "{}", markdown_row(&row_cells(row)))?;
+            table::print_row(&mut out, &HEADS, &row_cells(row))?;
         }
     }
     let found = rows

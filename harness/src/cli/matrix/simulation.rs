@@ -15,7 +15,7 @@ use super::create_writer;
 use crate::cli::args::MatrixArgs;
 use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::shards::{self, MergeArgs, ShardSet};
-use crate::cli::table::{markdown_head, markdown_row, write_page};
+use crate::cli::table::{self, write_page};
 use crate::cli::{CommandError, Outcome};
 
 /// Hunts in simulation, with invariants and without, and prints a table.
@@ -26,7 +26,7 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
     let mut is_ours = (0..).map(|row| args.part.shard.is_none_or(|shard| shard.contains(row)));
     let mut out = crate::cli::stdout::lock();
     if !args.json {
-        writeln!(out, "{}", markdown_head(&HEADS))?;
+        table::print_head(&mut out, &HEADS)?;
     }
     let mut rows = Vec::new();
     for system in systems {
@@ -73,7 +73,7 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
         .collect::<Result<Vec<MatrixRow>, CommandError>>()?;
     let mut out = crate::cli::stdout::lock();
     if !args.json {
-        writeln!(out, "{}", markdown_head(&HEADS))?;
+        table::print_head(&mut out, &HEADS)?;
     }
     for row in &rows {
         print_row(&mut out, row, args.json)?;
@@ -139,7 +139,7 @@ fn print_row(out: &mut impl Write, row: &MatrixRow, json: bool) -> std::io::Resu
         serde_json::to_writer(&mut *out, row)?;
         writeln!(out)?;
     } else {
-        writeln!(out, "{}", markdown_row(&row_cells(row)))?;
+        table::print_row(out, &HEADS, &row_cells(row))?;
     }
     out.flush()
 }

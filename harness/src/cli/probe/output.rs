@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use perjury_checker::cap::{Guarantee, Phase, Probed, Served, Stretch};
 
-use super::super::table::{markdown_head, markdown_row};
 use super::ProbeRow;
+use crate::cli::table;
 
 /// Session guarantees with their abbreviations.
 const GUARANTEES: [(Guarantee, &str); 5] = [
@@ -111,7 +111,7 @@ pub fn render_table(out: &mut impl Write, rows: &[ProbeRow]) -> std::io::Result<
         "session guarantees",
         "healthy latency: read, write",
     ];
-    writeln!(out, "{}", markdown_head(&heads))?;
+    table::print_head(out, &heads)?;
     for row in rows {
         let probed = &row.probed;
         let during = |phase| probed.stretches.iter().filter(move |one| one.phase == phase);
@@ -146,7 +146,7 @@ pub fn render_table(out: &mut impl Write, rows: &[ProbeRow]) -> std::io::Result<
                 format!("{}, {}", format_median(&one.reads), format_median(&one.writes))
             }),
         ];
-        writeln!(out, "{}", markdown_row(&cells))?;
+        table::print_row(out, &heads, &cells)?;
     }
     Ok(())
 }
