@@ -8,7 +8,7 @@ use perjury_results::report;
 use super::CommandError;
 
 /// Columns are not narrowed below this; the table becomes a list instead.
-const NARROWEST_COLUMN: usize = 16;
+const NARROWEST_COLUMN: usize = 24;
 
 /// The width of the terminal, or `COLUMNS`. Without either, lines are not wrapped, so that a row stays one line for `grep`.
 pub(super) fn terminal_width() -> Option<usize> {
@@ -95,10 +95,13 @@ fn wrap(cell: &str, width: usize) -> Vec<String> {
     } else {
         cell.replace(',', ", ")
     };
-    textwrap::wrap(&spaced, width)
-        .into_iter()
-        .map(String::from)
-        .collect()
+    textwrap::wrap(
+        &spaced,
+        textwrap::Options::new(width).word_splitter(textwrap::WordSplitter::NoHyphenation),
+    )
+    .into_iter()
+    .map(String::from)
+    .collect()
 }
 
 /// Begins a table whose rows are printed as they become known. It is Markdown, except in a terminal.

@@ -164,9 +164,11 @@ fn short_help_fits_on_a_screen_and_lists_fit_the_terminal() {
     for help in &helps {
         assert!(help.lines().count() <= 30, "{help}");
     }
-    let lists = ["systems", "settings", "workloads", "nemeses", "models", "formats"]
-        .map(|kind| print(&["list", kind], 80));
-    assert!(lists.iter().all(|list| list.starts_with("NAME  ")), "{lists:#?}");
+    let kinds = ["systems", "settings", "workloads", "nemeses", "models", "formats"];
+    for kind in kinds {
+        assert!(print(&["list", kind], 160).starts_with("NAME  "), "{kind}");
+    }
+    let lists = kinds.map(|kind| print(&["list", kind], 80));
     for line in helps.iter().chain(&lists).flat_map(|text| text.lines()) {
         assert!(line.chars().count() <= 80, "{line}");
     }
@@ -187,6 +189,9 @@ fn a_table_of_results_is_markdown_in_a_pipe_and_fits_a_terminal() {
     ];
     assert!(print(&matrix, 0).starts_with("| mutant |"));
     let fitted = print(&matrix, 50);
-    assert!(fitted.starts_with("om/flat-majority\n    id "), "{fitted}");
+    assert!(
+        fitted.starts_with("om/flat-majority") && fitted.contains("\n    id "),
+        "{fitted}"
+    );
     assert!(fitted.lines().all(|line| line.chars().count() <= 50), "{fitted}");
 }
