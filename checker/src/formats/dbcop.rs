@@ -54,8 +54,8 @@ pub(super) fn read(mut input: impl BufRead) -> Result<Sessions, FormatError> {
     }
     let mut scanner = Scanner::new(&bytes, Notation::Json);
     reader.read_json(&mut scanner).map_err(|error| {
-        let mend = r#"write sessions as [[{"events": [{"Write": {"variable": 0, "version": 1}}], "committed": true}]]"#;
-        FormatError::new(1 + count_lines(scanner.since(0)), error.describe(), mend)
+        let hint = r#"write sessions as [[{"events": [{"Write": {"variable": 0, "version": 1}}], "committed": true}]]"#;
+        FormatError::new(1 + count_lines(scanner.since(0)), error.describe(), hint)
     })?;
     Ok(reader.finish())
 }

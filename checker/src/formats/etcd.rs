@@ -108,11 +108,11 @@ impl<'e> EtcdOperation<'e> {
             .as_ref()
             .is_some_and(|parts| parts.answered && parts.end < parts.call)
         {
-            let mend = "Return must not be less than Call";
+            let hint = "Return must not be less than Call";
             return Err(FormatError::new(
                 line,
                 "this operation ended before it began",
-                mend,
+                hint,
             ));
         }
         parts.ok_or_else(|| {

@@ -30,9 +30,9 @@ pub(super) fn read(input: impl BufRead, options: &ReadOptions) -> Result<RawHist
 /// Whether the log can hold the event; otherwise what is odd about it.
 fn can_hold(event: &Event) -> Result<(), Odd> {
     let odd = |what: String| {
-        let mend = "a key-value log supports get, put and append of strings; use the format edn for other \
+        let hint = "a key-value log supports get, put and append of strings; use the format edn for other \
              histories";
-        Err((what, mend))
+        Err((what, hint))
     };
     if event.process == Process::Nemesis {
         return Ok(());

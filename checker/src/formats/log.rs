@@ -76,11 +76,11 @@ impl LogLine<'_> {
         } else {
             return None;
         };
-        Some(FormatError::new(line, problem, MEND))
+        Some(FormatError::new(line, problem, HINT))
     }
 }
 
-const MEND: &str = "write events as PROCESS :TYPE :FUNCTION VALUE, as in Jepsen's history.txt";
+const HINT: &str = "write events as PROCESS :TYPE :FUNCTION VALUE, as in Jepsen's history.txt";
 
 /// Reads the events of a log. A last line without a line break is left out if it may be half of one.
 ///
@@ -134,7 +134,7 @@ pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
         }
     }
     if let Some(line) = first_unused.filter(|_| sequence.is_empty()) {
-        return Err(FormatError::new(line, "no line of the input is an event", MEND));
+        return Err(FormatError::new(line, "no line of the input is an event", HINT));
     }
     let mut raw = RawHistory::of(sequence.finish(&processes)?);
     (raw.torn, raw.certain) = (torn, of_etcd);

@@ -55,8 +55,8 @@ pub(super) fn syntax_error(line: u64, error: ScanError) -> FormatError {
     if error == NOT_UTF8 {
         return FormatError::not_utf8(line);
     }
-    let mend = "write JSON or EDN, with balanced brackets and a value for each name";
-    FormatError::new(line, error.describe(), mend)
+    let hint = "write JSON or EDN, with balanced brackets and a value for each name";
+    FormatError::new(line, error.describe(), hint)
 }
 
 pub(super) fn count_lines(text: &[u8]) -> u64 {
@@ -138,14 +138,14 @@ const NO_MAP: ScanError = ScanError::Malformed("an event must be a map");
 fn no_map(rest: &[u8], syntax: Syntax, line: u64) -> FormatError {
     let datum = Scanner::new(rest, syntax.notation()).datum();
     let found = datum.map_or_else(|_| char::from(rest[0]).to_string().into(), spelling);
-    let mend = match syntax {
+    let hint = match syntax {
         Syntax::Edn => "write {:process 0, :type :invoke, …}",
         _ => "write {\"process\": 0, \"type\": \"invoke\", …}",
     };
     FormatError::new(
         line,
         format!("an event must be a map, not {}", quote(&found)),
-        mend,
+        hint,
     )
 }
 

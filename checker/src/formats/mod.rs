@@ -148,7 +148,7 @@ impl FileFormat {
         }
     }
 
-    /// Detects the format from the beginning of a text.
+    /// Detects the format from the beginning of the input.
     pub fn detect(text: &str) -> Option<FileFormat> {
         Self::detect_with(text, &ReadOptions::default())
     }
@@ -359,22 +359,22 @@ pub struct FormatError {
 }
 
 impl FormatError {
-    fn new(line: u64, problem: impl Into<String>, mend: impl Into<String>) -> Self {
+    fn new(line: u64, problem: impl Into<String>, hint: impl Into<String>) -> Self {
         FormatError {
             line,
             problem: problem.into(),
-            mend: mend.into(),
+            mend: hint.into(),
         }
     }
 
     fn input(line: u64, error: &io::Error) -> Self {
-        let mend = "this is an I/O error; the content may be fine";
-        FormatError::new(line, format!("cannot read the input: {error}"), mend)
+        let hint = "this is an I/O error; the content may be fine";
+        FormatError::new(line, format!("cannot read the input: {error}"), hint)
     }
 
     fn not_utf8(line: u64) -> Self {
-        let mend = "convert the file, for example with iconv";
-        FormatError::new(line, "the input is not valid UTF-8", mend)
+        let hint = "convert the file, for example with iconv";
+        FormatError::new(line, "the input is not valid UTF-8", hint)
     }
 
     fn undetected_format(head: &[u8]) -> Self {
@@ -394,11 +394,11 @@ impl FormatError {
                 "pass the history.edn or history.txt next to it, or the run's folder",
             )
         } else {
-            let mend = format!(
+            let hint = format!(
                 "specify the format, one of: {names}; a table needs the columns op, start and end, or \
                  type and f, and --field ROLE=NAME maps other names"
             );
-            FormatError::new(1, "cannot detect the format", mend)
+            FormatError::new(1, "cannot detect the format", hint)
         }
     }
 }

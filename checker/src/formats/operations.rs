@@ -64,8 +64,8 @@ impl<'o> OperationReader<'o> {
         };
         let ended = outcome_of(row.get(Role::Status), row.get(Role::Error)).ok_or_else(|| {
             let status = quote(&spelling(row.get(Role::Status)));
-            let mend = "write ok, fail if it definitely did not happen, or info if that is not known";
-            FormatError::new(line, format!("unknown status {status}"), mend)
+            let hint = "write ok, fail if it definitely did not happen, or info if that is not known";
+            FormatError::new(line, format!("unknown status {status}"), hint)
         })?;
         let outcome = end.map_or(Outcome::Info, |_| ended);
         let input = row.has(Role::Value).then(|| record.value(row, Some(&f)));
@@ -138,12 +138,12 @@ impl<'o> OperationReader<'o> {
             return Err(self.record.fields.missing(row, Role::Start, line));
         };
         if end.is_some_and(|end| end < begin) {
-            let mend =
+            let hint =
                 "take both times from the same clock, and omit the end if the operation never completed";
             return Err(FormatError::new(
                 line,
                 "this operation ended before it began",
-                mend,
+                hint,
             ));
         }
         Ok((begin, end))

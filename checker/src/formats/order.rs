@@ -487,7 +487,7 @@ fn describe_conflict(
         true => format!("process {}", processes.describe(*process)),
         false => "an unnamed process".to_owned(),
     };
-    let (problem, mend) = match (problem, invoked) {
+    let (problem, hint) = match (problem, invoked) {
         (Problem::NothingOpen, _) => {
             let same = |other: &&RawEvent| of_process(other) && (other.event.f == *f || !entry.named);
             match after.iter().find(same) {
@@ -534,7 +534,7 @@ fn describe_conflict(
             "number the events from 0 in increasing order",
         ),
     };
-    FormatError::new(entry.line, problem, mend)
+    FormatError::new(entry.line, problem, hint)
 }
 
 fn quote_entry(f: &Function, entry: &RawEvent) -> String {

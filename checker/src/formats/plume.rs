@@ -66,8 +66,8 @@ pub(super) fn read(input: impl BufRead) -> Result<Sessions, FormatError> {
                 [] => {}
                 [b'#', ..] | [b'/', b'/', ..] => sessions.notes.unused_records += 1,
                 _ => {
-                    let mend = "write r(key,value,session,txn) or w(key,value,session,txn) with integers";
-                    return Err(FormatError::new(line, "this line is not a read or a write", mend));
+                    let hint = "write r(key,value,session,txn) or w(key,value,session,txn) with integers";
+                    return Err(FormatError::new(line, "this line is not a read or a write", hint));
                 }
             }
             continue;

@@ -36,8 +36,8 @@ impl Processes {
             }
             other if whole_number(other).is_some_and(|number| number < 0) => {
                 let problem = format!("process {} is negative", spelling(other));
-                let mend = "number the client processes from 0, or give them names";
-                return Err(FormatError::new(line, problem, mend));
+                let hint = "number the client processes from 0, or give them names";
+                return Err(FormatError::new(line, problem, hint));
             }
             other => Process::Client(self.number(other)),
         }))

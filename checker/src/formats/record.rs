@@ -35,7 +35,7 @@ pub(super) fn read_events(
         let (from, mut row) = (scanner.at(), Row::new());
         reader.record.fields.scan(scanner, &mut row)?;
         let entry = reader.parse(&mut row, line)?;
-        belongs(&entry.event).map_err(|(problem, mend)| FormatError::new(line, problem, mend))?;
+        belongs(&entry.event).map_err(|(problem, hint)| FormatError::new(line, problem, hint))?;
         if before_clients && entry.event.process != Process::Nemesis {
             before_clients = false;
             reader.own |= jsonl::is_of_run(&entry.event, scanner.since(from));

@@ -66,7 +66,7 @@ impl Format {
         FileFormat::from(self).describe()
     }
 
-    /// Detects the format from the beginning of a text. Returns `None` unless it is one of these five.
+    /// Detects the format from the beginning of the input. Returns `None` unless it is one of these five.
     pub fn detect(text: &str) -> Option<Format> {
         FileFormat::detect(text).and_then(Format::narrow)
     }

@@ -49,9 +49,9 @@ pub(super) fn read(mut input: impl BufRead, options: &ReadOptions) -> Result<Raw
     let head = input::head_of(&mut input)?;
     let nameless = || {
         let problem = "the table has no header row";
-        let mend = "begin with client,op,key,value,start,end, or with process,type,f,key,value,time; --field ROLE=NAME \
+        let hint = "begin with client,op,key,value,start,end, or with process,type,f,key,value,time; --field ROLE=NAME \
                     maps other names";
-        FormatError::new(1, problem, mend)
+        FormatError::new(1, problem, hint)
     };
     let separator = detect_separator(&String::from_utf8_lossy(&head), options).ok_or_else(nameless)?;
     let reader = ReaderBuilder::new()
@@ -132,8 +132,8 @@ impl<R: Read> Table<R> {
             }
             if width > columns.len() {
                 let problem = format!("this row has {width} cells, but the header has {}", columns.len());
-                let mend = "name every column, and put quotes around cells that contain the separator";
-                return Err(FormatError::new(line, problem, mend));
+                let hint = "name every column, and put quotes around cells that contain the separator";
+                return Err(FormatError::new(line, problem, hint));
             }
             let mut row = Row::new();
             for (column, cell) in columns.iter().zip(&cells) {

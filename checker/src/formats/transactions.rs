@@ -167,8 +167,8 @@ const NAMELESS: u64 = u64::MAX;
 const NOT_STEPS: ScanError = ScanError::Malformed("the value is not a list of steps");
 
 fn step_error(line: u64, error: ScanError) -> FormatError {
-    let mend = r#"write steps as [["append", "x", 1], ["r", "y", [2]]]"#;
-    FormatError::new(line, error.describe(), mend)
+    let hint = r#"write steps as [["append", "x", 1], ["r", "y", [2]]]"#;
+    FormatError::new(line, error.describe(), hint)
 }
 
 impl TransactionCollector {

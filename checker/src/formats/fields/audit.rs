@@ -236,11 +236,11 @@ impl Audit {
         } else if let Some(line) = usage.contradicts_outcome {
             if layout == Layout::Events {
                 let problem = format!("the type is ok, but the field {} says otherwise", quote(name));
-                let mend = format!(
+                let hint = format!(
                     "record the operation as fail or info, or add --ignore-field {}",
                     argument(name)
                 );
-                return Some(FormatError::new(line, problem, mend));
+                return Some(FormatError::new(line, problem, hint));
             }
             (line, "the operation's outcome", Role::Status, "")
         } else {

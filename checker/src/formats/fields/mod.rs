@@ -294,14 +294,14 @@ impl<'o> Fields<'o> {
             .map(|(field, _)| quote(&self.fields[*field as usize].name))
             .collect();
         let role = role.name();
-        let mut mend = needs.to_owned();
+        let mut hint = needs.to_owned();
         if !names.is_empty() {
-            mend += &format!("; if it is one of {}, add --field {role}=NAME", names.join(", "));
+            hint += &format!("; if it is one of {}, add --field {role}=NAME", names.join(", "));
         }
         if role == "type" && !names.is_empty() {
-            mend += "; if a record is a whole operation, add --field start=NAME --field end=NAME";
+            hint += "; if a record is a whole operation, add --field start=NAME --field end=NAME";
         }
-        FormatError::new(line, format!("this {record} lacks the field {role}"), mend)
+        FormatError::new(line, format!("this {record} lacks the field {role}"), hint)
     }
 
     /// Accounts for a client's record, after the reader has taken what it needs.
@@ -334,17 +334,17 @@ impl<'o> Fields<'o> {
             let option = format!("--field {}={name}", role.name());
             if !self.layout.has(*role) {
                 let problem = format!("{option} does not apply to this file");
-                let mend = "events have type, time and index; records of whole operations have start, end and status";
-                return Err(FormatError::new(1, problem, mend));
+                let hint = "events have type, time and index; records of whole operations have start, end and status";
+                return Err(FormatError::new(1, problem, hint));
             }
             let fields = &self.fields[1..];
             if !fields.iter().any(|field| same_name(name, &field.name)) {
                 let names: Vec<String> = fields.iter().take(20).map(|field| quote(&field.name)).collect();
-                let mend = format!("the file has the fields {}", names.join(", "));
+                let hint = format!("the file has the fields {}", names.join(", "));
                 return Err(FormatError::new(
                     1,
                     format!("{option}: the file has no such field"),
-                    mend,
+                    hint,
                 ));
             }
         }
