@@ -73,7 +73,7 @@ impl Report {
 
     /// The HTML report. Its folder also has the history, `junit.xml` and the nodes' logs.
     pub fn html_path(&self) -> PathBuf {
-        self.folder.path().join("report.html")
+        self.folder.report_path()
     }
 }
 
