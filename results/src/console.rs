@@ -8,7 +8,8 @@ use perjury_checker::{Finding, Verdict, Witness};
 use crate::evidence::Evidence;
 use crate::folder::RunFolder;
 use crate::headline::{self, Badge, Headline};
-use crate::record::{RunOutcome, TestRecord, VerdictRecord};
+use crate::record::TestRecord;
+use crate::verdict::{RunOutcome, VerdictRecord};
 use crate::{teller, words};
 
 /// Options of [`render_summary_with`].

@@ -10,8 +10,9 @@ use crate::agreement::AgreementRecord;
 use crate::gossip::GossipRecord;
 use crate::likelihood::LikelihoodRecord;
 use crate::messages::StoredMessages;
-use crate::record::{TestRecord, VerdictRecord};
+use crate::record::TestRecord;
 use crate::times::operation_times;
+use crate::verdict::VerdictRecord;
 
 /// Everything that was recorded about a run.
 #[derive(Clone, Debug)]

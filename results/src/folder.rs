@@ -18,7 +18,8 @@ use crate::layout::{
     VERDICT,
 };
 use crate::likelihood::LikelihoodRecord;
-use crate::record::{RunOutcome, SCHEMA, TestRecord, VerdictRecord};
+use crate::record::{SCHEMA, TestRecord};
+use crate::verdict::{RunOutcome, VerdictRecord};
 
 /// Bytes of each node's log that a report looks at, from its end.
 const LOG_TAIL_BYTES: u64 = 256 * 1024;

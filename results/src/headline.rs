@@ -5,7 +5,7 @@ use perjury_checker::{Finding, Verdict, Witness};
 
 use crate::evidence::Evidence;
 use crate::loss::Loss;
-use crate::record::{RunOutcome, SystemFailure, VerdictRecord};
+use crate::verdict::{RunOutcome, SystemFailure, VerdictRecord};
 use crate::witness::{breach_of, culprit};
 use crate::words;
 

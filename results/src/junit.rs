@@ -12,7 +12,8 @@ use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, Te
 
 use crate::evidence::Evidence;
 use crate::headline::Headline;
-use crate::record::{RunOutcome, TestRecord, VerdictRecord};
+use crate::record::TestRecord;
+use crate::verdict::{RunOutcome, VerdictRecord};
 use crate::{headline, teller, words};
 
 /// Characters of a description at most.

@@ -15,6 +15,7 @@ pub mod console;
 mod elections;
 mod error;
 mod evidence;
+mod failure_kinds;
 mod files;
 mod folder;
 pub mod github;
@@ -37,6 +38,7 @@ mod store;
 mod teller;
 mod times;
 pub mod trace;
+mod verdict;
 mod witness;
 mod words;
 
@@ -53,10 +55,8 @@ pub use jiff::Timestamp;
 pub use likelihood::{DecisiveRecord, LikelihoodRecord, MomentRecord};
 pub use messages::StoredMessages;
 pub use prune::{PrunePolicy, PrunedRun};
-pub use record::{
-    DescriptionRecord, MachineRecord, MutantSeen, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure,
-    TestRecord, VerdictRecord, implied_promise, run_id,
-};
+pub use record::{DescriptionRecord, MachineRecord, SCHEMA, TestRecord, implied_promise, run_id};
 pub use run::RunWriter;
 pub use store::{LATEST, ListedRun, RunStore};
+pub use verdict::{MutantSeen, RecoveryRecord, RunOutcome, SystemFailure, VerdictRecord};
 pub use words::{describe_leader, plural};

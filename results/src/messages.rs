@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::StoreError;
 use crate::files::LineWriter;
-use crate::record::{SCHEMA, VerdictRecord};
+use crate::record::SCHEMA;
+use crate::verdict::VerdictRecord;
 use crate::witness::focus_time;
 
 /// Messages in a run's folder at most; at some 30 bytes each this is 2 MB.

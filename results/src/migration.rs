@@ -1,7 +1,7 @@
 //! In-memory migration of runs that were stored by earlier versions.
 
 use crate::breach::{BreachRecord, TracedStep};
-use crate::record::VerdictRecord;
+use crate::verdict::VerdictRecord;
 
 /// The first release stored a breach only as sentences: `3.210 s  n2: …` for a step, `At 3.214 s …` for the breach.
 pub(crate) fn add_breach(mut verdict: VerdictRecord) -> VerdictRecord {

@@ -12,7 +12,8 @@ use crate::error::StoreError;
 use crate::files::{LineWriter, write_json};
 use crate::folder::RunFolder;
 use crate::layout::{CLUSTER, FAULTS, HISTORY, MESSAGES, NODES, RunLock, TEST, VERDICT};
-use crate::record::{TestRecord, VerdictRecord};
+use crate::record::TestRecord;
+use crate::verdict::VerdictRecord;
 
 /// Writes the runner's notices to disk as they arrive, so that the history can still be checked if the control node is
 /// killed. Holds the run's lock.

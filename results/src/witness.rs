@@ -4,7 +4,7 @@ use perjury_checker::verdict::Order;
 use perjury_checker::{Moment, Operation, Witness};
 
 use crate::breach::BreachRecord;
-use crate::record::VerdictRecord;
+use crate::verdict::VerdictRecord;
 
 /// The operation that lied, if the witness names it.
 pub(crate) fn culprit(witness: &Witness) -> Option<&Operation> {

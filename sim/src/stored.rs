@@ -105,6 +105,7 @@ pub fn simulate(
         differed: outcome.mutant.differed,
     });
     let executed = ExecutedTest {
+        anomalies: Vec::new(),
         system_version: None,
         finished: outcome.finished,
         environment_findings: more,

@@ -14,6 +14,7 @@ mod rows;
 #[cfg(test)]
 mod tests;
 
+mod anomaly;
 pub mod append;
 pub mod bank;
 pub mod cas;
@@ -22,6 +23,7 @@ pub mod commit;
 pub mod counter;
 pub mod defined;
 pub mod delete;
+mod gap;
 pub mod kafka;
 pub mod lock;
 pub mod long_fork;
@@ -38,7 +40,9 @@ pub mod transfers;
 pub mod view;
 pub mod workload;
 
+pub use anomaly::{Anomaly, AnomalyKind};
 pub use catalogue::{CATALOGUE, NamedWorkload, Needs, UnknownWorkload, all, build, find, guarantees_of};
+pub use gap::{Gap, GapKind};
 pub use guarantees::{Guarantees, Properties, Property};
 pub use options::Options;
 pub use workload::{Call, Coverage, Failovers, FaultCounts, MinimumCoverage, OutcomeCounts, Workload};

@@ -7,6 +7,8 @@ use perjury_checker::{Finding, Function, History, Key, Operation, Options, Value
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
+use crate::gap::{Gap, GapKind};
+
 /// An operation for a client to invoke.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Call {
@@ -154,6 +156,19 @@ pub struct Coverage {
     pub failovers: Option<Failovers>,
     /// The coverage gaps, one sentence each; empty if coverage is sufficient.
     pub missing: Vec<String>,
+    /// The kind of each gap, in the same order. Runs of earlier versions have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gap_kinds: Vec<GapKind>,
+}
+
+impl Coverage {
+    /// Records coverage gaps.
+    pub fn add_gaps(&mut self, gaps: impl IntoIterator<Item = Gap>) {
+        for gap in gaps {
+            self.missing.push(gap.message);
+            self.gap_kinds.push(gap.kind);
+        }
+    }
 }
 
 /// The failovers of an external cluster.

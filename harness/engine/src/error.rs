@@ -68,11 +68,43 @@ impl From<StoreError> for Error {
 
 /// Why a cluster did not start.
 #[derive(Debug)]
-pub struct StartError(pub String);
+pub struct StartError {
+    /// What went wrong.
+    pub message: String,
+    /// Whether a deadline was missed, which an overloaded machine can explain.
+    pub is_timeout: bool,
+}
+
+impl StartError {
+    /// A failure that more time would not have prevented.
+    pub fn new(message: String) -> Self {
+        StartError {
+            message,
+            is_timeout: false,
+        }
+    }
+
+    /// A missed deadline.
+    pub fn timeout(message: String) -> Self {
+        StartError {
+            message,
+            is_timeout: true,
+        }
+    }
+
+    /// The same error with another message.
+    #[must_use]
+    pub fn reword(self, reword: impl FnOnce(&str) -> String) -> Self {
+        StartError {
+            message: reword(&self.message),
+            ..self
+        }
+    }
+}
 
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.message)
     }
 }
 

@@ -3,7 +3,10 @@
 use perjury_checker::Finding;
 use perjury_checker::quorum::Visibility;
 use perjury_results::{BreachRecord, Election, GossipRecord, MutantSeen};
-use perjury_runner::{FinishedTest, Messages, Runner};
+use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind, Messages, Runner};
+use perjury_workloads::Anomaly;
+
+use crate::error::StartError;
 
 /// What an environment returns for checking.
 pub struct ExecutedTest {
@@ -11,6 +14,8 @@ pub struct ExecutedTest {
     pub finished: FinishedTest,
     /// Findings that do not come from the history, such as protocol invariants.
     pub environment_findings: Vec<Finding>,
+    /// The kinds of those that are invalid.
+    pub anomalies: Vec<Anomaly>,
     /// The trace that led to an invariant violation.
     pub breach: Option<BreachRecord>,
     /// Elections as the nodes recorded them.
@@ -35,6 +40,7 @@ impl ExecutedTest {
         ExecutedTest {
             finished,
             environment_findings: Vec::new(),
+            anomalies: Vec::new(),
             breach: None,
             elections: Vec::new(),
             mutant: None,
@@ -47,13 +53,15 @@ impl ExecutedTest {
     }
 
     /// A run whose cluster did not start.
-    pub fn not_started(runner: Runner, error: &dyn std::fmt::Display) -> Self {
+    pub fn not_started(runner: Runner, error: &StartError) -> Self {
         let mut finished = runner.finish();
-        let error = error.to_string();
-        let lines: Vec<&str> = error.lines().map(str::trim).collect();
-        finished
-            .trouble
-            .push(format!("the cluster did not start: {}", lines.join(" | ")));
+        let kind = match error.is_timeout {
+            true => HarnessErrorKind::StartTimeout,
+            false => HarnessErrorKind::StartFailed,
+        };
+        let lines: Vec<&str> = error.message.lines().map(str::trim).collect();
+        let message = format!("the cluster did not start: {}", lines.join(" | "));
+        finished.trouble.push(HarnessError::new(kind, message));
         ExecutedTest::of(finished)
     }
 }

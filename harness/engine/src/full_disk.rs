@@ -3,7 +3,7 @@
 use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::{DiskFault, Fault};
 use perjury_results::{INVARIANTS, TestRecord};
-use perjury_runner::FinishedTest;
+use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind};
 
 /// The OS errors for a full disk and an exceeded quota. A bundled node words an injected one differently.
 const SAID: [&str; 2] = ["(os error 28)", "(os error 122)"];
@@ -25,12 +25,17 @@ pub fn blame_harness(record: &TestRecord, finished: &mut FinishedTest, more: &mu
     }
     let full = |text: &String| SAID.iter().any(|said| text.contains(said));
     let failures: Vec<String> = finished.failures.iter().map(ToString::to_string).collect();
-    if !failures.iter().chain(&finished.trouble).any(full) {
+    if !failures
+        .iter()
+        .chain(finished.trouble.iter().map(|error| &error.message))
+        .any(full)
+    {
         return;
     }
     let first = "the disk is full: free some space (`perjury prune` deletes old runs) and run the test again";
-    finished.trouble.insert(0, first.to_owned());
-    finished.trouble.extend(failures);
+    let error = |message| HarnessError::new(HarnessErrorKind::DiskFull, message);
+    finished.trouble.insert(0, error(first.to_owned()));
+    finished.trouble.extend(failures.into_iter().map(error));
     finished.failures.clear();
     finished.recovery.clear();
     more.retain(|finding| finding.property != INVARIANTS || finding.verdict != Verdict::Invalid);

@@ -22,15 +22,6 @@ const MAX_STALLED_SHARE: f64 = 0.2;
 /// The properties that rest on a deadline.
 const TIMED_PROPERTIES: [&str; 2] = ["convergence", "failure detection"];
 
-/// The phrases that identify a harness error as a timeout.
-const TIMEOUT_PHRASES: [&str; 5] = [
-    "not serving after",
-    "did not end in time",
-    "exceeded its start timeout",
-    "the command was still running after",
-    "does not listen after",
-];
-
 #[derive(Clone, Copy, Debug)]
 struct Sample {
     ended: Instant,
@@ -123,8 +114,8 @@ pub fn excuse_timeouts(overload: &str, finished: &mut FinishedTest, findings: &m
         .failures
         .extract_if(.., |failure| !matches!(failure, Failure::NodeDied { .. }));
     let mut timeouts: Vec<String> = failures.map(|failure| failure.to_string()).collect();
-    let is_timeout = |trouble: &mut String| TIMEOUT_PHRASES.iter().any(|phrase| trouble.contains(phrase));
-    timeouts.extend(finished.trouble.extract_if(.., is_timeout));
+    let errors = finished.trouble.extract_if(.., |error| error.kind.is_timeout());
+    timeouts.extend(errors.map(|error| error.message));
     if !timeouts.is_empty() {
         finished.recovery.clear();
         let sentence = excuse(overload, &timeouts.join("; "));

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use perjury_checker::words::join_with_and;
 use perjury_results::{Evidence, RunFolder, RunStore, RunWriter, TestRecord, VerdictRecord};
-use perjury_runner::{Summary, exit};
+use perjury_runner::{HarnessError, HarnessErrorKind, Summary, exit};
+use perjury_workloads::{Gap, GapKind};
 
 use crate::environment::{Environment, RunContext};
 use crate::error::{Error, Result};
@@ -76,7 +77,9 @@ pub fn execute(
         .into_iter()
         .filter(|kind| never.contains(kind) || !(ran.finished.interrupted || record.stop_on_violation))
         .map(|kind| format!("no {kind} fault was planned: the time limit is too short"));
-    ran.finished.coverage.missing.extend(missing);
+    ran.finished
+        .coverage
+        .add_gaps(missing.map(|message| Gap::new(GapKind::FaultNotPlanned, message)));
     full_disk::blame_harness(&record, &mut ran.finished, &mut ran.environment_findings);
     let took = began.elapsed();
 
@@ -98,6 +101,7 @@ pub fn execute(
             .iter()
             .any(|finding| finding.property == breach.property)
     });
+    verdict.anomalies.extend(ran.anomalies);
     verdict.elections = ran.elections;
     verdict.predicted_visibility = ran.predicted_visibility;
     let keep = || -> Result<(RunFolder, Evidence)> {
@@ -159,9 +163,10 @@ fn run_cluster(
     if let Some(overload) = &record.overload {
         overload::excuse_timeouts(overload, &mut ran.finished, &mut ran.environment_findings);
     }
+    let unwritten = context.writer.failed.map(|error| error.to_string());
     ran.finished
         .trouble
-        .extend(context.writer.failed.map(|error| error.to_string()));
+        .extend(unwritten.map(|message| HarnessError::new(HarnessErrorKind::Storage, message)));
     Ok(ran)
 }
 

@@ -29,7 +29,12 @@ pub fn record(
                 .collect(),
         }),
         system_failures: summary.failures.iter().map(record_failure).collect(),
-        troubles: summary.trouble.clone(),
+        troubles: summary
+            .trouble
+            .iter()
+            .map(|error| error.message.clone())
+            .collect(),
+        harness_error_kinds: summary.trouble.iter().map(|error| error.kind).collect(),
         mutant,
         ..record_findings(test, summary.findings.clone(), summary.exit_code, checked)
     })
@@ -123,6 +128,8 @@ pub fn record_findings(
         recovery: None,
         system_failures: Vec::new(),
         troubles: Vec::new(),
+        harness_error_kinds: Vec::new(),
+        anomalies: Vec::new(),
         mutant: None,
         predicted_visibility: Vec::new(),
         breach: None,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use perjury_checker::{Operation, Outcome};
 use perjury_nemesis::{ExternalFault, Link, ResolvedFault, kinds};
-use perjury_workloads::{Coverage, FaultCounts, MinimumCoverage, OutcomeCounts};
+use perjury_workloads::{Coverage, FaultCounts, Gap, GapKind, MinimumCoverage, OutcomeCounts};
 
 use crate::step::{ClusterView, FaultRecord};
 
@@ -168,7 +168,7 @@ impl CoverageCounter {
         let (cut, busy) = cut_links(records);
         coverage.links_cut = cut;
         coverage.links_cut_with_traffic = busy;
-        coverage.missing = find_gaps(&coverage, &self.rows, records, asked, minimum, nodes);
+        coverage.add_gaps(find_gaps(&coverage, &self.rows, records, asked, minimum, nodes));
         coverage
     }
 }
@@ -203,8 +203,9 @@ fn find_gaps(
     asked: &[&'static str],
     minimum: &MinimumCoverage,
     nodes: u16,
-) -> Vec<String> {
-    let mut missing = Vec::new();
+) -> Vec<Gap> {
+    let mut gaps = Vec::new();
+    let mut add = |kind, message: String| gaps.push(Gap::new(kind, message));
     for (function, least) in &minimum.succeeded {
         let done = coverage
             .functions
@@ -216,9 +217,12 @@ fn find_gaps(
             let error = error
                 .map(|error| format!("; the last error was: {error}"))
                 .unwrap_or_default();
-            missing.push(format!(
-                "too few successful {function:?} operations: {done}, but the minimum is {least}{error}"
-            ));
+            add(
+                GapKind::TooFewOperations,
+                format!(
+                    "too few successful {function:?} operations: {done}, but the minimum is {least}{error}"
+                ),
+            );
         }
     }
     for kind in asked {
@@ -244,28 +248,37 @@ fn find_gaps(
                 .unwrap_or_default()
         };
         if fault_counts.injected == 0 {
-            missing.push(format!("no {kind} fault was injected{}", reason()));
+            add(
+                GapKind::FaultNotInjected,
+                format!("no {kind} fault was injected{}", reason()),
+            );
             continue;
         }
         if fault_counts.bit == 0 {
-            missing.push(format!(
-                "no {kind} fault is known to have taken effect ({} injected){}",
-                fault_counts.injected,
-                reason()
-            ));
+            add(
+                GapKind::FaultWithoutEffect,
+                format!(
+                    "no {kind} fault is known to have taken effect ({} injected){}",
+                    fault_counts.injected,
+                    reason()
+                ),
+            );
         }
         let during: u64 = coverage
             .during
             .get(*kind)
             .map_or(0, |counts| counts.values().sum());
         if during < minimum.during_each_fault && opportunity_ns(records, kind, nodes) >= OPPORTUNITY_NS {
-            missing.push(format!(
-                "too few successful operations during {kind} faults: {during}, but the minimum is {}",
-                minimum.during_each_fault
-            ));
+            add(
+                GapKind::TooFewOperationsDuringFault,
+                format!(
+                    "too few successful operations during {kind} faults: {during}, but the minimum is {}",
+                    minimum.during_each_fault
+                ),
+            );
         }
     }
-    missing
+    gaps
 }
 
 /// How long faults of a kind were in force under which operations can be expected to succeed, in nanoseconds.

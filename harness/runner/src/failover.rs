@@ -10,7 +10,7 @@ use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::words::duration;
 use perjury_nemesis::paced::{DWELL_MS, QUIET_MS};
 use perjury_nemesis::{Node, ResolvedFault};
-use perjury_workloads::{Coverage, Failovers};
+use perjury_workloads::{Coverage, Failovers, Gap, GapKind};
 
 use crate::clients::OpenOperation;
 use crate::options::{External, Failover, MS};
@@ -302,7 +302,7 @@ impl FailoverWatch {
             leader_known: self.last_leader.is_some(),
             longest_fault_ns: self.experience.longest_ns,
         });
-        coverage.missing.extend(self.gap());
+        coverage.add_gaps(self.gap().map(|message| Gap::new(GapKind::NoFailover, message)));
     }
 
     fn gap(&self) -> Option<String> {

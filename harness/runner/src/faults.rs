@@ -8,6 +8,7 @@ use perjury_nemesis::{
 };
 
 use crate::coverage::CoverageCounter;
+use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::record::HistoryRecorder;
 use crate::step::{Action, FaultEffect, FaultRecord, Notice};
 
@@ -430,7 +431,7 @@ impl FaultSchedule {
     }
 
     /// Gives up what could not be mended in time: the descriptions, and the nodes that did not join again.
-    pub(crate) fn give_up(&mut self, out: &mut FaultContext<'_>) -> (Vec<String>, Vec<Node>) {
+    pub(crate) fn give_up(&mut self, out: &mut FaultContext<'_>) -> (Vec<HarnessError>, Vec<Node>) {
         let (mut unmended, mut outside) = (Vec::new(), Vec::new());
         for course in self.courses.values_mut() {
             if !matches!(course.state, FaultState::Broken | FaultState::Healing) {
@@ -438,13 +439,20 @@ impl FaultSchedule {
             }
             course.state = FaultState::Over;
             let record = &mut self.records[course.record];
+            let kind = match record.error {
+                Some(_) => HarnessErrorKind::HealFailed,
+                None => HarnessErrorKind::HealTimeout,
+            };
             let error = record
                 .error
                 .get_or_insert_with(|| "healing did not end in time".to_owned())
                 .clone();
             match &record.fault {
                 ResolvedFault::Leave { nodes } => outside.extend(nodes.iter().copied()),
-                _ => unmended.push(format!("{}: {error}", record.description)),
+                _ => unmended.push(HarnessError::new(
+                    kind,
+                    format!("{}: {error}", record.description),
+                )),
             }
             out.recorder.record_nemesis(
                 out.now_ns,

@@ -22,6 +22,7 @@ pub mod exit;
 mod failover;
 mod faults;
 mod final_reads;
+mod harness_error;
 mod messages;
 mod operations;
 pub mod options;
@@ -36,6 +37,7 @@ pub mod step;
 pub mod summary;
 mod timers;
 
+pub use harness_error::{HarnessError, HarnessErrorKind};
 pub use messages::{Fate, Message, Messages};
 pub use options::{External, Failover, Lull, Options, OptionsError};
 pub use probes::PROBE_KEY;

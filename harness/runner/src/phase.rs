@@ -11,8 +11,10 @@
 use std::collections::BTreeSet;
 
 use perjury_nemesis::Node;
+use perjury_workloads::{Gap, GapKind};
 
 use crate::final_reads::FinalReads;
+use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::options::MS;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Notice, Phase};
@@ -224,7 +226,7 @@ impl Runner {
                 limit_ms,
                 waiting.join(", ")
             );
-            self.report_trouble(problem, out);
+            self.report_trouble(HarnessError::new(HarnessErrorKind::StartTimeout, problem), out);
             self.finish_test(out);
         }
     }
@@ -252,8 +254,8 @@ impl Runner {
                 for node in outside {
                     self.excuse(node);
                     self.faults.see_death(node);
-                    self.gaps
-                        .push(format!("{node} did not rejoin the cluster within {limit_ms} ms"));
+                    let message = format!("{node} did not rejoin the cluster within {limit_ms} ms");
+                    self.gaps.push(Gap::new(GapKind::RecoveryNotShown, message));
                 }
             } else if !outside.is_empty() {
                 self.failures.push(Failure::DidNotRejoin {
@@ -269,8 +271,8 @@ impl Runner {
         let dead = self.faults.dead_nodes().len();
         let majority_left = usize::from(self.options.nodes) - dead > usize::from(self.options.nodes / 2);
         if !majority_left && self.failures.is_empty() {
-            self.gaps
-                .push("faults left no majority of the nodes for the final reads".to_owned());
+            let message = "faults left no majority of the nodes for the final reads";
+            self.gaps.push(Gap::new(GapKind::RecoveryNotShown, message));
         }
         if self.interrupted || !self.trouble.is_empty() || !majority_left {
             self.finish_test(out);

@@ -4,13 +4,14 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 
 use perjury_nemesis::{Node, Plan};
-use perjury_workloads::Workload;
+use perjury_workloads::{Gap, GapKind, Workload};
 
 use crate::clients::Client;
 use crate::coverage::CoverageCounter;
 use crate::failover::FailoverWatch;
 use crate::faults::{FaultContext, FaultSchedule, HealResult};
 use crate::final_reads::FinalReads;
+use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::options::{MS, Options, OptionsError};
 use crate::pacing::Pacing;
 use crate::probes::Probes;
@@ -39,12 +40,12 @@ pub struct Runner {
     /// Whether the main phase ends before its time.
     pub(crate) stopping: bool,
     pub(crate) interrupted: bool,
-    pub(crate) trouble: Vec<String>,
+    pub(crate) trouble: Vec<HarnessError>,
     pub(crate) failures: Vec<Failure>,
     /// The nodes of an external system that may be unavailable for the rest of the run.
     pub(crate) damaged: BTreeSet<Node>,
     /// Coverage gaps that no count shows.
-    pub(crate) gaps: Vec<String>,
+    pub(crate) gaps: Vec<Gap>,
     pub(crate) clients: Vec<Client>,
     pub(crate) idle: VecDeque<usize>,
     /// The remaining operations of the script, if there is one.
@@ -187,7 +188,9 @@ impl Runner {
                 match self.with_faults(out, |faults, out| faults.on_healed(id, result, out)) {
                     HealResult::Fine => {}
                     HealResult::Again => self.timers.set(self.now_ns + HEAL_PAUSE_NS, Timer::Heal { id }),
-                    HealResult::Failed(problem) => self.report_trouble(problem, out),
+                    HealResult::Failed(problem) => {
+                        self.report_trouble(HarnessError::new(HarnessErrorKind::HealFailed, problem), out)
+                    }
                 }
             }
             Input::NodeDied { node, reason } => self.on_died(node, reason, out),
@@ -196,7 +199,7 @@ impl Runner {
                 self.excuse(node);
                 self.faults.see_death(node);
             }
-            Input::Trouble(problem) => self.report_trouble(problem, out),
+            Input::Trouble(error) => self.report_trouble(error, out),
             Input::Interrupt => {
                 self.interrupted = true;
                 self.stopping = true;
@@ -276,8 +279,9 @@ impl Runner {
             reason: reason.clone(),
         }));
         if self.phase == Phase::Start {
+            let message = format!("the cluster could not be set up: {node} died: {reason}");
             self.trouble
-                .push(format!("the cluster could not be set up: {node} died: {reason}"));
+                .push(HarnessError::new(HarnessErrorKind::StartFailed, message));
         } else {
             self.failures.push(Failure::NodeDied {
                 node,
@@ -289,12 +293,12 @@ impl Runner {
         self.stopping = true;
     }
 
-    pub(crate) fn report_trouble(&mut self, problem: String, out: &mut Vec<Action>) {
+    pub(crate) fn report_trouble(&mut self, error: HarnessError, out: &mut Vec<Action>) {
         out.push(Action::Notice(Notice::Trouble {
             at: self.now_ns,
-            problem: problem.clone(),
+            problem: error.message.clone(),
         }));
-        self.trouble.push(problem);
+        self.trouble.push(error);
         self.stopping = true;
     }
 
@@ -398,12 +402,13 @@ impl Runner {
         let mut coverage = self
             .counter
             .finish(self.faults.records(), &asked, &minimum, self.options.nodes);
-        coverage.missing.extend(self.gaps);
+        coverage.add_gaps(self.gaps);
         let upgrades = self.faults.missing_upgrades();
         if upgrades > 0 && !self.stopping {
-            coverage.missing.push(format!(
+            let message = format!(
                 "the rolling upgrade is incomplete (steps left: {upgrades}); raise or omit --time-limit"
-            ));
+            );
+            coverage.add_gaps([Gap::new(GapKind::IncompleteUpgrade, message)]);
         }
         if let Some(watch) = self.watch {
             watch.report(&mut coverage);

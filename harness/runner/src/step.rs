@@ -7,6 +7,8 @@ use perjury_nemesis::{Node, ResolvedFault};
 use perjury_workloads::Call;
 use serde::{Deserialize, Serialize};
 
+use crate::harness_error::HarnessError;
+
 /// One request to one node, which the environment sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
@@ -143,7 +145,7 @@ pub enum Input {
     /// A damaged node has exited and stays down, which is no failure.
     NodeRetired(Node),
     /// A harness error. The test ends as cleanly as it can.
-    Trouble(String),
+    Trouble(HarnessError),
     /// The user interrupted the test: heal, stop, and check the history so far.
     Interrupt,
 }

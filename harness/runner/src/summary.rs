@@ -8,6 +8,7 @@ use perjury_workloads::{Coverage, Workload};
 use serde::{Deserialize, Serialize};
 
 use crate::exit;
+use crate::harness_error::HarnessError;
 use crate::step::{FaultRecord, Phase};
 
 /// A failure of the system under test that is detected without checking the history.
@@ -124,7 +125,7 @@ pub struct FinishedTest {
     /// Failures of the system that are detected without checking the history.
     pub failures: Vec<Failure>,
     /// Harness errors, including failures to set up the cluster.
-    pub trouble: Vec<String>,
+    pub trouble: Vec<HarnessError>,
     /// Whether the user interrupted the test.
     pub interrupted: bool,
     /// Each node's recovery time; empty if the test did not reach that phase.
@@ -201,7 +202,7 @@ pub struct Summary {
     /// The coverage, and its gaps.
     pub coverage: Coverage,
     /// Harness errors, including failures to set up the cluster.
-    pub trouble: Vec<String>,
+    pub trouble: Vec<HarnessError>,
     /// Whether the user interrupted the test.
     pub interrupted: bool,
     /// Each node's recovery time.

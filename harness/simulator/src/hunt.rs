@@ -142,7 +142,7 @@ impl RunSummary {
             mutant: outcome.mutant,
             costs: costs.measure(outcome),
             undecided: findings.any(|one| one.verdict == perjury_checker::Verdict::Unknown),
-            trouble: summary.trouble.first().cloned(),
+            trouble: summary.trouble.first().map(ToString::to_string),
             violated: outcome.violations.first().map(Violation::property),
         }
     }

@@ -14,6 +14,7 @@ use perjury_systems::observation::Observation;
 use perjury_systems::replica::{ConfigError, MutantCounts};
 use perjury_systems::skeleton::marks::Mark;
 use perjury_systems::{registry, with_system};
+use perjury_workloads::{Gap, GapKind};
 use serde::{Deserialize, Serialize};
 
 use crate::environment::{Environment, RunEnd};
@@ -423,10 +424,13 @@ pub fn run_watched<R: Simulated>(
     {
         finished.failures.retain(died);
         let voters: Vec<String> = voters.iter().map(Node::to_string).collect();
-        finished.coverage.missing.push(format!(
+        let message = format!(
             "recovery: {lost} lost its disk while the members changed to {}, and a quorum needs all of them",
             voters.join(" and ")
-        ));
+        );
+        finished
+            .coverage
+            .add_gaps([Gap::new(GapKind::RecoveryNotShown, message)]);
     }
     for failure in &mut finished.failures {
         if let Failure::NeverServed { nodes, .. } | Failure::DidNotRecover { nodes, .. } = failure {

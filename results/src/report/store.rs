@@ -8,8 +8,8 @@ use super::page::{STYLE, security_policy};
 use super::tables::{Table, judgement_rows, setup_rows};
 use crate::evidence::Evidence;
 use crate::folder::RunState;
-use crate::record::{RunOutcome, VerdictRecord};
 use crate::store::{ListedRun, RunStore};
+use crate::verdict::{RunOutcome, VerdictRecord};
 use crate::{StoreError, headline, words};
 
 const SCRIPT: &str = include_str!("../../assets/store.js");

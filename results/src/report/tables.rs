@@ -6,7 +6,7 @@ use perjury_runner::FaultRecord;
 use super::charts::format_moment;
 use super::timeline::phase_name;
 use crate::evidence::Evidence;
-use crate::record::VerdictRecord;
+use crate::verdict::VerdictRecord;
 use crate::{headline, words};
 
 /// Rows of the table of faults.

@@ -67,7 +67,7 @@ impl ExternalSystem {
         context: &RunContext<'_>,
     ) -> Result<ForeignCluster, StartError> {
         let net = feasible::start_network(record, &description, context.events)
-            .map_err(|error| StartError(error.to_string()))?;
+            .map_err(|error| StartError::new(error.to_string()))?;
         let remedy = match description.is_remote() || self.client.is_some() {
             true => "",
             false => ", or use --network namespaces",
@@ -90,7 +90,7 @@ impl ExternalSystem {
         if leaks.is_empty() {
             return Ok(cluster);
         }
-        Err(StartError(format!(
+        Err(StartError::new(format!(
             "cannot inject partitions, because nodes connect to each other without going through the proxies: {}\n\
              hint: use {{{{ port }}}} as the peer address{remedy}",
             leaks.join("; ")
@@ -193,7 +193,7 @@ impl Environment for ExternalSystem {
         let (mut finished, inspection) = context.drive(runner, cluster.interrupter(), |step, listener| {
             cluster.run(step, listener)
         });
-        finished.coverage.missing.extend(inspection.gaps);
+        finished.coverage.add_gaps(inspection.gaps);
         unreadable::add_gaps(&mut finished, &record.workload);
         let own = checker::check(
             &description,
@@ -203,6 +203,7 @@ impl Environment for ExternalSystem {
         );
         Ok(ExecutedTest {
             environment_findings: inspection.findings.into_iter().chain(own).collect(),
+            anomalies: inspection.anomalies,
             system_version,
             ..ExecutedTest::of(finished)
         })

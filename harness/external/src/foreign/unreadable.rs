@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use perjury_runner::{Failure, FinishedTest};
-use perjury_workloads::{Guarantees, guarantees_of};
+use perjury_workloads::{Gap, GapKind, Guarantees, guarantees_of};
 
 /// An odd response during a fault is tolerated: one for this many successes.
 const SUCCESSES_PER_ERROR: u64 = 10;
@@ -21,8 +21,7 @@ pub(super) fn add_gaps(finished: &mut FinishedTest, workload: &str) {
     let excused = finished.failures.extract_if(.., is_excused);
     finished
         .coverage
-        .missing
-        .extend(excused.map(|failure| failure.to_string()));
+        .add_gaps(excused.map(|failure| Gap::new(GapKind::UnreadableResponses, failure.to_string())));
     if guarantees_of(workload) != Guarantees::MESSAGING {
         return;
     }
@@ -42,7 +41,9 @@ pub(super) fn add_gaps(finished: &mut FinishedTest, workload: &str) {
         // Without any success, the minimum coverage has already named the error.
         if successes > 0 && count > successes / SUCCESSES_PER_ERROR + 1 {
             let gap = format!("{count} responses to {f} could not be interpreted: {first}");
-            finished.coverage.missing.push(gap);
+            finished
+                .coverage
+                .add_gaps([Gap::new(GapKind::UnreadableResponses, gap)]);
         }
     }
 }

@@ -2,7 +2,10 @@
 
 use crate::toy::Test;
 use perjury_nemesis::{Node, stream};
-use perjury_runner::{Action, Answer, ClusterView, Failure, FaultEffect, Input, Options, Phase, exit};
+use perjury_runner::{
+    Action, Answer, ClusterView, Failure, FaultEffect, HarnessError, HarnessErrorKind, Input, Options, Phase,
+    exit,
+};
 use rand::RngExt;
 
 const MS: u64 = 1_000_000;
@@ -63,7 +66,9 @@ fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
             node,
             reason: "died".to_owned(),
         },
-        8 if rng.random_range(0..20) == 0 => Input::Trouble("trouble".to_owned()),
+        8 if rng.random_range(0..20) == 0 => {
+            Input::Trouble(HarnessError::new(HarnessErrorKind::Other, "trouble"))
+        }
         9 if rng.random_range(0..20) == 0 => Input::Interrupt,
         10..15 => Input::Woke,
         _ => {

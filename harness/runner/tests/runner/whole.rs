@@ -3,7 +3,7 @@
 use crate::toy::{Bug, FAIR, FOUL, Test};
 use perjury_checker::{EventKind, History, Outcome, Process, Verdict};
 use perjury_nemesis::{Node, kinds};
-use perjury_runner::{Failure, Input, Notice, Options, Phase, exit};
+use perjury_runner::{Failure, HarnessError, HarnessErrorKind, Input, Notice, Options, Phase, exit};
 
 const MS: u64 = 1_000_000;
 const WORKLOADS: [&str; 5] = ["register", "cas", "append", "counter", "set"];
@@ -289,7 +289,8 @@ fn a_cluster_that_never_serves_is_a_failed_set_up() {
     let summary = toy.run(test.runner()).judge(&perjury_checker::Options::default());
     assert_eq!(summary.exit_code, exit::HARNESS);
     assert!(
-        summary.trouble[0].contains("n3 (connection-refused)"),
+        summary.trouble[0].kind == HarnessErrorKind::StartTimeout
+            && summary.trouble[0].message.contains("n3 (connection-refused)"),
         "{:?}",
         summary.trouble
     );
@@ -315,8 +316,10 @@ fn trouble_of_the_harness_is_never_a_verdict() {
         ..Test::default()
     };
     let mut toy = test.toy();
-    toy.script
-        .push((4_000 * MS, Input::Trouble("no more sockets".to_owned())));
+    toy.script.push((
+        4_000 * MS,
+        Input::Trouble(HarnessError::new(HarnessErrorKind::Other, "no more sockets")),
+    ));
     let summary = toy.run(test.runner()).judge(&perjury_checker::Options::default());
     assert_eq!(summary.exit_code, exit::HARNESS);
     assert!(summary.failures.is_empty());

@@ -255,7 +255,7 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, CommandError> {
     let record = environment.redact(&record);
     let promise = checks::promise_of(&*environment, &record);
     if let Some(trouble) = summary.trouble.first() {
-        return Err(CommandError::Harness(trouble.clone()));
+        return Err(CommandError::Harness(trouble.message.clone()));
     }
     if record.workload == "probe-add" {
         evidence.history = perjury_workloads::probe::additions_as_writes(evidence.history);

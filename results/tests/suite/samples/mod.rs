@@ -498,6 +498,8 @@ pub fn run(sample: &Sample) -> Evidence {
         }),
         system_failures: Vec::new(),
         troubles: Vec::new(),
+        harness_error_kinds: Vec::new(),
+        anomalies: Vec::new(),
         predicted_visibility: vec![Visibility {
             after_ns: 0,
             reads: 100,

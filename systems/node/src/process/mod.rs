@@ -98,8 +98,8 @@ impl ProcessEnvironment {
     ///
     /// If a resource is unavailable, or a node fails to start. No process is left running.
     pub fn start(mut config: ClusterConfig) -> Result<Self, StartError> {
-        let cannot = |what: &str, error: std::io::Error| StartError(format!("{what}: {error}"));
-        config.validate().map_err(|error| StartError(error.0))?;
+        let cannot = |what: &str, error: std::io::Error| StartError::new(format!("{what}: {error}"));
+        config.validate().map_err(|error| StartError::new(error.0))?;
         perjury_inject::host::processes::raise_descriptor_limit();
         let all: Vec<Node> = (1..=config.setup.options.nodes).map(Node).collect();
         let poll = Poll::new().map_err(|error| cannot("cannot wait for events", error))?;
@@ -157,7 +157,7 @@ impl ProcessEnvironment {
         for node in all {
             environment
                 .start_node(node)
-                .map_err(|error| StartError(format!("cannot start {node}: {error}")))?;
+                .map_err(|error| StartError::new(format!("cannot start {node}: {error}")))?;
         }
         environment.await_all_ready()?;
         Ok(environment)
@@ -201,19 +201,19 @@ impl ProcessEnvironment {
         while let Some(&first) = waiting.first() {
             let Some(left) = deadline.checked_duration_since(Instant::now()) else {
                 let words = self.nodes.last_words(first);
-                return Err(StartError(format!(
+                return Err(StartError::timeout(format!(
                     "{first} does not listen after {} s; its last lines:\n{words}",
                     START_LIMIT.as_secs()
                 )));
             };
             self.wait(&mut events, Some(left))
-                .map_err(|error| StartError(format!("cannot wait for events: {error}")))?;
+                .map_err(|error| StartError::new(format!("cannot wait for events: {error}")))?;
             for event in &events {
                 for (node, heard) in self.read_node_output(event.token()) {
                     match heard {
                         NodeNews::Ready => waiting.retain(|other| *other != node),
                         NodeNews::Exited { reason, .. } => {
-                            return Err(StartError(format!("{node} did not start: it {reason}")));
+                            return Err(StartError::new(format!("{node} did not start: it {reason}")));
                         }
                         NodeNews::Slowed | NodeNews::Crashing { .. } | NodeNews::Turned { .. } => {}
                     }

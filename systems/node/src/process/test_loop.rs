@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use mio::Events;
 use perjury_nemesis::Node;
-use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice, Phase};
+use perjury_runner::{
+    Action, Answer, Attempt, ClusterView, HarnessError, HarnessErrorKind, Input, Notice, Phase,
+};
 use perjury_simulator::calls::conclude_failure;
 use perjury_systems::api::Failure;
 
@@ -140,8 +142,10 @@ impl TestLoop<'_> {
             Some(Duration::ZERO)
         };
         if let Err(error) = self.environment.wait(events, limit) {
-            self.inputs
-                .push_back(Input::Trouble(format!("cannot wait for events: {error}")));
+            self.inputs.push_back(Input::Trouble(HarnessError::new(
+                HarnessErrorKind::Other,
+                format!("cannot wait for events: {error}"),
+            )));
             return;
         }
         for event in &*events {

@@ -8,7 +8,7 @@ use perjury_checker::{Finding, Verdict, Witness};
 use perjury_engine::event_loop::Interrupter;
 use perjury_engine::{Error, Events, ExecutedTest, Result, RunContext, checks};
 use perjury_results::{MutantSeen, TestRecord};
-use perjury_runner::{FinishedTest, Runner};
+use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind, Runner};
 use perjury_simulator::{Lockstep, ReplayCase};
 use perjury_systems::invariants::Breach;
 
@@ -77,9 +77,10 @@ pub fn run(
         environment.run(step, listener)
     });
     let traced = traces::judge(&setup, &context.logs, began).unwrap_or_else(|error| {
+        let message = format!("cannot read the nodes' traces: {error}");
         finished
             .trouble
-            .push(format!("cannot read the nodes' traces: {error}"));
+            .push(HarnessError::new(HarnessErrorKind::Storage, message));
         traces::TraceJudgement::default()
     });
     let mut more = Vec::from_iter(traced.finding);
@@ -118,9 +119,10 @@ fn report_lockstep(
     events: &Events,
 ) {
     if let Some(why) = &led.stopped {
+        let message = format!("the processes could not replay the whole run: {why}");
         finished
             .trouble
-            .push(format!("the processes could not replay the whole run: {why}"));
+            .push(HarnessError::new(HarnessErrorKind::Other, message));
     }
     match &led.difference {
         Some(difference) => events.note(format_args!(

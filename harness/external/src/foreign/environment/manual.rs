@@ -58,7 +58,7 @@ impl ForeignCluster {
         let driver = self.clients.as_mut().unwrap_or(&mut self.asker);
         driver
             .send(&request)
-            .map_err(|error| StartError(format!("cannot send a request to the driver: {error}")))?;
+            .map_err(|error| StartError::new(format!("cannot send a request to the driver: {error}")))?;
         let limit = limit + RESPONSE_GRACE;
         let mut response = self.wait_at_most(request.id, limit)?.unwrap_or_else(|| {
             let mut why = format!("the driver did not respond within {} s", limit.as_secs());
@@ -105,9 +105,9 @@ impl ForeignCluster {
                         return Ok(result);
                     }
                     Input::NodeDied { node, reason } => {
-                        return Err(StartError(format!("{node} failed: {reason}")));
+                        return Err(StartError::new(format!("{node} failed: {reason}")));
                     }
-                    Input::Trouble(problem) => return Err(StartError(problem)),
+                    Input::Trouble(error) => return Err(StartError::new(error.message)),
                     _ => {}
                 }
             }
@@ -161,7 +161,7 @@ impl ForeignCluster {
         for place in &places {
             self.programs
                 .start(*place, &mut *self.net, &self.event_sender)
-                .map_err(StartError)?;
+                .map_err(StartError::new)?;
         }
         places.into_iter().try_for_each(|place| self.await_again(place))
     }
@@ -192,7 +192,7 @@ impl ForeignCluster {
             for place in self.programs.indexes_of_group(group) {
                 let id = self
                     .ask_action(place, leader, Duration::from_secs(2), QueryPurpose::Waited)
-                    .map_err(StartError)?;
+                    .map_err(StartError::new)?;
                 let response = self.wait_for(id)?;
                 self.record_leader_answer(place, &response);
             }

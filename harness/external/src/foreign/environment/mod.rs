@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 
 use perjury_nemesis::Node;
+use perjury_runner::HarnessErrorKind;
 
 use super::description::{Description, required_keys, split_command};
 use super::driver::message::{DriverConfig, Hello, Response};
@@ -97,7 +98,11 @@ enum LoopEvent {
     /// A driver, or a program that was asked something, answered.
     Answered(Response),
     /// A driver or a host is gone.
-    Silent { what: &'static str, why: String },
+    Silent {
+        what: &'static str,
+        kind: HarnessErrorKind,
+        why: String,
+    },
     /// A keeper said what became of a program.
     Reported {
         place: usize,
@@ -167,7 +172,7 @@ impl ForeignCluster {
     /// # Errors
     /// If the machine lacks a required resource.
     pub fn prepare(config: ForeignConfig, mut net: Box<dyn Net>) -> Result<Self, StartError> {
-        let cannot = |what: &str, error: std::io::Error| StartError(format!("{what}: {error}"));
+        let cannot = |what: &str, error: std::io::Error| StartError::new(format!("{what}: {error}"));
         let ForeignConfig {
             description,
             nodes,
@@ -182,7 +187,7 @@ impl ForeignCluster {
             client,
         } = config;
         if let Some(missing) = description.missing_programs().first() {
-            return Err(StartError(missing.to_string()));
+            return Err(StartError::new(missing.to_string()));
         }
         perjury_inject::host::processes::raise_descriptor_limit();
         let mut guard = Guard::start(program.as_deref())
@@ -196,7 +201,7 @@ impl ForeignCluster {
         directories::create(&layout.shared, modes.data)
             .map_err(|error| cannot("cannot create the data directory", error))?;
         let secrets = Arc::new(Secrets::of(&description, layout.password.as_deref()));
-        let failed = |why: String| StartError(secrets.redact(&why));
+        let failed = |why: String| StartError::new(secrets.redact(&why));
         let mut programs = Programs::new(
             &description,
             &layout,
@@ -219,7 +224,11 @@ impl ForeignCluster {
         for host in (1..=nodes).filter_map(|node| net.remote_host(Node(node))) {
             let happened = happened.clone();
             host.on_loss(Box::new(move |why| {
-                drop(happened.send(LoopEvent::Silent { what: "a host", why }))
+                drop(happened.send(LoopEvent::Silent {
+                    what: "a host",
+                    kind: HarnessErrorKind::HostLost,
+                    why,
+                }))
             }));
         }
         let hello = Hello {
@@ -237,6 +246,7 @@ impl ForeignCluster {
                     }
                     DriverOutput::Silent(why) => LoopEvent::Silent {
                         what,
+                        kind: HarnessErrorKind::DriverFailed,
                         why: secrets.redact(&why),
                     },
                 };
@@ -453,7 +463,7 @@ fn check_operations(known: &[String], description: &Description, workload: &str)
     }
     let mut names = perjury_workloads::all().map(|entry| entry.name);
     let served = names.find(|name| !required_keys(name).is_empty() && missing(name).is_empty());
-    Err(StartError(format!(
+    Err(StartError::new(format!(
         "the driver supports {}, but the workload {workload} also needs {}{}",
         known.join(", "),
         missing(workload).join(", "),

@@ -209,13 +209,15 @@ impl ForeignCluster {
                     } else if self.programs.is_current(place, start) {
                         let name = &self.programs.get(place).process.name;
                         let how = self.programs.describe_exit(place, &report);
-                        return Err(StartError(format!("{name} failed: {how}")));
+                        return Err(StartError::new(format!("{name} failed: {how}")));
                     }
                 }
-                Ok(LoopEvent::Silent { what, why }) => return Err(StartError(format!("{what}: {why}"))),
-                Ok(LoopEvent::Interrupted) => return Err(StartError("interrupted".to_owned())),
+                Ok(LoopEvent::Silent { what, why, .. }) => {
+                    return Err(StartError::new(format!("{what}: {why}")));
+                }
+                Ok(LoopEvent::Interrupted) => return Err(StartError::new("interrupted".to_owned())),
                 Err(RecvTimeoutError::Disconnected) => {
-                    return Err(StartError(
+                    return Err(StartError::new(
                         "lost contact with the nodes and the driver".to_owned(),
                     ));
                 }

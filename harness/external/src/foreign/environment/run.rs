@@ -6,7 +6,7 @@ use perjury_checker::Value;
 use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
 use perjury_inject::host::keeper::Report;
 use perjury_nemesis::ResolvedFault;
-use perjury_runner::{Attempt, ClusterView, Input, Notice};
+use perjury_runner::{Attempt, ClusterView, HarnessError, Input, Notice};
 
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::{ForeignCluster, Inspection, LoopEvent, calls};
@@ -33,8 +33,9 @@ impl ForeignCluster {
                 QueryPurpose::Procedure => self.procedures.deliver(response),
                 QueryPurpose::Listens { .. } | QueryPurpose::Waited => {}
             },
-            LoopEvent::Silent { what, why } => {
-                return Some(Input::Trouble(format!("{what} stopped responding: {why}")));
+            LoopEvent::Silent { what, kind, why } => {
+                let message = format!("{what} stopped responding: {why}");
+                return Some(Input::Trouble(HarnessError::new(kind, message)));
             }
             LoopEvent::Reported { place, start, .. } if !self.programs.is_current(place, start) => {}
             LoopEvent::Reported {

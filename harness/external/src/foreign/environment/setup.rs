@@ -95,7 +95,7 @@ impl ForeignCluster {
                     Some(why) => format!("{}: {why}", lines[done]),
                 },
                 Err(_) if self.description.clients.uses_leader && leader.is_none() => NO_LEADER.to_owned(),
-                Err(why) if node == Node(1) => return Err(StartError(why)),
+                Err(why) if node == Node(1) => return Err(StartError::new(why)),
                 Err(_) => String::new(),
             };
             reasons[usize::from(node.0) - 1] = why;

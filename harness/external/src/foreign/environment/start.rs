@@ -20,7 +20,7 @@ const QUIET_PERIOD: Duration = Duration::from_secs(5);
 pub(super) const REQUEST_LIMIT: Duration = Duration::from_secs(10);
 
 fn cannot(path: &Path, error: std::io::Error) -> StartError {
-    StartError(format!("{}: {error}", path.display()))
+    StartError::new(format!("{}: {error}", path.display()))
 }
 
 impl ForeignCluster {
@@ -30,7 +30,7 @@ impl ForeignCluster {
     /// If the system does not start. The message names the likely error in the system file.
     pub fn bring_up(&mut self) -> Result<(), StartError> {
         self.start_groups()
-            .map_err(|error| StartError(self.secrets.redact(&error.0)))
+            .map_err(|error| error.reword(|message| self.secrets.redact(message)))
     }
 
     fn start_groups(&mut self) -> Result<(), StartError> {
@@ -52,7 +52,7 @@ impl ForeignCluster {
             for place in &places {
                 self.programs
                     .start(*place, &mut *self.net, &self.event_sender)
-                    .map_err(StartError)?;
+                    .map_err(StartError::new)?;
             }
             for place in &places {
                 self.await_listener(*place, deadline)?;
@@ -89,7 +89,7 @@ impl ForeignCluster {
     }
 
     fn error_at(&self, line: usize, what: &str) -> StartError {
-        StartError(format!("{}:{line}: {what}", self.description.file))
+        StartError::new(format!("{}:{line}: {what}", self.description.file))
     }
 
     /// A program's text, filled in.
@@ -113,13 +113,13 @@ impl ForeignCluster {
             let line = format!("chmod {mode:o} {}", shlex::try_quote(&data).unwrap_or_default());
             let restricted = self
                 .carry_out(place, &line, "data")
-                .map_err(|error| error.0)
+                .map_err(|error| error.message)
                 .and_then(|result| result);
             // A minimal container has no `chmod`, which matters only if the directory will hold a password.
             if let Err(why) = restricted
                 && self.description.uses_password()
             {
-                return Err(StartError(format!("{}: {line}: {why}", process.name)));
+                return Err(StartError::new(format!("{}: {line}: {why}", process.name)));
             }
         }
         self.write_configuration(place)
@@ -226,7 +226,7 @@ impl ForeignCluster {
         let left = deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {
             let name = &self.programs.get(place).process.name;
-            return Err(StartError(format!(
+            return Err(StartError::timeout(format!(
                 "{name} exceeded its start timeout of {1} s: it {0}\n\
                  hint: if it needs more time, set start_timeout = \"2m\" under [node]",
                 why(self),
@@ -258,7 +258,7 @@ impl ForeignCluster {
         };
         let id = self
             .ask_line(place, line, limit, QueryPurpose::Waited)
-            .map_err(|why| StartError(format!("`{key}`: {why}")))?;
+            .map_err(|why| StartError::new(format!("`{key}`: {why}")))?;
         let response = self.wait_for(id)?;
         Ok(is_affirmative(None, &response))
     }

@@ -161,9 +161,9 @@ impl Examination<'_> {
         // Whatever has happened, the fault is undone: it may have changed the machine.
         let healed = self.cluster.apply_fault(id, None);
         if self.cluster.is_interrupted() {
-            return Err(StartError("interrupted".to_owned()).into());
+            return Err(StartError::new("interrupted".to_owned()).into());
         }
-        let explain = |error: StartError| StartError(format!("during {what}, {error}{hint}"));
+        let explain = |error: StartError| StartError::new(format!("during {what}, {error}{hint}"));
         match (injected.map_err(explain)?, healed.map_err(explain)?) {
             (Err(why), _) => self.print_mistake(&format!("{what} could not be injected: {why}"))?,
             (_, Err(why)) => self.print_mistake(&format!("{what} could not be healed: {why}"))?,

@@ -121,7 +121,7 @@ impl MaelstromCluster {
             &config.folder,
             config.program.as_deref(),
         )
-        .map_err(|error| StartError(format!("cannot prepare the nodes: {error}")))?;
+        .map_err(|error| StartError::new(format!("cannot prepare the nodes: {error}")))?;
         let (happened, events) = mpsc::channel();
         let mut cluster = MaelstromCluster {
             nodes,
@@ -146,7 +146,7 @@ impl MaelstromCluster {
             config,
         };
         for node in cluster.all() {
-            cluster.start_node(node).map_err(StartError)?;
+            cluster.start_node(node).map_err(StartError::new)?;
         }
         Ok(cluster)
     }

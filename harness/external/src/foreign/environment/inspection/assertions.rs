@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use perjury_checker::words::sanitize;
 use perjury_checker::{Verdict, Witness};
+use perjury_workloads::{Gap, GapKind};
 use serde::Deserialize;
 use serde_json::Value as Json;
 
@@ -125,9 +126,11 @@ pub(super) fn check<'p>(
             clean(message)
         )
     });
-    inspection.gaps.extend(named);
+    let more = (gaps.len() > MAX_GAPS).then(|| format!("nor were {} more assertions", gaps.len() - MAX_GAPS));
     inspection.gaps.extend(
-        (gaps.len() > MAX_GAPS).then(|| format!("nor were {} more assertions", gaps.len() - MAX_GAPS)),
+        named
+            .chain(more)
+            .map(|message| Gap::new(GapKind::AssertionNotReached, message)),
     );
     let otherwise = match (unreadable, covered.len()) {
         (Some(why), _) => (Verdict::Unknown, clean(&why)),

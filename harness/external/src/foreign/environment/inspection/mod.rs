@@ -15,6 +15,7 @@ use std::time::Instant;
 use perjury_checker::words::sanitize;
 use perjury_checker::{Finding, Verdict, Witness};
 use perjury_engine::event_loop::Inbox;
+use perjury_workloads::{Anomaly, Gap};
 
 use super::ForeignCluster;
 use super::programs::Program;
@@ -36,7 +37,9 @@ pub struct Inspection {
     /// One finding for the logs and one for the assertions, if the system file asks for them.
     pub findings: Vec<Finding>,
     /// Coverage gaps: assertions that should have been reached.
-    pub gaps: Vec<String>,
+    pub gaps: Vec<Gap>,
+    /// The kinds of the invalid findings.
+    pub anomalies: Vec<Anomaly>,
 }
 
 /// Where a program's assertions are, and which parts of its output are excused.
@@ -184,7 +187,7 @@ impl ForeignCluster {
         self.programs.kill_all();
         let mut inspection = Inspection {
             findings: self.check_logs().into_iter().collect(),
-            gaps: Vec::new(),
+            ..Inspection::default()
         };
         if self.description.groups.iter().any(|group| group.assertions) {
             assertions::check(self.programs.iter(), &self.secrets, &mut inspection);

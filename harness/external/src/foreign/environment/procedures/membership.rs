@@ -267,7 +267,7 @@ impl Removal {
                     .init
                     .as_ref()
                     .map(|init| cluster.fill_text(place, init));
-                Ok::<_, String>((data, init.transpose().map_err(|error| error.0)?))
+                Ok::<_, String>((data, init.transpose().map_err(|error| error.message)?))
             })??;
             let run = |line| {
                 steps
@@ -280,7 +280,7 @@ impl Removal {
             ))?;
             steps
                 .call(move |cluster| cluster.write_configuration(place))?
-                .map_err(|error| error.0)?;
+                .map_err(|error| error.message)?;
             init.map(run).transpose()?;
         }
         Ok(())

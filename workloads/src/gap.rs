@@ -1,0 +1,51 @@
+//! Coverage gaps: the reasons why a run without a violation is not valid.
+
+use serde::{Deserialize, Serialize};
+
+/// Something that a valid verdict needs evidence of, and that the run did not show.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// What is missing.
+    pub kind: GapKind,
+    /// The same for the user, with details and a remedy.
+    pub message: String,
+}
+
+impl Gap {
+    /// A gap of this kind.
+    pub fn new(kind: GapKind, message: impl Into<String>) -> Self {
+        let message = message.into();
+        Gap { kind, message }
+    }
+}
+
+/// The kind of a [`Gap`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum GapKind {
+    /// Too few operations of one function succeeded.
+    TooFewOperations,
+    /// Too few operations succeeded while faults of one kind were active.
+    TooFewOperationsDuringFault,
+    /// Responses could not be interpreted.
+    UnreadableResponses,
+    /// The time limit left no room for a requested fault.
+    FaultNotPlanned,
+    /// No fault of a requested kind was injected.
+    FaultNotInjected,
+    /// No fault of a requested kind is known to have taken effect.
+    FaultWithoutEffect,
+    /// A fault may not have been undone completely.
+    FaultNotUndone,
+    /// A rolling upgrade did not reach every node.
+    IncompleteUpgrade,
+    /// The faults did not make the cluster fail over.
+    NoFailover,
+    /// The run does not show whether a node or the cluster recovers.
+    RecoveryNotShown,
+    /// An assertion that has to be reached was not.
+    AssertionNotReached,
+    /// A kind that a later version wrote.
+    #[serde(other)]
+    Other,
+}
