@@ -10,7 +10,7 @@ use crate::folder::RunFolder;
 use crate::headline::{self, Badge, Headline};
 use crate::record::TestRecord;
 use crate::verdict::{RunOutcome, VerdictRecord};
-use crate::{teller, words};
+use crate::{availability, causes, teller, words};
 
 /// Options of [`render_summary_with`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -103,7 +103,7 @@ fn write_summary(
     let word = format!("{} {}", standing.mark(), headline::word(evidence).to_uppercase());
     let Headline { line, details } = Headline::of(evidence);
     writeln!(out, "{}  {line}", paint.badge(standing, &word))?;
-    for detail in details {
+    for detail in details.into_iter().chain(causes::describe(evidence)) {
         writeln!(out, "  {detail}")?;
     }
     if let Some(verdict) = &evidence.verdict {
@@ -178,6 +178,12 @@ fn write_recorded(out: &mut String, evidence: &Evidence, paint: Styler) -> std::
     }
     if let Some(failovers) = coverage.and_then(words::failovers) {
         writeln!(out, "  {} {failovers}", paint.dim("failover "))?;
+    }
+    for missed in availability::describe_missed_failovers(evidence) {
+        writeln!(out, "  {} {missed}", paint.dim("failover "))?;
+    }
+    if let Some(outage) = availability::describe_outage(evidence) {
+        writeln!(out, "  {} {outage}", paint.dim("outage   "))?;
     }
     let [ok, fail, info] = evidence.count_outcomes();
     let injected = evidence

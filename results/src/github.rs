@@ -6,7 +6,7 @@ use perjury_checker::Verdict;
 
 use crate::evidence::Evidence;
 use crate::headline::{self, Badge, Headline};
-use crate::{teller, words};
+use crate::{causes, teller, words};
 
 /// GitHub cuts a step's summary at a mebibyte; this stays far below, whatever a history holds.
 const MAX_SUMMARY_LENGTH: usize = 500;
@@ -97,11 +97,11 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
     )?;
     let Headline { line, details } = Headline::of(evidence);
     writeln!(out, "**{}**\n", escape_markdown(&line))?;
-    for detail in details {
+    for detail in details.into_iter().chain(causes::describe(evidence)) {
         writeln!(
             out,
             "{}\n",
-            escape_markdown(&words::sanitize(&detail, MAX_SUMMARY_LENGTH))
+            escape_markdown(&words::sanitize(&detail, MAX_MESSAGE_CHARS))
         )?;
     }
     if let Some(verdict) = &evidence.verdict {

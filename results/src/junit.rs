@@ -14,6 +14,7 @@ use crate::evidence::Evidence;
 use crate::headline::Headline;
 use crate::record::TestRecord;
 use crate::verdict::{RunOutcome, VerdictRecord};
+use crate::{availability, causes};
 use crate::{headline, teller, words};
 
 /// Characters of a description at most.
@@ -36,6 +37,11 @@ pub fn render(evidence: &Evidence) -> String {
     ] {
         suite.add_property(Property::new(name, words::sanitize(&value, 2_000)));
     }
+    for sentence in availability::describe(evidence) {
+        suite.add_property(Property::new("availability", sentence));
+    }
+    let mut headline = Headline::of(evidence);
+    headline.details.extend(causes::describe(evidence));
     let cases = CaseBuilder {
         class: format!("perjury.{}", words::sanitize(&test.name, 200)),
         // Files of several runs are shown as one, in which cases of the same name are taken for the same.
@@ -43,7 +49,7 @@ pub fn render(evidence: &Evidence) -> String {
             true => String::new(),
             false => format!(" (seed {})", test.seed),
         },
-        headline: Headline::of(evidence).to_text(),
+        headline: headline.to_text(),
         repeat_command: format!("Rerun: {}", words::sanitize(&test.command, 4_000)),
     };
     match &evidence.verdict {

@@ -9,8 +9,10 @@
 
 mod agreement;
 mod archive;
+mod availability;
 mod breach;
 pub mod bug_report;
+mod causes;
 pub mod console;
 mod elections;
 mod error;
@@ -58,5 +60,5 @@ pub use prune::{PrunePolicy, PrunedRun};
 pub use record::{DescriptionRecord, MachineRecord, SCHEMA, TestRecord, implied_promise, run_id};
 pub use run::RunWriter;
 pub use store::{LATEST, ListedRun, RunStore};
-pub use verdict::{MutantSeen, RecoveryRecord, RunOutcome, SystemFailure, VerdictRecord};
+pub use verdict::{MutantSeen, RecoveryRecord, RunOutcome, SystemFailure, SystemFailureKind, VerdictRecord};
 pub use words::{describe_leader, plural};

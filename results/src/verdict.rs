@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use perjury_checker::quorum::Visibility;
 use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::Node;
-use perjury_runner::HarnessErrorKind;
+use perjury_runner::{Availability, HarnessErrorKind, RecoveryEvidence};
 use perjury_workloads::{Anomaly, Coverage};
 use serde::{Deserialize, Serialize};
 
@@ -62,6 +62,9 @@ pub struct VerdictRecord {
     pub checked_ns: u64,
     /// Recovery after all faults were healed; `None` if the run did not reach that phase.
     pub recovery: Option<RecoveryRecord>,
+    /// The longest outage, and the failovers that did and did not happen.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub availability: Availability,
     /// Failures of the system other than consistency violations, such as node crashes that no fault caused.
     pub system_failures: Vec<SystemFailure>,
     /// Harness errors.
@@ -84,6 +87,10 @@ pub struct VerdictRecord {
     /// When nodes became leader, according to their own traces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elections: Vec<Election>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl VerdictRecord {
@@ -120,6 +127,12 @@ pub struct RecoveryRecord {
     pub limit_ns: u64,
     /// The time that each node took to serve requests again, in nanoseconds; `None` if it never did.
     pub nodes: BTreeMap<Node, Option<u64>>,
+    /// What showed that each node had recovered.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub evidence: BTreeMap<Node, RecoveryEvidence>,
+    /// Whether the cluster accepted a write after the final reads. Bundled systems are not asked to.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub accepted_write: bool,
 }
 
 impl RecoveryRecord {
@@ -150,6 +163,32 @@ pub struct SystemFailure {
     pub node: Option<Node>,
     /// What happened, followed by the last lines of the node's log.
     pub reason: String,
+    /// The kind. Runs of earlier versions have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<SystemFailureKind>,
+}
+
+/// The kind of a [`SystemFailure`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SystemFailureKind {
+    /// A node exited, and no fault allowed it to.
+    Crash,
+    /// The cluster did not become available at the start.
+    NeverAvailable,
+    /// A node did not recover after all faults were healed.
+    NotRecovered,
+    /// A removed node could not rejoin.
+    NotRejoined,
+    /// Final reads did not succeed.
+    FinalReadsFailed,
+    /// The cluster served the final reads, but accepted no write.
+    NoWriteAccepted,
+    /// An outage was longer than the system guarantees.
+    Outage,
+    /// A kind that a later version wrote.
+    #[serde(other)]
+    Other,
 }
 
 /// How often a mutant was exercised.

@@ -172,7 +172,13 @@ pub(crate) fn failovers(coverage: &perjury_workloads::Coverage) -> Option<String
     ))
 }
 
-/// `every node served within 2 s of the last heal`; followers that reject requests do not serve.
+/// `kill n2 at 3.120 s`.
+pub(crate) fn describe_timed_fault(fault: &perjury_runner::FaultRecord, max_chars: usize) -> String {
+    let at = format_moment(fault.injected_at.unwrap_or_default());
+    format!("{} at {at}", describe_fault(fault, max_chars))
+}
+
+/// `every node recovered within 2 s after the last fault was healed, and a write succeeded`.
 pub(crate) fn recovery(evidence: &crate::Evidence) -> Option<String> {
     let recovery = evidence
         .verdict
@@ -186,9 +192,14 @@ pub(crate) fn recovery(evidence: &crate::Evidence) -> Option<String> {
         false => "every node".to_owned(),
     };
     let slowest = duration(recovery.slowest_ns()?);
+    let write = if recovery.accepted_write {
+        ", and a write succeeded"
+    } else {
+        ""
+    };
     Some(match evidence.faults.is_empty() {
-        true => format!("{who} responded within {slowest} after the main phase"),
-        false => format!("{who} recovered within {slowest} after the last fault was healed"),
+        true => format!("{who} responded within {slowest} after the main phase{write}"),
+        false => format!("{who} recovered within {slowest} after the last fault was healed{write}"),
     })
 }
 

@@ -43,6 +43,10 @@ pub enum GapKind {
     NoFailover,
     /// The run does not show whether a node or the cluster recovers.
     RecoveryNotShown,
+    /// The driver stopped responding, so the system's availability is not known.
+    DriverTimeout,
+    /// The run ended before its final reads.
+    CutShort,
     /// An assertion that has to be reached was not.
     AssertionNotReached,
     /// A kind that a later version wrote.

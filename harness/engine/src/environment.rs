@@ -16,6 +16,7 @@ use crate::event_loop::{Interrupter, Step};
 use crate::events::{Event, Events};
 use crate::executed::ExecutedTest;
 use crate::expect::Expectation;
+use crate::full_disk;
 use crate::notices::NoticeWriter;
 use crate::profile::Profile;
 use crate::record;
@@ -91,6 +92,8 @@ pub struct RunContext<'a> {
     pub(crate) writer: NoticeWriter<'a>,
     /// When the phase began whose deadlines an overloaded machine can miss.
     pub(crate) deadlines_since: Instant,
+    /// A folder whose file system was full when something failed.
+    pub(crate) full_disk: Option<PathBuf>,
 }
 
 impl RunContext<'_> {
@@ -105,8 +108,22 @@ impl RunContext<'_> {
         ) {
             self.deadlines_since = Instant::now();
         }
+        if let Notice::NodeDied { .. }
+        | Notice::Trouble { .. }
+        | Notice::Phase {
+            phase: Phase::Done, ..
+        } = notice
+        {
+            self.check_disk();
+        }
         self.writer.write_notice(notice);
         self.events.send(Event::Notice(notice));
+    }
+
+    pub(crate) fn check_disk(&mut self) {
+        if self.full_disk.is_none() {
+            self.full_disk = self.logs.parent().and_then(full_disk::find);
+        }
     }
 
     /// Lets the runner drive a cluster that is up. `run` is the cluster's event loop.

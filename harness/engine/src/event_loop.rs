@@ -6,7 +6,7 @@ use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
 use perjury_nemesis::ResolvedFault;
-use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice};
+use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice, Phase};
 use perjury_workloads::Call;
 
 /// Events handled in a row. Nodes that talk without pause must not keep timers, faults and Ctrl-C from their turn.
@@ -58,6 +58,14 @@ pub trait Cluster {
 
     /// Which nodes are running, and which one is the leader.
     fn current_view(&mut self) -> ClusterView;
+
+    /// Called when all faults are healed, before the nodes are probed.
+    fn begin_recovery(&mut self, _inbox: &mut Inbox) {}
+
+    /// The error of an attempt that is still pending at its deadline.
+    fn timeout_error(&self) -> &'static str {
+        "timeout"
+    }
 }
 
 /// The runner's queued inputs, and the attempts that await a response.
@@ -103,17 +111,12 @@ impl Inbox {
         Some(call)
     }
 
-    fn expire_attempts(&mut self) {
+    fn expire_attempts(&mut self, error: &str) {
         while let Some(&(deadline, attempt)) = self.deadlines.first()
             && deadline <= Instant::now()
         {
             self.take_pending(attempt);
-            self.answer(
-                attempt,
-                Answer::Unknown {
-                    error: "timeout".into(),
-                },
-            );
+            self.answer(attempt, Answer::Unknown { error: error.into() });
         }
     }
 }
@@ -138,7 +141,16 @@ pub fn run(cluster: &mut dyn Cluster, step: Step<'_>, listener: &mut dyn FnMut(&
                     Action::Inject { id, fault } => cluster.inject_fault(id, fault, &mut inbox),
                     Action::Heal { id } => cluster.heal_fault(id, &mut inbox),
                     Action::Wake(at_ns) => wake = Some(inbox.instant_at(at_ns)),
-                    Action::Notice(notice) => listener(&notice),
+                    Action::Notice(notice) => {
+                        if let Notice::Phase {
+                            phase: Phase::Recover,
+                            ..
+                        } = notice
+                        {
+                            cluster.begin_recovery(&mut inbox);
+                        }
+                        listener(&notice);
+                    }
                     Action::Finish => finished = true,
                 }
             }
@@ -163,7 +175,7 @@ pub fn run(cluster: &mut dyn Cluster, step: Step<'_>, listener: &mut dyn FnMut(&
                 break;
             }
         }
-        inbox.expire_attempts();
+        inbox.expire_attempts(cluster.timeout_error());
         if wake.take_if(|at| *at <= Instant::now()).is_some() {
             inbox.push(Input::Woke);
         }

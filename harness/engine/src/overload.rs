@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use nix::time::{ClockId, clock_gettime};
 use perjury_checker::{Finding, Verdict};
-use perjury_runner::{Failure, FinishedTest};
+use perjury_runner::{Failure, FinishedTest, Phase};
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 
@@ -90,6 +90,22 @@ fn describe_overload(samples: &[Sample]) -> Option<String> {
     } else {
         (slowdown >= MAX_SLOWDOWN).then(|| format!("it got {:.0}% of a processor", 100.0 / slowdown))
     }
+}
+
+/// Since when an overloaded machine matters: since the heal phase began, or since an outage that broke the system's guarantee.
+pub fn first_deadline(finished: &FinishedTest, heal_began: Instant) -> Instant {
+    let heal_ns = finished
+        .phases
+        .iter()
+        .find(|(phase, _)| *phase == Phase::Heal)
+        .map(|(_, at)| *at);
+    let outage_began = finished.failures.iter().find_map(|failure| match failure {
+        Failure::Outage { outage, .. } => {
+            heal_began.checked_sub(Duration::from_nanos(heal_ns?.saturating_sub(outage.at)))
+        }
+        _ => None,
+    });
+    outage_began.unwrap_or(heal_began)
 }
 
 fn excuse(overload: &str, timeout: &str) -> String {

@@ -80,7 +80,6 @@ pub fn execute(
     ran.finished
         .coverage
         .add_gaps(missing.map(|message| Gap::new(GapKind::FaultNotPlanned, message)));
-    full_disk::blame_harness(&record, &mut ran.finished, &mut ran.environment_findings);
     let took = began.elapsed();
 
     let checking = Instant::now();
@@ -102,6 +101,10 @@ pub fn execute(
             .any(|finding| finding.property == breach.property)
     });
     verdict.anomalies.extend(ran.anomalies);
+    verdict.availability = ran.finished.availability.clone();
+    if let Some(recovery) = &mut verdict.recovery {
+        recovery.accepted_write = ran.finished.accepted_write;
+    }
     verdict.elections = ran.elections;
     verdict.predicted_visibility = ran.predicted_visibility;
     let keep = || -> Result<(RunFolder, Evidence)> {
@@ -145,12 +148,18 @@ fn run_cluster(
         check_limit: options.check_limit,
         writer: NoticeWriter::new(writer),
         deadlines_since: Instant::now(),
+        full_disk: None,
     };
     let ran = environment.run(planned, &mut context);
     events.send(Event::Stopped);
     let mut ran = ran?;
+    ran.finished.measure_outage();
     if let Some(monitor) = monitor {
-        record.overload = monitor.finish(context.deadlines_since);
+        record.overload = monitor.finish(overload::first_deadline(&ran.finished, context.deadlines_since));
+        context.check_disk();
+        if let Some(folder) = &context.full_disk {
+            full_disk::blame_harness(folder, &mut ran);
+        }
         if let Some((plan, main_ms)) = ran.finished.realized.take() {
             (record.plan, record.time_limit_ms) = (plan, main_ms.max(1));
             record.waits.clear();

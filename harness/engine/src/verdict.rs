@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use perjury_checker::{Finding, Verdict};
 use perjury_results::{
-    INVARIANTS, MutantSeen, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure, TestRecord, VerdictRecord,
+    INVARIANTS, MutantSeen, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure, SystemFailureKind, TestRecord,
+    VerdictRecord,
 };
-use perjury_runner::{Failure, Summary, exit};
+use perjury_runner::{Availability, Failure, Summary, exit};
 use perjury_workloads::Coverage;
 
 /// The record of a run's verdict.
@@ -27,6 +28,12 @@ pub fn record(
                 .iter()
                 .map(|recovery| (recovery.node, recovery.after))
                 .collect(),
+            evidence: summary
+                .recovery
+                .iter()
+                .filter_map(|recovery| Some((recovery.node, recovery.evidence?)))
+                .collect(),
+            accepted_write: false,
         }),
         system_failures: summary.failures.iter().map(record_failure).collect(),
         troubles: summary
@@ -130,6 +137,7 @@ pub fn record_findings(
         troubles: Vec::new(),
         harness_error_kinds: Vec::new(),
         anomalies: Vec::new(),
+        availability: Availability::default(),
         mutant: None,
         predicted_visibility: Vec::new(),
         breach: None,
@@ -148,13 +156,19 @@ fn outcome_of(exit_code: u8) -> RunOutcome {
 }
 
 fn record_failure(failure: &Failure) -> SystemFailure {
-    let (at, node) = match failure {
-        Failure::NodeDied { node, at, .. } => (*at, Some(*node)),
-        _ => (0, None),
+    let (kind, at, node) = match failure {
+        Failure::NodeDied { node, at, .. } => (SystemFailureKind::Crash, *at, Some(*node)),
+        Failure::NeverServed { .. } => (SystemFailureKind::NeverAvailable, 0, None),
+        Failure::DidNotRecover { .. } => (SystemFailureKind::NotRecovered, 0, None),
+        Failure::DidNotRejoin { .. } => (SystemFailureKind::NotRejoined, 0, None),
+        Failure::FinalReadsFailed { .. } => (SystemFailureKind::FinalReadsFailed, 0, None),
+        Failure::NoWriteAccepted { .. } => (SystemFailureKind::NoWriteAccepted, 0, None),
+        Failure::Outage { outage, .. } => (SystemFailureKind::Outage, outage.at, None),
     };
     SystemFailure {
         at,
         node,
         reason: failure.to_string(),
+        kind: Some(kind),
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use perjury_checker::{Operation, Outcome};
+use perjury_checker::{Function, Operation, Outcome};
 use perjury_nemesis::{ExternalFault, Link, ResolvedFault, kinds};
 use perjury_workloads::{Coverage, FaultCounts, Gap, GapKind, MinimumCoverage, OutcomeCounts};
 
@@ -116,6 +116,13 @@ impl CoverageCounter {
                 *during += u64::from(active.faults > 0 && active.since_index <= operation.invoked.index);
             }
         }
+    }
+
+    /// Whether an operation of this function has succeeded.
+    pub(crate) fn has_succeeded(&self, f: &Function) -> bool {
+        self.rows
+            .iter()
+            .any(|row| row.name == f.name() && row.counts.ok > 0)
     }
 
     /// The cluster looks different, in the main phase or before it.

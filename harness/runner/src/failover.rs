@@ -12,6 +12,7 @@ use perjury_nemesis::paced::{DWELL_MS, QUIET_MS};
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_workloads::{Coverage, Failovers, Gap, GapKind};
 
+use crate::availability::{Availability, MissedFailover, ObservedFailover};
 use crate::clients::OpenOperation;
 use crate::options::{External, Failover, MS};
 use crate::probes::is_response;
@@ -35,6 +36,8 @@ struct ActiveFault {
     hits_leader: bool,
     /// Since when the rest of the cluster has accepted writes on its own.
     served_since_ns: Option<u64>,
+    /// Whether any node has accepted a write.
+    has_write: bool,
 }
 
 /// Consecutive writes that one node accepted.
@@ -74,7 +77,7 @@ pub(crate) struct FailoverWatch {
     pub(crate) ready: bool,
     leader: Option<Node>,
     last_leader: Option<Node>,
-    failovers: u64,
+    availability: Availability,
     streak: Option<Streak>,
     /// The nodes whose last response was a success.
     serving: BTreeSet<Node>,
@@ -104,7 +107,7 @@ impl FailoverWatch {
             ready: true,
             leader: None,
             last_leader: None,
-            failovers: 0,
+            availability: Availability::default(),
             streak: None,
             serving: BTreeSet::new(),
             active: BTreeMap::new(),
@@ -127,17 +130,20 @@ impl FailoverWatch {
     }
 
     /// Takes the leader that the environment reports. Changes count in the main phase only.
-    pub(crate) fn on_leader(&mut self, leader: Option<Node>, counts: bool) {
+    pub(crate) fn on_leader(&mut self, now_ns: u64, leader: Option<Node>, counts: bool) {
         if self.reports_leader {
-            self.set_leader(leader, counts);
+            self.set_leader(now_ns, leader, counts);
         }
     }
 
-    fn set_leader(&mut self, leader: Option<Node>, counts: bool) {
+    fn set_leader(&mut self, now_ns: u64, leader: Option<Node>, counts: bool) {
         self.leader = leader;
-        if let Some(new) = leader {
-            let changed = self.last_leader.replace(new).is_some_and(|old| old != new);
-            self.failovers += u64::from(changed && counts);
+        if let Some(to) = leader
+            && let Some(from) = self.last_leader.replace(to).filter(|from| *from != to && counts)
+        {
+            self.availability
+                .failovers
+                .push(ObservedFailover { at: now_ns, from, to });
         }
     }
 
@@ -151,6 +157,7 @@ impl FailoverWatch {
             hits_leader: self.last_leader.is_some_and(|leader| hit.contains(&leader)),
             hit,
             served_since_ns: None,
+            has_write: false,
         };
         self.active.insert(id, active);
     }
@@ -163,6 +170,17 @@ impl FailoverWatch {
         let Some(fault) = self.active.remove(&id).filter(|fault| fault.survivable) else {
             return;
         };
+        let waited_ns = now_ns - fault.since_ns;
+        let needed_one = !fault.has_write || fault.hits_leader && !self.experience.is_leaderless;
+        if needed_one
+            && fault.served_since_ns.is_none()
+            && self.failover != Failover::Never
+            && waited_ns >= self.failover.assumed_ms() * MS
+        {
+            self.availability
+                .missed_failovers
+                .push(MissedFailover { fault: id, waited_ns });
+        }
         let seen = &mut self.experience;
         for (longest_ns, applies) in [
             (&mut seen.longest_ns, true),
@@ -170,7 +188,7 @@ impl FailoverWatch {
             (&mut seen.longest_at_leader_ns, fault.hits_leader),
         ] {
             if applies {
-                *longest_ns = (*longest_ns).max(now_ns - fault.since_ns);
+                *longest_ns = (*longest_ns).max(waited_ns);
             }
         }
         if let Some(served_ns) = fault.served_since_ns.filter(|_| fault.hits_leader) {
@@ -196,7 +214,10 @@ impl FailoverWatch {
             // Transactions abort in a healthy cluster too.
             self.experience.disturbed |= is_hit && !matches!(answer, Answer::Failed { .. });
             if let Some(streak) = self.streak.as_mut().filter(|streak| streak.node != node) {
-                streak.contested |= !is_hit && operation.call.writes() && is_response(error);
+                streak.contested |= !is_hit
+                    && operation.call.writes()
+                    && now_ns < operation.deadline_ns
+                    && is_response(error);
             }
             return;
         }
@@ -210,7 +231,7 @@ impl FailoverWatch {
             return;
         }
         if !self.reports_leader {
-            self.extend_streak(node);
+            self.extend_streak(now_ns, node);
             self.writers.insert(node);
             self.experience.is_leaderless |= self.writers.len() == usize::from(self.nodes);
         }
@@ -226,7 +247,7 @@ impl FailoverWatch {
         }
     }
 
-    fn extend_streak(&mut self, node: Node) {
+    fn extend_streak(&mut self, now_ns: u64, node: Node) {
         let mut streak = self
             .streak
             .filter(|streak| streak.node == node)
@@ -238,6 +259,7 @@ impl FailoverWatch {
         streak.writes = streak.writes.saturating_add(1);
         self.streak = Some(streak);
         self.set_leader(
+            now_ns,
             (streak.writes >= STREAK && streak.contested).then_some(node),
             true,
         );
@@ -260,6 +282,7 @@ impl FailoverWatch {
             } else {
                 !fault.hit.contains(&write.node)
             };
+            fault.has_write = true;
             fault.served_since_ns = shows_it.then(|| fault.served_since_ns.unwrap_or(now_ns));
         }
     }
@@ -293,22 +316,23 @@ impl FailoverWatch {
     }
 
     /// Adds the failovers to the coverage, and a gap if the system had no time to react.
-    pub(crate) fn report(self, coverage: &mut Coverage) {
+    pub(crate) fn report(self, coverage: &mut Coverage) -> Availability {
         if self.experience.longest_ns == 0 || self.failover == Failover::Never {
-            return;
+            return self.availability;
         }
         coverage.failovers = Some(Failovers {
-            observed: self.failovers,
+            observed: self.availability.failovers.len() as u64,
             leader_known: self.last_leader.is_some(),
             longest_fault_ns: self.experience.longest_ns,
         });
         coverage.add_gaps(self.gap().map(|message| Gap::new(GapKind::NoFailover, message)));
+        self.availability
     }
 
     fn gap(&self) -> Option<String> {
         const LONGER: &str = "Omit --interval, --time-limit and --plan, or use longer times";
         let seen = &self.experience;
-        if self.failovers > 0 || seen.served_without_leader {
+        if !self.availability.failovers.is_empty() || seen.served_without_leader {
             return None;
         }
         let assumed_ns = self.failover.assumed_ms() * MS;

@@ -129,9 +129,9 @@ impl FaultSchedule {
         self.situation.active().is_empty()
     }
 
-    /// The kinds of the faults whose time had come.
-    pub(crate) fn due_kinds(&self) -> Vec<&'static str> {
-        let due = self.plan.steps[..self.next]
+    /// The kinds of the faults whose time had come, or of `all` in the plan.
+    pub(crate) fn due_kinds(&self, all: bool) -> Vec<&'static str> {
+        let due = self.plan.steps[..if all { self.plan.steps.len() } else { self.next }]
             .iter()
             .filter_map(|step| match &step.what {
                 StepKind::Inject(fault) => Some(fault.kind()),

@@ -144,12 +144,16 @@ impl FinalReads {
         self.pause_until(now_ns + RETRY_PAUSE_NS, timers);
     }
 
+    pub(crate) fn last_error(&self) -> Option<&str> {
+        self.last_error.as_deref()
+    }
+
     /// The failure of a system that did not answer these and `open` more in time.
-    pub(crate) fn to_failure(&self, open: usize, limit_ms: u64) -> Failure {
+    pub(crate) fn to_failure(&self, open: usize, limit_ms: u64, error: &str) -> Failure {
         Failure::FinalReadsFailed {
             reads: (self.waiting.len() + self.repeats.len() + open) as u64,
             limit_ms,
-            error: self.last_error.as_deref().unwrap_or("no answer").to_owned(),
+            error: error.to_owned(),
         }
     }
 }

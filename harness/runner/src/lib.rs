@@ -16,6 +16,7 @@
 //! let summary = runner.finish().judge(&perjury_checker::Options::default());
 //! ```
 
+mod availability;
 mod clients;
 mod coverage;
 pub mod exit;
@@ -31,17 +32,21 @@ mod phase;
 mod probes;
 mod rate_limiter;
 mod record;
+mod recovery;
 mod runner;
 mod script;
 pub mod step;
 pub mod summary;
 mod timers;
 
+pub use availability::{Availability, MissedFailover, ObservedFailover, Outage};
 pub use harness_error::{HarnessError, HarnessErrorKind};
 pub use messages::{Fate, Message, Messages};
 pub use options::{External, Failover, Lull, Options, OptionsError};
 pub use probes::PROBE_KEY;
 pub use runner::Runner;
 pub use script::ScriptedOperation;
-pub use step::{Action, Answer, Attempt, ClusterView, FaultEffect, FaultRecord, Input, Notice, Phase};
-pub use summary::{Failure, FinishedTest, Recovery, Summary};
+pub use step::{
+    Action, Answer, Attempt, ClusterView, DRIVER_TIMEOUT, FaultEffect, FaultRecord, Input, Notice, Phase,
+};
+pub use summary::{Failure, FinishedTest, Recovery, RecoveryEvidence, Summary};

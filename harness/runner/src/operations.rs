@@ -6,7 +6,7 @@ use perjury_checker::Outcome;
 use perjury_nemesis::Node;
 use perjury_workloads::Call;
 
-use crate::clients::NextAction;
+use crate::clients::{NextAction, Purpose};
 use crate::options::{MS, RETRIED_TIMEOUTS};
 use crate::record::OperationResult;
 use crate::runner::Runner;
@@ -16,11 +16,14 @@ use crate::timers::Timer;
 /// How often a paused client looks whether it may go on.
 const PAUSE_POLL_NS: u64 = 20 * MS;
 
+/// The index of an operation that is not in the history.
+const UNRECORDED: usize = usize::MAX;
+
 impl Runner {
     /// Begins an operation.
-    pub(crate) fn invoke(&mut self, client: usize, call: Call, last: bool, out: &mut Vec<Action>) {
+    pub(crate) fn invoke(&mut self, client: usize, call: Call, out: &mut Vec<Action>) {
         let node = self.clients[client].choose(self.now_ns, &call.f);
-        self.invoke_at(client, call, node, last, out);
+        self.invoke_at(client, call, node, Purpose::Workload, out);
     }
 
     /// Begins an operation by asking this node.
@@ -29,15 +32,18 @@ impl Runner {
         client: usize,
         call: Call,
         node: Node,
-        last: bool,
+        purpose: Purpose,
         out: &mut Vec<Action>,
     ) {
         let usual_ms = self.options.request_timeout_ms * if self.retries { RETRIED_TIMEOUTS } else { 1 };
         let patience_ms = self.extend_timeout(usual_ms) + self.workload.blocks_ms(&call);
         let state = &mut self.clients[client];
         let deadline_ns = self.now_ns.saturating_add(patience_ms.saturating_mul(MS));
-        let operation = self.recorder.invoke(self.now_ns, state.process, node, &call, out);
-        state.begin_operation(operation, call, node, self.now_ns..deadline_ns, last);
+        let operation = match purpose {
+            Purpose::WriteCheck => UNRECORDED,
+            _ => self.recorder.invoke(self.now_ns, state.process, node, &call, out),
+        };
+        state.begin_operation(operation, call, node, self.now_ns..deadline_ns, purpose);
         self.send(client, out);
     }
 
@@ -113,11 +119,15 @@ impl Runner {
         if outcome == Outcome::Info {
             state.retire_client(self.options.concurrency);
         }
-        let error = end.error.clone();
+        if open.purpose == Purpose::WriteCheck {
+            self.idle.push_back(client);
+            return self.on_write_checked(end);
+        }
+        let (error, is_final) = (end.error.clone(), open.purpose == Purpose::FinalRead);
         let operation = self.recorder.complete(self.now_ns, open.operation, end, out);
         self.counter.on_completed(operation);
         self.workload.on_completed(operation);
-        if open.last && (outcome == Outcome::Ok || self.workload.accepts_final_failure(operation)) {
+        if is_final && (outcome == Outcome::Ok || self.workload.accepts_final_failure(operation)) {
             let (lag, next) = (
                 self.workload.lag_of(operation),
                 self.workload.next_final_call(operation),
@@ -125,7 +135,7 @@ impl Runner {
             self.final_reads
                 .on_success(&open, lag, self.now_ns, &mut self.timers);
             self.final_reads.continue_with(next.map(|call| (open.node, call)));
-        } else if open.last {
+        } else if is_final {
             // The leader may have changed.
             let moves = self.followers_reject() || self.damaged.contains(&open.node);
             let node = if moves {
@@ -150,7 +160,7 @@ impl Runner {
             .follow_up
             .take_if(|(node, _)| !self.faults.is_paused(*node))
         {
-            Some((node, call)) => self.invoke_at(client, call, node, false, out),
+            Some((node, call)) => self.invoke_at(client, call, node, Purpose::Workload, out),
             None => self
                 .timers
                 .set(self.now_ns + PAUSE_POLL_NS, Timer::FollowUp { client }),
@@ -182,16 +192,45 @@ impl Runner {
         if self.faults.dead_nodes().contains(&node) {
             return;
         }
+        let with_write = self
+            .options
+            .external
+            .as_ref()
+            .is_some_and(|one| one.probes_with_writes);
+        if with_write && self.phase == Phase::Recover && self.probe_with_write(place, node, out) {
+            return;
+        }
         let client = self.clients.len() + place;
+        let timeout_ms = self.extend_timeout(self.options.request_timeout_ms.min(1_000));
         let id = self.next_attempt_id(client);
-        self.probes.mark_sent(place, id);
+        self.probes.mark_sent(place, id, self.now_ns + timeout_ms * MS);
         out.push(Action::Send(Attempt {
             id,
             client,
             node,
             call: self.probes.call(),
             session: None,
-            timeout_ms: self.extend_timeout(self.options.request_timeout_ms.min(1_000)),
+            timeout_ms,
         }));
+    }
+
+    /// Probes a node with a recorded write, as soon as a client is idle. Returns false if the workload has none.
+    fn probe_with_write(&mut self, place: usize, node: Node, out: &mut Vec<Action>) -> bool {
+        let Some(&client) = self.idle.front().filter(|_| !self.has_recovered()) else {
+            self.timers
+                .set(self.now_ns + PAUSE_POLL_NS, Timer::Probe { node: place });
+            return true;
+        };
+        let Some(call) = self.choose_write(client) else {
+            return false;
+        };
+        self.idle.pop_front();
+        self.invoke_at(client, call, node, Purpose::Probe, out);
+        if let Some(open) = &self.clients[client].open
+            && let Some(attempt) = open.attempt
+        {
+            self.probes.mark_sent(place, attempt, open.deadline_ns);
+        }
+        true
     }
 }

@@ -3,8 +3,10 @@
 use std::fmt;
 
 use perjury_nemesis::paced::{DWELL_MS, Wait};
-use perjury_nemesis::{Plan, PlanError};
+use perjury_nemesis::{Node, Plan, PlanError};
 use serde::{Deserialize, Serialize};
+
+use crate::step::DRIVER_TIMEOUT;
 
 /// Nanoseconds in a millisecond.
 pub(crate) const MS: u64 = 1_000_000;
@@ -41,6 +43,10 @@ pub struct Options {
     /// to succeed during other faults.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_traitors: bool,
+    /// Whether the cluster has to accept a write after the final reads. Simulated runs that were stored without it keep their
+    /// trace hashes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub checks_writes: bool,
     /// A part of the main phase without writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lull: Option<Lull>,
@@ -83,6 +89,16 @@ pub struct External {
     pub healing_ms: u64,
     /// The points at which the plan's clock stops.
     pub waits: Vec<Wait>,
+    /// Whether its system file has a `ready` check.
+    pub has_ready_check: bool,
+    /// Whether recovery is probed with recorded writes, because the workload has no read that leaves the data alone.
+    pub probes_with_writes: bool,
+    /// Whether the user defined the operations, so that it is not known which of them may be rejected.
+    pub has_own_operations: bool,
+    /// The nodes of each role; empty if it has no roles.
+    pub roles: Vec<Vec<Node>>,
+    /// The longest outage that it guarantees while a majority is connected, in milliseconds.
+    pub max_outage_ms: Option<u64>,
 }
 
 /// How long a system takes to replace its leader, according to its system file.
@@ -133,6 +149,7 @@ impl Default for Options {
             stop_on_violation: false,
             once: false,
             has_traitors: false,
+            checks_writes: false,
             lull: None,
             seed: 0,
             external: None,
@@ -144,6 +161,14 @@ impl Default for Options {
 pub const MAX_CONCURRENCY: usize = 100_000;
 
 impl Options {
+    /// The error of a request that nothing was heard of.
+    pub(crate) fn silence(&self) -> &'static str {
+        match self.external {
+            Some(_) => DRIVER_TIMEOUT,
+            None => "no answer",
+        }
+    }
+
     /// Checks the options and the plan.
     ///
     /// # Errors

@@ -1,24 +1,23 @@
 //! The phases of a test, and the transitions between them. With `stop_on_violation`, a violation ends the main phase early.
 //!
 //! ```text
-//! start ──available──▶ main ──time is up──▶ heal ──all healed──▶ recover ──available──▶ final ──all read──▶ done
+//! start ──available──▶ main ──time is up──▶ heal ──all healed──▶ recover ──available──▶ final ──all read, a write──▶ done
 //!   │                   │ interrupt, crash,  │ interrupt,         │ timeout: a system      │ timeout: a system
 //!   │                   ▼ harness error      ▼ harness error      ▼ failure                ▼ failure
 //!   ▼ timeout          heal                 done                 final, or done           done
 //! done
 //! ```
 
-use std::collections::BTreeSet;
-
 use perjury_nemesis::Node;
-use perjury_workloads::{Gap, GapKind};
+use perjury_workloads::GapKind;
 
-use crate::final_reads::FinalReads;
+use crate::clients::Purpose;
 use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::options::MS;
+use crate::recovery::WriteCheck;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Notice, Phase};
-use crate::summary::{Failure, Recovery};
+use crate::summary::Failure;
 use crate::timers::Timer;
 
 /// Pause before a node that does not serve is probed again, in thousandths of clients' patience, which is a second at
@@ -32,9 +31,6 @@ const OWN_WORDS: [&str; 3] = ["no-leader", "not-leader", "gave-up"];
 
 /// How long the other nodes of an external system get to serve as well, once one does.
 const FOLLOWER_GRACE_MS: u64 = 1_000;
-
-/// How long a damaged node gets to serve again. After that, the final reads go to the others.
-const DAMAGED_GRACE_MS: u64 = 5_000;
 
 /// How long an environment may take to report an attempt beyond its time-out.
 const GRACE_MS: u64 = 2_000;
@@ -52,7 +48,7 @@ impl Runner {
         }
     }
 
-    fn enter_phase(&mut self, phase: Phase, out: &mut Vec<Action>) {
+    pub(crate) fn enter_phase(&mut self, phase: Phase, out: &mut Vec<Action>) {
         self.phase = phase;
         self.phases.push((phase, self.now_ns));
         out.push(Action::Notice(Notice::Phase {
@@ -68,6 +64,9 @@ impl Runner {
     /// When the phase ends at the latest; `u64::MAX` for not at all.
     pub(crate) fn phase_ends_ns(&self) -> u64 {
         let options = &self.options;
+        if let Some(check) = self.write_check.as_ref().filter(|_| self.phase == Phase::Final) {
+            return check.began_ns.saturating_add(options.recovery_limit_ms * MS);
+        }
         let lasts_ms = match self.phase {
             Phase::Start => options.start_limit_ms,
             Phase::Main => options.time_limit_ms,
@@ -151,33 +150,8 @@ impl Runner {
         }
     }
 
-    fn is_due(&self) -> bool {
+    pub(crate) fn is_due(&self) -> bool {
         self.now_ns >= self.phase_ends_ns()
-    }
-
-    /// Whether the followers of this system reject requests, as far as the run has shown.
-    pub(crate) fn followers_reject(&self) -> bool {
-        self.watch.as_ref().is_some_and(|watch| watch.followers_reject)
-    }
-
-    /// The nodes that are not expected to serve: the dead, the damaged, and followers that reject requests while another node serves.
-    fn excused_nodes(&self) -> BTreeSet<Node> {
-        let mut nodes = self.faults.dead_nodes().clone();
-        if self.followers_reject() {
-            nodes.extend(self.probes.rejecting());
-        }
-        if !self.damaged.is_empty()
-            && self.now_ns
-                >= self.phase_began_ns() + DAMAGED_GRACE_MS.min(self.options.recovery_limit_ms) * MS
-        {
-            let unavailable = self.probes.not_serving(&nodes).into_iter().map(|(node, _)| node);
-            nodes.extend(unavailable.filter(|node| self.damaged.contains(node)));
-        }
-        nodes
-    }
-
-    fn has_recovered(&self) -> bool {
-        self.probes.all_serve(&self.excused_nodes())
     }
 
     /// Whether an external system can be tested though not all nodes serve: the others have had their time, and reject.
@@ -206,6 +180,9 @@ impl Runner {
             self.pace.start_at(self.now_ns);
         } else if self.is_due() {
             let waiting = self.probes.not_serving(self.faults.dead_nodes());
+            let waiting: Vec<_> = waiting
+                .map(|node| (node, self.probes.last_error(node).to_owned()))
+                .collect();
             let limit_ms = self.options.start_limit_ms;
             // Whoever does not answer may not have been started; whoever says that nobody leads was.
             let told = |(_, error): &(Node, String)| OWN_WORDS.contains(&&**error);
@@ -255,7 +232,7 @@ impl Runner {
                     self.excuse(node);
                     self.faults.see_death(node);
                     let message = format!("{node} did not rejoin the cluster within {limit_ms} ms");
-                    self.gaps.push(Gap::new(GapKind::RecoveryNotShown, message));
+                    self.add_gap(GapKind::RecoveryNotShown, message);
                 }
             } else if !outside.is_empty() {
                 self.failures.push(Failure::DidNotRejoin {
@@ -272,9 +249,9 @@ impl Runner {
         let majority_left = usize::from(self.options.nodes) - dead > usize::from(self.options.nodes / 2);
         if !majority_left && self.failures.is_empty() {
             let message = "faults left no majority of the nodes for the final reads";
-            self.gaps.push(Gap::new(GapKind::RecoveryNotShown, message));
+            self.add_gap(GapKind::RecoveryNotShown, message);
         }
-        if self.interrupted || !self.trouble.is_empty() || !majority_left {
+        if self.interrupted || !self.trouble.is_empty() || !majority_left || self.is_heal_incomplete {
             self.finish_test(out);
             return;
         }
@@ -283,63 +260,31 @@ impl Runner {
         self.probe_all(out);
     }
 
-    fn recover(&mut self, out: &mut Vec<Action>) {
-        for node in self.probes.newly_serving() {
-            let after = self.now_ns - self.phase_began_ns();
-            self.recovery.push(Recovery {
-                node,
-                after: Some(after),
-            });
-            out.push(Action::Notice(Notice::Recovered { node, after }));
-        }
-        if self.interrupted || !self.trouble.is_empty() {
-            self.finish_test(out);
-            return;
-        }
-        let recovered = self.has_recovered();
-        if (recovered && !self.is_busy()) || self.is_due() {
-            if !recovered {
-                self.did_not_recover();
-                if self.recovery.is_empty() {
-                    self.finish_test(out);
-                    return;
-                }
-            }
-            // A final read is one that begins after the last acknowledgement.
-            self.end_all("unanswered", out);
-            let (mut nodes, excused) = (self.live_nodes(), self.excused_nodes());
-            self.enter_phase(Phase::Final, out);
-            nodes.retain(|node| !excused.contains(node));
-            self.final_reads = FinalReads::plan(&mut *self.workload, &nodes, self.options.external.as_ref());
-            let rests_ms = self.workload.rests_ms();
-            if rests_ms > 0 {
-                let until_ns = self.now_ns.saturating_add(rests_ms.saturating_mul(MS));
-                self.final_reads.pause_until(until_ns, &mut self.timers);
-            }
-        }
-    }
-
-    fn did_not_recover(&mut self) {
-        let nodes = self.probes.not_serving(&self.excused_nodes());
-        self.recovery.extend(nodes.iter().map(|(node, _)| Recovery {
-            node: *node,
-            after: None,
-        }));
-        let limit_ms = self.options.recovery_limit_ms;
-        self.failures.push(Failure::DidNotRecover { nodes, limit_ms });
-    }
-
     fn read_finally(&mut self, out: &mut Vec<Action>) {
         if self.interrupted || !self.trouble.is_empty() {
             self.finish_test(out);
             return;
         }
-        if self.final_reads.is_empty() && !self.is_busy() {
-            self.finish_test(out);
+        if self.write_check.is_some() {
+            self.check_writes(out);
+        } else if self.final_reads.is_empty() && !self.is_busy() {
+            self.has_final_reads = true;
+            if !self.options.checks_writes || !self.failures.is_empty() {
+                return self.finish_test(out);
+            }
+            self.write_check = Some(WriteCheck::new(self.now_ns));
+            self.check_writes(out);
         } else if self.is_due() {
             let open = self.clients.len() - self.idle.len();
-            self.failures
-                .push(self.final_reads.to_failure(open, self.options.recovery_limit_ms));
+            let error = self
+                .final_reads
+                .last_error()
+                .unwrap_or(self.options.silence())
+                .to_owned();
+            let failure = self
+                .final_reads
+                .to_failure(open, self.options.recovery_limit_ms, &error);
+            self.report_unavailable(failure, Some(&error));
             self.finish_test(out);
         } else {
             for _ in 0..self.idle.len() {
@@ -349,12 +294,12 @@ impl Runner {
                 let Some(client) = self.idle.pop_front() else {
                     return;
                 };
-                self.invoke_at(client, call, node, true, out);
+                self.invoke_at(client, call, node, Purpose::FinalRead, out);
             }
         }
     }
 
-    fn finish_test(&mut self, out: &mut Vec<Action>) {
+    pub(crate) fn finish_test(&mut self, out: &mut Vec<Action>) {
         self.end_all("unanswered", out);
         self.enter_phase(Phase::Done, out);
         out.push(Action::Finish);
@@ -371,10 +316,14 @@ impl Runner {
         &mut self,
         place: usize,
         attempt: u64,
+        responder: Option<Node>,
         answer: Answer,
-        _out: &mut Vec<Action>,
     ) {
-        if self.probes.on_answered(self.now_ns, place, attempt, answer) && self.probes.needs_probe(place) {
+        if self
+            .probes
+            .on_answered(self.now_ns, place, attempt, responder, answer)
+            && self.probes.needs_probe(place)
+        {
             let pause = if self.options.external.is_some() {
                 EXTERNAL_PAUSE
             } else if self.phase == Phase::Start {

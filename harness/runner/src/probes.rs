@@ -8,12 +8,13 @@ use perjury_nemesis::Node;
 use perjury_workloads::Call;
 
 use crate::step::Answer;
+use crate::summary::RecoveryEvidence;
 
 /// The key that probes read. No workload uses it, and probes are not part of the history.
 pub const PROBE_KEY: &str = "probe";
 
-/// Whether an error comes from a node that responded. Drivers word their errors freely, so this looks for the usual words
-/// of a connection that failed.
+/// Whether an error that came before its request's deadline is a node's response. Client libraries word their errors freely,
+/// so this looks for their usual words for a connection that failed.
 pub(crate) fn is_response(error: &str) -> bool {
     let error = error.to_lowercase().replace([' ', '-', '_'], "");
     let silence = [
@@ -22,20 +23,34 @@ pub(crate) fn is_response(error: &str) -> bool {
         "connectionrefused",
         "econnrefused",
         "connectionreset",
-        "noanswer",
-        "intime",
     ];
     !silence.iter().any(|word| error.contains(word))
 }
+
+/// The start of an error, with its status code but without the numbers in names and addresses.
+fn shape_of(error: &str) -> String {
+    let words = error.split_whitespace().take(3).map(|word| {
+        match word.trim_matches(|c: char| !c.is_alphanumeric()).parse::<u16>() {
+            Ok(code) => code.to_string(),
+            Err(_) => word.replace(char::is_numeric, ""),
+        }
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+/// How many kinds of rejection are remembered.
+const MAX_SHAPES: usize = 100;
 
 /// The state of one node's probe.
 #[derive(Clone, Debug, Default)]
 struct Probe {
     attempt: Option<u64>,
-    answered: bool,
+    deadline_ns: u64,
+    served: Option<RecoveryEvidence>,
     hint: Option<Node>,
     error: Option<Arc<str>>,
-    reported: bool,
+    /// If the error is a response: whether it is a definite failure.
+    rejection: Option<bool>,
 }
 
 /// One round of probing, until every node serves.
@@ -44,10 +59,14 @@ pub(crate) struct Probes {
     probes: Vec<Probe>,
     call: Call,
     first_served_ns: Option<u64>,
+    /// The shapes of the rejections before the first fault.
+    healthy_rejections: BTreeSet<String>,
+    /// The error of a probe that nothing was heard of.
+    silence: &'static str,
 }
 
 impl Probes {
-    pub(crate) fn new(nodes: u16) -> Self {
+    pub(crate) fn new(nodes: u16, silence: &'static str) -> Self {
         Probes {
             probes: vec![Probe::default(); usize::from(nodes)],
             call: Call {
@@ -56,6 +75,8 @@ impl Probes {
                 value: Value::Nil,
             },
             first_served_ns: None,
+            healthy_rejections: BTreeSet::new(),
+            silence,
         }
     }
 
@@ -75,42 +96,67 @@ impl Probes {
 
     /// The nodes whose last response was a rejection, provided that another node serves.
     pub(crate) fn rejecting(&self) -> BTreeSet<Node> {
-        let rejects = |probe: &Probe| !probe.answered && probe.error.as_deref().is_some_and(is_response);
+        let rejects = |probe: &Probe| probe.served.is_none() && probe.rejection.is_some();
         let nodes = (1..)
             .zip(&self.probes)
             .filter(|(_, probe)| self.first_served_ns.is_some() && rejects(probe));
         nodes.map(|(node, _)| Node(node)).collect()
     }
 
-    pub(crate) fn mark_sent(&mut self, place: usize, attempt: u64) {
-        if let Some(probe) = self.probes.get_mut(place) {
-            probe.attempt = Some(attempt);
+    /// Remembers how a node rejected a request before any fault.
+    pub(crate) fn learn_rejection(&mut self, error: &str) {
+        if self.healthy_rejections.len() < MAX_SHAPES {
+            self.healthy_rejections.insert(shape_of(error));
         }
     }
 
-    /// Takes an answer; says whether it was waited for.
-    pub(crate) fn on_answered(&mut self, now_ns: u64, place: usize, attempt: u64, answer: Answer) -> bool {
-        let Some(probe) = self.probes.get_mut(place) else {
+    /// Whether another node serves, and this one's rejection is no sign of a defect. An indeterminate error could be either, so
+    /// it takes a readiness check, or the same error from a healthy node.
+    pub(crate) fn rejects_as_follower(&self, node: Node, passed_ready_check: bool) -> bool {
+        let is_familiar = || self.healthy_rejections.contains(&shape_of(self.last_error(node)));
+        let rejection = self.probe(node).and_then(|probe| probe.rejection);
+        self.first_served_ns.is_some()
+            && rejection.is_some_and(|is_definite| is_definite || passed_ready_check || is_familiar())
+    }
+
+    pub(crate) fn mark_sent(&mut self, place: usize, attempt: u64, deadline_ns: u64) {
+        if let Some(probe) = self.probes.get_mut(place) {
+            (probe.attempt, probe.deadline_ns) = (Some(attempt), deadline_ns);
+        }
+    }
+
+    /// Takes a response, which `responder` gave if the request was redirected. Returns whether it was waited for.
+    pub(crate) fn on_answered(
+        &mut self,
+        now_ns: u64,
+        place: usize,
+        attempt: u64,
+        responder: Option<Node>,
+        answer: Answer,
+    ) -> bool {
+        let Some(probe) = self
+            .probes
+            .get_mut(place)
+            .filter(|probe| probe.attempt == Some(attempt))
+        else {
             return false;
         };
-        if probe.attempt != Some(attempt) {
-            return false;
-        }
         probe.attempt = None;
-        match answer {
+        let (error, hint, is_definite) = match answer {
             Answer::Ok { .. } => {
-                probe.answered = true;
+                probe.served = Some(match responder {
+                    Some(other) if usize::from(other.0) != place + 1 => RecoveryEvidence::Delegated,
+                    _ => RecoveryEvidence::Served,
+                });
                 self.first_served_ns.get_or_insert(now_ns);
+                return true;
             }
-            Answer::Unavailable { error, leader } => {
-                probe.hint = leader;
-                probe.error = Some(error);
-            }
-            Answer::Failed { error, .. } | Answer::Unknown { error } => {
-                probe.hint = None;
-                probe.error = Some(error);
-            }
-        }
+            Answer::Unavailable { error, leader } => (error, leader, true),
+            Answer::Failed { error, .. } => (error, None, true),
+            Answer::Unknown { error } => (error, None, false),
+        };
+        probe.rejection = (now_ns < probe.deadline_ns && is_response(&error)).then_some(is_definite);
+        (probe.error, probe.hint) = (Some(error), hint);
         true
     }
 
@@ -118,48 +164,37 @@ impl Probes {
     pub(crate) fn needs_probe(&self, place: usize) -> bool {
         self.probes
             .get(place)
-            .is_some_and(|probe| !probe.answered && probe.attempt.is_none())
+            .is_some_and(|probe| probe.served.is_none() && probe.attempt.is_none())
     }
 
-    /// A node serves if it answered, or sends its clients to one that did.
-    fn is_serving(&self, place: usize) -> bool {
-        let answered = |place: usize| self.probes.get(place).is_some_and(|probe| probe.answered);
-        let hinted = |hint: Node| usize::from(hint.0).checked_sub(1).is_some_and(answered);
-        answered(place)
-            || self
-                .probes
-                .get(place)
-                .and_then(|probe| probe.hint)
-                .is_some_and(hinted)
+    fn probe(&self, node: Node) -> Option<&Probe> {
+        self.probes.get(usize::from(node.0).checked_sub(1)?)
     }
 
-    /// The nodes that serve now and did not when this was last asked.
-    pub(crate) fn newly_serving(&mut self) -> Vec<Node> {
-        let mut nodes = Vec::new();
-        for place in 0..self.probes.len() {
-            if !self.probes[place].reported && self.is_serving(place) {
-                self.probes[place].reported = true;
-                nodes.push(Node(place as u16 + 1));
-            }
-        }
-        nodes
+    /// How a node serves: by itself, or by sending its clients to one that does.
+    pub(crate) fn served(&self, node: Node) -> Option<RecoveryEvidence> {
+        let probe = self.probe(node)?;
+        probe.served.or_else(|| {
+            self.probe(probe.hint?)?
+                .served
+                .and(Some(RecoveryEvidence::Delegated))
+        })
     }
 
-    /// The nodes that do not serve, each with the last thing that was heard of it.
-    pub(crate) fn not_serving(&self, without: &BTreeSet<Node>) -> Vec<(Node, String)> {
-        let places = (0..self.probes.len()).filter(|place| !self.is_serving(*place));
-        places
-            .map(|place| {
-                let error = self.probes[place].error.as_deref().unwrap_or("no answer");
-                (Node(place as u16 + 1), error.to_owned())
-            })
-            .filter(|(node, _)| !without.contains(node))
-            .collect()
+    pub(crate) fn last_error(&self, node: Node) -> &str {
+        self.probe(node)
+            .and_then(|probe| probe.error.as_deref())
+            .unwrap_or(self.silence)
     }
 
-    /// Whether every node serves, but for these.
-    pub(crate) fn all_serve(&self, without: &BTreeSet<Node>) -> bool {
-        (0..self.probes.len())
-            .all(|place| without.contains(&Node(place as u16 + 1)) || self.is_serving(place))
+    /// The nodes that do not serve, except these.
+    pub(crate) fn not_serving(&self, except: &BTreeSet<Node>) -> impl Iterator<Item = Node> {
+        let nodes = (1..=self.probes.len() as u16).map(Node);
+        nodes.filter(|node| !except.contains(node) && self.served(*node).is_none())
+    }
+
+    /// Whether every node serves, except these.
+    pub(crate) fn all_serve(&self, except: &BTreeSet<Node>) -> bool {
+        self.not_serving(except).next().is_none()
     }
 }

@@ -1,12 +1,13 @@
 //! The runner's state machine: it receives inputs with their times, and returns actions.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 
 use perjury_nemesis::{Node, Plan};
 use perjury_workloads::{Gap, GapKind, Workload};
 
-use crate::clients::Client;
+use crate::availability::ClusterFacts;
+use crate::clients::{Client, Purpose};
 use crate::coverage::CoverageCounter;
 use crate::failover::FailoverWatch;
 use crate::faults::{FaultContext, FaultSchedule, HealResult};
@@ -17,6 +18,7 @@ use crate::pacing::Pacing;
 use crate::probes::Probes;
 use crate::rate_limiter::RateLimiter;
 use crate::record::HistoryRecorder;
+use crate::recovery::WriteCheck;
 use crate::script::ScriptedOperation;
 use crate::step::{Action, Answer, ClusterView, Input, Notice, Phase};
 use crate::summary::{Failure, FinishedTest, Recovery};
@@ -24,6 +26,9 @@ use crate::timers::{Timer, Timers};
 
 /// Pause before a heal that failed is tried again.
 const HEAL_PAUSE_NS: u64 = 250 * MS;
+
+/// For how long into the main phase a cluster without faults is taken to be healthy.
+const HEALTHY_NS: u64 = 1_000 * MS;
 
 /// A test as a deterministic state machine: the same inputs at the same times give the same actions.
 ///
@@ -52,6 +57,13 @@ pub struct Runner {
     pub(crate) scripted: Option<VecDeque<ScriptedOperation>>,
     pub(crate) probes: Probes,
     pub(crate) recovery: Vec<Recovery>,
+    /// The nodes of an external system that are not ready, each with the reason.
+    pub(crate) unready: BTreeMap<Node, String>,
+    /// The first fault that may still have an effect.
+    pub(crate) unconfirmed_heal: Option<String>,
+    pub(crate) is_heal_incomplete: bool,
+    pub(crate) has_final_reads: bool,
+    pub(crate) write_check: Option<WriteCheck>,
     pub(crate) faults: FaultSchedule,
     pub(crate) recorder: HistoryRecorder,
     pub(crate) counter: CoverageCounter,
@@ -109,8 +121,13 @@ impl Runner {
             clients: (0..options.concurrency).map(client).collect(),
             idle: (0..options.concurrency).collect(),
             scripted: None,
-            probes: Probes::new(options.nodes),
+            probes: Probes::new(options.nodes, options.silence()),
             recovery: Vec::new(),
+            unready: BTreeMap::new(),
+            unconfirmed_heal: None,
+            is_heal_incomplete: false,
+            has_final_reads: false,
+            write_check: None,
             faults: FaultSchedule::new(plan, options.nodes, external.is_some()),
             recorder,
             counter: CoverageCounter::default(),
@@ -172,7 +189,11 @@ impl Runner {
                 }
                 self.update_view(view, out);
             }
-            Input::Ready(ready) => self.watch.iter_mut().for_each(|watch| watch.ready = ready),
+            Input::Unready(nodes) => {
+                let is_ready = nodes.keys().all(|node| self.damaged.contains(node));
+                self.watch.iter_mut().for_each(|watch| watch.ready = is_ready);
+                self.unready = nodes;
+            }
             Input::Injected { id, result } => {
                 if let (Some(watch), Some(fault), Ok(_)) =
                     (&mut self.watch, self.faults.resolved(id), &result)
@@ -199,12 +220,26 @@ impl Runner {
                 self.excuse(node);
                 self.faults.see_death(node);
             }
+            Input::HealUnconfirmed(problem) => drop(self.unconfirmed_heal.get_or_insert(problem)),
+            Input::HealIncomplete(problem) => {
+                self.add_gap(
+                    GapKind::FaultNotUndone,
+                    format!("a fault was not undone: {problem}"),
+                );
+                self.unconfirmed_heal = Some(problem);
+                (self.is_heal_incomplete, self.stopping) = (true, true);
+            }
+            Input::Gap(gap) => self.gaps.push(gap),
             Input::Trouble(error) => self.report_trouble(error, out),
             Input::Interrupt => {
                 self.interrupted = true;
                 self.stopping = true;
             }
         }
+    }
+
+    pub(crate) fn add_gap(&mut self, kind: GapKind, message: impl Into<String>) {
+        self.gaps.push(Gap::new(kind, message));
     }
 
     pub(crate) fn excuse(&mut self, node: Node) {
@@ -241,7 +276,11 @@ impl Runner {
         }
         self.counter.on_view(&view, self.phase == Phase::Main);
         if let Some(watch) = &mut self.watch {
-            watch.on_leader(view.leader.map(|(node, _)| node), self.phase == Phase::Main);
+            watch.on_leader(
+                self.now_ns,
+                view.leader.map(|(node, _)| node),
+                self.phase == Phase::Main,
+            );
         }
         match view.leader {
             Some((node, term)) if self.leader.is_none_or(|(_, known)| term >= known) => {
@@ -320,8 +359,14 @@ impl Runner {
         out: &mut Vec<Action>,
     ) {
         let slot = (attempt % self.slots()) as usize;
+        if let Answer::Unknown { error } = &answer
+            && self.watch.is_some()
+            && self.is_healthy()
+        {
+            self.probes.learn_rejection(error);
+        }
         if slot >= self.clients.len() {
-            self.on_probe_answer(slot - self.clients.len(), attempt, answer, out);
+            self.on_probe_answer(slot - self.clients.len(), attempt, responder, answer);
             return;
         }
         let Some(open) = self.clients[slot]
@@ -336,13 +381,29 @@ impl Runner {
         if let Some(watch) = self.watch.as_mut().filter(|_| self.phase == Phase::Main) {
             watch.on_answer(self.now_ns, asked, open, &answer);
         }
+        let is_probe = open.purpose == Purpose::Probe;
         if let Answer::Ok { term, .. } = &answer
             && crate::clients::changes_state(&open.call.f)
         {
             let (node, term) = (open.node, *term);
             self.note_leader(node, term);
         }
+        if is_probe {
+            self.on_probe_answer(usize::from(asked.0 - 1), attempt, responder, answer.clone());
+        }
         self.on_client_answer(slot, answer, out);
+    }
+
+    /// Whether the cluster has just started, so that its errors are those of a healthy one. Later, a node may have broken even
+    /// without a fault.
+    fn is_healthy(&self) -> bool {
+        match self.phase {
+            Phase::Start => self.probes.first_served_ns().is_some(),
+            Phase::Main => {
+                self.faults.records().is_empty() && self.now_ns < self.phase_began_ns() + HEALTHY_NS
+            }
+            _ => false,
+        }
     }
 
     /// Starts as many operations as are due.
@@ -363,7 +424,7 @@ impl Runner {
                 std::iter::repeat_with(|| self.workload.next(client, &mut self.clients[client].workload_rng));
             // Some workloads hardly ever read.
             match calls.take(16).find(|call| !reads_only || !call.writes()) {
-                Some(call) => self.invoke(client, call, false, out),
+                Some(call) => self.invoke(client, call, out),
                 None => self.idle.push_back(client),
             }
         }
@@ -394,7 +455,14 @@ impl Runner {
 
     /// Returns the test's results. This may be called at any time, including after the environment has failed.
     pub fn finish(self) -> FinishedTest {
-        let asked = self.faults.due_kinds();
+        // A plan file may be longer than the time limit. A plan with waits is checked against what it became.
+        let needs_all = !self.stopping
+            && self
+                .options
+                .external
+                .as_ref()
+                .is_some_and(|one| one.waits.is_empty());
+        let asked = self.faults.due_kinds(needs_all);
         let mut minimum = self.workload.minimum_coverage();
         if self.options.has_traitors {
             minimum.during_each_fault = 0;
@@ -410,9 +478,20 @@ impl Runner {
             );
             coverage.add_gaps([Gap::new(GapKind::IncompleteUpgrade, message)]);
         }
-        if let Some(watch) = self.watch {
-            watch.report(&mut coverage);
-        }
+        let availability = self
+            .watch
+            .map(|watch| watch.report(&mut coverage))
+            .unwrap_or_default();
+        let external = self.options.external.unwrap_or_default();
+        let cluster = ClusterFacts {
+            roles: match external.roles {
+                roles if roles.is_empty() => vec![(1..=self.options.nodes).map(Node).collect()],
+                roles => roles,
+            },
+            damaged: self.damaged,
+            max_outage_ms: external.max_outage_ms,
+            has_unconfirmed_heal: self.unconfirmed_heal.is_some(),
+        };
         let began_ns = |wanted| {
             self.phases
                 .iter()
@@ -431,6 +510,10 @@ impl Runner {
             trouble: self.trouble,
             interrupted: self.interrupted,
             recovery: self.recovery,
+            has_final_reads: self.has_final_reads,
+            accepted_write: self.write_check.is_some_and(|check| check.is_accepted),
+            availability,
+            cluster,
             phases: self.phases,
             workload: self.workload,
         }

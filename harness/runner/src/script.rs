@@ -6,6 +6,7 @@ use perjury_nemesis::Node;
 use perjury_workloads::Call;
 use serde::{Deserialize, Serialize};
 
+use crate::clients::Purpose;
 use crate::options::OptionsError;
 use crate::runner::Runner;
 use crate::step::Action;
@@ -66,7 +67,13 @@ impl Runner {
             self.idle.retain(|idle| *idle != operation.client);
             // What it would have chosen: so that it goes on to draw what it drew in the run that this was taken from.
             self.clients[operation.client].choose(self.now_ns, &operation.call.f);
-            self.invoke_at(operation.client, operation.call, operation.node, false, out);
+            self.invoke_at(
+                operation.client,
+                operation.call,
+                operation.node,
+                Purpose::Workload,
+                out,
+            );
         }
     }
 

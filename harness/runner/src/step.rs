@@ -1,13 +1,17 @@
 //! The runner's inputs and actions.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use perjury_checker::{Event, Quorum, Value};
 use perjury_nemesis::{Node, ResolvedFault};
-use perjury_workloads::Call;
+use perjury_workloads::{Call, Gap};
 use serde::{Deserialize, Serialize};
 
 use crate::harness_error::HarnessError;
+
+/// The error of a request that a driver did not report on. Either the node or the driver may hang.
+pub const DRIVER_TIMEOUT: &str = "driver-timeout";
 
 /// One request to one node, which the environment sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,8 +123,8 @@ pub enum Input {
     Woke,
     /// The state of the cluster changed.
     View(ClusterView),
-    /// Whether every node has passed its own readiness check since the last heal. Assumed if it is never sent.
-    Ready(bool),
+    /// The nodes that have not passed their readiness checks since the last heal, each with the reason.
+    Unready(BTreeMap<Node, String>),
     /// A fault was injected, or its injection failed.
     Injected {
         id: u32,
@@ -144,6 +148,12 @@ pub enum Input {
     NodeDamaged(Node),
     /// A damaged node has exited and stays down, which is no failure.
     NodeRetired(Node),
+    /// A fault counts as healed, but may still have an effect. That would explain why the cluster is unavailable.
+    HealUnconfirmed(String),
+    /// A part of a fault is still in effect. The test ends without final reads.
+    HealIncomplete(String),
+    /// A reason why the run cannot be valid.
+    Gap(Gap),
     /// A harness error. The test ends as cleanly as it can.
     Trouble(HarnessError),
     /// The user interrupted the test: heal, stop, and check the history so far.

@@ -2,11 +2,13 @@
 
 use std::fmt;
 
+use perjury_checker::words::duration;
 use perjury_checker::{Finding, History, Verdict};
 use perjury_nemesis::{Node, Plan};
 use perjury_workloads::{Coverage, Workload};
 use serde::{Deserialize, Serialize};
 
+use crate::availability::{Availability, ClusterFacts, Outage};
 use crate::exit;
 use crate::harness_error::HarnessError;
 use crate::step::{FaultRecord, Phase};
@@ -54,6 +56,20 @@ pub enum Failure {
         /// The error of the last one.
         error: String,
     },
+    /// No write succeeded in time after the final reads.
+    NoWriteAccepted {
+        /// The limit, in milliseconds.
+        limit_ms: u64,
+        /// The error of the last one.
+        error: String,
+    },
+    /// Writes failed for longer than the system guarantees.
+    Outage {
+        /// The longest outage.
+        outage: Outage,
+        /// The guarantee, in milliseconds.
+        limit_ms: u64,
+    },
 }
 
 impl fmt::Display for Failure {
@@ -95,6 +111,17 @@ impl fmt::Display for Failure {
                     "{reads} final {noun} did not succeed within {limit_ms} ms, although no fault was active: {error}"
                 )
             }
+            Failure::NoWriteAccepted { limit_ms, error } => write!(
+                f,
+                "the cluster served reads, but accepted no write within {limit_ms} ms, although no fault was active: {error}"
+            ),
+            Failure::Outage { outage, limit_ms } => write!(
+                f,
+                "no write succeeded for {} from {} on, although a majority was connected; `max_outage` is {}",
+                duration(outage.lasted_ns),
+                duration(outage.at),
+                duration(limit_ms.saturating_mul(1_000_000))
+            ),
         }
     }
 }
@@ -112,6 +139,21 @@ pub struct Recovery {
     pub node: Node,
     /// The time since all faults were healed, in nanoseconds; `None` if the node did not recover within the limit.
     pub after: Option<u64>,
+    /// What showed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<RecoveryEvidence>,
+}
+
+/// How a node that was ready responded to its probe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RecoveryEvidence {
+    /// It served the request.
+    Served,
+    /// Another node served it: the leader that it named, or a node of the clients' role.
+    Delegated,
+    /// It rejected the request as a healthy follower does, and another node served one.
+    Rejected,
 }
 
 /// Everything that a test recorded, before the history is checked.
@@ -130,6 +172,13 @@ pub struct FinishedTest {
     pub interrupted: bool,
     /// Each node's recovery time; empty if the test did not reach that phase.
     pub recovery: Vec<Recovery>,
+    /// Whether all final reads succeeded.
+    pub has_final_reads: bool,
+    /// Whether the cluster accepted a write after them.
+    pub accepted_write: bool,
+    /// Its failovers, and after [`FinishedTest::measure_outage`] its longest outage.
+    pub availability: Availability,
+    pub(crate) cluster: ClusterFacts,
     /// When each phase began, in nanoseconds since the start.
     pub phases: Vec<(Phase, u64)>,
     /// If the plan had waits: its steps at the times when they happened, and the length of the main phase in milliseconds.

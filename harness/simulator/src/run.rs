@@ -113,6 +113,8 @@ impl Violation {
             Violation::System(Failure::DidNotRecover { .. }) => "does-not-recover".to_owned(),
             Violation::System(Failure::DidNotRejoin { .. }) => "does-not-rejoin".to_owned(),
             Violation::System(Failure::FinalReadsFailed { .. }) => "final-reads-failed".to_owned(),
+            Violation::System(Failure::NoWriteAccepted { .. }) => "no-write-accepted".to_owned(),
+            Violation::System(Failure::Outage { .. }) => "outage".to_owned(),
             Violation::Stalled { .. } => "majority-does-not-serve".to_owned(),
             Violation::Runaway => "runaway".to_owned(),
             Violation::Stuck => "stuck".to_owned(),

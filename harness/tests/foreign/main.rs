@@ -5,6 +5,7 @@ mod files;
 mod library;
 mod own_faults;
 mod power;
+mod recovery;
 mod routing;
 mod search;
 mod store;
@@ -49,6 +50,7 @@ fn main() -> ExitCode {
     trials.extend(search::trials());
     trials.extend(power::trials());
     trials.extend(files::trials());
+    trials.extend(recovery::trials());
     trials.extend(routing::trials());
     trials.extend(verdicts::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {

@@ -56,7 +56,7 @@ const TEST: &[&str] = &[
 ];
 
 /// The test store with more keys under `[node]`, and more tables. It is started by `wrap.sh`, which runs `before` first.
-fn prepare(before: &str, node: &str, tables: &str) -> Result<tempfile::TempDir, Failed> {
+pub fn prepare(before: &str, node: &str, tables: &str) -> Result<tempfile::TempDir, Failed> {
     let folder = tempfile::tempdir()?;
     std::fs::write(folder.path().join("wrap.sh"), format!("{before}\nexec \"$@\""))?;
     let file = described("none")?.replace("start  = \"", "start  = \"env DATA={{ data }} sh wrap.sh ");
@@ -204,7 +204,7 @@ fn unreadable() -> Result<(), Failed> {
 }
 
 /// The test store with a shell script as its driver, which runs `body` for each `$request` with its `$id`.
-fn with_driver(operations: &str, body: &str) -> Result<tempfile::TempDir, Failed> {
+pub fn with_driver(operations: &str, body: &str) -> Result<tempfile::TempDir, Failed> {
     let folder = prepare("", "", "")?;
     let file = std::fs::read_to_string(folder.path().join("mykv.toml"))?;
     let (nodes, _) = file.split_once("[client]").ok_or("no clients")?;

@@ -182,32 +182,52 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
     }
 }
 
+fn is_recovery_unknown(verdict: &VerdictRecord) -> bool {
+    use perjury_workloads::GapKind::{DriverTimeout, FaultNotUndone, RecoveryNotShown};
+    let kinds = &verdict.coverage.gap_kinds;
+    verdict.outcome == crate::RunOutcome::Interrupted
+        || [DriverTimeout, FaultNotUndone, RecoveryNotShown]
+            .iter()
+            .any(|kind| kinds.contains(kind))
+}
+
 fn system(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
     let problems = headline::system_problems(verdict);
     let recovered = words::recovery(evidence).unwrap_or_else(|| "recovery was not observed".to_owned());
-    let (class, mark, word, sentence) =
-        if problems.is_empty() && verdict.outcome == crate::RunOutcome::HarnessFailed {
-            (
-                "unknown",
-                "?",
-                "unknown",
-                "Not checked: the harness failed.".to_owned(),
-            )
-        } else if problems.is_empty() {
-            (
-                "valid",
-                "✓",
-                "healthy",
-                format!("No node crashed unexpectedly; {recovered}."),
-            )
-        } else {
-            (
-                "invalid",
-                "✗",
-                "failed",
-                format!("{}.", words::sanitize(&problems.join("; "), 1_500)),
-            )
-        };
+    let (class, mark, word, mut sentence) = if problems.is_empty()
+        && verdict.outcome == crate::RunOutcome::HarnessFailed
+    {
+        (
+            "unknown",
+            "?",
+            "unknown",
+            "Not checked: the harness failed.".to_owned(),
+        )
+    } else if problems.is_empty() && is_recovery_unknown(verdict) {
+        (
+            "unknown",
+            "?",
+            "unknown",
+            "No node crashed unexpectedly, but the run does not show that the cluster recovered.".to_owned(),
+        )
+    } else if problems.is_empty() {
+        (
+            "valid",
+            "✓",
+            "healthy",
+            format!("No node crashed unexpectedly; {recovered}."),
+        )
+    } else {
+        (
+            "invalid",
+            "✗",
+            "failed",
+            format!("{}.", words::sanitize(&problems.join("; "), 1_500)),
+        )
+    };
+    for more in crate::availability::describe(evidence) {
+        sentence += &format!(" {}.", words::capitalize(&more));
+    }
     VerdictRow {
         name: "system".to_owned(),
         class,

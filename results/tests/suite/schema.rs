@@ -137,6 +137,7 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
             at: 1,
             node,
             reason: "killed by SIGSEGV".to_owned(),
+            kind: Some(perjury_results::SystemFailureKind::Crash),
         });
     }
     if let Some(recovery) = &mut verdict.recovery {

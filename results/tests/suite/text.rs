@@ -87,6 +87,7 @@ fn a_ci_system_tells_a_violation_from_what_proves_nothing() {
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.system_failures = vec![SystemFailure {
         at: 7,
+        kind: None,
         node: None,
         reason: "\u{0}<died> ]]> \u{1b}".to_owned(),
     }];
@@ -202,6 +203,7 @@ fn a_headline_begins_with_a_capital_letter_unless_a_node_stands_there() {
     ] {
         evidence.verdict.as_mut().expect("a verdict").system_failures = vec![SystemFailure {
             at: 7,
+            kind: None,
             node: None,
             reason: reason.to_owned(),
         }];
@@ -367,6 +369,7 @@ fn the_log_of_a_dead_node_stands_below_the_headline_and_is_readable() {
     verdict.outcome = RunOutcome::Invalid;
     verdict.system_failures = vec![SystemFailure {
         at: 7,
+        kind: None,
         node: None,
         reason: "n5 died\nits last lines:\nstarted\r\n\nout of memory".to_owned(),
     }];

@@ -17,9 +17,9 @@ use perjury_inject::net::NetworkKind;
 use perjury_inject::remote::LEASE;
 use perjury_nemesis::{Nemesis, TargetClass, kinds, list_nodes};
 use perjury_results::{DescriptionRecord, TestRecord};
-use perjury_runner::{External, Failover, Runner};
+use perjury_runner::{External, Failover, FinishedTest, Runner};
 use perjury_workloads::defined::DefinedWorkload;
-use perjury_workloads::{Workload, guarantees_of};
+use perjury_workloads::{Gap, GapKind, Workload, guarantees_of};
 
 use super::description::{DEFAULT_SCRIPT_TIMEOUT, DEFAULT_START_TIMEOUT, Description};
 use super::driver::EmbeddedDriver;
@@ -31,6 +31,8 @@ pub type CustomWorkload = Box<dyn Fn() -> Box<dyn Workload>>;
 
 /// The name of every such workload in a record.
 pub const CUSTOM_WORKLOAD: &str = "custom";
+
+const HEALING_MARGIN: Duration = Duration::from_secs(5);
 
 /// A system that a system file describes.
 #[derive(Default)]
@@ -56,6 +58,7 @@ impl ExternalSystem {
     fn runner(&self, record: &TestRecord, description: &Description) -> Result<Runner> {
         let mut options = runner_options(record);
         options.external = Some(runner_knowledge(record, description));
+        options.checks_writes = true;
         options.start_limit_ms = options.start_limit_ms.max(start_timeout_ms(description));
         checks::runner_of(self, record, options)
     }
@@ -195,12 +198,7 @@ impl Environment for ExternalSystem {
         });
         finished.coverage.add_gaps(inspection.gaps);
         unreadable::add_gaps(&mut finished, &record.workload);
-        let own = checker::check(
-            &description,
-            &record.workload,
-            &finished.history,
-            context.check_limit,
-        );
+        let own = run_own_checker(&description, &record.workload, &mut finished, context.check_limit);
         Ok(ExecutedTest {
             environment_findings: inspection.findings.into_iter().chain(own).collect(),
             anomalies: inspection.anomalies,
@@ -251,6 +249,26 @@ impl Environment for ExternalSystem {
     }
 }
 
+/// Runs the file's checker, unless the history lacks the final reads that it relies on.
+fn run_own_checker(
+    description: &Description,
+    workload: &str,
+    finished: &mut FinishedTest,
+    limit: Duration,
+) -> Option<Finding> {
+    let table = description
+        .workloads
+        .iter()
+        .find(|table| table.name == workload)?;
+    let needs_final_reads = !table.finals.is_empty() || description.own_workload(workload).is_none();
+    if needs_final_reads && !finished.has_final_reads {
+        let message = "the file's checker was not run, because the final reads are incomplete";
+        finished.coverage.add_gaps([Gap::new(GapKind::CutShort, message)]);
+        return None;
+    }
+    checker::check(description, workload, &finished.history, limit)
+}
+
 fn parse_stored(record: &TestRecord) -> Result<Description> {
     let stored = record
         .description
@@ -276,7 +294,7 @@ fn start_timeout_ms(description: &Description) -> u64 {
     description.start_timeout.unwrap_or_default().as_millis() as u64
 }
 
-/// How long the last faults may take to heal, if they run commands of the file or restart a node more than once.
+/// How long the last faults may take to heal. It outlasts a restart, so that a node that never listens again fails to recover.
 fn healing_ms(description: &Description) -> u64 {
     let faults = description
         .faults
@@ -291,9 +309,10 @@ fn healing_ms(description: &Description) -> u64 {
         .chain(membership)
         .chain(restarts.map(|_| DEFAULT_SCRIPT_TIMEOUT))
         .max();
-    longest.map_or(0, |longest| {
-        (longest + description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)).as_millis() as u64
-    })
+    (longest.unwrap_or_default()
+        + description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
+        + HEALING_MARGIN)
+        .as_millis() as u64
 }
 
 /// ` (storage: n1, n2; gateway: n3)`, or nothing for a file without roles.
@@ -359,6 +378,16 @@ fn runner_knowledge(record: &TestRecord, description: &Description) -> External 
         convergence_ms: timing::convergence(record).unwrap_or_default().as_millis() as u64,
         healing_ms: healing_ms(description),
         waits: record.waits.clone(),
+        has_ready_check: description.groups.iter().any(|group| group.ready.is_some()),
+        probes_with_writes: record.workload == "queue",
+        has_own_operations: perjury_workloads::find(&record.workload).is_none(),
+        roles: description
+            .groups
+            .iter()
+            .filter(|_| description.has_roles)
+            .map(|role| role.nodes(record.nodes).collect())
+            .collect(),
+        max_outage_ms: None,
     }
 }
 

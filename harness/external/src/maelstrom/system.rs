@@ -73,7 +73,9 @@ impl Environment for MaelstromNodes {
             ..build_config(record)?
         };
         let settings = config.settings;
-        let mut runner = checks::runner_of(self, record, runner_options(record))?;
+        let mut options = runner_options(record);
+        options.checks_writes = true;
+        let mut runner = checks::runner_of(self, record, options)?;
         if settings.idle {
             runner = runner.with_operations(&[]).map_err(Error::harness)?;
         }

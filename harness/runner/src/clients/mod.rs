@@ -90,11 +90,21 @@ pub(crate) struct OpenOperation {
     pub(crate) attempt: Option<u64>,
     /// The node that is or was asked last, or is to be asked next.
     pub(crate) node: Node,
-    /// Whether it is one of the final calls.
-    pub(crate) last: bool,
+    pub(crate) purpose: Purpose,
     may_have_applied: bool,
     hops: u8,
     pause_ms: u64,
+}
+
+/// Why an operation was invoked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Workload,
+    /// It shows whether its node has recovered.
+    Probe,
+    FinalRead,
+    /// It shows whether the cluster accepts writes, and is not recorded.
+    WriteCheck,
 }
 
 /// A client's reaction to an answer.
@@ -180,7 +190,7 @@ impl Client {
         call: Call,
         node: Node,
         window_ns: Range<u64>,
-        last: bool,
+        purpose: Purpose,
     ) {
         let session = changes_state(&call.f).then(|| {
             self.sequence += 1;
@@ -195,7 +205,7 @@ impl Client {
             deadline_ns: window_ns.end,
             attempt: None,
             node,
-            last,
+            purpose,
             may_have_applied: false,
             hops: 0,
             pause_ms: FIRST_PAUSE_MS * self.patience_ms / 1_000,
@@ -272,8 +282,9 @@ impl Client {
                 if hint.is_some() || self.leader == Some(node) {
                     self.leader = hint;
                 }
-                // A final read of an external system is about one replica, so no other may answer it.
-                let stays = self.pinned_to_home || (self.external && open.last);
+                // A probe or a final read of an external system is about one replica, so no other may answer it.
+                let stays = self.pinned_to_home
+                    || (self.external && matches!(open.purpose, Purpose::Probe | Purpose::FinalRead));
                 if stays && (hint.is_none() || open.hops >= MAX_REDIRECTS) {
                     return Some(NextAction::End(open.given_up(error)));
                 }

@@ -62,7 +62,7 @@ fn opened(f: Function) -> Client {
         },
         Node(1),
         0..1_000 * MS,
-        false,
+        Purpose::Workload,
     );
     client
 }
@@ -126,7 +126,7 @@ fn a_doubtful_request_is_retried_until_it_is_settled_or_late() {
             key: Key::from("k0"),
             value: 1.into(),
         };
-        client.begin_operation(0, call, Node(1), 0..1_000 * MS, false);
+        client.begin_operation(0, call, Node(1), 0..1_000 * MS, Purpose::Workload);
         assert!(matches!(
             client.decide_next(0, lost(), true),
             Some(NextAction::Retry(_))
@@ -207,7 +207,7 @@ fn a_client_that_stays_asks_its_node_and_whom_that_one_names() {
         let node = client.choose(0, &Function::Write);
         assert_eq!(node, Node(3));
         let (f, key, value) = (Function::Write, Key::from("k0"), 1.into());
-        client.begin_operation(0, Call { f, key, value }, node, 0..1_000 * MS, false);
+        client.begin_operation(0, Call { f, key, value }, node, 0..1_000 * MS, Purpose::Workload);
         let error = "not-leader".into();
         client.decide_next(0, Answer::Unavailable { error, leader }, false)
     };
@@ -230,7 +230,7 @@ fn a_node_that_lets_reads_hang_is_spared_reads_but_not_changes() {
 fn a_final_read_of_an_external_system_is_not_passed_to_another_replica() {
     let mut client = opened(Function::Read);
     client.external = true;
-    client.open.as_mut().expect("open").last = true;
+    client.open.as_mut().expect("open").purpose = Purpose::FinalRead;
     let next = client.decide_next(0, away(), false);
     assert!(matches!(next, Some(NextAction::End(end)) if end.node == Some(Node(1))));
 }

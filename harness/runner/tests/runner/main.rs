@@ -2,5 +2,6 @@
 
 mod external;
 mod hostile;
+mod recovery;
 mod toy;
 mod whole;

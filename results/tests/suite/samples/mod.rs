@@ -495,11 +495,13 @@ pub fn run(sample: &Sample) -> Evidence {
             nodes: (1..=5)
                 .map(|number| (Node(number), Some(u64::from(number) * 41 * MS)))
                 .collect(),
+            ..RecoveryRecord::default()
         }),
         system_failures: Vec::new(),
         troubles: Vec::new(),
         harness_error_kinds: Vec::new(),
         anomalies: Vec::new(),
+        availability: Default::default(),
         predicted_visibility: vec![Visibility {
             after_ns: 0,
             reads: 100,

@@ -9,7 +9,7 @@ pub mod messaging;
 mod routes;
 
 use std::io::{self, BufRead, BufReader, Write};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use message::{Hello, Request, Response, Welcome};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
+use perjury_engine::StartError;
 use perjury_inject::net::{CLIENTS, Net};
 
 /// How long a driver may take until it answers the first line.
@@ -26,7 +27,8 @@ const WELCOME_LIMIT: Duration = Duration::from_secs(20);
 #[derive(Debug)]
 pub struct Driver {
     process: Child,
-    input: Option<ChildStdin>,
+    /// The lines for its standard input. A thread writes them, so that a driver that stops reading blocks nothing else.
+    input: mpsc::Sender<String>,
     /// The operations that it supports.
     pub operations: Vec<String>,
 }
@@ -62,12 +64,12 @@ impl Driver {
         mut command: Command,
         hello: &Hello,
         hear: impl Fn(DriverOutput) + Send + 'static,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, StartError> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let program = command.get_program().to_string_lossy().into_owned();
         let mut process = net
             .spawn(CLIENTS, command)
-            .map_err(|error| format!("{program}: {error}"))?;
+            .map_err(|error| StartError::new(format!("{program}: {error}")))?;
         let output = process.stdout.take();
         let (welcomed, welcome) = mpsc::channel();
         let listen = move || {
@@ -93,28 +95,34 @@ impl Driver {
             ));
         };
         std::thread::spawn(listen);
+        let (input, lines) = mpsc::channel::<String>();
+        if let Some(mut stdin) = process.stdin.take() {
+            std::thread::spawn(move || lines.iter().try_for_each(|line| stdin.write_all(line.as_bytes())));
+        }
         let mut driver = Driver {
-            input: process.stdin.take(),
+            input,
             process,
             operations: Vec::new(),
         };
-        driver.write_message(hello).map_err(|error| error.to_string())?;
+        driver
+            .write_message(hello)
+            .map_err(|error| StartError::new(error.to_string()))?;
         match welcome.recv_timeout(WELCOME_LIMIT) {
             Ok(Some((Some(welcome), _))) if welcome.hello == hello.hello => {
                 driver.operations = welcome.ops;
                 Ok(driver)
             }
-            Ok(Some((_, line))) => Err(format!(
+            Ok(Some((_, line))) => Err(StartError::new(format!(
                 "invalid response to the hello message: {line:?}; expected a line such as \
                  {{\"hello\":1,\"ops\":[\"read\",\"write\"]}}"
-            )),
-            Ok(None) => Err(
+            ))),
+            Ok(None) => Err(StartError::new(
                 "it exited or closed its standard output without responding to the hello message".to_owned(),
-            ),
-            Err(_) => Err(format!(
+            )),
+            Err(_) => Err(StartError::timeout(format!(
                 "it did not respond to the hello message within {} s",
                 WELCOME_LIMIT.as_secs()
-            )),
+            ))),
         }
     }
 
@@ -123,10 +131,10 @@ impl Driver {
         self.process.id()
     }
 
-    /// Sends a request.
+    /// Queues a request.
     ///
     /// # Errors
-    /// If the driver no longer reads its input.
+    /// If the driver has closed its input.
     pub fn send(&mut self, request: &Request) -> io::Result<()> {
         self.write_message(request)
     }
@@ -134,17 +142,14 @@ impl Driver {
     fn write_message(&mut self, message: &impl serde::Serialize) -> io::Result<()> {
         let mut line = serde_json::to_string(message)?;
         line.push('\n');
-        match &mut self.input {
-            Some(input) => input.write_all(line.as_bytes()),
-            None => Err(io::ErrorKind::BrokenPipe.into()),
-        }
+        self.input
+            .send(line)
+            .map_err(|_| io::ErrorKind::BrokenPipe.into())
     }
 }
 
 impl Drop for Driver {
     fn drop(&mut self) {
-        drop(self.input.take());
-        // One that does not care for the end of its input is not waited for, nor is what it started.
         let _ = killpg(Pid::from_raw(self.process.id().cast_signed()), Signal::SIGKILL);
         let _ = self.process.wait();
     }

@@ -184,6 +184,9 @@ impl ForeignCluster {
                 None => Err(format!("this {} fault is for bundled systems only", other.kind())),
             },
         };
+        if let (Some(active), Ok(effect)) = (self.faults.active.get_mut(&id), &result) {
+            active.effect = effect.clone();
+        }
         self.faults.done.push(Input::Injected { id, result });
     }
 
@@ -418,7 +421,9 @@ impl ForeignCluster {
             .faults
             .active
             .iter()
-            .filter(|(_, active)| !active.waiting.is_empty() && active.deadline <= now)
+            .filter(|(_, active)| {
+                !active.waiting.is_empty() && (active.deadline <= now || self.procedures.is_interrupted)
+            })
             .map(|(id, _)| *id)
             .collect();
         for id in late {
@@ -442,21 +447,9 @@ impl ForeignCluster {
 
     fn on_restarted(&mut self, id: u32) {
         if let Some(active) = self.faults.active.get(&id) {
-            let nodes = active.fault.nodes().map(list_nodes).unwrap_or_default();
             let lasted = active.since.elapsed().as_secs_f64();
-            let (bit, did) = match &active.fault {
-                ResolvedFault::Kill {
-                    crash: Crash::Kill, ..
-                } => (true, format!("killed {nodes}")),
-                _ => (active.effect.bit, active.effect.evidence.clone()),
-            };
-            self.report_healed(
-                id,
-                Ok(FaultEffect::new(
-                    bit,
-                    format!("{did}, restarted after {lasted:.1} s"),
-                )),
-            );
+            let evidence = format!("{}, restarted after {lasted:.1} s", active.effect.evidence);
+            self.report_healed(id, Ok(FaultEffect::new(active.effect.bit, evidence)));
         }
     }
 }

@@ -141,6 +141,7 @@ pub struct ForeignCluster {
     procedures: procedures::Procedures,
     /// The pending attempts that went to another node than the runner chose, because of its role.
     rerouted: HashMap<u64, Node>,
+    held: responses::HeldResponses,
     leaders: Leaders,
     readiness: readiness::Readiness,
     /// The programs of which it was said that they are waited for.
@@ -275,7 +276,7 @@ impl ForeignCluster {
             &mut logs[0],
             hear("the built-in driver"),
         )
-        .map_err(|why| failed(format!("the built-in driver: {why}")))?;
+        .map_err(|error| error.reword(|why| secrets.redact(&format!("the built-in driver: {why}"))))?;
         let embedded = client.map(|client| client.start(&hello, Arc::new(hear("the client"))));
         let clients = match description.clients.driver.as_ref().filter(|_| embedded.is_none()) {
             Some(text) => {
@@ -289,7 +290,8 @@ impl ForeignCluster {
                 let mut command = Command::new(&words[0]);
                 command.args(&words[1..]).current_dir(&description.folder);
                 let driver = start_driver(&mut *net, command, &hello, &mut logs[1], hear("the driver"));
-                let driver = driver.map_err(|why| failed(format!("the driver: {why}")))?;
+                let driver = driver
+                    .map_err(|error| error.reword(|why| secrets.redact(&format!("the driver: {why}"))))?;
                 guard.watch(driver.id());
                 Some(driver)
             }
@@ -316,6 +318,7 @@ impl ForeignCluster {
             open_queries: HashMap::new(),
             next_question: 0,
             faults: ForeignFaults::default(),
+            held: Default::default(),
             leaders: Leaders::default(),
             readiness: Default::default(),
             announced_waits: BTreeSet::new(),
@@ -407,14 +410,14 @@ fn start_driver(
     hello: &Hello,
     log: &mut Log,
     hear: impl Fn(DriverOutput) + Send + 'static,
-) -> Result<Driver, String> {
+) -> Result<Driver, StartError> {
     command.stderr(
         log.open()
-            .map_err(|error| format!("cannot open its log: {error}"))?,
+            .map_err(|error| StartError::new(format!("cannot open its log: {error}")))?,
     );
-    Driver::start(net, command, hello, hear).map_err(|why| match log.last_lines() {
-        last if last.is_empty() => why,
-        last => format!("{why}\nits last output:\n{last}"),
+    Driver::start(net, command, hello, hear).map_err(|error| match log.last_lines() {
+        last if last.is_empty() => error,
+        last => error.reword(|why| format!("{why}\nits last output:\n{last}")),
     })
 }
 

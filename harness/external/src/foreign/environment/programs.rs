@@ -162,6 +162,14 @@ impl Programs {
         self.all[place].supervisor.is_some()
     }
 
+    /// Whether a fault allows any running program to exit by itself.
+    pub fn may_any_exit(&self) -> bool {
+        let may_exit = |program: &Program| program.may_exit > 0 || program.is_damaged;
+        self.all
+            .iter()
+            .any(|program| program.supervisor.is_some() && may_exit(program))
+    }
+
     /// The indexes of the programs of one kind of process.
     pub fn indexes_of_group(&self, group: usize) -> Vec<usize> {
         self.indexes_where(|program| program.process.group == group)
@@ -243,7 +251,7 @@ impl Programs {
     /// Sends a command to a program's supervisor; returns whether it has one.
     pub fn order_keeper(&mut self, place: usize, order: Order) -> bool {
         let kept = self.all[place].supervisor.as_mut();
-        if kept.is_some() && matches!(order, Order::Crash(_)) {
+        if kept.is_some() && matches!(order, Order::Crash(_) | Order::Terminate) {
             self.kills.begin(place);
         }
         kept.is_some_and(|kept| kept.send_order(order).is_ok())

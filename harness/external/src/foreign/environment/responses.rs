@@ -1,8 +1,8 @@
 //! Preprocesses a driver's responses before anything else uses them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
 use crate::foreign::driver::message::Response;
 use crate::foreign::protocol::secrets::Secrets;
@@ -39,21 +39,51 @@ impl Kills {
     }
 }
 
-/// Removes credentials from its error, and makes it unknown if a kill may have cut its body short. Any node's kill counts, since
-/// the node that answered may have relayed the body.
-pub(super) fn screen(mut response: Response, secrets: &Secrets, kills: &Kills) -> Response {
-    if response
+/// How long the report of an exit may follow the end of the connections that it closed.
+const EXIT_REPORT_DELAY: Duration = Duration::from_millis(200);
+
+/// Responses without a length, while a fault allows a program to exit by itself. Such an exit is not known in advance.
+#[derive(Debug, Default)]
+pub(super) struct HeldResponses(VecDeque<(Instant, Response)>);
+
+impl HeldResponses {
+    pub fn hold(&mut self, response: Response) {
+        self.0.push_back((Instant::now() + EXIT_REPORT_DELAY, response));
+    }
+
+    pub fn next(&self) -> Option<Instant> {
+        self.0.front().map(|(due, _)| *due)
+    }
+
+    pub fn release(&mut self, now: Instant, kills: &Kills) -> Option<Response> {
+        self.next().filter(|due| *due <= now)?;
+        self.0
+            .pop_front()
+            .map(|(_, response)| discard_if_truncated(response, kills))
+    }
+}
+
+/// Makes a response indeterminate if the end of a process may have cut its body short. Any node's counts, since the node that
+/// responded may have relayed the body.
+fn discard_if_truncated(response: Response, kills: &Kills) -> Response {
+    if !response
         .unframed_since
         .is_some_and(|since| kills.any_since(since))
     {
-        response = Response {
-            id: response.id,
-            node: response.node,
-            raw: response.raw,
-            info: Some("a kill may have truncated the body, which had no length".to_owned()),
-            ..Response::default()
-        };
+        return response;
     }
+    Response {
+        id: response.id,
+        node: response.node,
+        raw: response.raw,
+        info: Some("the end of a process may have truncated the body, which had no length".to_owned()),
+        ..Response::default()
+    }
+}
+
+/// Removes credentials from a response's error, and discards a body that may be truncated.
+pub(super) fn screen(response: Response, secrets: &Secrets, kills: &Kills) -> Response {
+    let mut response = discard_if_truncated(response, kills);
     for error in [&mut response.fail, &mut response.info].into_iter().flatten() {
         *error = secrets.redact(error);
     }
@@ -62,8 +92,6 @@ pub(super) fn screen(mut response: Response, secrets: &Secrets, kills: &Kills) -
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]
@@ -83,5 +111,25 @@ mod tests {
         assert!(!counts(Some(after)) && counts(None));
         kills.finish(0);
         assert!(!counts(Some(before)) && counts(Some(after)));
+    }
+
+    #[test]
+    fn a_held_body_does_not_count_if_an_exit_is_reported_after_it() {
+        for exits in [false, true] {
+            let (kills, mut held) = (Kills::default(), HeldResponses::default());
+            let arrived = Instant::now();
+            held.hold(Response {
+                ok: true,
+                unframed_since: Some(SystemTime::now()),
+                ..Response::default()
+            });
+            assert_eq!(held.release(arrived, &kills), None);
+            if exits {
+                kills.begin(0);
+                kills.finish(0);
+            }
+            let released = held.release(Instant::now() + EXIT_REPORT_DELAY, &kills);
+            assert_eq!(released.map(|response| response.ok), Some(!exits));
+        }
     }
 }

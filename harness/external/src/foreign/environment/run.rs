@@ -6,11 +6,11 @@ use perjury_checker::Value;
 use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
 use perjury_inject::host::keeper::Report;
 use perjury_nemesis::ResolvedFault;
-use perjury_runner::{Attempt, ClusterView, HarnessError, Input, Notice};
+use perjury_runner::{Attempt, ClusterView, DRIVER_TIMEOUT, HarnessError, Input, Notice};
 
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::{ForeignCluster, Inspection, LoopEvent, calls};
-use crate::foreign::driver::message::Request;
+use crate::foreign::driver::message::{Request, Response};
 
 /// How long a driver may take to report an operation beyond its time-out.
 const GRACE: Duration = Duration::from_millis(500);
@@ -59,6 +59,23 @@ impl ForeignCluster {
         None
     }
 
+    fn on_response(&mut self, response: Response, inbox: &mut Inbox) {
+        let attempt = response.id;
+        let rerouted = self.rerouted.remove(&attempt);
+        if let Some(call) = inbox.take_pending(attempt) {
+            let responder = response.node.as_deref().and_then(|node| node.parse().ok());
+            let answer = self.conclude(&call, response);
+            inbox.push(match responder.or(rerouted) {
+                Some(node) => Input::Redirected {
+                    attempt,
+                    node,
+                    answer,
+                },
+                None => Input::Answer { attempt, answer },
+            });
+        }
+    }
+
     fn on_exit(&mut self, place: usize, report: &Report) -> Option<Input> {
         let reason = self.programs.describe_exit(place, report);
         self.on_listens(place);
@@ -101,18 +118,12 @@ impl Cluster for ForeignCluster {
             node: node.to_string(),
             ..self.request_for(&call, attempt.timeout_ms)
         };
-        let sent = match &mut self.embedded {
+        // A request that the driver does not take times out like one that it does not respond to.
+        let _ = match &mut self.embedded {
             Some(send) => send(request),
             None => self.clients.as_mut().unwrap_or(&mut self.asker).send(&request),
         };
-        match sent {
-            Ok(()) => inbox.await_answer(id, call, Duration::from_millis(attempt.timeout_ms) + GRACE),
-            // Nobody knows how much of the line was read.
-            Err(error) => inbox.answer(
-                id,
-                calls::unknown(&format!("the driver does not listen: {error}")),
-            ),
-        }
+        inbox.await_answer(id, call, Duration::from_millis(attempt.timeout_ms) + GRACE);
     }
 
     fn inject_fault(&mut self, id: u32, fault: ResolvedFault, _: &mut Inbox) {
@@ -127,10 +138,13 @@ impl Cluster for ForeignCluster {
         let now = Instant::now();
         self.ask_who_leads(now);
         self.look_at_restarted(now);
-        self.poll_readiness(now);
+        self.poll_readiness(now, inbox);
+        while let Some(response) = self.held.release(now, &self.programs.kills) {
+            self.on_response(response, inbox);
+        }
         for input in self.faults.take_finished().collect::<Vec<_>>() {
             if matches!(input, Input::Healed { .. }) {
-                self.reset_readiness(now, inbox);
+                self.reset_readiness_after_heal(inbox);
             }
             inbox.push(input);
         }
@@ -139,6 +153,7 @@ impl Cluster for ForeignCluster {
             self.leaders.next(),
             self.faults.next(),
             self.readiness.next,
+            self.held.next(),
         ]
         .into_iter()
         .flatten()
@@ -151,19 +166,10 @@ impl Cluster for ForeignCluster {
         };
         match event {
             LoopEvent::Answered(response) if response.id < FIRST_QUERY_ID => {
-                let attempt = response.id;
-                let rerouted = self.rerouted.remove(&attempt);
-                if let Some(call) = inbox.take_pending(attempt) {
-                    let responder = response.node.as_deref().and_then(|node| node.parse().ok());
-                    let answer = self.conclude(&call, response);
-                    inbox.push(match responder.or(rerouted) {
-                        Some(node) => Input::Redirected {
-                            attempt,
-                            node,
-                            answer,
-                        },
-                        None => Input::Answer { attempt, answer },
-                    });
+                if response.unframed_since.is_some() && self.programs.may_any_exit() {
+                    self.held.hold(response);
+                } else {
+                    self.on_response(response, inbox);
                 }
             }
             event => self
@@ -176,5 +182,13 @@ impl Cluster for ForeignCluster {
 
     fn current_view(&mut self) -> ClusterView {
         self.view()
+    }
+
+    fn begin_recovery(&mut self, inbox: &mut Inbox) {
+        self.reset_readiness(Duration::ZERO, inbox);
+    }
+
+    fn timeout_error(&self) -> &'static str {
+        DRIVER_TIMEOUT
     }
 }

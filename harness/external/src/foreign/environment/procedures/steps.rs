@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use minijinja::{Value, context};
 use perjury_nemesis::Node;
 use perjury_runner::Input;
+use perjury_workloads::Gap;
 
 use crate::foreign::description::{
     CLIENT_PREFIX, DEFAULT_START_TIMEOUT, Description, LocatedTemplate, unprotect_request,
@@ -39,6 +40,10 @@ pub(super) struct LineError {
     pub why: String,
     /// Whether it timed out, or the server failed while handling it.
     pub may_still_act: bool,
+    /// Whether it is a command that ran, and so may have done a part of its work.
+    pub may_have_acted: bool,
+    /// The number of lines before it that succeeded.
+    pub lines_done: usize,
 }
 
 impl From<String> for LineError {
@@ -46,6 +51,8 @@ impl From<String> for LineError {
         LineError {
             why,
             may_still_act: false,
+            may_have_acted: false,
+            lines_done: 0,
         }
     }
 }
@@ -181,13 +188,26 @@ impl Steps {
             program.is_damaged = true;
             program.end_excuse();
         })?;
-        self.call(move |cluster| cluster.faults.done.push(Input::NodeDamaged(node)))
+        self.report(Input::NodeDamaged(node))
+    }
+
+    /// Passes an input to the runner, without the credentials that it may quote.
+    pub fn report(&self, mut input: Input) -> Result<(), String> {
+        self.call(move |cluster| {
+            if let Input::HealUnconfirmed(text)
+            | Input::HealIncomplete(text)
+            | Input::Gap(Gap { message: text, .. }) = &mut input
+            {
+                *text = cluster.secrets.redact(text);
+            }
+            cluster.faults.done.push(input);
+        })
     }
 
     /// Reports to the runner that the node stays down.
     pub fn retire(&self, node: Node) -> Result<(), String> {
         self.mark_damaged(node)?;
-        self.call(move |cluster| cluster.faults.done.push(Input::NodeRetired(node)))
+        self.report(Input::NodeRetired(node))
     }
 
     /// How a program of the node exited by itself, with its last line of output, if one has within `limit`.
@@ -296,7 +316,11 @@ impl Steps {
             };
             let line = self
                 .description
-                .render(template, &context! { ..more.clone(), ..own.clone(), ..previous })?;
+                .render(template, &context! { ..more.clone(), ..own.clone(), ..previous })
+                .map_err(|why| LineError {
+                    lines_done: index,
+                    ..why.into()
+                })?;
             reply = self.run_line(via, line, limit).map_err(|error| LineError {
                 why: format!(
                     "`{}` at {}:{} failed ({})",
@@ -305,6 +329,7 @@ impl Steps {
                     template.line,
                     abbreviate(&error.why, MAX_QUOTED_CHARS)
                 ),
+                lines_done: index,
                 ..error
             })?;
         }
@@ -365,14 +390,15 @@ impl Steps {
                     false => reply.summary_line(MAX_QUOTED_CHARS),
                 };
                 Err(LineError {
-                    why,
                     may_still_act: !is_command && reply.status >= 500,
+                    may_have_acted: is_command,
+                    ..why.into()
                 })
             }
             Exchange::NotDone(why) => Err(why.clone().into()),
             Exchange::Unknown(why) => Err(LineError {
-                why: response.fail.clone().unwrap_or_else(|| why.clone()),
                 may_still_act: true,
+                ..response.fail.clone().unwrap_or_else(|| why.clone()).into()
             }),
         }
     }

@@ -1,0 +1,359 @@
+//! What counts as recovery and as an outage, for an external cluster of three nodes in virtual time. n2 is down from 1 s to 2 s.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use perjury_checker::{Outcome, Value};
+use perjury_nemesis::{Node, Plan};
+use perjury_runner::{
+    Action, Answer, Attempt, ClusterView, DRIVER_TIMEOUT, External, Failover, Failure, FaultEffect,
+    FinishedTest, Input, Options, RecoveryEvidence, Runner,
+};
+use perjury_workloads::GapKind;
+
+const MS: u64 = 1_000_000;
+const END_MS: u64 = 6_000;
+
+struct Scenario {
+    workload: &'static str,
+    external: External,
+    targets: &'static str,
+    heal_ms: u64,
+    /// Inputs of the environment, with their times in milliseconds.
+    inputs: Vec<(u64, Input)>,
+}
+
+impl Default for Scenario {
+    fn default() -> Self {
+        Scenario {
+            workload: "register",
+            external: External {
+                failover: Failover::Never,
+                ..External::default()
+            },
+            targets: r#""n2""#,
+            heal_ms: 2_000,
+            inputs: Vec::new(),
+        }
+    }
+}
+
+impl Scenario {
+    /// `error` gets the time in milliseconds, and returns the response to a request that does not succeed.
+    fn run(self, error: impl Fn(u64, &Attempt) -> Option<Answer>) -> FinishedTest {
+        let plan = format!(
+            r#"{{"steps": [{{"at_ms": 1000, "id": 1, "inject": {{"kind": "pause", "target": {{"nodes": [{}]}}}}}},
+            {{"at_ms": {}, "id": 1, "heal": true}}]}}"#,
+            self.targets, self.heal_ms
+        );
+        let options = Options {
+            nodes: 3,
+            rate: 100.0,
+            time_limit_ms: END_MS,
+            recovery_limit_ms: 5_000,
+            request_timeout_ms: 200,
+            once: true,
+            checks_writes: true,
+            external: Some(self.external),
+            ..Options::default()
+        };
+        let workload = perjury_workloads::build(self.workload, &Default::default()).expect("a workload");
+        let mut runner =
+            Runner::new(options, workload, Plan::parse(&plan, 3).expect("a plan")).expect("valid options");
+        let (times, mut inputs): (Vec<_>, Vec<_>) =
+            [(0, Input::Started)].into_iter().chain(self.inputs).unzip();
+        let mut due: BinaryHeap<_> = times
+            .iter()
+            .zip(0..)
+            .map(|(at_ms, index)| Reverse((at_ms * MS, index)))
+            .collect();
+        let mut last_wake = 0;
+        while let Some(Reverse((now_ns, index))) = due.pop().filter(|_| !runner.is_done()) {
+            if matches!(inputs[index], Input::Woke) && index != last_wake {
+                continue;
+            }
+            let mut actions = Vec::new();
+            runner.step(now_ns, inputs[index].clone(), &mut actions);
+            for action in actions {
+                let result = Ok(FaultEffect::new(true, String::new()));
+                let (at_ns, input) = match action {
+                    Action::Send(attempt) => {
+                        let success = Answer::Ok {
+                            value: Value::Nil,
+                            version: None,
+                            term: 0,
+                            quorum: None,
+                        };
+                        let answer = error(now_ns / MS, &attempt).unwrap_or(success);
+                        (
+                            now_ns + MS,
+                            Input::Answer {
+                                attempt: attempt.id,
+                                answer,
+                            },
+                        )
+                    }
+                    Action::Inject { id, .. } => (now_ns, Input::Injected { id, result }),
+                    Action::Heal { id } => (now_ns, Input::Healed { id, result }),
+                    Action::Wake(at_ns) => {
+                        last_wake = inputs.len();
+                        (at_ns, Input::Woke)
+                    }
+                    Action::Notice(_) | Action::Finish => continue,
+                };
+                due.push(Reverse((at_ns, inputs.len())));
+                inputs.push(input);
+            }
+        }
+        assert!(runner.is_done());
+        let mut finished = runner.finish();
+        finished.measure_outage();
+        finished
+    }
+}
+
+fn unknown(error: &str) -> Answer {
+    Answer::Unknown { error: error.into() }
+}
+
+fn rejected() -> Answer {
+    Answer::Unavailable {
+        error: "rejected".into(),
+        leader: None,
+    }
+}
+
+#[track_caller]
+fn assert_only_gap(finished: &FinishedTest, kind: GapKind) {
+    assert_eq!(finished.failures, []);
+    assert!(
+        finished.coverage.gap_kinds.iter().all(|one| *one == kind) && !finished.coverage.gap_kinds.is_empty(),
+        "{finished:?}"
+    );
+}
+
+#[test]
+fn a_healthy_cluster_has_evidence_for_each_node_and_a_write() {
+    let finished = Scenario::default().run(|_, _| None);
+    assert!(
+        finished.failures.is_empty() && finished.coverage.missing.is_empty(),
+        "{finished:?}"
+    );
+    assert!(finished.has_final_reads && finished.accepted_write);
+    let evidence: Vec<_> = finished.recovery.iter().map(|node| node.evidence).collect();
+    assert_eq!(evidence, [Some(RecoveryEvidence::Served); 3]);
+    let last = finished.history.operations.last().expect("an operation");
+    assert_eq!(last.f.name(), "read", "the write is not recorded");
+}
+
+#[test]
+fn a_node_that_is_not_ready_has_not_recovered_although_it_serves() {
+    let unready = (2_001, Input::Unready([(Node(2), "not ready".to_owned())].into()));
+    let run = |inputs| {
+        Scenario {
+            inputs,
+            ..Scenario::default()
+        }
+        .run(|_, _| None)
+    };
+    let finished = run(vec![unready.clone()]);
+    assert!(
+        matches!(&finished.failures[..], [Failure::DidNotRecover { nodes, .. }] if nodes[0].0 == Node(2)),
+        "{finished:?}"
+    );
+    let finished = run(vec![unready, (END_MS + 4_000, Input::Unready([].into()))]);
+    assert_eq!(finished.failures, []);
+    assert_eq!(
+        finished
+            .recovery
+            .last()
+            .map(|node| (node.node, node.after.map(|ns| ns.div_ceil(100 * MS)))),
+        Some((Node(2), Some(40)))
+    );
+}
+
+#[test]
+fn a_follower_has_recovered_only_if_it_rejects_as_a_healthy_one() {
+    let run = |later: Answer, has_ready_check| {
+        let mut scenario = Scenario::default();
+        scenario.external.has_ready_check = has_ready_check;
+        scenario.run(move |now_ms, attempt| match attempt.node {
+            Node(1) => None,
+            Node(2) if now_ms > 3_000 => Some(later.clone()),
+            _ => Some(unknown("HTTP 421 ask 127.0.0.1:70")),
+        })
+    };
+    assert_only_gap(
+        &run(unknown("HTTP 500 ask 127.0.0.1:70"), false),
+        GapKind::RecoveryNotShown,
+    );
+    for finished in [
+        run(unknown("HTTP 421 ask 127.0.0.2:81"), false),
+        run(rejected(), false),
+        run(unknown("HTTP 503"), true),
+    ] {
+        assert!(
+            finished.failures.is_empty() && finished.coverage.missing.is_empty(),
+            "{finished:?}"
+        );
+        let second = finished.recovery.iter().find(|node| node.node == Node(2));
+        assert_eq!(
+            second.and_then(|node| node.evidence),
+            Some(RecoveryEvidence::Rejected)
+        );
+    }
+}
+
+#[test]
+fn a_cluster_that_only_reads_has_not_recovered() {
+    let run = |until_ms, has_own_operations| {
+        let mut scenario = Scenario::default();
+        scenario.external.has_own_operations = has_own_operations;
+        scenario.run(|now_ms, attempt| {
+            ((2_000..until_ms).contains(&now_ms) && attempt.call.writes()).then(rejected)
+        })
+    };
+    let finished = run(u64::MAX, false);
+    assert!(
+        matches!(finished.failures[..], [Failure::NoWriteAccepted { .. }]),
+        "{finished:?}"
+    );
+    assert!(run(END_MS + 4_000, false).accepted_write);
+    assert_only_gap(&run(u64::MAX, true), GapKind::RecoveryNotShown);
+}
+
+#[test]
+fn a_silent_driver_is_no_failure_of_the_system() {
+    type IsSilent = fn(&Attempt) -> bool;
+    let cases: [IsSilent; 3] = [
+        |_| true,
+        |attempt| &*attempt.call.key != "probe",
+        |attempt| attempt.call.writes(),
+    ];
+    for is_silent in cases {
+        let run = |error| {
+            Scenario::default()
+                .run(|now_ms, attempt| (now_ms > 3_000 && is_silent(attempt)).then(|| unknown(error)))
+        };
+        assert_only_gap(&run(DRIVER_TIMEOUT), GapKind::DriverTimeout);
+        assert_ne!(run("timeout").failures, []);
+    }
+}
+
+#[test]
+fn a_fault_that_may_remain_explains_unavailability() {
+    let run = |input, is_down: bool| {
+        let inputs = vec![(2_000, input)];
+        Scenario {
+            inputs,
+            ..Scenario::default()
+        }
+        .run(|now_ms, attempt| (is_down && now_ms > 1_000 && attempt.node == Node(2)).then(rejected))
+    };
+    assert_only_gap(
+        &run(Input::HealUnconfirmed(String::new()), true),
+        GapKind::FaultNotUndone,
+    );
+    assert_eq!(
+        run(Input::HealUnconfirmed(String::new()), false)
+            .coverage
+            .gap_kinds,
+        []
+    );
+    let finished = run(Input::HealIncomplete(String::new()), false);
+    assert_only_gap(&finished, GapKind::FaultNotUndone);
+    assert!(!finished.has_final_reads);
+}
+
+#[test]
+fn a_queue_is_probed_only_with_recorded_enqueues() {
+    let mut scenario = Scenario {
+        workload: "queue",
+        ..Scenario::default()
+    };
+    scenario.external.probes_with_writes = true;
+    let finished = scenario.run(|now_ms, attempt| {
+        assert!(now_ms < 1_000 || &*attempt.call.key != "probe");
+        (attempt.node == Node(2) && (END_MS..END_MS + 1_000).contains(&now_ms)).then(rejected)
+    });
+    assert!(
+        finished
+            .recovery
+            .iter()
+            .all(|node| node.evidence == Some(RecoveryEvidence::Served)),
+        "{finished:?}"
+    );
+    let late = finished
+        .history
+        .operations
+        .iter()
+        .filter(|one| one.invoked.time > (END_MS + 500) * MS);
+    let outcomes: Vec<_> = late
+        .filter(|one| one.f.name() == "enqueue")
+        .map(|one| one.completion.outcome)
+        .collect();
+    assert_eq!(
+        (outcomes.first(), outcomes.last()),
+        (Some(&Outcome::Fail), Some(&Outcome::Ok))
+    );
+}
+
+#[test]
+fn an_outage_counts_while_a_majority_is_connected_and_fails_only_a_guarantee() {
+    let run = |targets, roles: &[&[u16]], max_outage_ms| {
+        let mut scenario = Scenario {
+            targets,
+            heal_ms: 4_000,
+            ..Scenario::default()
+        };
+        scenario.external.max_outage_ms = max_outage_ms;
+        scenario.external.roles = roles
+            .iter()
+            .map(|role| role.iter().copied().map(Node).collect())
+            .collect();
+        let finished = scenario.run(|now_ms, _| (1_000..4_500).contains(&now_ms).then(|| unknown("timeout")));
+        let outage = finished.availability.longest_outage.expect("writes failed");
+        (
+            (outage.lasted_ns + 250 * MS) / (500 * MS) * 500,
+            finished.failures.len(),
+        )
+    };
+    assert_eq!(run(r#""n2""#, &[], None), (3_500, 0));
+    assert_eq!(run(r#""n2""#, &[], Some(4_000)), (3_500, 0));
+    assert_eq!(run(r#""n2""#, &[], Some(3_000)), (3_500, 1));
+    assert_eq!(run(r#""n2", "n3""#, &[], Some(3_000)), (500, 0));
+    assert_eq!(run(r#""n2""#, &[&[1, 3], &[2]], Some(3_000)), (500, 0));
+}
+
+#[test]
+fn a_failover_that_does_not_come_is_recorded() {
+    let view = |leader| {
+        Input::View(ClusterView {
+            leader: Some((Node(leader), 0)),
+            up: Vec::new(),
+        })
+    };
+    let run = |takeover_ms: u64| {
+        let scenario = Scenario {
+            external: External {
+                reports_leader: true,
+                failover: Failover::WithinMs(2_000),
+                ..External::default()
+            },
+            heal_ms: 4_000,
+            inputs: vec![(0, view(2)), (takeover_ms, view(1))],
+            ..Scenario::default()
+        };
+        scenario
+            .run(|now_ms, _| (1_000..takeover_ms).contains(&now_ms).then(|| unknown("timeout")))
+            .availability
+    };
+    let (timely, late) = (run(2_000), run(4_100));
+    assert_eq!((timely.failovers.len(), timely.missed_failovers.len()), (1, 0));
+    let missed: Vec<_> = late
+        .missed_failovers
+        .iter()
+        .map(|one| (one.fault, one.waited_ns))
+        .collect();
+    assert_eq!(missed, [(1, 3_000 * MS)]);
+}

@@ -1,0 +1,187 @@
+//! The evidence that real processes give of recovery, and the cases in which the harness is to blame for its absence.
+
+use std::path::Path;
+
+use libtest_mimic::{Failed, Trial};
+use serde_json::Value;
+
+use super::own_faults::{prepare, with_driver};
+use super::perjury;
+
+pub fn trials() -> Vec<Trial> {
+    vec![
+        Trial::test(
+            "recovery: a node that is never ready again has not recovered",
+            unready,
+        ),
+        Trial::test(
+            "recovery: a role without clients has to listen again",
+            silent_role,
+        ),
+        Trial::test("recovery: a node has to start after a failpoint", failpoint),
+        Trial::test(
+            "recovery: a fault that was half undone is no violation",
+            half_undone,
+        ),
+        Trial::test(
+            "recovery: a driver that stops reading is no violation",
+            hung_driver,
+        ),
+        Trial::test("recovery: a log line does not make a disk full", log_wording),
+        Trial::test("recovery: an own checker needs its final reads", cut_short),
+        Trial::test("recovery: a fault after the time limit is a gap", late_fault),
+    ]
+}
+
+const KILL: &str = r#"{"kind": "kill", "target": {"nodes": ["n2"]}, "crash": "kill"}"#;
+const OWN: &str =
+    r#"{"kind": "external", "target": {"nodes": ["n2"]}, "action": {"defined": {"name": "own"}}}"#;
+
+/// Runs a short test with one fault, and returns its exit code and the kinds of its system failures and gaps.
+fn run(folder: &Path, fault: &str, at_ms: u64, more: &[&str]) -> Result<(i32, Vec<String>), Failed> {
+    let heal_ms = at_ms + 200;
+    let plan = format!(
+        r#"{{"steps": [{{"at_ms": {at_ms}, "id": 1, "inject": {fault}}}, {{"at_ms": {heal_ms}, "id": 1, "heal": true}}]}}"#
+    );
+    std::fs::write(folder.join("plan.json"), plan)?;
+    let test = "test --system ./mykv.toml --plan plan.json --rate 100 --time-limit 1500ms --recovery-limit 3s --seed 7";
+    let (code, printed) = perjury(folder, &[&test.split(' ').collect::<Vec<_>>(), more].concat())?;
+    let text =
+        |name| std::fs::read_to_string(folder.join("results/runs/latest").join(name)).map_err(|_| &printed);
+    let verdict: Value = serde_json::from_str(&text("verdict.json")?)?;
+    let list = |value: &Value| value.as_array().cloned().unwrap_or_default().into_iter();
+    let failures = list(&verdict["system_failures"]).map(|failure| failure["kind"].clone());
+    let kinds = failures.chain(list(&verdict["coverage"]["gap_kinds"]));
+    let mut kinds: Vec<String> = kinds.filter_map(|kind| Some(kind.as_str()?.to_owned())).collect();
+    // An overloaded machine turns a missed deadline into an unknown result.
+    kinds.extend(
+        text("test.json")?
+            .contains("\"overload\"")
+            .then(|| "overload".to_owned()),
+    );
+    Ok((code.unwrap_or(-1), kinds))
+}
+
+fn expect((code, kinds): (i32, Vec<String>), expected: i32, kind: &str) -> Result<(), Failed> {
+    let has = |kind: &str| kinds.iter().any(|one| one == kind);
+    if code == expected && has(kind) || code == 2 && has("overload") {
+        return Ok(());
+    }
+    Err(format!("expected exit {expected} with {kind}; found exit {code} with {kinds:?}").into())
+}
+
+fn edit(folder: &Path, change: impl FnOnce(String) -> String) -> Result<(), Failed> {
+    let path = folder.join("mykv.toml");
+    Ok(std::fs::write(&path, change(std::fs::read_to_string(&path)?))?)
+}
+
+fn unready() -> Result<(), Failed> {
+    let folder = prepare(
+        "[ -e $DATA/started ] && touch $DATA/broken; touch $DATA/started",
+        "",
+        "",
+    )?;
+    edit(folder.path(), |file| {
+        file.replace("GET /health", "test ! -e {{ data }}/broken")
+    })?;
+    expect(run(folder.path(), KILL, 500, &[])?, 1, "not-recovered")
+}
+
+fn silent_role() -> Result<(), Failed> {
+    let folder = prepare(
+        "[ -e $DATA/started ] && exec sleep 600; touch $DATA/started",
+        "",
+        "",
+    )?;
+    edit(folder.path(), |file| {
+        let start = file
+            .lines()
+            .find(|line| line.starts_with("start"))
+            .unwrap_or_default();
+        let start = start.replace("all.http", "name");
+        let client = &file[file.find("[client]").unwrap_or_default()..];
+        let storage = start.replace("http.listen", "rpc.listen");
+        format!(
+            "[node]\nfailover = 'never'\nstart_timeout = '4s'\n[role.gateway]\n{start}\n[role.storage]\n{storage}\n{client}"
+        )
+    })?;
+    expect(run(folder.path(), KILL, 500, &[])?, 1, "not-recovered")
+}
+
+fn failpoint() -> Result<(), Failed> {
+    let before = "[ -e $DATA/started ] && exit 1; touch $DATA/started; echo $$ | tee $DATA/pid > $(basename $DATA).pid";
+    for (action, code, kind) in [
+        ("do = \"sh -c 'kill $(cat n2.pid)'\"", 1, "crash"),
+        (
+            "do = \"sh -c 'kill $(cat {{ data }}/pid)'\"",
+            2,
+            "recovery-not-shown",
+        ),
+    ] {
+        let folder = prepare(before, "", &format!("[fault.own]\n{action}\ncrashes = true"))?;
+        expect(run(folder.path(), OWN, 500, &[])?, code, kind)?;
+    }
+    Ok(())
+}
+
+fn half_undone() -> Result<(), Failed> {
+    let fault = "[fault.own]\ndo = '''\ntouch {{ data }}/broken\nfalse'''\nundo = '''\nfalse\nrm {{ data }}/broken'''";
+    let folder = prepare("", "", fault)?;
+    edit(folder.path(), |file| {
+        file.replace("GET /health", "test ! -e {{ data }}/broken")
+    })?;
+    expect(run(folder.path(), OWN, 500, &[])?, 2, "fault-not-undone")
+}
+
+fn hung_driver() -> Result<(), Failed> {
+    let body = r#"[ $((n += 1)) -gt 20 ] && exec sleep 600; echo "{\"id\":$id,\"ok\":true,\"value\":$n}""#;
+    let folder = with_driver(r#"["generate"]"#, body)?;
+    // Enough requests to fill its pipe.
+    let load = ["--workload", "unique-ids", "--concurrency", "1000", "--rate", "0"];
+    let test = [
+        "test",
+        "--system",
+        "./mykv.toml",
+        "--time-limit",
+        "1s",
+        "--recovery-limit",
+        "2s",
+    ];
+    let (code, printed) = perjury(folder.path(), &[&test[..], &load].concat())?;
+    let verdict = std::fs::read_to_string(folder.path().join("results/runs/latest/verdict.json"))?;
+    let verdict: Value = serde_json::from_str(&verdict)?;
+    assert_eq!(
+        (code, &verdict["coverage"]["gap_kinds"][0]),
+        (Some(2), &Value::from("driver-timeout")),
+        "{printed}"
+    );
+    Ok(())
+}
+
+fn log_wording() -> Result<(), Failed> {
+    let before = "echo 'No space left on device (os error 28)'; echo $$ > $DATA/pid";
+    let folder = prepare(
+        before,
+        "",
+        "[fault.own]\ndo = \"sh -c 'kill $(cat {{ data }}/pid)'\"",
+    )?;
+    expect(run(folder.path(), OWN, 500, &[])?, 1, "crash")
+}
+
+fn cut_short() -> Result<(), Failed> {
+    let tables = "[fault.own]\ndo = 'true'\nundo = 'false'\n[workload.register]\ncheck = \"sh -c 'echo Lost.; exit 1'\"";
+    let folder = prepare("", "", tables)?;
+    expect(
+        run(folder.path(), OWN, 500, &["--workload", "register"])?,
+        255,
+        "cut-short",
+    )
+}
+
+fn late_fault() -> Result<(), Failed> {
+    expect(
+        run(prepare("", "", "")?.path(), KILL, 9_000, &[])?,
+        2,
+        "fault-not-injected",
+    )
+}

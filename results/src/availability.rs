@@ -1,0 +1,42 @@
+//! Describes a run's longest outage, and the failovers that did not happen.
+
+use crate::evidence::Evidence;
+use crate::words;
+
+const MAX_FAULT_CHARS: usize = 220;
+
+/// The sentence about the longest outage, if writes were attempted.
+pub(crate) fn describe_outage(evidence: &Evidence) -> Option<String> {
+    let outage = evidence.verdict.as_ref()?.availability.longest_outage?;
+    Some(format!(
+        "the longest time without a successful write while a majority was connected was {}, from {} on",
+        words::duration(outage.lasted_ns),
+        words::format_moment(outage.at)
+    ))
+}
+
+/// One sentence for each failover that did not happen.
+pub(crate) fn describe_missed_failovers(evidence: &Evidence) -> Vec<String> {
+    let missed = evidence
+        .verdict
+        .iter()
+        .flat_map(|verdict| &verdict.availability.missed_failovers);
+    let describe = missed.map(|missed| {
+        let fault = evidence.faults.iter().find(|fault| fault.id == missed.fault);
+        let cause = fault.map_or_else(
+            || format!("fault {}", missed.fault),
+            |fault| words::describe_timed_fault(fault, MAX_FAULT_CHARS),
+        );
+        format!(
+            "no failover within {} of {cause}",
+            words::duration(missed.waited_ns)
+        )
+    });
+    describe.collect()
+}
+
+/// All of these sentences.
+pub(crate) fn describe(evidence: &Evidence) -> Vec<String> {
+    let outage = describe_outage(evidence).into_iter();
+    outage.chain(describe_missed_failovers(evidence)).collect()
+}
