@@ -6,6 +6,7 @@ use std::fmt;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
+use perjury_simulator::run::USER_INVARIANT;
 use perjury_simulator::{Invariants, Simulated};
 use perjury_systems::api::{Command, Reconfigure};
 use perjury_systems::invariants::Breach;
@@ -200,7 +201,7 @@ impl<P: Protocol> Invariants<Adapter<P>> for UserInvariants {
         catch(|| P::check_invariants(&nodes))
             .and_then(|result| result)
             .map_err(|what| Breach {
-                invariant: "invariant".to_owned(),
+                invariant: USER_INVARIANT.to_owned(),
                 name: "check_invariants".to_owned(),
                 node: self.last,
                 what,

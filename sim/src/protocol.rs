@@ -52,7 +52,7 @@ pub trait Protocol: Sized + 'static {
     /// Checks all running nodes after every event. Their state includes changes that are not durable yet.
     ///
     /// # Errors
-    /// A description of the violation.
+    /// A description of the violation. Shrinking tells invariants apart by the words of its first line, without numbers.
     fn check_invariants(nodes: &[(NodeId, &Self)]) -> Result<(), String> {
         let _ = nodes;
         Ok(())

@@ -22,7 +22,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Invalid if a run has a violation. Unknown if a run could not be decided, or if too few operations succeeded.
+    /// Invalid if a run has a violation. Unknown if a run could not be decided, or if coverage is insufficient.
     pub fn verdict(&self) -> Verdict {
         self.verdict
     }

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use perjury_checker::Verdict;
@@ -20,7 +19,8 @@ use perjury_simulator::shrink::{Subject, shrink_with};
 use perjury_simulator::story::story_with;
 use perjury_simulator::swarm::CustomSystem;
 use perjury_simulator::{
-    Campaign, Outcome, ReplayCase, RunOptions, Setup, ShrinkBudget, Swarm, TriggerOn, determinism, run_as,
+    Campaign, HuntCoverage, Outcome, ReplayCase, RunOptions, Setup, ShrinkBudget, Swarm, TriggerOn,
+    determinism, run_as,
 };
 use perjury_systems::replica::ConfigError;
 
@@ -198,6 +198,9 @@ impl<P: Protocol> Simulation<P> {
 
     /// Runs consecutive seeds until one fails. With `PERJURY_SEED`, it runs only that seed.
     ///
+    /// Without a violation, the verdict is valid only if every workload, every named fault and, if enabled, a membership change
+    /// were exercised. Otherwise it is unknown.
+    ///
     /// # Errors
     /// If an option is invalid, the protocol is not deterministic, or a failing run cannot be stored.
     pub fn hunt(&self) -> Result<Report> {
@@ -206,16 +209,22 @@ impl<P: Protocol> Simulation<P> {
         }
         let first_seed = self.seed.unwrap_or_else(repeat::draw_seed);
         let mut swarm = self.swarm()?;
-        let covered = Arc::new(AtomicBool::new(false));
+        let nemesis = self.nemesis.parse().map_err(Error::new)?;
+        let coverage = Arc::new(Mutex::new(HuntCoverage::new(
+            &self.workloads,
+            &nemesis,
+            self.membership,
+        )));
         if let Some(custom) = &mut swarm.custom {
-            let covered = Arc::clone(&covered);
+            let coverage = Arc::clone(&coverage);
             custom.run = Arc::new(move |setup, options| {
                 let number = setup.options.seed.wrapping_sub(first_seed);
                 let outcome = simulate::<P>(setup, options)?;
                 if number < 4 || number.is_multiple_of(REPEAT_EVERY) || !outcome.is_clean() {
                     check_determinism::<P>(setup, &outcome)?;
                 }
-                covered.fetch_or(outcome.summary.coverage.missing.is_empty(), Ordering::Relaxed);
+                let mut coverage = coverage.lock().unwrap_or_else(PoisonError::into_inner);
+                coverage.count_run(setup, &outcome);
                 Ok(outcome)
             });
         }
@@ -244,7 +253,9 @@ impl<P: Protocol> Simulation<P> {
                 tally.undecided
             )),
             None => {
-                (!covered.load(Ordering::Relaxed)).then(|| "too few operations succeeded in each".to_owned())
+                let gaps = coverage.lock().unwrap_or_else(PoisonError::into_inner).gaps();
+                let gaps: Vec<String> = gaps.into_iter().map(|gap| gap.message).collect();
+                (!gaps.is_empty()).then(|| gaps.join("; "))
             }
         };
         let clean = format!(

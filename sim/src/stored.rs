@@ -85,6 +85,9 @@ pub fn simulate(
         evidence.steps = proving_steps(&outcome.transcript, breach);
     }
     outcome.notices.iter().for_each(|notice| context.notice(notice));
+    let anomaly = violation
+        .as_ref()
+        .map(|violation| violation.to_anomaly(property_of(violation)));
     let method = "after every step";
     let more = vec![match evidence.as_ref().zip(violation) {
         Some((evidence, violation)) => evidence.to_finding(&violation, method),
@@ -105,7 +108,7 @@ pub fn simulate(
         differed: outcome.mutant.differed,
     });
     let executed = ExecutedTest {
-        anomalies: Vec::new(),
+        anomalies: Vec::from_iter(anomaly),
         system_version: None,
         finished: outcome.finished,
         environment_findings: more,

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use perjury_sim::{
-    Context, NodeId, Operation, Protocol, Report, RequestId, Response, Simulation, Store, Verdict,
+    Context, MembershipChange, NodeId, Operation, Protocol, Report, RequestId, Response, Simulation, Store,
+    Value, Verdict,
 };
 
 /// Deliberately neither `Clone` nor `Debug`.
@@ -12,6 +13,7 @@ struct Node {
     store: Store,
     writes: usize,
     limit: usize,
+    nodes: usize,
     restarted: bool,
 }
 
@@ -35,6 +37,7 @@ impl Protocol for Node {
             store,
             writes: 0,
             limit,
+            nodes: cx.nodes().len(),
             restarted: !records.is_empty(),
         }
     }
@@ -47,11 +50,19 @@ impl Protocol for Node {
             return cx.reply(id, Response::redirect(Some(NodeId(1))));
         }
         if !operation.is_read_only() {
-            if has("rejects-writes", cx) {
+            let is_cas = matches!(operation, Operation::Cas { .. });
+            if has("rejects-writes", cx)
+                || has("rejects-cas", cx) && is_cas
+                || has("needs-five-nodes", cx) && cx.nodes().len() != 5
+            {
                 return cx.reply(id, Response::failed("read-only"));
             }
             self.writes += 1;
             assert!(!has("panics", cx) || self.writes < 3, "the \u{1b}[31mthird write");
+            if has("two-panics", cx) && self.writes >= 3 {
+                assert!(cx.nodes().len() > 2, "a small cluster");
+                panic!("a large cluster");
+            }
             if !has("volatile", cx) {
                 cx.persist(operation.clone());
             }
@@ -71,8 +82,17 @@ impl Protocol for Node {
         }
     }
 
+    fn on_membership(&mut self, id: RequestId, _: MembershipChange, cx: &mut Context<Self>) {
+        let response = match has("rejects-changes", cx) {
+            true => Response::failed("the members are fixed"),
+            false => Response::ok(Value::Nil),
+        };
+        cx.reply(id, response);
+    }
+
     fn check_invariants(nodes: &[(NodeId, &Self)]) -> Result<(), String> {
         match nodes.iter().find(|(_, node)| node.writes > node.limit) {
+            Some((_, node)) if node.nodes > 2 => Err("a large cluster has too many writes".to_owned()),
             Some((id, node)) => Err(format!("{id} has {} writes", node.writes)),
             None => Ok(()),
         }
@@ -168,6 +188,55 @@ fn a_hunt_that_checked_nothing_is_unknown() {
 }
 
 #[test]
+fn every_workload_and_cluster_size_needs_coverage() {
+    let any_size = |bug| Simulation::<Node>::new().set("bug", bug).seed(1).runs(40);
+    for (simulation, verdict) in [
+        (simulation("rejects-cas"), Verdict::Unknown),
+        (simulation("rejects-cas").workload("register"), Verdict::Valid),
+        (
+            simulation("rejects-writes").workload("long-fork").runs(10),
+            Verdict::Unknown,
+        ),
+        (simulation("none").runs(1), Verdict::Unknown),
+        (any_size("needs-five-nodes"), Verdict::Unknown),
+    ] {
+        let report = simulation.liveness(false).hunt().unwrap();
+        assert_eq!(report.verdict(), verdict, "{report}");
+    }
+}
+
+#[test]
+fn membership_needs_a_change_that_was_carried_out() {
+    let members = |bug| {
+        simulation(bug)
+            .nodes(5)
+            .membership(true)
+            .workload("register")
+            .runs(10)
+    };
+    for (simulation, verdict) in [
+        (members("none").nemesis("membership,kill"), Verdict::Valid),
+        (
+            members("rejects-changes").nemesis("membership,kill"),
+            Verdict::Unknown,
+        ),
+        (members("none").nodes(3), Verdict::Unknown),
+        (members("rejects-changes").nemesis("kill"), Verdict::Valid),
+    ] {
+        let report = simulation.hunt().unwrap();
+        assert_eq!(report.verdict(), verdict, "{report}");
+    }
+}
+
+#[test]
+fn shrinking_does_not_turn_a_panic_or_an_invariant_into_another() {
+    for bug in ["two-panics", "invariant"] {
+        let report = simulation(bug).nodes(5).hunt().unwrap();
+        assert!(report.counterexample()[0].contains("a large cluster"), "{report}");
+    }
+}
+
+#[test]
 fn a_node_that_does_not_recover_is_a_violation_unless_only_safety_is_checked() {
     assert!(failure("mute").counterexample()[0].contains("did not recover"));
     simulation("mute").liveness(false).hunt().unwrap().assert_valid();
@@ -187,6 +256,14 @@ fn named_faults_are_the_only_ones() {
         [hunt("partition,pause"), hunt("kill")],
         [Verdict::Valid, Verdict::Invalid]
     );
+}
+
+#[test]
+fn a_correct_store_passes_each_named_fault() {
+    for nemesis in ["none", "clock", "packets", "disk-lose-unsynced"] {
+        let simulation = simulation("none").workload("register").nemesis(nemesis).runs(3);
+        simulation.hunt().unwrap().assert_valid();
+    }
 }
 
 #[test]

@@ -35,6 +35,7 @@ pub mod queue;
 pub mod recorded;
 pub mod register;
 pub mod set;
+mod signature;
 pub mod transactions;
 pub mod transfers;
 pub mod view;
@@ -45,4 +46,5 @@ pub use catalogue::{CATALOGUE, NamedWorkload, Needs, UnknownWorkload, all, build
 pub use gap::{Gap, GapKind};
 pub use guarantees::{Guarantees, Properties, Property};
 pub use options::Options;
+pub use signature::{signature_of, signature_of_report};
 pub use workload::{Call, Coverage, Failovers, FaultCounts, MinimumCoverage, OutcomeCounts, Workload};

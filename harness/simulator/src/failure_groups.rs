@@ -1,4 +1,4 @@
-//! Groups failed runs. Two runs are in one group if they violate the same property and shrink to the same kinds of faults.
+//! Groups failed runs. Two runs are in one group if they have the same kind of failure and shrink to the same kinds of faults.
 
 use perjury_nemesis::StepKind;
 use perjury_systems::replica::ConfigError;
@@ -35,7 +35,7 @@ pub fn group_failures(
         let shape = fault_kinds(shrunk.as_ref().map_or(&one.setup, |shrunk| &shrunk.setup));
         let known = kinds
             .iter_mut()
-            .find(|known| known.shape == shape && known.found.property() == one.property());
+            .find(|known| known.shape == shape && known.found.failure_kind() == one.failure_kind());
         match known {
             Some(known) => known.runs += 1,
             None => kinds.push(FailureGroup {

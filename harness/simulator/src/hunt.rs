@@ -9,12 +9,12 @@ use perjury_systems::replica::{ConfigError, MutantCounts};
 use serde::{Deserialize, Serialize};
 
 use crate::budgets::Costs;
-use crate::run::{Outcome, RunOptions, Violation, run, validate};
+use crate::run::{FailureKind, Outcome, RunOptions, Violation, run, validate};
 use crate::setup::Setup;
 use crate::shard::Shard;
 use crate::swarm::Swarm;
 
-/// So many failed runs of each property are kept, to be told apart by what is left of them when they are shrunk.
+/// The number of failed runs of each kind that are kept, to be shrunk and grouped.
 const MAX_KEPT_FAILURES: u64 = 8;
 
 /// The parameters of a campaign: a search over many seeds.
@@ -121,6 +121,9 @@ pub struct RunSummary {
     /// The first property that it broke.
     #[serde(skip_serializing_if = "Option::is_none")]
     violated: Option<String>,
+    /// The signature of that violation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    signature: Option<String>,
 }
 
 impl RunSummary {
@@ -144,6 +147,7 @@ impl RunSummary {
             undecided: findings.any(|one| one.verdict == perjury_checker::Verdict::Unknown),
             trouble: summary.trouble.first().map(ToString::to_string),
             violated: outcome.violations.first().map(Violation::property),
+            signature: outcome.failure_kind().and_then(|kind| kind.signature),
         }
     }
 }
@@ -166,6 +170,11 @@ pub struct FailedRun {
 }
 
 impl FailedRun {
+    /// The kind of its first violation.
+    pub fn failure_kind(&self) -> Option<FailureKind> {
+        self.violations.first().map(Violation::failure_kind)
+    }
+
     /// The property that it is counted under.
     pub fn property(&self) -> String {
         self.violations
@@ -206,7 +215,9 @@ pub struct Tally {
     pub mutant_runs: (u64, u64),
     /// For each property, the number of runs that violated it.
     pub properties: BTreeMap<String, u64>,
-    /// The failed runs that are kept: the first few of each property, by seed.
+    /// For each kind of failure, the number of runs that had it.
+    pub kinds: BTreeMap<FailureKind, u64>,
+    /// The failed runs that are kept: the first few of each kind, by seed.
     pub found: Vec<FailedRun>,
     /// The costs of the runs, compared with the system's budgets.
     pub costs: Costs,
@@ -254,7 +265,12 @@ impl Tally {
             return false;
         };
         self.failed += 1;
-        let alike = self.properties.entry(property.clone()).or_default();
+        *self.properties.entry(property.clone()).or_default() += 1;
+        let kind = FailureKind {
+            property: property.clone(),
+            signature: run.signature.clone(),
+        };
+        let alike = self.kinds.entry(kind).or_default();
         *alike += 1;
         *alike <= MAX_KEPT_FAILURES
     }

@@ -40,6 +40,7 @@
 //! | [`directed`] | fixed schedules for bugs that random search does not find |
 //! | [`mod@matrix`] | measures whether and how quickly each mutant is detected |
 //! | [`lockstep`] | records a run so that real processes can repeat it step by step |
+//! | [`HuntCoverage`] | decides whether a hunt without a violation has shown enough to be valid |
 //! | [`mod@likelihood`] | estimates at which point of a run its failure became likely |
 //! | [`determinism`] | runs a setup twice and finds the first event that differs |
 //! | [`budgets`] | limits on the cost of an operation, such as messages and fsyncs |
@@ -63,6 +64,7 @@ mod environment;
 pub mod explore;
 mod failure_groups;
 pub mod hunt;
+mod hunt_coverage;
 pub mod likelihood;
 pub mod lockstep;
 #[cfg(feature = "bundled")]
@@ -87,13 +89,16 @@ pub use directed::{SCHEDULES, Schedule, ScheduleError, ScheduleOutcome};
 pub use explore::{Exploration, explore};
 pub use failure_groups::{FailureGroup, group_failures};
 pub use hunt::{Campaign, FailedRun, RunSummary, Tally, hunt, hunt_shard};
+pub use hunt_coverage::HuntCoverage;
 pub use likelihood::{BranchPoint, Likelihood, LikelihoodOptions, likelihood};
 pub use lockstep::{Lockstep, LockstepEvent, Turn, TurnKind, record_lockstep};
 #[cfg(feature = "bundled")]
 pub use matrix::{
     CampaignResult, FirstFailure, HuntCost, HuntResult, Matrix, MatrixRow, ScheduleResult, matrix,
 };
-pub use run::{Outcome, RunOptions, Violation, ViolationKind, all_marks, run, run_as, run_until, validate};
+pub use run::{
+    FailureKind, Outcome, RunOptions, Violation, ViolationKind, all_marks, run, run_as, run_until, validate,
+};
 pub use script::{Script, ScriptedFaultKind};
 pub use setup::Branch;
 pub use setup::{Setup, WorkloadSpec};

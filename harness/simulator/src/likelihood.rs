@@ -7,7 +7,7 @@
 
 use perjury_systems::replica::ConfigError;
 
-use crate::run::{Outcome, RunOptions, Violation, run};
+use crate::run::{Outcome, RunOptions, run};
 use crate::setup::{Branch, Setup};
 use crate::world::Topic;
 
@@ -83,13 +83,11 @@ pub fn likelihood(
         ..RunOptions::default()
     };
     let outcome = run(setup, &wanted)?;
-    let Some(property) = outcome.violations.first().map(Violation::property) else {
+    let Some(kind) = outcome.failure_kind() else {
         return Ok(None);
     };
     let end = outcome.events;
-    let fails = |outcome: &Outcome| {
-        outcome.violations.first().map(Violation::property).as_deref() == Some(property.as_str())
-    };
+    let fails = |outcome: &Outcome| outcome.failure_kind().as_ref() == Some(&kind);
     let at = |event: u64| -> Result<Option<BranchPoint>, ConfigError> {
         let (mut failed, mut branches, mut at_ns) = (0, 0, 0);
         for number in 0..estimate.branches {
@@ -141,7 +139,7 @@ pub fn likelihood(
         None => Vec::new(),
     };
     Ok(Some(Likelihood {
-        property,
+        property: kind.property,
         moments,
         decisive,
         events_between: happened,

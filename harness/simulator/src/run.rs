@@ -14,6 +14,7 @@ use perjury_systems::observation::Observation;
 use perjury_systems::replica::{ConfigError, MutantCounts};
 use perjury_systems::skeleton::marks::Mark;
 use perjury_systems::{registry, with_system};
+use perjury_workloads::{Anomaly, AnomalyKind, signature_of_report};
 use perjury_workloads::{Gap, GapKind};
 use serde::{Deserialize, Serialize};
 
@@ -102,8 +103,47 @@ pub enum Violation {
     Stuck,
 }
 
+/// The id that all invariants of a user's protocol share. Only their messages tell them apart.
+pub const USER_INVARIANT: &str = "invariant";
+
+/// What makes two violations the same failure, when runs are grouped or shrunk.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FailureKind {
+    /// The violated property.
+    pub property: String,
+    /// What separates two panics, or two invariants of a user's protocol.
+    pub signature: Option<String>,
+}
+
 impl Violation {
-    /// The name of the violated property. Violations with equal names count as the same failure.
+    /// The kind of failure.
+    pub fn failure_kind(&self) -> FailureKind {
+        let message = match self {
+            Violation::Invariant(breach) if breach.invariant == USER_INVARIANT => Some(&breach.what),
+            Violation::System(Failure::NodeDied { reason, .. }) => Some(reason),
+            _ => None,
+        };
+        // Further lines hold the compared values and, at their end, a panic's location. Indented, they count for that alone.
+        let indented = message.map(|message| message.replace('\n', "\n "));
+        FailureKind {
+            property: self.property(),
+            signature: indented.map(|message| signature_of_report(&message.lines().collect::<Vec<_>>())),
+        }
+    }
+
+    /// The violation as an anomaly of a stored finding with this property.
+    pub fn to_anomaly(&self, property: String) -> Anomaly {
+        let kind = self.failure_kind();
+        Anomaly {
+            signature: kind
+                .signature
+                .or(Some(kind.property).filter(|own| *own != property)),
+            kind: AnomalyKind::Other,
+            property,
+        }
+    }
+
+    /// The name of the violated property.
     pub fn property(&self) -> String {
         match self {
             Violation::History(finding) => finding.property.clone(),
@@ -234,6 +274,11 @@ impl Outcome {
     /// Whether the run has no violations.
     pub fn is_clean(&self) -> bool {
         self.violations.is_empty()
+    }
+
+    /// The kind of its first violation.
+    pub fn failure_kind(&self) -> Option<FailureKind> {
+        self.violations.first().map(Violation::failure_kind)
     }
 }
 

@@ -3,6 +3,7 @@
 mod containers;
 mod files;
 mod library;
+mod own_checks;
 mod own_faults;
 mod power;
 mod recovery;
@@ -46,6 +47,7 @@ fn main() -> ExitCode {
         Trial::test("faults_that_overlap_at_a_node_are_each_reported", overlapping),
     ];
     trials.extend(library::trials());
+    trials.extend(own_checks::trials());
     trials.extend(own_faults::trials());
     trials.extend(search::trials());
     trials.extend(power::trials());

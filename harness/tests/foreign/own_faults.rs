@@ -354,17 +354,6 @@ fn logs() -> Result<(), Failed> {
         "",
     )?;
     expect(test(folder.path(), &[])?, 1, &["n1.log:1: ERROR main: stuck"])?;
-    let crashes = "[fault.crash]\ndo = \"sh -c 'touch {{ data }}/crashed; kill $(cat {{ data }}/pid)'\"\ncrashes = true";
-    let folder = prepare(
-        "echo $$ > $DATA/pid; [ -e $DATA/crashed ] && echo panicked",
-        "fail_on_log = 'panicked'",
-        crashes,
-    )?;
-    expect(
-        test(folder.path(), &["--nemesis", "crash"])?,
-        0,
-        &["only while a fault allowed", ": panicked"],
-    )?;
     let late = "[fault.log]\ndo = 'touch {{ data }}/now'";
     let folder = prepare(
         "(until [ -e $DATA/now ]; do sleep 0.05; done; echo panicked) &",

@@ -1,17 +1,19 @@
 //! Runs the checker that a `[workload.NAME]` table names. Its finding is stored with the run, so that `perjury check` never
 //! has to run a command from an archive.
 
+use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
 use std::sync::mpsc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use minijinja::context;
 use perjury_checker::words::sanitize;
-use perjury_checker::{Finding, History, Verdict, Witness};
+use perjury_checker::{Event, Finding, History, Verdict, Witness};
 use perjury_inject::host::command::{Commands, Output};
 use perjury_inject::host::guard::Guard;
 use perjury_inject::host::spawn;
 use perjury_runner::exit;
+use perjury_workloads::{Anomaly, AnomalyKind, signature_of};
 
 use super::description::{Description, WorkloadTable, split_command};
 use super::protocol::secrets::Secrets;
@@ -22,6 +24,9 @@ const PROPERTY: &str = "own checker";
 
 const MAX_LINES: usize = 40;
 const MAX_LINE_CHARS: usize = 400;
+
+/// The lengths, in events, of the prefixes of the history that control runs get.
+const CONTROL_LENGTHS: [usize; 3] = [0, 10, 100];
 
 fn table_of<'d>(description: &'d Description, workload: &str) -> Option<&'d WorkloadTable> {
     description.workloads.iter().find(|table| table.name == workload)
@@ -75,6 +80,15 @@ pub fn check(
     Some(finding.with_evidence(history.operations.len() as u64, witness.into_iter().collect()))
 }
 
+/// The kind of violation in a finding of [`check`]. The checker's headline separates one kind from another.
+pub fn anomaly(finding: &Finding) -> Option<Anomaly> {
+    (finding.verdict == Verdict::Invalid).then(|| Anomaly {
+        property: finding.property.clone(),
+        kind: AnomalyKind::OwnCheck,
+        signature: Some(signature_of(&finding.sentence)),
+    })
+}
+
 /// The checker's verdict and at least one line of its output, or why it has none.
 pub(super) fn run(
     description: &Description,
@@ -82,7 +96,8 @@ pub(super) fn run(
     history: &History,
     limit: Duration,
 ) -> Result<(Verdict, Vec<String>), String> {
-    let output = execute(description, table, history, limit)
+    let (began, events) = (Instant::now(), history.clone().into_events());
+    let output = execute(description, table, &events, limit)
         .map_err(|error| format!("The checker could not be run: {error}."))?;
     let secrets = Secrets::of(description, None);
     let lines = |text: &str| -> Vec<String> {
@@ -99,8 +114,21 @@ pub(super) fn run(
     }
     let (verdict, default) = match output.code.and_then(|code| u8::try_from(code).ok()) {
         Some(exit::VALID) => (Verdict::Valid, Some("The checker found no violation.")),
-        // Many interpreters also exit with 1 after an exception, but they print it to standard error.
-        Some(exit::VIOLATION) if !output.stderr.contains("Traceback") => (Verdict::Invalid, None),
+        Some(exit::VIOLATION) if !message.is_empty() => {
+            let control = |length: usize| {
+                let prefix = &events[..length.min(events.len() / 2)];
+                execute(description, table, prefix, limit.saturating_sub(began.elapsed())).ok()
+            };
+            let controls = CONTROL_LENGTHS.into_iter().filter_map(control);
+            if let Some(error) = unexplained_errors(lines(&output.stderr), controls, lines).last() {
+                return Err(format!(
+                    "The checker may have crashed: it exited with code 1 and wrote \"{error}\" to standard error. To report a \
+                     violation, write to standard output only. Its first line there was: {}",
+                    message[0]
+                ));
+            }
+            (Verdict::Invalid, None)
+        }
         Some(exit::UNKNOWN) => (Verdict::Unknown, None),
         Some(_) => {
             message.clear();
@@ -128,10 +156,36 @@ pub(super) fn run(
     Ok((verdict, message))
 }
 
+/// The lines of standard error that the checker does not also write when it succeeds.
+///
+/// Many interpreters exit with 1 after an uncaught exception, like a checker that found a violation, and all of them report it on
+/// standard error. Control runs, which are made only as needed, tell warnings and progress messages from such a report.
+fn unexplained_errors(
+    mut errors: Vec<String>,
+    mut controls: impl Iterator<Item = Output>,
+    lines: impl Fn(&str) -> Vec<String>,
+) -> Vec<String> {
+    while !errors.is_empty()
+        && let Some(control) = controls.next()
+    {
+        if [exit::VALID, exit::UNKNOWN]
+            .map(|code| Some(code.into()))
+            .contains(&control.code)
+        {
+            let routine: BTreeSet<String> = lines(&control.stderr)
+                .iter()
+                .map(|line| signature_of(line))
+                .collect();
+            errors.retain(|line| !routine.contains(&signature_of(line)));
+        }
+    }
+    errors
+}
+
 fn execute(
     description: &Description,
     table: &WorkloadTable,
-    history: &History,
+    events: &[Event],
     limit: Duration,
 ) -> io::Result<Output> {
     let mut guard = Guard::start(None)?;
@@ -139,8 +193,8 @@ fn execute(
     guard.remove(folder.path());
     let path = folder.path().join("history.jsonl");
     let mut file = BufWriter::new(std::fs::File::create(&path)?);
-    for event in history.clone().into_events() {
-        serde_json::to_writer(&mut file, &event)?;
+    for event in events {
+        serde_json::to_writer(&mut file, event)?;
         file.write_all(b"\n")?;
     }
     file.flush()?;
@@ -156,4 +210,31 @@ fn execute(
         on_exit,
     )?;
     output.recv().map_err(io::Error::other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The unexplained lines of standard error, given the exit code and standard error of each control run.
+    fn unexplained(stderr: &str, controls: &[(i32, &str)]) -> Vec<String> {
+        let lines = |text: &str| text.lines().map(str::to_owned).collect::<Vec<_>>();
+        let controls = controls.iter().map(|(code, stderr)| Output {
+            code: Some(*code),
+            stderr: (*stderr).to_owned(),
+            ..Output::default()
+        });
+        unexplained_errors(lines(stderr), controls, lines)
+    }
+
+    #[test]
+    fn only_a_control_run_that_succeeds_explains_standard_error() {
+        let controls = [(1, "no events"), (0, "read 10 events\nchecking k0")];
+        assert!(unexplained("read 900 events\nchecking k1\nchecking k2", &controls).is_empty());
+        assert_eq!(
+            unexplained("TypeError\nread 900 events", &controls),
+            ["TypeError"]
+        );
+        assert_eq!(unexplained("no events", &controls), ["no events"]);
+    }
 }

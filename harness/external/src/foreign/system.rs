@@ -199,9 +199,10 @@ impl Environment for ExternalSystem {
         finished.coverage.add_gaps(inspection.gaps);
         unreadable::add_gaps(&mut finished, &record.workload);
         let own = run_own_checker(&description, &record.workload, &mut finished, context.check_limit);
+        let own_anomaly = own.as_ref().and_then(checker::anomaly);
         Ok(ExecutedTest {
             environment_findings: inspection.findings.into_iter().chain(own).collect(),
-            anomalies: inspection.anomalies,
+            anomalies: inspection.anomalies.into_iter().chain(own_anomaly).collect(),
             system_version,
             ..ExecutedTest::of(finished)
         })

@@ -1,4 +1,4 @@
-//! Shrinks a failing run to a small one that violates the same property.
+//! Shrinks a failing run to a small one with the same kind of failure.
 //!
 //! The parameters of the run are reduced first. The run is then converted to a [`Script`](crate::Script), from which
 //! each message, timer and request can be removed on its own. Finally, the remaining events are moved closer together
@@ -12,7 +12,7 @@ use perjury_nemesis::{ClockFault, Fault};
 use perjury_systems::registry;
 use perjury_systems::replica::ConfigError;
 
-use crate::run::{Outcome, RunFn, RunOptions, Violation, run};
+use crate::run::{FailureKind, Outcome, RunFn, RunOptions, run};
 use crate::script::ScriptedFaultKind;
 use crate::setup::Setup;
 
@@ -141,13 +141,13 @@ pub fn shrink_with(
         ..RunOptions::default()
     };
     let outcome = run(setup, &wanted)?;
-    let Some(violation) = outcome.violations.first() else {
+    let Some(kind) = outcome.failure_kind() else {
         return Ok(None);
     };
     let before = RunSize::of(setup, &outcome);
     let mut shrinker = Shrinker {
         run,
-        property: violation.property(),
+        kind,
         setup: setup.clone(),
         outcome,
         run_options: wanted,
@@ -166,7 +166,7 @@ pub fn shrink_with(
         shrinker.shrink_scripted_repeatedly();
     }
     let Shrinker {
-        property,
+        kind,
         setup,
         outcome,
         runs,
@@ -177,7 +177,7 @@ pub fn shrink_with(
         size: RunSize::of(&setup, &outcome),
         setup,
         outcome,
-        property,
+        property: kind.property,
         before,
         runs,
         events,
@@ -186,7 +186,7 @@ pub fn shrink_with(
 
 struct Shrinker<'a> {
     run: &'a RunFn<'a>,
-    property: String,
+    kind: FailureKind,
     setup: Setup,
     outcome: Outcome,
     run_options: RunOptions,
@@ -263,7 +263,7 @@ impl Shrinker<'_> {
         self.events >= self.until || (self.stop)()
     }
 
-    /// Takes the candidate if it breaks the same property.
+    /// Takes the candidate if it has the same kind of failure.
     fn try_candidate(&mut self, candidate: Setup) -> bool {
         if candidate == self.setup || self.is_spent() {
             return false;
@@ -278,7 +278,7 @@ impl Shrinker<'_> {
         };
         // What a run costs besides its events: it is set up, and judged.
         self.events += outcome.events + 100;
-        let breaks = outcome.violations.first().map(Violation::property).as_ref() == Some(&self.property);
+        let breaks = outcome.failure_kind().as_ref() == Some(&self.kind);
         if breaks {
             self.setup = candidate;
             self.outcome = outcome;
@@ -287,7 +287,7 @@ impl Shrinker<'_> {
         breaks
     }
 
-    /// Takes the candidate if it breaks the same property, with this noise or another.
+    /// Takes the candidate if it has the same kind of failure, with this noise or another.
     fn accept(&mut self, candidate: Setup) -> bool {
         self.accept_with(candidate, self.effort.noises)
     }

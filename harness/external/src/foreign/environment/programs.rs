@@ -10,7 +10,7 @@ use minijinja::Value;
 use perjury_nemesis::Node;
 
 use super::LoopEvent;
-use super::inspection::{ASSERTIONS_VARIABLE, Evidence};
+use super::inspection::Evidence;
 use super::logs::Log;
 use super::responses::Kills;
 use crate::foreign::description::{Description, protect, split_command};
@@ -82,7 +82,7 @@ impl Programs {
                 process: process.clone(),
                 context,
                 command: split_command(&line)?,
-                evidence: Evidence::new(group.assertions.then_some(&process.data)),
+                evidence: Evidence::new(group, &process.data),
                 may_exit: 0,
                 is_damaged: false,
                 exit: None,
@@ -159,7 +159,7 @@ impl Programs {
 
     /// Whether it runs or is paused.
     pub fn is_running(&self, place: usize) -> bool {
-        self.all[place].supervisor.is_some()
+        self.all[place].is_running()
     }
 
     /// Whether a fault allows any running program to exit by itself.
@@ -200,16 +200,13 @@ impl Programs {
         self.kills.finish(place);
         let disk = self.disks.then_some(&*program.process.data);
         let steady_clock = (!self.clocks).then(|| keeper::STEADY_CLOCK.to_owned());
-        let assertions = program.evidence.next_assertions().map_err(cannot)?;
-        let variable = assertions.map(|path| {
-            [
-                "env".to_owned(),
-                format!("{ASSERTIONS_VARIABLE}={}", path.display()),
-            ]
-        });
+        let variables = program
+            .evidence
+            .prepare_start(program.log.length())
+            .map_err(cannot)?;
         let words: Vec<String> = steady_clock
             .into_iter()
-            .chain(variable.into_iter().flatten())
+            .chain(variables)
             .chain(program.command.clone())
             .collect();
         let (happened, start) = (happened.clone(), program.starts + 1);
@@ -341,6 +338,11 @@ impl Programs {
 }
 
 impl Program {
+    /// Whether it runs or is paused.
+    pub fn is_running(&self) -> bool {
+        self.supervisor.is_some()
+    }
+
     /// The command line, for display.
     pub fn command_line(&self) -> String {
         self.command

@@ -1,0 +1,97 @@
+//! Log patterns, assertions and own checkers: what their verdicts need as evidence, and the kinds of their violations.
+
+use libtest_mimic::{Failed, Trial};
+use serde_json::{Value as Json, json};
+
+use super::{described, expect, perjury, write};
+
+pub fn trials() -> Vec<Trial> {
+    vec![
+        Trial::test(
+            "own checks: a crash does not excuse a panic at the restart",
+            restart,
+        ),
+        Trial::test(
+            "own checks: an excused assertion may hide later failures",
+            hidden_assertion,
+        ),
+        Trial::test(
+            "own checks: a checker that crashes gives no verdict",
+            crashing_checker,
+        ),
+    ]
+}
+
+/// Runs the test store on one node, after the shell commands `before`, and returns the verdict. A plan injects `[fault.point]`
+/// if the tables define it.
+fn run(before: &str, node: &str, tables: &str, exit_code: i32) -> Result<Json, Failed> {
+    let folder = tempfile::tempdir()?;
+    std::fs::write(folder.path().join("wrap.sh"), format!("{before}\nexec \"$@\""))?;
+    let file = described("none")?
+        .replace("start  = \"", "start  = \"sh wrap.sh ")
+        .replace("[node]", &format!("[node]\nfailover = \"never\"\n{node}"));
+    write(folder.path(), &format!("{file}\n{tables}"))?;
+    let fault =
+        json!({"kind": "external", "target": {"nodes": ["n1"]}, "action": {"defined": {"name": "point"}}});
+    let plan =
+        json!({"steps": [{"at_ms": 500, "id": 1, "inject": fault}, {"at_ms": 700, "id": 1, "heal": true}]});
+    std::fs::write(folder.path().join("plan.json"), plan.to_string())?;
+    let mut arguments: Vec<&str> =
+        "test --system ./mykv.toml --workload register --nodes 1 --rate 100 --seed 7 -t 1500ms"
+            .split(' ')
+            .collect();
+    if tables.contains("[fault.point]") {
+        arguments.extend(["--plan", "plan.json"]);
+    }
+    expect(perjury(folder.path(), &arguments)?, exit_code, &[])?;
+    let verdict = std::fs::read(folder.path().join("results/runs/latest/verdict.json"))?;
+    Ok(serde_json::from_slice(&verdict)?)
+}
+
+fn verdict_of<'v>(verdict: &'v Json, property: &str) -> Option<&'v str> {
+    let mut findings = verdict["findings"].as_array()?.iter();
+    findings.find(|finding| finding["property"] == property)?["verdict"].as_str()
+}
+
+fn restart() -> Result<(), Failed> {
+    // The shell stays the node's program, so that it can panic on SIGTERM.
+    let before = "[ -e crashed ] && echo 'panicked in recovery'
+        trap 'touch crashed; echo panicked at the failpoint; exit 1' TERM
+        echo $$ > pid; \"$@\" & wait";
+    let fault = "[fault.point]\ndo = \"sh -c 'kill $(cat pid)'\"\ncrashes = true";
+    let verdict = run(before, "fail_on_log = 'panicked'", fault, 1)?;
+    let anomaly = json!({"property": "logs", "kind": "log-match", "signature": "panicked in recovery"});
+    assert_eq!(verdict["anomalies"], json!([anomaly]));
+    Ok(())
+}
+
+fn hidden_assertion() -> Result<(), Failed> {
+    let before = r#"echo 'echo "{\"antithesis_assert\": {\"assert_type\": \"always\", \"message\": \"m\", \"condition\": $1, \"hit\": true, \"must_hit\": true}}" >> '"$ANTITHESIS_SDK_LOCAL_OUTPUT" > assert.sh; sh assert.sh true"#;
+    let fault = "[fault.point]\ndo = 'sh assert.sh false'\ncrashes = true";
+    let verdict = run(before, "assertions = true\nfail_on_log = 'panicked'", fault, 2)?;
+    assert_eq!(verdict_of(&verdict, "assertions"), Some("unknown"));
+    // The node has also logged nothing.
+    assert_eq!(verdict_of(&verdict, "logs"), Some("unknown"));
+    Ok(())
+}
+
+fn crashing_checker() -> Result<(), Failed> {
+    let check = |on_writes: &str, exit_code| {
+        let script = format!(
+            "echo \"read $(wc -l < $1) events\" >&2; [ $(wc -l < $1) -lt 30 ] || {{ {on_writes}; exit 1; }}"
+        );
+        let before = format!("echo '{script}' > check.sh");
+        run(
+            &before,
+            "",
+            "[workload.register]\ncheck = 'sh check.sh'",
+            exit_code,
+        )
+    };
+    let crashed = check("echo checking; echo \"TypeError: no such field\" >&2", 2)?;
+    assert_eq!(verdict_of(&crashed, "own checker"), Some("unknown"));
+    let violated = check("echo row 17 is lost", 1)?;
+    let anomaly = json!({"property": "own checker", "kind": "own-check", "signature": "row is lost"});
+    assert_eq!(violated["anomalies"], json!([anomaly]));
+    Ok(())
+}
