@@ -202,6 +202,8 @@ fn record(case: &Case, options: &Options) -> TestRecord {
         mutant: None,
         settings: Default::default(),
         expected: None,
+        expected_by: None,
+        spec: None,
         isolation: None,
         waits: Vec::new(),
         overload: None,

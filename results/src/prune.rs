@@ -22,7 +22,7 @@ pub struct PrunePolicy {
     pub keep_failures: bool,
 }
 
-/// A run that was deleted, or would be.
+/// A run or an abandoned scratch folder that was deleted, or would be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrunedRun {
     /// Its folder.
@@ -32,7 +32,8 @@ pub struct PrunedRun {
 }
 
 impl RunStore {
-    /// Lists the runs that pruning would delete, newest first. The list is empty unless `keep` or `older_than` is set.
+    /// Lists the runs that pruning would delete, newest first, and then the scratch folders of searches that were killed. The
+    /// list is empty unless `keep` or `older_than` is set.
     ///
     /// # Errors
     /// If the store cannot be read.
@@ -60,6 +61,12 @@ impl RunStore {
                 });
             }
         }
+        for dir in self.abandoned_scratch()? {
+            doomed.push(PrunedRun {
+                bytes: size(&dir)?,
+                folder: RunFolder::at(dir),
+            });
+        }
         Ok(doomed)
     }
 
@@ -77,7 +84,7 @@ impl RunStore {
             };
             fs::remove_dir_all(dir).map_err(StoreError::io(dir, "remove it"))?;
             drop(lock);
-            if let Some(test) = dir.parent() {
+            if let Some(test) = dir.parent().filter(|parent| *parent != self.root()) {
                 // Only an empty folder can be removed so; one with other runs stays.
                 let _ = fs::remove_dir(test);
             }

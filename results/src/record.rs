@@ -67,6 +67,9 @@ pub struct TestRecord {
     /// The isolation level that `--isolation` or `--expect` asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolation: Option<String>,
+    /// The option, environment variable or file that asked for another guarantee than the system's: `PERJURY_EXPECT`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_by: Option<String>,
     /// The system file, for an external system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<DescriptionRecord>,
@@ -91,8 +94,11 @@ pub struct TestRecord {
     pub machine: MachineRecord,
     /// The start time.
     pub started_at: Timestamp,
-    /// A shell command that repeats the test.
+    /// A shell command that repeats the test. It is only for people to read.
     pub command: String,
+    /// The engine's `TestSpec` from which the test was planned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spec: Option<serde_json::Value>,
 }
 
 /// A snapshot of an external system's system file at the time of the test.
@@ -183,6 +189,28 @@ impl TestRecord {
 
     /// The guarantee under test and its source, for messages; `None` if it is a bundled system's own guarantee.
     pub fn claim(&self) -> Option<String> {
+        let requested = |default: &str| {
+            format!(
+                "requested {}",
+                match self.expected_by.as_deref() {
+                    Some(file) if file.ends_with(".toml") => format!("in {file}"),
+                    Some(option) => format!("with {option}"),
+                    None => default.to_owned(),
+                }
+            )
+        };
+        if self.expected_by.is_some()
+            && self.expected.is_none()
+            && self.isolation.is_none()
+            && let Some(property) = self.description.as_ref().and_then(|file| file.properties.first())
+        {
+            return Some(format!(
+                "the {} checks pass, including {} ({})",
+                self.workload,
+                property.name(),
+                requested("")
+            ));
+        }
         if self.workload == "bank" {
             return self
                 .description
@@ -194,7 +222,10 @@ impl TestRecord {
                 (None, Some(description)) => {
                     format!("transactions satisfy {level} (declared in {})", description.file)
                 }
-                _ => format!("transactions satisfy {level} (requested on the command line)"),
+                _ => format!(
+                    "transactions satisfy {level} ({})",
+                    requested("on the command line")
+                ),
             });
         }
         if self.judges_isolation() {
@@ -205,7 +236,7 @@ impl TestRecord {
             });
         }
         let (promise, who) = match (self.expected, &self.description) {
-            (Some(promise), _) => (promise, "requested with --expect".to_owned()),
+            (Some(promise), _) => (promise, requested("with --expect")),
             (None, Some(file)) if file.promise.is_some() || file.isolation.is_some() => {
                 (self.external_promise()?, format!("declared in {}", file.file))
             }

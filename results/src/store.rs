@@ -257,7 +257,7 @@ fn safe_name(name: &str) -> String {
 }
 
 /// The folders in a folder, links not followed; none if it does not exist.
-fn list_subfolders(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
+pub(crate) fn list_subfolders(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let entries = match fs::read_dir(dir).map_err(StoreError::io(dir, "list it")) {
         Ok(entries) => entries,
         Err(error) if error.is_not_found() => return Ok(Vec::new()),

@@ -69,7 +69,7 @@ pub fn promise_of(environment: &dyn Environment, record: &TestRecord) -> Promise
 }
 
 /// The run's workload, set up to check that guarantee.
-fn workload_of(environment: &dyn Environment, record: &TestRecord) -> Result<Box<dyn Workload>> {
+pub(crate) fn workload_of(environment: &dyn Environment, record: &TestRecord) -> Result<Box<dyn Workload>> {
     let options = perjury_workloads::Options {
         keys: Some(record.keys).filter(|keys| *keys > 0),
         values: record

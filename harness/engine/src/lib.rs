@@ -37,4 +37,4 @@ pub use guarantee::Guarantee;
 pub use plan::plan;
 pub use profile::Profile;
 pub use run::{RunOptions, StoredRun, execute, run, store_history};
-pub use spec::{Bundled, Concurrency, MAX_NODES, Target, TestSpec};
+pub use spec::{Bundled, Concurrency, MAX_NODES, Rerun, Target, TestSpec};

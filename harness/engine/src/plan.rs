@@ -1,7 +1,6 @@
 //! Turns a spec into a test record, which has everything needed to run and replay the test.
 
 use std::collections::BTreeSet;
-use std::fmt::{Display, Write};
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,10 +10,9 @@ use perjury_results::TestRecord;
 use crate::environment::{Environment, UnsupportedFaults};
 use crate::error::{Error, Result};
 use crate::expect::Expectation;
-use crate::record;
-use crate::repeat::{duration_arg, program_invocation, shell_quote};
 use crate::spec::{Target, TestSpec};
 use crate::timing::{self, Timing};
+use crate::{checks, record};
 
 /// Plans the test that a spec asks for.
 ///
@@ -74,7 +72,7 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
     record.concurrency = spec.concurrency.total(nodes);
     record.time_limit_ms = time_limit_ms;
     (record.plan, record.waits) = (paced.plan, paced.waits);
-    record.command = spec.rerun.clone().unwrap_or_else(|| rerun_command(spec, &record));
+    resolve(spec, &record).store_in(&mut record);
     Ok(record)
 }
 
@@ -131,73 +129,35 @@ fn read_plan(file: &Path, nodes: u16) -> Result<Plan> {
     Plan::parse(&plan, nodes).map_err(|error| usage(error.to_string()))
 }
 
-/// The shell command that runs the test again.
-fn rerun_command(spec: &TestSpec, record: &TestRecord) -> String {
-    let mut line = program_invocation("test");
-    let mut add = |name: &str, value: Option<&dyn Display>| {
-        if let Some(value) = value {
-            // Writing to a string does not fail.
-            let _ = write!(line, " --{name} {}", shell_quote(&value.to_string()));
-        }
-    };
-    fn given<T: Display>(value: &Option<T>) -> Option<&dyn Display> {
-        value.as_ref().map(|value| value as _)
-    }
-    let (option, bundled, network) = match &spec.target {
-        Target::Bundled(bundled) => ("system", Some(bundled), None),
-        Target::External { network, .. } => ("system", None, *network),
-        Target::Maelstrom { .. } => ("maelstrom", None, None),
-    };
-    add(option, Some(&spec.target.name()));
-    add("workload", Some(&record.workload));
-    add("nemesis", Some(&spec.nemesis));
-    for (node, strategy) in bundled.iter().flat_map(|bundled| &bundled.traitors) {
-        let strategy = strategy.as_ref().map(|name| format!("={name}"));
-        add(
-            "traitor",
-            Some(&format!("{node}{}", strategy.unwrap_or_default())),
-        );
-    }
-    add("nodes", Some(&record.nodes));
-    add("concurrency", Some(&spec.concurrency));
-    add("rate", Some(&spec.rate));
-    add("keys", given(&spec.keys));
-    add("values", given(&spec.values));
-    add("txn-length", given(&spec.txn_length));
-    add("reads", given(&spec.reads.map(|percent| format!("{percent}%"))));
+/// The spec with the defaults that planning chose, which could be different on another day or in another version.
+fn resolve(spec: &TestSpec, record: &TestRecord) -> TestSpec {
     // For an external system, a time limit changes the plan.
     let default_limit = record.description.is_none().then_some(timing::DEFAULT_TIME_LIMIT);
-    add(
-        "time-limit",
-        given(&spec.time_limit.or(default_limit).map(duration_arg)),
-    );
-    add("request-timeout", Some(&duration_arg(spec.request_timeout)));
-    add(
-        "recovery-limit",
-        Some(&duration_arg(Duration::from_millis(record.recovery_limit_ms))),
-    );
-    add("interval", given(&spec.interval.map(duration_arg)));
-    let class = spec.fault_target.map(|class| class.to_string());
-    let target: Vec<&str> = spec.fault_role.iter().chain(&class).map(String::as_str).collect();
-    add("target", given(&(!target.is_empty()).then(|| target.join(":"))));
-    add(
-        "env",
-        given(&bundled.filter(|bundled| bundled.simulated).map(|_| "sim")),
-    );
-    add("network", given(&network));
-    add("mutant", bundled.and_then(|bundled| given(&bundled.mutant)));
-    for (name, value) in &spec.settings {
-        add("set", Some(&format!("{name}={value}")));
+    TestSpec {
+        workload: Some(record.workload.clone()),
+        nodes: Some(record.nodes),
+        time_limit: spec.time_limit.or(default_limit),
+        recovery_limit: Some(Duration::from_millis(record.recovery_limit_ms)),
+        ..spec.clone()
     }
-    add("plan", given(&spec.plan.as_ref().map(|path| path.display())));
-    add("expect", given(&spec.expect));
-    add("isolation", given(&spec.isolation));
-    add("seed", Some(&spec.seed));
-    if spec.stop_on_violation {
-        line.push_str(" --stop-on-violation");
+}
+
+/// A warning if the test asks to stop at the first violation, but its history can be checked only at the end.
+pub(crate) fn stop_warning(environment: &dyn Environment, record: &TestRecord) -> Option<String> {
+    if !record.stop_on_violation {
+        return None;
     }
-    if bundled.is_some_and(|bundled| bundled.exceeds_tolerance) {
-        line.push_str(" --unsafe");
-    }
-    line
+    // The simulator follows a run with the system's own guarantee.
+    let is_overridden = record.environment == "sim"
+        && record
+            .expected
+            .is_some_and(|expected| expected != environment.promise(record));
+    let workload = checks::workload_of(environment, record).ok()?;
+    (is_overridden || workload.online_checker().is_none()).then(|| {
+        format!(
+            "warning: --stop-on-violation cannot end this test early: with this guarantee, the workload {} is checked only \
+             after the run",
+            record.workload
+        )
+    })
 }

@@ -54,6 +54,7 @@ pub fn of_spec(spec: &TestSpec) -> Result<TestRecord> {
         request_timeout_ms: spec.request_timeout.as_millis() as u64,
         recovery_limit_ms: timing::recovery_limit_ms(spec, 0),
         stop_on_violation: spec.stop_on_violation,
+        expected_by: spec.expected_by.clone(),
         ..begin(spec.seed)
     })
 }
@@ -102,7 +103,9 @@ pub fn runner_options(record: &TestRecord) -> Options {
 /// What the run is checked against, if the user or the system file named a guarantee.
 pub fn describe_claim(record: &TestRecord) -> Option<String> {
     let declared = record.description.as_ref().and_then(|file| file.promise);
-    let is_named = record.expected.or(declared).is_some() || record.isolation_level().is_some();
+    let is_named = record.expected.or(declared).is_some()
+        || record.isolation_level().is_some()
+        || record.expected_by.is_some();
     record
         .claim()
         .filter(|_| is_named)

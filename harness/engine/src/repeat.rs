@@ -1,4 +1,4 @@
-//! Generates seeds, and builds the command line that repeats a run.
+//! Generates seeds, and formats the parts of a command line that repeats a run.
 
 use std::hash::{BuildHasher, Hasher};
 
@@ -37,9 +37,78 @@ pub fn duration_arg(duration: std::time::Duration) -> String {
     humantime::format_duration(duration).to_string().replace(' ', "")
 }
 
+/// Splits the value of `--set NAME=VALUE` into settings.
+///
+/// A comma begins another setting if `NAME=` follows it, unless the value so far contains an `=` other than at its end,
+/// where Base64 has them. `\,` is always a comma.
+pub fn split_setting(name: &str, value: &str) -> Vec<(String, String)> {
+    let is_name = |name: &str| {
+        !name.is_empty()
+            && name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+    };
+    let mut pieces = value.split(',');
+    let mut current = (name.to_owned(), pieces.next().unwrap_or_default().to_owned());
+    let mut settings = Vec::new();
+    for piece in pieces {
+        let is_escaped = current.1.ends_with('\\');
+        let is_list = current.1.trim_end_matches('=').contains('=');
+        match piece.split_once('=') {
+            Some((name, value)) if is_name(name) && !is_escaped && !is_list => {
+                settings.push(std::mem::replace(
+                    &mut current,
+                    (name.to_owned(), value.to_owned()),
+                ));
+            }
+            _ => {
+                current.1.truncate(current.1.len() - usize::from(is_escaped));
+                current.1.extend([",", piece]);
+            }
+        }
+    }
+    settings.push(current);
+    settings
+}
+
+/// The option that [`split_setting`] reads as exactly this setting: `--set a=1`.
+pub fn setting_arg(name: &str, value: &str) -> String {
+    let value = match split_setting(name, value).as_slice() {
+        [(_, read)] if read == value => value.to_owned(),
+        _ => value.replace(',', r"\,"),
+    };
+    format!("--set {}", shell_quote(&format!("{name}={value}")))
+}
+
 #[cfg(test)]
 mod tests {
-    use super::shell_quote;
+    use super::*;
+
+    #[test]
+    fn a_comma_separates_settings_only_where_a_value_cannot_be_meant() {
+        for (given, expected) in [
+            ("1,b=2,c=", "a:1 b:2 c:"),
+            ("x=1,y=2", "a:x=1,y=2"),
+            ("1,b=x=1,y=2", "a:1 b:x=1,y=2"),
+            ("YQ==,b=2", "a:YQ== b:2"),
+            ("n1,n2,b=2", "a:n1,n2 b:2"),
+            ("n1,http://n2/?b=2", "a:n1,http://n2/?b=2"),
+            (r"fast\,b=2", "a:fast,b=2"),
+        ] {
+            let settings = split_setting("a", given).into_iter();
+            let found: Vec<_> = settings.map(|(name, value)| format!("{name}:{value}")).collect();
+            assert_eq!(found.join(" "), expected);
+        }
+    }
+
+    #[test]
+    fn a_printed_setting_is_read_back_unchanged() {
+        for value in ["", "x=1,y=2", "fast,b=2", r"x\,y", r"x\", ",", "it's"] {
+            let words = shlex::split(&setting_arg("a", value)).expect("shell words");
+            let (name, printed) = words[1].split_once('=').expect("a setting");
+            assert_eq!(split_setting(name, printed), [("a".to_owned(), value.to_owned())]);
+        }
+    }
 
     #[test]
     fn a_word_survives_the_shell() {

@@ -14,7 +14,7 @@ use crate::events::{Event, Events};
 use crate::executed::ExecutedTest;
 use crate::notices::NoticeWriter;
 use crate::overload::{self, LoadMonitor};
-use crate::plan::{never_planned, plan};
+use crate::plan::{never_planned, plan, stop_warning};
 use crate::spec::TestSpec;
 use crate::{checks, full_disk, verdict};
 
@@ -62,6 +62,9 @@ pub fn execute(
     let mut record = environment.redact(planned);
     let mut writer = RunStore::at(&options.store).create(&record)?;
     events.send(Event::Started(&record, environment.introduce(&record).as_deref()));
+    if let Some(warning) = stop_warning(environment, planned) {
+        events.note(warning);
+    }
     let began = Instant::now();
     let never = never_planned(planned);
     if !never.is_empty() {

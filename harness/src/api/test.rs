@@ -8,7 +8,7 @@ use std::time::Duration;
 use perjury_checker::words::sanitize_lines;
 use perjury_engine::cargo_test;
 use perjury_engine::repeat::shell_quote;
-use perjury_engine::{Environment, Event, Events, RunOptions, Target, TestSpec};
+use perjury_engine::{Environment, Event, Events, Rerun, RunOptions, Target, TestSpec};
 use perjury_external::foreign::ExternalSystem;
 use perjury_external::foreign::driver::EmbeddedDriver;
 use perjury_external::maelstrom::MaelstromNodes;
@@ -205,7 +205,8 @@ impl Test {
             .map(|name| name.parse())
             .transpose()
             .map_err(|problem: String| Error::usage(problem))?;
-        spec.rerun = Some(format!(
+        spec.expected_by = spec.expect.map(|_| "Test::expect".to_owned());
+        spec.rerun = Rerun::Program(format!(
             "PERJURY_SEED={} {}",
             spec.seed,
             cargo_test::test_command()

@@ -83,6 +83,9 @@ pub struct TestArgs {
     /// system declares, or strict-serializable.
     #[arg(long, env = "PERJURY_ISOLATION", value_name = "LEVEL")]
     pub isolation: Option<IsolationLevel>,
+    /// Where `expect` or `isolation` came from.
+    #[arg(skip)]
+    pub expected_by: Option<String>,
     /// Faults to inject, comma-separated. See `perjury list nemeses`.
     #[arg(
         long,
@@ -123,8 +126,9 @@ pub struct TestArgs {
     /// this time after all faults are healed. Default: 20s; for an external cluster 60s, or what its `failover` requires.
     #[arg(long, env = "PERJURY_RECOVERY_LIMIT", value_parser = duration)]
     pub recovery_limit: Option<Duration>,
-    /// Stop at the first linearizability violation. The history is checked as it grows. Healing, final reads and the check of
-    /// the whole history still follow.
+    /// Stop at the first linearizability violation. The history is checked as it grows, as are transactions; with other
+    /// guarantees, a warning says that the test cannot stop early. Healing, final reads and the check of the whole history
+    /// still follow.
     #[arg(long, env = "PERJURY_STOP_ON_VIOLATION")]
     pub stop_on_violation: bool,
     /// Mean time between the starts of faults. Default: short enough for every kind of fault to occur; an external cluster also
@@ -150,8 +154,9 @@ pub struct TestArgs {
     /// Enable a mutant (a deliberate bug). Also applies the settings that expose it. See `perjury list mutants`.
     #[arg(long, env = "PERJURY_MUTANT")]
     pub mutant: Option<String>,
-    /// Change a system setting. Can be repeated. See `perjury list settings`.
-    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
+    /// Change a system setting. Can be repeated. See `perjury list settings`. `a=1,b=2` is two settings, but `a=x=1,y=2` is
+    /// one; `\,` is always a comma.
+    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_parser = setting)]
     pub settings: Vec<(String, String)>,
     /// Shorthands for the settings of Quorum NWR.
     #[command(flatten)]
@@ -245,7 +250,7 @@ pub struct DrawArgs {
     #[arg(long, env = "PERJURY_MUTANT")]
     pub mutant: Option<String>,
     /// Fix a system setting. Can be repeated. Other settings are chosen at random for each run.
-    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
+    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_parser = setting)]
     pub settings: Vec<(String, String)>,
     /// Message delivery order. One of timed (by latency), random, or pct (by priorities of causal chains; pct:5 makes five
     /// priority changes).
@@ -265,7 +270,8 @@ pub struct HuntArgs {
     /// Maximum number of runs. Default: 1000 in simulation, unless --for is given.
     #[arg(long, env = "PERJURY_RUNS", value_parser = clap::value_parser!(u64).range(1..))]
     pub runs: Option<u64>,
-    /// Maximum duration. Default for an external system: 15m, unless --runs is given.
+    /// Maximum duration. Default for an external system: 15m, unless --runs is given. Its last runs are shortened, and still
+    /// recover and are checked.
     #[arg(long = "for", env = "PERJURY_FOR", value_parser = duration)]
     pub limit: Option<Duration>,
     /// How long clients and faults run in each test of an external system. Default: 30s, or longer for long faults.

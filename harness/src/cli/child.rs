@@ -1,120 +1,120 @@
-//! Runs `perjury test` as a child process, so that several clusters can run at once without sharing anything.
+//! Runs tests in child processes, so that several clusters can run at once without sharing anything.
+//!
+//! A child reads a [`Job`] from standard input, where other users cannot see its credentials, and prints a [`Reply`].
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
-use std::fmt;
-use std::io::{BufRead, Read};
+use std::io::{BufRead, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use perjury_engine::{Event, Events, RunOptions, TestSpec};
 use perjury_inject::host::spawn;
-use perjury_results::{Evidence, RunFolder, RunStore, TestRecord, VerdictRecord};
-use serde::Deserialize;
-use tempfile::TempDir;
+use perjury_results::{Evidence, RunFolder, RunStore, Scratch, TestRecord, VerdictRecord};
+use perjury_runner::exit;
+use serde::{Deserialize, Serialize};
 
-use super::{CommandError, repeat};
+use super::interrupt::InterruptGuard;
+use super::{CommandError, Outcome, ci, environments, stdout};
 
-/// The options of a `perjury test` command, each with its value if it takes one.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TestCommand(Vec<(String, Option<String>)>);
+/// The first argument of a child. The second is its store.
+pub const ROLE: &str = "child-test";
 
-impl TestCommand {
-    /// Parses the command that a run printed. Returns `None` if it is not `perjury test`.
-    pub fn parse(line: &str) -> Option<Self> {
-        let mut programs = ["perjury test ", "cargo run -- test "].into_iter();
-        let words = shlex::split(programs.find_map(|program| line.strip_prefix(program))?)?;
-        let mut words = words.into_iter().peekable();
-        let mut options = Vec::new();
-        while let Some(word) = words.next() {
-            let name = word.strip_prefix("--")?.to_owned();
-            options.push((name, words.next_if(|next| !next.starts_with("--"))));
-        }
-        Some(TestCommand(options))
-    }
-
-    /// The value of an option.
-    pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(known, _)| known == name)?.1.as_deref()
-    }
-
-    /// Sets an option, in place of any earlier value.
-    pub fn set(&mut self, name: &str, value: impl fmt::Display) {
-        self.remove(name);
-        self.0.push((name.to_owned(), Some(value.to_string())));
-    }
-
-    /// Removes an option.
-    pub fn remove(&mut self, name: &str) {
-        self.0.retain(|(known, _)| known != name);
-    }
-
-    /// Adds settings, which override earlier ones of the same name.
-    pub fn add_settings(&mut self, settings: &[(String, String)]) {
-        let option = |(name, value): &(String, String)| ("set".to_owned(), Some(format!("{name}={value}")));
-        self.0.extend(settings.iter().map(option));
-    }
-
-    fn to_process(&self, store: &Path) -> std::io::Result<Command> {
-        let mut command = spawn::this_program(None)?;
-        command
-            .args(["test", "--json", "--runs", "1", "--store"])
-            .arg(store);
-        for (name, value) in &self.0 {
-            command
-                .arg(format!("--{name}"))
-                .args(value.as_deref().map(OsStr::new));
-        }
-        Ok(command)
-    }
+/// What a child is to do.
+#[derive(Serialize, Deserialize)]
+struct Job {
+    spec: TestSpec,
+    check_limit: Duration,
 }
 
-impl fmt::Display for TestCommand {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&repeat::program_invocation("test"))?;
-        for (name, value) in &self.0 {
-            write!(f, " --{name}")?;
-            if let Some(value) = value {
-                write!(f, " {}", repeat::shell_quote(value))?;
-            }
-        }
-        Ok(())
-    }
+/// A child's result: a run, or a variant of [`CommandError`].
+#[derive(Serialize, Deserialize)]
+enum Reply {
+    Stored(Box<ChildRun>),
+    Unstored { code: u8, problem: String },
+    Usage(String),
+    Harness(String),
 }
 
-/// The output of `perjury test --json`.
-#[derive(Deserialize)]
+/// A run that a child has stored.
+#[derive(Serialize, Deserialize)]
 pub struct ChildRun {
+    /// Relative to the store, whose path need not be UTF-8.
     folder: PathBuf,
     pub test: TestRecord,
     pub verdict: VerdictRecord,
 }
 
+/// The main function of a child.
+pub fn main(store: PathBuf) -> Outcome {
+    let reply = match run_job(store) {
+        Ok(run) => Reply::Stored(Box::new(run)),
+        Err(CommandError::Unkept { code, problem }) => Reply::Unstored { code, problem },
+        Err(CommandError::Usage(problem)) => Reply::Usage(problem),
+        Err(error) => Reply::Harness(error.to_string()),
+    };
+    let json = serde_json::to_string(&reply).map_err(CommandError::harness)?;
+    writeln!(stdout::lock(), "{json}")?;
+    Ok(exit::VALID)
+}
+
+fn run_job(store: PathBuf) -> Result<ChildRun, CommandError> {
+    let Job { spec, check_limit } =
+        serde_json::from_reader(std::io::stdin().lock()).map_err(CommandError::harness)?;
+    // The guard outlives the cluster, so that an interrupt does not end the check of its history.
+    let guard = Mutex::new(None);
+    let events = Events::new(move |event| {
+        if let Event::Running(interrupter) = event {
+            let interrupter = interrupter.clone();
+            *guard.lock().unwrap_or_else(PoisonError::into_inner) =
+                InterruptGuard::new(move || interrupter.interrupt()).ok();
+        }
+    });
+    let options = RunOptions {
+        store,
+        check_limit,
+        events,
+    };
+    let run = perjury_engine::run(&mut *environments::of_target(&spec.target), &spec, &options)?;
+    ci::publish_run(&run.evidence);
+    let folder = run
+        .folder
+        .path()
+        .strip_prefix(&options.store)
+        .map_err(CommandError::harness)?;
+    Ok(ChildRun {
+        folder: folder.to_owned(),
+        test: run.evidence.test,
+        verdict: run
+            .evidence
+            .verdict
+            .ok_or_else(|| CommandError::harness("the run has no verdict"))?,
+    })
+}
+
 /// A run that is deleted when it is dropped, unless it was kept.
 pub struct ScratchRun {
     pub run: ChildRun,
-    _store: TempDir,
+    store: Scratch,
 }
 
 impl ScratchRun {
+    fn folder(&self) -> RunFolder {
+        RunFolder::at(self.store.path().join(&self.run.folder))
+    }
+
     /// Reads the run's history, faults and logs.
     pub fn evidence(&self) -> Result<Evidence, CommandError> {
-        Ok(RunFolder::at(&self.run.folder).read_evidence()?)
+        Ok(self.folder().read_evidence()?)
     }
 
     /// Moves the run into a store.
     pub fn keep(self, store: &Path) -> Result<RunFolder, CommandError> {
-        Ok(RunStore::at(store).adopt(&RunFolder::at(&self.run.folder))?)
+        Ok(RunStore::at(store).adopt(&self.folder())?)
     }
-}
-
-/// A hidden temporary folder in the store, from which a run can be moved without copying it.
-pub fn scratch_folder(store: &Path) -> Result<TempDir, CommandError> {
-    std::fs::create_dir_all(store)
-        .and_then(|()| tempfile::Builder::new().prefix(".scratch-").tempdir_in(store))
-        .map_err(|error| CommandError::Harness(format!("{}: {error}", store.display())))
 }
 
 /// How many clusters run at once by default: a cluster mostly waits, but its start and its check do not.
@@ -124,8 +124,11 @@ pub fn default_jobs() -> u16 {
 }
 
 /// The tests in progress, by process id.
-#[derive(Clone, Default)]
-pub struct Children(Arc<Mutex<Running>>);
+#[derive(Clone)]
+pub struct Children {
+    running: Arc<Mutex<Running>>,
+    check_limit: Duration,
+}
 
 #[derive(Default)]
 struct Running {
@@ -134,6 +137,14 @@ struct Running {
 }
 
 impl Children {
+    /// No children yet. Each may check its history for `check_limit`.
+    pub fn new(check_limit: Duration) -> Self {
+        Children {
+            running: Arc::default(),
+            check_limit,
+        }
+    }
+
     /// Has every test heal its faults, stop, and check its history so far. No further test starts.
     pub fn interrupt(&self) {
         let mut running = self.lock();
@@ -153,28 +164,30 @@ impl Children {
     }
 
     /// Runs a test, which stores its run in `store`.
-    pub fn run(&self, test: &TestCommand, store: &Path) -> Result<ChildRun, CommandError> {
-        self.wait_for(test.to_process(store)?)
+    ///
+    /// # Errors
+    /// The error that the same test would have had in this process. [`CommandError::Unkept`] still has its exit code.
+    pub fn run(&self, spec: &TestSpec, store: &Path) -> Result<ChildRun, CommandError> {
+        self.wait_for(command(store)?, spec)
     }
 
-    /// Runs a test whose run is not kept, and not reported to the CI job.
-    pub fn try_run(&self, test: &TestCommand, store: &Path) -> Result<ScratchRun, CommandError> {
-        let scratch = scratch_folder(store)?;
-        let mut command = test.to_process(scratch.path())?;
+    /// Like [`Self::run`], but the run is not kept, and not reported to the CI job.
+    pub fn try_run(&self, spec: &TestSpec, store: &Path) -> Result<ScratchRun, CommandError> {
+        let store = RunStore::at(store).scratch()?;
+        let mut command = command(store.path())?;
         command
             .env_remove("GITHUB_STEP_SUMMARY")
             .env_remove("GITHUB_ACTIONS");
-        Ok(ScratchRun {
-            run: self.wait_for(command)?,
-            _store: scratch,
-        })
+        let run = self.wait_for(command, spec)?;
+        Ok(ScratchRun { run, store })
     }
 
-    fn wait_for(&self, mut command: Command) -> Result<ChildRun, CommandError> {
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+    fn wait_for(&self, command: Command, spec: &TestSpec) -> Result<ChildRun, CommandError> {
+        let job = Job {
+            spec: spec.clone(),
+            check_limit: self.check_limit,
+        };
+        let job = serde_json::to_vec(&job).map_err(CommandError::harness)?;
         let mut running = self.lock();
         if running.interrupted {
             return Err(CommandError::Harness("interrupted".to_owned()));
@@ -182,6 +195,8 @@ impl Children {
         let mut child = spawn::spawn(command)?;
         running.processes.insert(child.id());
         drop(running);
+        // A child that died before reading it has no reply, which is reported below.
+        let _ = child.stdin.take().map(|mut stdin| stdin.write_all(&job));
         let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
         let (out, err) = (child.stdout.take(), child.stderr.take());
         let read = std::thread::scope(|scope| {
@@ -193,39 +208,29 @@ impl Children {
         let status = child.wait()?;
         read?;
         let last = stdout.lines().last().transpose()?.unwrap_or_default();
-        serde_json::from_str(&last).map_err(|_| {
-            let stderr = String::from_utf8_lossy(&stderr);
-            let message = stderr.trim().trim_start_matches("error: ");
-            match status.code() == Some(perjury_runner::exit::USAGE.into()) {
-                true => CommandError::Usage(message.to_owned()),
-                false => {
-                    CommandError::Harness(format!("the test ended without a verdict ({status})\n{message}"))
-                }
-            }
-        })
+        match serde_json::from_str(&last) {
+            Ok(Reply::Stored(run)) => Ok(*run),
+            Ok(Reply::Unstored { code, problem }) => Err(CommandError::Unkept { code, problem }),
+            Ok(Reply::Usage(problem)) => Err(CommandError::Usage(problem)),
+            Ok(Reply::Harness(problem)) => Err(CommandError::Harness(problem)),
+            Err(_) => Err(CommandError::Harness(format!(
+                "the test ended without a verdict ({status})\n{}",
+                String::from_utf8_lossy(&stderr).trim()
+            ))),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Running> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_printed_command_can_be_changed_and_printed_again() {
-        let line =
-            "perjury test --system 'my kv.toml' --stop-on-violation --set a=1 --set 'b=it'\\''s' --seed 3";
-        let mut command = TestCommand::parse(line).expect("a test command");
-        assert_eq!(command.get("system"), Some("my kv.toml"));
-        command.set("seed", 4);
-        let printed = command.to_string();
-        assert_eq!(
-            TestCommand::parse(&printed),
-            TestCommand::parse(&line.replace('3', "4"))
-        );
-        assert_eq!(TestCommand::parse("cargo test my_store"), None);
-    }
+fn command(store: &Path) -> std::io::Result<Command> {
+    let mut command = spawn::this_program(None)?;
+    command.arg(ROLE).arg(store);
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    Ok(command)
 }

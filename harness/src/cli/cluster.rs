@@ -28,7 +28,7 @@ pub struct ClusterArgs {
     #[arg(long, env = "PERJURY_MUTANT")]
     pub mutant: Option<String>,
     /// Change a system setting. Can be repeated. See `perjury list settings`.
-    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
+    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_parser = setting)]
     pub settings: Vec<(String, String)>,
 }
 

@@ -39,6 +39,11 @@ impl std::error::Error for ConfigError {}
 /// # Errors
 /// If the file cannot be read, is not TOML, or names a command or an option that there is not.
 pub fn apply(command: Command, file: &Path) -> Result<Command, ConfigError> {
+    apply_section(command, file, None)
+}
+
+/// Like [`apply`], but ignores all sections except `only`, if that is given.
+pub fn apply_section(command: Command, file: &Path, only: Option<&str>) -> Result<Command, ConfigError> {
     let fault = |line, problem| ConfigError {
         file: file.to_owned(),
         line,
@@ -56,7 +61,10 @@ pub fn apply(command: Command, file: &Path) -> Result<Command, ConfigError> {
         fault(line, error.message().to_owned())
     })?;
     let mut command = command;
-    for (section, options) in table {
+    for (section, options) in table
+        .into_iter()
+        .filter(|(name, _)| only.is_none_or(|only| only == name))
+    {
         let Some(options) = options.as_table() else {
             let problem = format!("{section:?} must be a section, such as [test]");
             return Err(fault(line_of(&text, "", &section), problem));

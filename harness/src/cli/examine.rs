@@ -23,7 +23,7 @@ pub struct TryArgs {
     #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=15))]
     pub nodes: Option<u16>,
     /// Set a variable of the system file. Replaces {{ NAME }} in the file. Can be repeated.
-    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
+    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_parser = setting)]
     pub settings: Vec<(String, String)>,
 }
 

@@ -53,7 +53,7 @@ pub struct ExploreArgs {
     #[arg(long, env = "PERJURY_MUTANT")]
     pub mutant: Option<String>,
     /// Change a system setting. Can be repeated. See `perjury list settings`.
-    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
+    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_parser = setting)]
     pub settings: Vec<(String, String)>,
     /// Disable symmetry reduction. States that differ only in node names are then visited separately.
     #[arg(long, env = "PERJURY_NO_SYMMETRY")]

@@ -32,6 +32,7 @@ mod maelstrom;
 mod maelstrom_args;
 mod matrix;
 mod merge;
+mod options;
 mod parse;
 mod play;
 mod probe;
@@ -52,12 +53,10 @@ mod table;
 mod test;
 
 use std::io::Write;
-use std::path::Path;
 use std::process::ExitCode;
 
-use clap::builder::FalseyValueParser;
 use clap::error::{ContextKind, ContextValue};
-use clap::{ArgAction, CommandFactory, FromArgMatches};
+use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use perjury_engine::{Error as CommandError, repeat};
 use perjury_runner::exit;
 
@@ -90,12 +89,14 @@ pub fn main() -> ExitCode {
 }
 
 fn dispatch() -> Outcome {
+    let mut words = std::env::args_os().skip(1);
+    if words.next().is_some_and(|word| word == child::ROLE)
+        && let Some(store) = words.next()
+    {
+        return child::main(store.into());
+    }
     let asks_for_short_help = std::env::args_os().any(|word| word == "-h");
-    let command = config::apply(
-        flags_in_the_environment(help::arrange(Cli::command(), asks_for_short_help)),
-        Path::new(config::FILE),
-    )
-    .map_err(|error| CommandError::Usage(error.to_string()))?;
+    let command = options::configure(help::arrange(Cli::command(), asks_for_short_help))?;
     let matches = match command.try_get_matches() {
         Ok(matches) => matches,
         // Help and version are what was asked for; everything else is wrong usage.
@@ -128,7 +129,10 @@ fn dispatch() -> Outcome {
             return Ok(exit::USAGE);
         }
     };
-    let cli = Cli::from_arg_matches(&matches).map_err(|error| CommandError::Usage(error.to_string()))?;
+    let mut cli = Cli::from_arg_matches(&matches).map_err(|error| CommandError::Usage(error.to_string()))?;
+    if let Some((_, matches)) = matches.subcommand() {
+        complete(&mut cli.command, matches);
+    }
     if let Some(("matrix" | "explore" | "likelihood" | "proof-of-work", _)) = matches.subcommand() {
         warn_of_slow_build();
     }
@@ -169,14 +173,26 @@ fn dispatch() -> Outcome {
     }
 }
 
-/// Lets a flag be given in the environment as 1 or 0 too.
-fn flags_in_the_environment(command: clap::Command) -> clap::Command {
-    command.mut_subcommands(|subcommand| {
-        subcommand.mut_args(|arg| match arg.get_action() {
-            ArgAction::SetTrue if arg.get_env().is_some() => arg.value_parser(FalseyValueParser::new()),
-            _ => arg,
-        })
-    })
+/// Fills in what clap cannot.
+fn complete(command: &mut Command, matches: &ArgMatches) {
+    let settings = match command {
+        Command::Test(args) => {
+            args.expected_by = options::expectation_source(matches);
+            &mut args.settings
+        }
+        Command::Probe(args) => {
+            args.expected_by = options::expectation_source(matches);
+            &mut args.settings
+        }
+        Command::Hunt(args) => &mut args.drawn.settings,
+        Command::Replay(args) => &mut args.drawn.settings,
+        Command::Shrink(args) => &mut args.settings,
+        Command::Explore(args) => &mut args.settings,
+        Command::Cluster(args) => &mut args.settings,
+        Command::Try(args) => &mut args.settings,
+        _ => return,
+    };
+    options::split_settings(settings);
 }
 
 /// The variable of the environment that a refused value is from, if it is from there.

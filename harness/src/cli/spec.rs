@@ -2,7 +2,7 @@
 
 use perjury_engine::record::checked_name;
 use perjury_engine::repeat::{program_invocation, shell_quote};
-use perjury_engine::{Bundled, Target, TestSpec};
+use perjury_engine::{Bundled, Rerun, Target, TestSpec};
 use perjury_nemesis::Node;
 use perjury_node::testing::{environment_name, setup};
 use perjury_results::TestRecord;
@@ -81,6 +81,7 @@ pub fn with_target(args: &TestArgs, target: Target, seed: u64) -> TestSpec {
         workload: args.workload.clone(),
         expect: args.expect,
         isolation: args.isolation,
+        expected_by: args.expected_by.clone(),
         concurrency: args.concurrency,
         rate: args.rate,
         keys: args.keys,
@@ -98,7 +99,7 @@ pub fn with_target(args: &TestArgs, target: Target, seed: u64) -> TestSpec {
         stop_on_violation: args.stop_on_violation,
         seed,
         name: args.name.clone(),
-        rerun: None,
+        rerun: Rerun::Test,
     }
 }
 

@@ -18,6 +18,10 @@ pub fn trials() -> Vec<Trial> {
             "files: credentials are not stored, and replay gets them back",
             credentials,
         ),
+        Trial::test(
+            "files: a credential in a result reaches only the checker",
+            echoed_credential,
+        ),
         Trial::test("files: shared memory is removed", shared_memory_is_removed)
             .with_ignored_flag(!shared_memory),
     ]
@@ -108,6 +112,22 @@ fn contents(folder: &Path) -> Result<String, Failed> {
         };
     }
     Ok(all)
+}
+
+fn echoed_credential() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let file = wrapped(
+        folder.path(),
+        "test $O = x=1,y=2 || exit",
+        "O={{ options }} DB_SECRET_KEY=hunter-key",
+    )? + "whoami = ['GET /health', '\"me:hunter-key\"']\n\
+           [workload.who]\noperations = ['whoami']\ncheck = 'grep -q me:hunter-key {{ history }}'";
+    write(folder.path(), &file)?;
+    let options = ["--workload", "who", "--set", "options=x=1,y=2"];
+    expect(perjury(folder.path(), &[TEST, &options].concat())?, 0, &[])?;
+    let stored = contents(&folder.path().join("results"))?;
+    assert!(stored.contains("me:<REDACTED-1>") && !stored.contains("hunter"));
+    expect(perjury(folder.path(), &["check", "results/runs/latest"])?, 0, &[])
 }
 
 fn credentials() -> Result<(), Failed> {

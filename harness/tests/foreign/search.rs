@@ -1,8 +1,8 @@
 //! `hunt` and `shrink` on real processes.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Lines};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, ChildStderr, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use libtest_mimic::{Failed, Trial};
@@ -18,6 +18,7 @@ pub fn trials() -> Vec<Trial> {
             found_and_shrunk,
         ),
         Trial::test("search: shards of a correct system pass and keep nothing", shards),
+        Trial::test("search: shards of different tests do not merge", unlike_shards),
         Trial::test("search: a hunt without a verdict is not a pass", undecided),
         Trial::test("search: a job that a scheduler cancels leaves no data", cancelled),
     ]
@@ -45,20 +46,37 @@ fn stored_runs(folder: &Path) -> Result<usize, Failed> {
         .len())
 }
 
-fn found_and_shrunk() -> Result<(), Failed> {
-    let folder = prepare("loses-writes")?;
-    let folder = folder.path();
-    let found = hunt(folder, "--nemesis pause --runs 2")?;
-    expect(found, 1, &["linearizability: 2 runs", "rerun: ", "shrink: "])?;
-    assert_eq!(stored_runs(folder)?, 1);
-
+/// Starts to shrink the latest run. Returns the process and its progress.
+fn start_shrink(folder: &Path) -> Result<(Child, Lines<BufReader<ChildStderr>>), Failed> {
     let mut shrink = Command::new(env!("CARGO_BIN_EXE_perjury"))
         .args(["shrink", "--json", "--output", "small.json"])
         .current_dir(folder)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()?;
-    let mut progress = BufReader::new(shrink.stderr.take().ok_or("no pipe")?).lines();
+    let progress = BufReader::new(shrink.stderr.take().ok_or("no pipe")?).lines();
+    Ok((shrink, progress))
+}
+
+fn found_and_shrunk() -> Result<(), Failed> {
+    let folder = prepare("loses-writes")?;
+    let folder = folder.path();
+    std::fs::write(folder.join("perjury.toml"), "[test]\nrequest-timeout = '2s'")?;
+    let found = hunt(folder, "--nemesis pause --runs 2")?;
+    expect(found, 1, &["linearizability: 2 runs", "rerun: ", "shrink: "])?;
+    assert_eq!(stored_runs(folder)?, 1);
+
+    // As an earlier build stored it.
+    let path = folder.join("results/runs/latest/test.json");
+    let mut record: serde_json::Value = serde_json::from_slice(&std::fs::read(&path)?)?;
+    let spec = record
+        .as_object_mut()
+        .and_then(|record| record.remove("spec"))
+        .ok_or("no spec")?;
+    assert_eq!([&spec["request_timeout"], &spec["nemesis"]], ["2s", "pause"]);
+    std::fs::write(&path, record.to_string())?;
+
+    let (shrink, mut progress) = start_shrink(folder)?;
     // The bug needs no fault.
     assert!(progress.any(|line| line.is_ok_and(|line| line.starts_with("best so far: 0 faults"))));
     kill(Pid::from_raw(shrink.id().try_into()?), Signal::SIGINT)?;
@@ -82,6 +100,14 @@ fn found_and_shrunk() -> Result<(), Failed> {
     let words: Vec<&str> = ["test"].into_iter().chain(again.split(' ')).collect();
     expect(perjury(folder, &words)?, 1, &["0 faults"])?;
     assert_eq!(stored_runs(folder)?, 2);
+
+    let earlier = "an earlier result";
+    std::fs::write(folder.join("small.json"), earlier)?;
+    let (mut shrink, mut progress) = start_shrink(folder)?;
+    assert!(progress.any(|line| line.is_ok_and(|line| line.starts_with("from "))));
+    kill(Pid::from_raw(shrink.id().try_into()?), Signal::SIGINT)?;
+    assert_eq!(shrink.wait()?.code(), Some(2));
+    assert_eq!(std::fs::read_to_string(folder.join("small.json"))?, earlier);
     Ok(())
 }
 
@@ -95,12 +121,42 @@ fn shards() -> Result<(), Failed> {
     )?;
     expect(perjury(folder, &["merge"])?, 2, &["missing shards: 2"])?;
     expect(
-        hunt(folder, "--nemesis none --runs 2 --shard 2/2")?,
+        // The end of the hunt shortens this run, which is decided all the same.
+        hunt(folder, "--nemesis none --runs 2 --shard 2/2 --for 3s")?,
         0,
         &["seed 2,"],
     )?;
     expect(perjury(folder, &["merge"])?, 0, &["no violation in 2 runs"])?;
     assert_eq!(stored_runs(folder)?, 0);
+    Ok(())
+}
+
+fn unlike_shards() -> Result<(), Failed> {
+    let file = described("none")?.replace("start  = \"", "start  = \"env S={{ sync }} T={{ api_token }} ");
+    let changed = file.replace("S=", "SYNC=");
+    // No run fits into one second, so shards that merge are undecided.
+    let shard = "--nemesis none --for 1s --shard";
+    for (text, options, code) in [
+        (&file, "sync=always,api_token=hunter-2 --jobs 1", 2),
+        (&file, "sync=never,api_token=hunter-1", 254),
+        (&file, "sync=always,api_token=hunter-1 --nodes 1", 254),
+        (&changed, "sync=always,api_token=hunter-1", 254),
+    ] {
+        let folder = tempfile::tempdir()?;
+        let folder = folder.path();
+        write(folder, &file)?;
+        expect(
+            hunt(
+                folder,
+                &format!("{shard} 1/2 --set sync=always,api_token=hunter-1"),
+            )?,
+            2,
+            &[],
+        )?;
+        write(folder, text)?;
+        expect(hunt(folder, &format!("{shard} 2/2 --set {options}"))?, 2, &[])?;
+        expect(perjury(folder, &["merge"])?, code, &[])?;
+    }
     Ok(())
 }
 

@@ -10,6 +10,7 @@ mod house;
 mod init;
 mod lockstep;
 mod maelstrom;
+mod options;
 mod orphans;
 mod probe;
 mod recorder;

@@ -2,7 +2,9 @@
 //! has to run a command from an archive.
 
 use std::collections::BTreeSet;
+use std::fs::Permissions;
 use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
@@ -189,12 +191,17 @@ fn execute(
     limit: Duration,
 ) -> io::Result<Output> {
     let mut guard = Guard::start(None)?;
-    let folder = tempfile::Builder::new().prefix("perjury-check-").tempdir()?;
+    let folder = tempfile::Builder::new()
+        .prefix("perjury-check-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir()?;
     guard.remove(folder.path());
     let path = folder.path().join("history.jsonl");
     let mut file = BufWriter::new(std::fs::File::create(&path)?);
-    for event in events {
-        serde_json::to_writer(&mut file, event)?;
+    let secrets = Secrets::of(description, None);
+    for mut event in events.iter().cloned() {
+        event.value = secrets.unmask(&event.value);
+        serde_json::to_writer(&mut file, &event)?;
         file.write_all(b"\n")?;
     }
     file.flush()?;

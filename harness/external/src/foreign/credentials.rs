@@ -1,40 +1,100 @@
 //! Removes credentials from a run's record, and restores them for `replay`.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use perjury_engine::repeat::shell_quote;
-use perjury_engine::{Error, Result};
-use perjury_results::TestRecord;
+use perjury_checker::Finding;
+use perjury_engine::{Error, Result, TestSpec};
+use perjury_results::{DescriptionRecord, TestRecord};
 
 use crate::foreign::description::Description;
 use crate::foreign::protocol::secrets::{REDACTED, Secrets};
 
-fn secrets_of(record: &TestRecord, text: &str) -> Option<Secrets> {
-    let stored = record.description.as_ref()?;
-    let description =
-        Description::parse_cluster(&stored.file, Path::new(&stored.folder), text, &record.settings);
-    Some(Secrets::of(&description.ok()?, None))
+fn parse(stored: &DescriptionRecord, text: &str, settings: &BTreeMap<String, String>) -> Option<Description> {
+    Description::parse_cluster(&stored.file, Path::new(&stored.folder), text, settings).ok()
 }
 
 /// The record as it is stored and shown.
 pub fn redact(record: &TestRecord) -> TestRecord {
-    let secrets = record
-        .description
-        .as_ref()
-        .and_then(|stored| secrets_of(record, &stored.text));
     let mut record = record.clone();
-    let (Some(secrets), Some(stored)) = (secrets, &mut record.description) else {
+    let Some(stored) = &mut record.description else {
         return record;
     };
-    stored.text = secrets.redact(&stored.text);
-    for (name, value) in &mut record.settings {
-        let given = shell_quote(&format!("{name}={value}"));
-        *value = secrets.redact_value(value);
-        record.command = record
-            .command
-            .replace(&given, &shell_quote(&format!("{name}={value}")));
+    let Some(description) = parse(stored, &stored.text, &record.settings) else {
+        return record;
+    };
+    let secrets = Secrets::of(&description, None);
+    record
+        .settings
+        .values_mut()
+        .for_each(|value| *value = secrets.redact_value(value));
+    stored.text = secrets.redact(&description.text);
+    // `check` reads the file's own workloads from the stored text.
+    let is_intact = stored.text == description.text
+        || parse(stored, &stored.text, &record.settings)
+            .is_some_and(|read| workloads(&read) == workloads(&description));
+    if !is_intact {
+        stored.text = secrets.redact_sparingly(&description.text);
+    }
+    match TestSpec::of_record(&record) {
+        Some(spec) => redact_spec(&spec, &description).store_in(&mut record),
+        None => record.command = secrets.redact(&record.command),
     }
     record
+}
+
+fn workloads(description: &Description) -> Vec<(&String, &[String], &[String])> {
+    let tables = description.workloads.iter();
+    tables
+        .map(|table| (&table.name, &*table.operations, &*table.finals))
+        .collect()
+}
+
+/// A spec as it is stored and shown. `description` was read with its settings.
+pub fn redact_spec(spec: &TestSpec, description: &Description) -> TestSpec {
+    let secrets = Secrets::of(description, None);
+    let mut spec = spec.clone();
+    for (name, value) in &mut spec.settings {
+        // An overridden value is dropped: it may be a credential that is not known as one.
+        *value = secrets.redact_value(description.settings.get(name).unwrap_or(value));
+    }
+    spec
+}
+
+/// A finding as it is stored and shown. It may quote the system file, such as the command of a checker.
+pub(super) fn redact_finding(mut finding: Finding, description: &Description) -> Finding {
+    let secrets = Secrets::of(description, None);
+    let stories = finding
+        .witnesses
+        .iter_mut()
+        .flat_map(|witness| &mut witness.story);
+    for text in [&mut finding.sentence, &mut finding.method]
+        .into_iter()
+        .chain(stories)
+    {
+        *text = secrets.redact(text);
+    }
+    finding
+}
+
+/// The text of a system file without its credentials.
+pub fn redact_file(description: &Description) -> String {
+    Secrets::of(description, None).redact(&description.text)
+}
+
+/// Whether `stored` is `text` with parts of its lines redacted. Which parts those are depends on the version that stored it.
+fn is_redacted_form(stored: &str, text: &str) -> bool {
+    let matches = |(stored, line): (&str, &str)| {
+        let Some((head, rest)) = stored.split_once(REDACTED) else {
+            return stored == line;
+        };
+        let (middle, tail) = rest.rsplit_once(REDACTED).unwrap_or(("", rest));
+        let line = line.strip_prefix(head).and_then(|line| line.strip_suffix(tail));
+        let skip = |line, part| Some(str::split_once(line, part)?.1);
+        line.and_then(|line| middle.split(REDACTED).try_fold(line, skip))
+            .is_some()
+    };
+    stored.lines().count() == text.lines().count() && stored.lines().zip(text.lines()).all(matches)
 }
 
 /// Puts the credentials back into a stored record: settings from `given`, and the rest from the system file.
@@ -73,7 +133,7 @@ pub fn restore(record: &mut TestRecord, given: &[(String, String)]) -> Result<()
         .into_iter()
         .chain(shipped.map(str::to_owned));
     let text = texts
-        .find(|text| secrets_of(record, text).is_some_and(|secrets| secrets.redact(text) == stored.text))
+        .find(|text| is_redacted_form(&stored.text, text))
         .ok_or_else(|| {
             Error::Usage(format!(
                 "credentials are not stored with a run, and {} is missing or has changed\n\
@@ -85,4 +145,73 @@ pub fn restore(record: &mut TestRecord, given: &[(String, String)]) -> Result<()
         stored.text = text;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use perjury_engine::Target;
+
+    use super::*;
+
+    const FILE: &str = r#"
+[node]
+start = "kv {{ sql.listen }} --password scan --secret-key madeup1 --with {{ api_secret }}"
+[workload.rows]
+operations = ["scan"]
+check = "true"
+[client]
+url = "postgres://me:scan@{{ sql }}/db"
+scan = "SELECT 1"
+"#;
+
+    fn record(folder: &Path) -> TestRecord {
+        let file = serde_json::json!({"file": "kv.toml", "folder": folder, "text": FILE});
+        let setting = |value: &str| ("api_secret".to_owned(), value.to_owned());
+        let target = Target::External {
+            system: "kv.toml".to_owned(),
+            network: None,
+        };
+        let mut record = TestRecord {
+            description: serde_json::from_value(file).ok(),
+            settings: [setting("madeup3")].into(),
+            ..TestRecord::default()
+        };
+        let spec = TestSpec {
+            settings: vec![setting("madeup2"), setting("madeup3")],
+            ..TestSpec::new(target, 1)
+        };
+        spec.store_in(&mut record);
+        record
+    }
+
+    #[test]
+    fn a_stored_record_has_no_credential_and_its_file_stays_valid() {
+        let stored = redact(&record(Path::new("/")));
+        let json = serde_json::to_string(&stored).expect("JSON");
+        assert!(stored.spec.is_some() && !json.contains("madeup"), "{json}");
+        assert!(
+            !json.contains("password scan") && !json.contains(":scan"),
+            "{json}"
+        );
+        let file = stored.description.as_ref().expect("a file");
+        let description = parse(file, &file.text, &stored.settings).expect("a valid file");
+        assert_eq!(description.workloads[0].operations, ["scan"]);
+    }
+
+    #[test]
+    fn a_file_is_restored_whichever_credentials_were_recognized_when_it_was_stored() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut stored = record(folder.path());
+        let file = stored.description.as_mut().expect("a file");
+        file.text = FILE.replace("--password scan", "--password REDACTED");
+        std::fs::write(
+            folder.path().join("kv.toml"),
+            FILE.replace("SELECT 1", "SELECT 2"),
+        )
+        .expect("written");
+        assert!(restore(&mut stored, &[]).is_err());
+        std::fs::write(folder.path().join("kv.toml"), FILE).expect("written");
+        restore(&mut stored, &[]).expect("restored");
+        assert_eq!(stored, record(folder.path()));
+    }
 }

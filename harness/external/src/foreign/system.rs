@@ -201,7 +201,12 @@ impl Environment for ExternalSystem {
         let own = run_own_checker(&description, &record.workload, &mut finished, context.check_limit);
         let own_anomaly = own.as_ref().and_then(checker::anomaly);
         Ok(ExecutedTest {
-            environment_findings: inspection.findings.into_iter().chain(own).collect(),
+            environment_findings: inspection
+                .findings
+                .into_iter()
+                .chain(own)
+                .map(|finding| credentials::redact_finding(finding, &description))
+                .collect(),
             anomalies: inspection.anomalies.into_iter().chain(own_anomaly).collect(),
             system_version,
             ..ExecutedTest::of(finished)

@@ -344,7 +344,7 @@ fn record(
         line += &format!(" --mutant {mutant}");
     }
     for (name, value) in &record.settings {
-        line += &format!(" --set {}", repeat::shell_quote(&format!("{name}={value}")));
+        line += &format!(" {}", repeat::setting_arg(name, value));
     }
     line += &format!(
         " --seed {}{}",

@@ -2,27 +2,26 @@
 //!
 //! It continues after a failure, because a frequent crash would otherwise hide a rare loss of data.
 
-use std::collections::BTreeMap;
-use std::io::{IsTerminal, Write};
-use std::path::PathBuf;
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::io::IsTerminal;
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use perjury_checker::words::sanitize_lines;
+use perjury_engine::{Bundled, TestSpec};
 use perjury_external::foreign::description::Description;
+use perjury_external::foreign::{credentials, systems};
 use perjury_results::{RunOutcome, plural};
 use perjury_runner::exit;
 use perjury_simulator::Shard;
-use serde::{Deserialize, Serialize};
 
 use super::draw::Choices;
+use super::tally::{HARNESS_ERROR, KeptRun, RunLine, Tally, report};
 use super::{end_progress, print_progress};
-use crate::cli::args::HuntArgs;
+use crate::cli::args::{HuntArgs, TestArgs};
 use crate::cli::child::{self, Children, ScratchRun};
-use crate::cli::interrupt::{InterruptGuard, is_interrupted};
+use crate::cli::interrupt::InterruptGuard;
 use crate::cli::shards::{self, MergeArgs, ShardKind, ShardSet, ShardWriter};
 use crate::cli::store::StoreArg;
-use crate::cli::{CommandError, Outcome, ci, repeat, stdout};
+use crate::cli::{CommandError, Outcome, ci, options, repeat, spec};
 
 /// How long a hunt takes if no limit is given.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(15 * 60);
@@ -30,91 +29,23 @@ const DEFAULT_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// A hunt ends if this many runs had a harness error before any had a verdict.
 const MAX_FIRST_ERRORS: u64 = 3;
 
-const HARNESS_ERROR: &str = "harness error";
+/// A shorter main phase shows too little.
+const MIN_TIME_LIMIT: Duration = Duration::from_secs(3);
 
-/// What a hunt remembers of a run. It is also the run's line in a shard's file.
-#[derive(Serialize, Deserialize)]
-struct RunLine {
-    seed: u64,
-    outcome: RunOutcome,
-    operations: u64,
-    faults: u64,
-    failovers: u64,
-    /// The kind of failure, or [`HARNESS_ERROR`].
-    kind: Option<String>,
-    /// Set for the first run of its kind.
-    kept: Option<KeptRun>,
-}
+/// The kind of a violation whose run could not be stored.
+const UNSTORED: &str = "violation that was not stored";
 
-#[derive(Serialize, Deserialize)]
-struct KeptRun {
-    headline: String,
-    again: String,
-    /// The id and folder of the run; `None` if it did not start.
-    stored: Option<(String, PathBuf)>,
-}
-
-/// The runs of one kind.
-struct Group {
-    runs: u64,
-    seed: u64,
-    first: KeptRun,
-}
-
-#[derive(Default)]
-struct Tally {
-    outcomes: BTreeMap<RunOutcome, u64>,
-    operations: u64,
-    faults: u64,
-    failovers: u64,
-    groups: BTreeMap<String, Group>,
-}
-
-impl Tally {
-    fn add(&mut self, line: RunLine) {
-        *self.outcomes.entry(line.outcome).or_default() += 1;
-        self.operations += line.operations;
-        self.faults += line.faults;
-        self.failovers += line.failovers;
-        let Some(kind) = line.kind else { return };
-        if let Some(group) = self.groups.get_mut(&kind) {
-            group.runs += 1;
-        } else if let Some(first) = line.kept {
-            self.groups.insert(
-                kind,
-                Group {
-                    runs: 1,
-                    seed: line.seed,
-                    first,
-                },
-            );
-        }
-    }
-
-    fn count(&self, outcome: RunOutcome) -> u64 {
-        self.outcomes.get(&outcome).copied().unwrap_or(0)
-    }
-
-    fn runs(&self) -> u64 {
-        self.outcomes.values().sum()
-    }
-
-    fn summary(&self, elapsed: Duration) -> String {
-        format!(
-            "{} in {}; {}, {}, {}; {} undecided, {} failed",
-            plural(self.runs(), "run"),
-            repeat::duration_arg(Duration::from_secs(elapsed.as_secs())),
-            plural(self.operations, "operation"),
-            plural(self.faults, "fault"),
-            plural(self.failovers, "failover"),
-            self.count(RunOutcome::Unknown) + self.count(RunOutcome::HarnessFailed),
-            self.count(RunOutcome::Invalid),
-        )
-    }
+/// A run that has ended.
+struct Finished {
+    spec: TestSpec,
+    /// Whether the end of the hunt left it less time than its seed chose.
+    is_shortened: bool,
+    took: Duration,
+    result: Result<ScratchRun, CommandError>,
 }
 
 /// Runs a hunt, or a shard of it, and prints what it found.
-pub fn hunt(args: &HuntArgs, description: &Description) -> Outcome {
+pub fn hunt(args: &HuntArgs) -> Outcome {
     let simulator_only = [
         ("--mutant", args.drawn.mutant.is_some()),
         ("--scheduler", !args.drawn.scheduler.is_timed()),
@@ -127,7 +58,9 @@ pub fn hunt(args: &HuntArgs, description: &Description) -> Outcome {
         )));
     }
     let first_seed = args.part.choose_seed(args.seed)?;
-    let choices = Choices::new(&args.drawn, args.time_limit, description)?;
+    let defaults = options::test_defaults()?;
+    let (base, description) = base_spec(args, &defaults)?;
+    let choices = Choices::new(&args.drawn, base.clone(), &description)?;
     let limit = args.limit.or(args.runs.is_none().then_some(DEFAULT_LIMIT));
     // Clusters on the same remote hosts would slow each other down unnoticed.
     let mut jobs = args.jobs.unwrap_or(if description.is_remote() {
@@ -147,15 +80,16 @@ pub fn hunt(args: &HuntArgs, description: &Description) -> Outcome {
         choices.describe()
     );
     let shard = args.part.shard.unwrap_or(Shard::WHOLE);
-    // The values of settings may be credentials.
     let settings: Vec<&String> = args.drawn.settings.iter().map(|(name, _)| name).collect();
     let options = serde_json::json!({
         "system": args.drawn.system, "seed": first_seed, "runs": args.runs, "choices": choices.describe(), "settings": settings,
+        "test": shards::describe_test(&credentials::redact_spec(&base, &description)),
+        "system_file": credentials::redact_file(&description),
     });
     let create = |shard| ShardWriter::create(&args.store, ShardKind::ClusterHunt, shard, options);
     let mut writer = args.part.shard.map(create).transpose()?;
 
-    let children = Children::default();
+    let children = Children::new(defaults.check_limit);
     let _armed = InterruptGuard::new({
         let children = children.clone();
         move || {
@@ -164,42 +98,59 @@ pub fn hunt(args: &HuntArgs, description: &Description) -> Outcome {
         }
     })?;
     let share = args.runs.map_or(u64::MAX, |runs| shard.share_of(runs));
-    let mut seeds = (0..share).map(|index| first_seed.wrapping_add(shard.global_index(index)));
+    let mut seeds = (0..share)
+        .map(|index| first_seed.wrapping_add(shard.global_index(index)))
+        .peekable();
     let (began, mut tally, mut error) = (Instant::now(), Tally::default(), None);
     std::thread::scope(|scope| {
         let (sender, finished) = mpsc::channel();
-        let mut running = 0;
+        // What a run takes besides its main phase.
+        let (mut running, mut overhead) = (0, Duration::ZERO);
         loop {
             while running < jobs
                 && !children.are_interrupted()
-                && let Some(seed) = seeds.next()
+                && let Some(seed) = seeds.peek()
             {
+                let mut spec = choices.draw(*seed);
+                let left = limit.map(|limit| limit.saturating_sub(began.elapsed() + overhead));
+                let Some(is_shortened) = fit(&mut spec, left) else {
+                    break;
+                };
+                seeds.next();
                 running += 1;
-                let (sender, test, children) = (sender.clone(), choices.draw(seed), &children);
-                scope.spawn(move || drop(sender.send((seed, children.try_run(&test, &args.store.dir)))));
+                let (sender, children) = (sender.clone(), &children);
+                scope.spawn(move || {
+                    let began = Instant::now();
+                    let result = children.try_run(&spec, &args.store.dir);
+                    drop(sender.send(Finished {
+                        spec,
+                        is_shortened,
+                        took: began.elapsed(),
+                        result,
+                    }));
+                });
             }
-            if running == 0 {
+            let Some(Ok(run)) = (running > 0).then(|| finished.recv()) else {
                 break;
-            }
-            let left = limit.filter(|_| !children.are_interrupted());
-            let left = left.map_or(Duration::MAX, |limit| limit.saturating_sub(began.elapsed()));
-            let (seed, result) = match finished.recv_timeout(left) {
-                Ok(message) => message,
-                Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {
-                    children.interrupt();
-                    continue;
-                }
             };
             running -= 1;
-            let is_violation = result
-                .as_ref()
-                .is_ok_and(|one| one.run.verdict.outcome == RunOutcome::Invalid);
-            // A run that was cut short counts only for what it found.
-            if children.are_interrupted() && !is_violation {
+            overhead = run.took.saturating_sub(run.spec.time_limit.unwrap_or_default());
+            end_progress();
+            let outcome = outcome_of(&run.result);
+            // A run that had too little time counts only if it was decided all the same.
+            let lacked_time =
+                children.are_interrupted() || run.is_shortened && outcome == RunOutcome::Unknown;
+            if lacked_time && !matches!(outcome, RunOutcome::Valid | RunOutcome::Invalid) {
+                say!(
+                    "seed {}: not counted, because the hunt ended before the run was decided",
+                    run.spec.seed
+                );
                 continue;
             }
-            end_progress();
-            let was_overloaded = result.as_ref().is_ok_and(|one| one.run.test.overload.is_some());
+            let was_overloaded = run
+                .result
+                .as_ref()
+                .is_ok_and(|one| one.run.test.overload.is_some());
             if was_overloaded && args.jobs.is_none() && jobs > 1 {
                 jobs -= 1;
                 say!(
@@ -207,19 +158,20 @@ pub fn hunt(args: &HuntArgs, description: &Description) -> Outcome {
                     plural(jobs.into(), "cluster")
                 );
             }
-            let line = match result {
-                Ok(run) => record(run, &tally, &args.store),
-                Err(problem) => Ok(record_error(seed, &choices, &problem)),
+            let mut line = RunLine::new(run.spec.seed, run.spec.workload.clone(), outcome);
+            let stored = match run.result {
+                Ok(scratch) => record(&mut line, scratch, &tally, &args.store),
+                Err(problem) => record_error(
+                    &mut line,
+                    &credentials::redact_spec(&run.spec, &description),
+                    problem,
+                ),
             };
-            match line {
-                Ok(line) => {
-                    writer.iter_mut().for_each(|writer| writer.append(&line));
-                    tally.add(line);
-                }
-                Err(problem) => {
-                    say!("seed {seed} could not be stored, which ends the hunt");
-                    error = Some(problem);
-                }
+            writer.iter_mut().for_each(|writer| writer.append(&line));
+            tally.add(line);
+            if let Err(problem) = stored {
+                say!("seed {} could not be stored, which ends the hunt", run.spec.seed);
+                error = Some(problem);
             }
             if std::io::stderr().is_terminal() || tally.runs().is_multiple_of(10) {
                 print_progress(&tally.summary(began.elapsed()));
@@ -246,19 +198,70 @@ pub fn hunt(args: &HuntArgs, description: &Description) -> Outcome {
     })
 }
 
-/// Prints a run's result, and keeps the run if it is the first of its kind.
-fn record(scratch: ScratchRun, tally: &Tally, store: &StoreArg) -> Result<RunLine, CommandError> {
+/// The options that every run has, and the system file. The hunt's own options override the defaults of `perjury test`.
+fn base_spec(args: &HuntArgs, defaults: &TestArgs) -> Result<(TestSpec, Description), CommandError> {
+    let system = Bundled {
+        system: args.drawn.system.clone(),
+        ..spec::bundled(defaults)
+    };
+    let mut base = spec::with_target(defaults, spec::target(system, None, defaults.network)?, 0);
+    if !args.drawn.settings.is_empty() {
+        base.settings.clone_from(&args.drawn.settings);
+    }
+    base.nodes = args.drawn.nodes.or(base.nodes);
+    base.workload.clone_from(&args.drawn.workload);
+    base.nemesis = args.drawn.nemesis.join(",");
+    base.time_limit = args.time_limit;
+    base.name = Some("hunt".to_owned());
+    let description = systems::open(&args.drawn.system, &base.settings.iter().cloned().collect(), true)?;
+    Ok((base, description))
+}
+
+/// Shortens a test's main phase to the time that is left, so that the end of the hunt never takes away its recovery and
+/// final reads. Returns whether that was necessary, or `None` if too little time is left.
+fn fit(spec: &mut TestSpec, left: Option<Duration>) -> Option<bool> {
+    let Some(left) = left.filter(|left| Some(*left) < spec.time_limit) else {
+        return Some(false);
+    };
+    let seconds = Duration::from_secs(left.as_secs_f64().round() as u64);
+    spec.time_limit = spec.time_limit.min(Some(seconds));
+    (seconds >= MIN_TIME_LIMIT).then_some(true)
+}
+
+/// A violation stays one if its run could not be stored.
+fn outcome_of(result: &Result<ScratchRun, CommandError>) -> RunOutcome {
+    match result {
+        Ok(scratch) => scratch.run.verdict.outcome,
+        Err(error) if error.exit_code() == exit::VIOLATION => RunOutcome::Invalid,
+        Err(_) => RunOutcome::HarnessFailed,
+    }
+}
+
+/// Prints a run's result, and keeps the run if it is the first of its kind. After an error, `line` still has the result.
+fn record(
+    line: &mut RunLine,
+    scratch: ScratchRun,
+    tally: &Tally,
+    store: &StoreArg,
+) -> Result<(), CommandError> {
     let (test, verdict) = (&scratch.run.test, &scratch.run.verdict);
     let coverage = &verdict.coverage;
-    let kind = match verdict.outcome {
+    line.kind = match verdict.outcome {
         RunOutcome::Invalid => verdict.failure_kinds().into_iter().next(),
         RunOutcome::HarnessFailed => Some(HARNESS_ERROR.to_owned()),
         _ => None,
     };
-    let evidence = scratch.evidence()?;
+    line.faults = coverage.faults.values().map(|counts| counts.bit).sum();
+    line.failovers = coverage
+        .failovers
+        .map_or(coverage.leader_changes, |failovers| failovers.observed);
+    let evidence = scratch.evidence();
+    let headline = evidence
+        .as_ref()
+        .map_or_else(ToString::to_string, |evidence| evidence.headline());
     let reason = match verdict.outcome {
         RunOutcome::Valid => String::new(),
-        _ => format!(". {}", evidence.headline()),
+        _ => format!(". {headline}"),
     };
     say!(
         "seed {}, {} under {}: {}{reason}",
@@ -267,55 +270,37 @@ fn record(scratch: ScratchRun, tally: &Tally, store: &StoreArg) -> Result<RunLin
         test.nemesis.join(","),
         verdict.outcome.word()
     );
-    let mut line = RunLine {
-        seed: test.seed,
-        outcome: verdict.outcome,
-        operations: evidence.history.operations.len() as u64,
-        faults: coverage.faults.values().map(|counts| counts.bit).sum(),
-        failovers: coverage
-            .failovers
-            .map_or(coverage.leader_changes, |failovers| failovers.observed),
-        kind,
-        kept: None,
-    };
-    if line
-        .kind
-        .as_ref()
-        .is_some_and(|kind| !tally.groups.contains_key(kind))
-    {
+    let is_first = line.kind.as_ref().is_some_and(|kind| !tally.has_kind(kind));
+    line.kept = is_first.then(|| KeptRun {
+        headline,
+        again: test.command.clone(),
+        stored: None,
+    });
+    let evidence = evidence?;
+    line.operations = evidence.history.operations.len() as u64;
+    if let Some(kept) = &mut line.kept {
         ci::publish_run(&evidence);
-        line.kept = Some(KeptRun {
-            headline: evidence.headline(),
-            stored: Some((evidence.test.id, scratch.keep(&store.dir)?.path().to_owned())),
-            again: evidence.test.command,
-        });
+        kept.stored = Some((evidence.test.id, scratch.keep(&store.dir)?.path().to_owned()));
     }
-    Ok(line)
+    Ok(())
 }
 
-/// Prints why a test ended without a verdict.
-fn record_error(seed: u64, choices: &Choices, problem: &CommandError) -> RunLine {
-    say!("seed {seed}: {HARNESS_ERROR}: {problem}");
-    let mut test = choices.draw(seed);
-    // No run has said which of the settings are credentials.
-    let settings = if test.get("set").is_some() {
-        ", with your --set options"
-    } else {
-        ""
+/// Prints why a test left no run. Returns the error if the store could not take the run. `spec` has no credentials.
+fn record_error(line: &mut RunLine, spec: &TestSpec, problem: CommandError) -> Result<(), CommandError> {
+    let (word, kind) = match problem.exit_code() {
+        exit::VIOLATION => (RunOutcome::Invalid.word(), UNSTORED),
+        _ => (HARNESS_ERROR, HARNESS_ERROR),
     };
-    test.remove("set");
-    RunLine {
-        seed,
-        outcome: RunOutcome::HarnessFailed,
-        operations: 0,
-        faults: 0,
-        failovers: 0,
-        kind: Some(HARNESS_ERROR.to_owned()),
-        kept: Some(KeptRun {
-            headline: problem.to_string(),
-            again: format!("{test}{settings}"),
-            stored: None,
-        }),
+    say!("seed {}: {word}: {problem}", spec.seed);
+    line.kind = Some(kind.to_owned());
+    line.kept = Some(KeptRun {
+        headline: problem.to_string(),
+        again: spec.command(),
+        stored: None,
+    });
+    match problem {
+        CommandError::Unkept { .. } => Err(problem),
+        _ => Ok(()),
     }
 }
 
@@ -328,75 +313,36 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
     report(&tally, elapsed, &args.store, args.json)
 }
 
-fn report(tally: &Tally, elapsed: Duration, store: &StoreArg, as_json: bool) -> Outcome {
-    let (valid, failed) = (tally.count(RunOutcome::Valid), tally.count(RunOutcome::Invalid));
-    let errors = tally.count(RunOutcome::HarnessFailed);
-    let conclusion = match (failed, valid) {
-        (0, 0) if tally.runs() == 0 => "unknown: no run finished".to_owned(),
-        (0, 0) => format!("unknown: none of {} was decided", plural(tally.runs(), "run")),
-        (0, _) => format!(
-            "no violation in {}, of which {valid} decided",
-            plural(tally.runs(), "run")
-        ),
-        _ => format!("{failed} of {} failed", plural(tally.runs(), "run")),
-    };
-    say!("{}", tally.summary(elapsed));
-    ci::add(&format!("### hunt: {conclusion}\n\n{}\n", tally.summary(elapsed)));
-    let mut out = stdout::lock();
-    if as_json {
-        writeln!(out, "{}", to_json(tally))?;
-    } else {
-        for (kind, Group { runs, seed, first }) in &tally.groups {
-            let mut text = format!(
-                "{kind}: {}, first with seed {seed}\n  {}\n  rerun: {}\n",
-                plural(*runs, "run"),
-                first.headline,
-                first.again
-            );
-            if let Some((id, folder)) = &first.stored {
-                if kind != HARNESS_ERROR {
-                    text += &format!(
-                        "  shrink: {} {id}{}\n",
-                        repeat::program_invocation("shrink"),
-                        store.as_given()
-                    );
-                }
-                text += &format!("  saved in {}\n", folder.display());
-            }
-            write!(out, "{}", sanitize_lines(&text))?;
-        }
-        writeln!(out, "{conclusion}")?;
-    }
-    Ok(if failed > 0 {
-        exit::VIOLATION
-    } else if errors > 0 {
-        exit::HARNESS
-    } else if is_interrupted() {
-        exit::INTERRUPTED
-    } else if valid == 0 {
-        exit::UNKNOWN
-    } else {
-        exit::VALID
-    })
-}
+#[cfg(test)]
+mod tests {
+    use perjury_engine::Target;
 
-/// The fields have the names of those of a simulated hunt.
-fn to_json(tally: &Tally) -> serde_json::Value {
-    let describe = |(kind, Group { runs, seed, first }): (&String, &Group)| {
-        let (id, folder) = first.stored.clone().unzip();
-        serde_json::json!({
-            "seed": seed, "runs": runs, "property": kind, "violations": [first.headline],
-            "run": id, "folder": folder, "again": first.again,
-        })
-    };
-    let failures = tally.groups.iter().filter(|(kind, _)| *kind != HARNESS_ERROR);
-    serde_json::json!({
-        "runs": tally.runs(),
-        "failed": tally.count(RunOutcome::Invalid),
-        "undecided": tally.count(RunOutcome::Unknown),
-        "operations": tally.operations,
-        "failovers": tally.failovers,
-        "found": failures.map(describe).collect::<Vec<_>>(),
-        "harness_error": tally.groups.get_key_value(HARNESS_ERROR).map(describe),
-    })
+    use super::*;
+
+    #[test]
+    fn the_last_runs_are_shortened_or_not_started() {
+        let fitted = |left_ms: Option<u64>| {
+            let mut spec = TestSpec::new(Target::Bundled(Bundled::default()), 1);
+            spec.time_limit = Some(Duration::from_secs(30));
+            let is_shortened = fit(&mut spec, left_ms.map(Duration::from_millis))?;
+            Some((is_shortened, spec.time_limit?.as_secs()))
+        };
+        assert_eq!([fitted(None), fitted(Some(30_000))], [Some((false, 30)); 2]);
+        assert_eq!(
+            [fitted(Some(5_990)), fitted(Some(2_000))],
+            [Some((true, 6)), None]
+        );
+    }
+
+    #[test]
+    fn a_violation_that_cannot_be_stored_is_still_a_violation() {
+        let unstored = |code| {
+            outcome_of(&Err(CommandError::Unkept {
+                code,
+                problem: String::new(),
+            }))
+        };
+        assert_eq!(unstored(exit::VIOLATION), RunOutcome::Invalid);
+        assert_eq!(unstored(exit::HARNESS), RunOutcome::HarnessFailed);
+    }
 }

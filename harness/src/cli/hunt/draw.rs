@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
-use perjury_engine::{Target, TestSpec};
+use perjury_engine::TestSpec;
 use perjury_external::foreign::description::Description;
 use perjury_external::foreign::{repertoire, targets};
-use perjury_nemesis::{catalogue, stream};
+use perjury_nemesis::{TargetClass, catalogue, stream};
 use perjury_runner::Failover;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use crate::cli::args::DrawArgs;
-use crate::cli::child::TestCommand;
 use crate::cli::listener::{self, Detail};
-use crate::cli::{CommandError, environments, repeat};
+use crate::cli::{CommandError, environments};
 
 /// The faults that expose most known bugs. Every run has at least one of them.
 const MAIN_FAULTS: [&str; 3] = ["kill", "partition", "pause"];
@@ -36,37 +35,28 @@ const RUN_SECONDS: u64 = 30;
 #[derive(Debug)]
 pub struct Choices {
     /// The options that every run has.
-    base: TestCommand,
+    base: TestSpec,
     workloads: Vec<String>,
     main_faults: Vec<String>,
     other_faults: Vec<String>,
     reports_leader: bool,
     failover: Failover,
-    time_limit: Option<Duration>,
 }
 
 impl Choices {
     /// Finds what the system and this machine support. What the user named has to be supported.
-    pub fn new(
-        args: &DrawArgs,
-        time_limit: Option<Duration>,
-        description: &Description,
-    ) -> Result<Self, CommandError> {
+    pub fn new(args: &DrawArgs, base: TestSpec, description: &Description) -> Result<Self, CommandError> {
         let is_free = args
             .nemesis
             .iter()
             .any(|name| [catalogue::SWARM, "all"].contains(&name.as_str()));
-        let target = Target::External {
-            system: args.system.clone(),
-            network: None,
-        };
         let spec = TestSpec {
-            settings: args.settings.clone(),
-            nodes: args.nodes,
+            settings: base.settings.clone(),
+            nodes: base.nodes,
             workload: args.workload.clone(),
             nemesis: args.nemesis.join(","),
-            time_limit,
-            ..TestSpec::new(target, 0)
+            time_limit: base.time_limit,
+            ..TestSpec::new(base.target.clone(), 0)
         };
         let nodes = perjury_engine::plan(&*environments::of_target(&spec.target), &spec)?.nodes;
         let workloads = match &args.workload {
@@ -93,11 +83,6 @@ impl Choices {
                 .into_iter()
                 .partition(|name| MAIN_FAULTS.contains(&name.as_str()));
         }
-        let mut base = TestCommand::default();
-        base.set("system", &args.system);
-        base.set("name", "hunt");
-        args.nodes.iter().for_each(|nodes| base.set("nodes", nodes));
-        base.add_settings(&args.settings);
         Ok(Choices {
             base,
             workloads,
@@ -105,7 +90,6 @@ impl Choices {
             other_faults,
             reports_leader: description.reports_leader(),
             failover: description.failover,
-            time_limit,
         })
     }
 
@@ -120,7 +104,7 @@ impl Choices {
     }
 
     /// The test for a seed.
-    pub fn draw(&self, seed: u64) -> TestCommand {
+    pub fn draw(&self, seed: u64) -> TestSpec {
         let rng = &mut stream(seed, "hunt");
         // A hunt has only dozens of runs, so consecutive seeds go through all pairs of a workload and a main fault.
         let (workloads, mains) = (self.workloads.len() as u64, self.main_faults.len() as u64);
@@ -138,9 +122,12 @@ impl Choices {
                 .map(String::as_str),
         );
 
-        let mut test = self.base.clone();
-        test.set("workload", &self.workloads[workload as usize]);
-        test.set("nemesis", faults.join(","));
+        let mut test = TestSpec {
+            workload: Some(self.workloads[workload as usize].clone()),
+            nemesis: faults.join(","),
+            seed,
+            ..self.base.clone()
+        };
         // Crash recovery needs many restarts, and failover needs long faults.
         let has_long_faults =
             self.failover != Failover::Never && rng.random_bool(if first == "kill" { 0.2 } else { 0.6 });
@@ -152,29 +139,20 @@ impl Choices {
             };
             seconds = (RUN_SECONDS + 10).max(4 * failover_s);
         } else {
-            test.set(
-                "interval",
-                format_args!("{}s", [1, 2, 2, 3, 5][rng.random_range(0..5)]),
-            );
+            test.interval = Some(Duration::from_secs([1, 2, 2, 3, 5][rng.random_range(0..5)]));
             // Other faults keep their own targets: no system survives a wiped disk on every node.
             if faults.iter().all(|name| MAIN_FAULTS.contains(name)) && rng.random_bool(0.4) {
-                let classes = ["majority", "all", "leader"];
-                test.set(
-                    "target",
-                    classes[rng.random_range(0..2 + usize::from(self.reports_leader))],
-                );
+                let classes = [TargetClass::Majority, TargetClass::All, TargetClass::Leader];
+                test.fault_role = None;
+                test.fault_target = Some(classes[rng.random_range(0..2 + usize::from(self.reports_leader))]);
             }
         }
-        test.set(
-            "time-limit",
-            repeat::duration_arg(self.time_limit.unwrap_or(Duration::from_secs(seconds))),
-        );
-        test.set("rate", [50, 100, 200, 400][rng.random_range(0..4)]);
-        test.set("concurrency", [5, 10, 20][rng.random_range(0..3)]);
+        test.time_limit = Some(self.base.time_limit.unwrap_or(Duration::from_secs(seconds)));
+        test.rate = [50.0, 100.0, 200.0, 400.0][rng.random_range(0..4)];
+        test.concurrency = [5, 10, 20][rng.random_range(0..3)].into();
         if rng.random_bool(0.5) {
-            test.set("keys", 1);
+            test.keys = Some(1);
         }
-        test.set("seed", seed);
         test
     }
 }
@@ -183,18 +161,19 @@ impl Choices {
 mod tests {
     use std::collections::BTreeSet;
 
+    use perjury_engine::{Bundled, Target};
+
     use super::*;
 
     fn choices(workloads: &[&str]) -> Choices {
         let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         Choices {
-            base: TestCommand::default(),
+            base: TestSpec::new(Target::Bundled(Bundled::default()), 0),
             workloads: owned(workloads),
             main_faults: owned(&MAIN_FAULTS),
             other_faults: owned(&["wipe"]),
             reports_leader: false,
             failover: Failover::WithinMs(30_000),
-            time_limit: None,
         }
     }
 
@@ -204,8 +183,7 @@ mod tests {
             let choices = choices(&["cas", "set", "watch", "lock"][..count]);
             let pair = |seed| {
                 let test = choices.draw(seed);
-                let first = test.get("nemesis").and_then(|names| names.split(',').next());
-                (test.get("workload").map(str::to_owned), first.map(str::to_owned))
+                (test.workload, test.nemesis.split(',').next().map(str::to_owned))
             };
             let pairs: BTreeSet<_> = (1_000..1_000 + 3 * count as u64).map(pair).collect();
             assert_eq!(pairs.len(), 3 * count);
@@ -217,13 +195,13 @@ mod tests {
         let choices = choices(&["cas"]);
         let aimed: Vec<_> = (0..500)
             .map(|seed| choices.draw(seed))
-            .filter(|test| test.get("target").is_some())
+            .filter(|test| test.fault_target.is_some())
             .collect();
         assert!(aimed.len() > 20);
         for test in aimed {
             assert!(
-                !test.to_string().contains("wipe") && test.get("target") != Some("leader"),
-                "{test}"
+                !test.nemesis.contains("wipe") && test.fault_target != Some(TargetClass::Leader),
+                "{test:?}"
             );
         }
     }

@@ -3,6 +3,7 @@
 pub mod clusters;
 mod draw;
 mod shard;
+mod tally;
 
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};
@@ -70,10 +71,8 @@ impl HuntOptions {
 /// Runs a campaign, or a shard of it, and says what it found.
 pub fn hunt(args: &HuntArgs) -> Outcome {
     let protocol = generals::find_protocol(&args.drawn.system);
-    if protocol.is_none()
-        && let Some(description) = systems::find(&args.drawn.system, &args.drawn.settings)?
-    {
-        return clusters::hunt(args, &description);
+    if protocol.is_none() && systems::is_external(&args.drawn.system)? {
+        return clusters::hunt(args);
     }
     super::warn_of_slow_build();
     if args.time_limit.is_some() {
@@ -228,7 +227,9 @@ fn report_campaign(
                 writeln!(out, "  saved in {}", folder.display())?;
             }
         }
-        if tally.is_clean() {
+        if tally.is_clean() && tally.runs > 0 && tally.undecided == tally.runs {
+            writeln!(out, "unknown: none of {} was decided", plural(tally.runs, "run"))?;
+        } else if tally.is_clean() {
             writeln!(out, "no violation in {}", plural(tally.runs, "run"))?;
         }
     }
@@ -238,7 +239,7 @@ fn report_campaign(
         exit::HARNESS
     } else if is_interrupted() {
         exit::INTERRUPTED
-    } else if tally.runs == 0 {
+    } else if tally.undecided == tally.runs {
         exit::UNKNOWN
     } else {
         exit::VALID
@@ -386,7 +387,7 @@ pub fn rerun_command(args: &DrawArgs, seed: u64, hash: Option<&str>) -> String {
     words.extend(
         args.settings
             .iter()
-            .map(|(name, value)| format!("--set {name}={value}")),
+            .map(|(name, value)| repeat::setting_arg(name, value)),
     );
     if !args.scheduler.is_timed() {
         words.push(format!("--scheduler {}", args.scheduler));

@@ -3,10 +3,11 @@
 pub mod processes;
 pub mod simulation;
 
+use perjury_engine::TestSpec;
 use perjury_systems::replica::MutantInfo;
 
 use super::args::{EnvironmentArg, MatrixArgs};
-use super::shards::{ShardKind, ShardWriter};
+use super::shards::{self, ShardKind, ShardWriter};
 use super::{CommandError, Outcome, generals};
 
 /// Hunts every planted bug that was asked for. Exits 0 if each was found at least once, 2 if not.
@@ -43,15 +44,16 @@ pub fn matrix_command(args: &MatrixArgs) -> Outcome {
     }
 }
 
-/// Creates the shard's file, if this is a shard.
+/// Creates the shard's file, if this is a shard. `shared` has the options that runs on real processes take from `perjury test`.
 fn create_writer(
     args: &MatrixArgs,
     kind: ShardKind,
     mutants: &[&MutantInfo],
     seed: u64,
+    shared: Option<&TestSpec>,
 ) -> Result<Option<ShardWriter>, CommandError> {
     let text = |duration| humantime::format_duration(duration).to_string();
-    let options = serde_json::json!({
+    let mut options = serde_json::json!({
         "system": args.system,
         "only": args.only,
         "mutants": mutants.iter().map(|mutant| mutant.id).collect::<Vec<_>>(),
@@ -63,6 +65,9 @@ fn create_writer(
         "interval": text(args.interval),
         "scheduler": args.scheduler,
     });
+    if let Some(shared) = shared {
+        options["test"] = shards::describe_test(shared);
+    }
     let create = |shard| ShardWriter::create(&args.store, kind, shard, options);
     args.part.shard.map(create).transpose()
 }

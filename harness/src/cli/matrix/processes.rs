@@ -1,22 +1,23 @@
-//! The matrix on real processes. Each run is a separate `perjury` process, started as a user would start it.
+//! The matrix on real processes. Each run is a child process.
 
 use std::io::Write;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use perjury_engine::{Bundled, Target, TestSpec};
 use perjury_results::{RunOutcome, TestRecord, VerdictRecord};
 use perjury_runner::exit;
 use perjury_systems::replica::MutantInfo;
 use serde::{Deserialize, Serialize};
 
 use super::create_writer;
-use crate::cli::args::MatrixArgs;
-use crate::cli::child::{Children, TestCommand};
+use crate::cli::args::{MatrixArgs, TestArgs};
+use crate::cli::child::Children;
 use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::shards::{self, MergeArgs, ShardKind, ShardSet};
 use crate::cli::table::{self, write_page};
-use crate::cli::{CommandError, Outcome, repeat};
+use crate::cli::{CommandError, Outcome, options, spec};
 
 /// The result of one run.
 #[derive(Debug, Serialize, Deserialize)]
@@ -43,7 +44,9 @@ struct MutantRow {
 /// Runs every planted bug with its own workload and nemesis, and prints a table. Exits 0 if each was found at least
 /// once, 2 if not.
 pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> Outcome {
-    let mut writer = create_writer(args, ShardKind::ProcessMatrix, mutants, first)?;
+    let defaults = options::test_defaults()?;
+    let shared = spec::with_target(&defaults, Target::Bundled(Bundled::default()), first);
+    let mut writer = create_writer(args, ShardKind::ProcessMatrix, mutants, first, Some(&shared))?;
     let ours = (0..mutants.len()).filter(|row| args.part.shard.is_none_or(|shard| shard.contains(*row)));
     let mutants: Vec<_> = ours.map(|row| mutants[row]).collect();
     let jobs: Vec<(usize, u64)> = (0..u64::from(args.campaigns))
@@ -52,7 +55,7 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
     let rows = Mutex::new(mutants.iter().map(build_row).collect::<Vec<_>>());
     let trouble = Mutex::new(None);
     let next = AtomicUsize::new(0);
-    let running = Children::default();
+    let running = Children::new(defaults.check_limit);
     let told = running.clone();
     let armed = InterruptGuard::new(move || {
         say!(
@@ -66,7 +69,7 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
                 while let Some(&(mutant, seed)) = jobs.get(next.fetch_add(1, Ordering::Relaxed))
                     && !is_interrupted()
                 {
-                    match run(args, mutants[mutant], seed, &running) {
+                    match run(args, &defaults, mutants[mutant], seed, &running) {
                         // One that was cut short says nothing of what it did not find.
                         Ok(cell) if cell.found.is_none() && is_interrupted() => {}
                         Ok(cell) => {
@@ -135,19 +138,29 @@ fn build_row(mutant: &&'static MutantInfo) -> MutantRow {
 
 fn run(
     args: &MatrixArgs,
+    defaults: &TestArgs,
     mutant: &MutantInfo,
     seed: u64,
     running: &Children,
 ) -> Result<MatrixCell, CommandError> {
-    let mut test = TestCommand::default();
-    test.set("system", &args.system);
-    test.set("mutant", mutant.name);
-    test.set("workload", mutant.workload);
-    test.set("nemesis", mutant.nemesis);
-    test.set("time-limit", repeat::duration_arg(args.time_limit));
-    test.set("interval", repeat::duration_arg(args.interval));
-    test.set("seed", seed);
-    test.set("name", "matrix");
+    let target = Bundled {
+        system: mutant
+            .name
+            .split_once('/')
+            .map_or(mutant.name, |(system, _)| system)
+            .to_owned(),
+        simulated: false,
+        mutant: Some(mutant.name.to_owned()),
+        ..spec::bundled(defaults)
+    };
+    let test = TestSpec {
+        workload: Some(mutant.workload.to_owned()),
+        nemesis: mutant.nemesis.to_owned(),
+        time_limit: Some(args.time_limit),
+        interval: Some(args.interval),
+        name: Some("matrix".to_owned()),
+        ..spec::with_target(defaults, Target::Bundled(target), seed)
+    };
     let failed = |error| CommandError::Harness(format!("{} with seed {seed}: {error}", mutant.name));
     let run = running.run(&test, &args.store.dir).map_err(failed)?;
     Ok(build_cell(&run.test, &run.verdict))

@@ -21,7 +21,7 @@ use crate::cli::{CommandError, Outcome};
 /// Hunts in simulation, with invariants and without, and prints a table.
 pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantInfo], seed: u64) -> Outcome {
     let _armed = InterruptGuard::new(|| say!("interrupted: waiting for the runs in progress"))?;
-    let mut writer = create_writer(args, shards::ShardKind::Matrix, mutants, seed)?;
+    let mut writer = create_writer(args, shards::ShardKind::Matrix, mutants, seed, None)?;
     // Rows are dealt out across systems.
     let mut is_ours = (0..).map(|row| args.part.shard.is_none_or(|shard| shard.contains(row)));
     let mut out = crate::cli::stdout::lock();

@@ -10,7 +10,7 @@ use clap::Args;
 use perjury_checker::Options as CheckOptions;
 use perjury_checker::cap::{self, Kind, Partition, Probed};
 use perjury_engine::record::short_name;
-use perjury_engine::{Bundled, Guarantee, StoredRun, TestSpec, checks};
+use perjury_engine::{Bundled, Guarantee, Rerun, StoredRun, TestSpec, checks};
 use perjury_nemesis::{Fault, Link, Node, Plan, PlanStep, ResolvedFault, Shape, StepKind, Target};
 use perjury_results::Evidence;
 use perjury_runner::{FaultRecord, Phase, exit};
@@ -47,6 +47,9 @@ pub struct ProbeArgs {
     /// declares.
     #[arg(long, env = "PERJURY_EXPECT", value_name = "MODEL")]
     pub expect: Option<Guarantee>,
+    /// Where `expect` came from.
+    #[arg(skip)]
+    pub expected_by: Option<String>,
     /// Network between an external system's nodes.
     #[arg(long, env = "PERJURY_NETWORK", value_enum, default_value = "auto")]
     pub network: NetworkArg,
@@ -61,7 +64,7 @@ pub struct ProbeArgs {
     #[arg(long, env = "PERJURY_RATE", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..))]
     pub rate: u32,
     /// Change a system setting. Can be repeated. See `perjury list settings`.
-    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
+    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_parser = setting)]
     pub settings: Vec<(String, String)>,
     /// Enable a mutant (a deliberate bug). See `perjury list mutants`.
     #[arg(long, env = "PERJURY_MUTANT")]
@@ -325,8 +328,9 @@ fn test_spec(args: &ProbeArgs, seed: u64) -> Result<TestSpec, CommandError> {
         time_limit: Some(3 * args.phase),
         settings: args.settings.clone(),
         expect: args.expect,
+        expected_by: args.expected_by.clone(),
         name: Some(format!("probe-{}", short_name(&args.system))),
-        rerun: Some(rerun_command(args, nodes, seed)),
+        rerun: Rerun::Subcommand(rerun_command(args, nodes, seed)),
         ..TestSpec::new(spec::target(bundled, None, args.network)?, seed)
     })
 }
@@ -352,7 +356,7 @@ fn plan(args: &ProbeArgs, nodes: u16) -> Plan {
     }
 }
 
-/// The command that probes the same again.
+/// The command that repeats the probe, without its settings.
 fn rerun_command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
     let mut words = vec![format!(
         "{} --system {}",
@@ -376,10 +380,6 @@ fn rerun_command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
     words.extend(args.expect.map(|expect| format!("--expect {expect}")));
     words.extend(args.network.name().map(|network| format!("--network {network}")));
     words.extend(args.mutant.iter().map(|mutant| format!("--mutant {mutant}")));
-    let settings = args.settings.iter();
-    words.extend(
-        settings.map(|(name, value)| format!("--set {}", repeat::shell_quote(&format!("{name}={value}")))),
-    );
     words.push(format!("--seed {seed}"));
     words.join(" ")
 }

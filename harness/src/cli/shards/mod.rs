@@ -3,9 +3,11 @@
 mod file;
 mod set;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use perjury_engine::TestSpec;
 use perjury_runner::exit;
 use perjury_simulator::Shard;
 
@@ -70,6 +72,25 @@ fn parse_shard(text: &str) -> Result<Shard, String> {
     Err(format!(
         "neither {variables} is set; give the shard number, as in 1/{count}"
     ))
+}
+
+/// The options that the runs of a campaign share, for a shard's header. It must have no credentials.
+pub fn describe_test(spec: &TestSpec) -> serde_json::Value {
+    let settings: BTreeMap<_, _> = spec.settings.iter().cloned().collect();
+    let plan = spec
+        .plan
+        .as_ref()
+        .and_then(|path| std::fs::read_to_string(path).ok());
+    // These do not change what is tested, and neither does the order of settings or the path of a plan.
+    let spec = TestSpec {
+        expected_by: None,
+        name: None,
+        plan: None,
+        ..spec.clone()
+    };
+    let mut json = serde_json::json!(spec);
+    (json["settings"], json["plan"]) = (serde_json::json!(settings), serde_json::json!(plan));
+    json
 }
 
 /// Completes the shard's file, if there is one, and then reports. A violation outranks a file that could not be written.

@@ -6,9 +6,13 @@ use std::time::Duration;
 
 use perjury_simulator::Shard;
 use serde::de::DeserializeOwned;
+use serde_json::Value as Json;
 
 use super::file::{Header, SUFFIX, ShardKind, ShardReader, invalid_file};
 use crate::cli::CommandError;
+
+/// Values that take more bytes than this are left out of a message.
+const MAX_SHOWN: usize = 200;
 
 /// The files of a campaign, one for each shard that left any.
 pub struct ShardSet {
@@ -29,19 +33,26 @@ impl ShardSet {
             }
         }
         let mut readers: BTreeMap<u32, ShardReader> = BTreeMap::new();
+        let mut distinct: Vec<(Header, &PathBuf)> = Vec::new();
         for file in &files {
             let Some(reader) = ShardReader::open(file)? else {
                 continue;
             };
-            if let Some(other) = readers.values().next()
-                && let Some(difference) = find_difference(&other.header, &reader.header)
+            for (header, path) in &distinct {
+                if let Some(difference) = find_difference(header, &reader.header) {
+                    return Err(CommandError::Usage(format!(
+                        "{} and {} belong to different campaigns ({difference})\n\
+                         hint: pass the directory or the files of one campaign",
+                        path.display(),
+                        file.display()
+                    )));
+                }
+            }
+            if distinct
+                .iter()
+                .all(|(header, _)| header.options != reader.header.options)
             {
-                return Err(CommandError::Usage(format!(
-                    "{} and {} belong to different campaigns ({difference})\n\
-                     hint: pass the directory or the files of one campaign",
-                    other.path.display(),
-                    file.display()
-                )));
+                distinct.push((reader.header.clone(), file));
             }
             let progress = |reader: &ShardReader| (reader.remaining, reader.footer.is_some());
             let number = reader.header.shard.number();
@@ -59,6 +70,11 @@ impl ShardSet {
                 paths.join(", ")
             )));
         };
+        if distinct.len() > 1 {
+            say!(
+                "warning: some shards are from an earlier build, which did not record every option; those were not compared"
+            );
+        }
         say!("merging {} of {} shards", readers.len(), header.shard.count());
         Ok(ShardSet {
             header,
@@ -147,7 +163,62 @@ fn find_difference(one: &Header, other: &Header) -> Option<String> {
             other.shard.count()
         ));
     }
+    // Earlier versions recorded fewer options.
     let mut options = one.options.as_object()?.iter();
-    let (name, value) = options.find(|(name, value)| other.options[name] != **value)?;
-    Some(format!("{name} is {value} and {}", other.options[name]))
+    options.find_map(|(name, value)| describe_difference(name, value, other.options.get(name)?))
+}
+
+fn describe_difference(name: &str, one: &Json, other: &Json) -> Option<String> {
+    if one == other {
+        return None;
+    }
+    if let (Json::Object(fields), Json::Object(others)) = (one, other) {
+        let mut keys = fields.keys().chain(others.keys());
+        return keys.find_map(|key| describe_difference(&format!("{name}.{key}"), &one[key], &other[key]));
+    }
+    let values = format!("is {one} and {other}");
+    Some(format!(
+        "{name} {}",
+        if values.len() > MAX_SHOWN {
+            "differs"
+        } else {
+            &values
+        }
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn merges(options: &[&Json]) -> bool {
+        let folder = tempfile::tempdir().expect("a folder");
+        for (number, options) in (1..).zip(options) {
+            let header = Header {
+                perjury: env!("CARGO_PKG_VERSION").to_owned(),
+                command: ShardKind::ClusterHunt,
+                shard: Shard::try_from((number, 3)).expect("a shard"),
+                options: (*options).clone(),
+            };
+            std::fs::write(
+                folder.path().join(format!("{number}{SUFFIX}")),
+                json!(header).to_string(),
+            )
+            .expect("written");
+        }
+        ShardSet::open(&[folder.path().to_owned()]).is_ok()
+    }
+
+    #[test]
+    fn shards_must_agree_on_every_option_that_both_recorded() {
+        let old = json!({"seed": 1});
+        let new = |settings| json!({"seed": 1, "test": {"settings": settings}});
+        let (always, never) = (new(json!({"sync": "always"})), new(json!({"sync": "never"})));
+        assert!(merges(&[&old, &old]) && merges(&[&always, &old, &always]));
+        assert!(!merges(&[&old, &always, &never]));
+        assert!(!merges(&[&new(json!({})), &always]));
+        assert!(!merges(&[&always, &json!({"seed": 2})]));
+    }
 }

@@ -34,7 +34,7 @@ pub struct ShrinkArgs {
     #[arg(long, short, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
     /// A setting with a credential, which is not stored with the run (real processes only). Can be repeated.
-    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
+    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_parser = setting)]
     pub settings: Vec<(String, String)>,
     /// Extra scheduling seeds to try per reduction (simulation only). A reduction is abandoned if none of them reproduces the failure.
     #[arg(long, env = "PERJURY_NOISES", default_value_t = 3)]

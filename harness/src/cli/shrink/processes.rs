@@ -5,16 +5,17 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use perjury_checker::words::sanitize_lines;
+use perjury_engine::{Rerun, TestSpec};
 use perjury_external::foreign::{credentials, systems};
-use perjury_results::{Evidence, RunFolder, RunOutcome, bug_report, plural};
+use perjury_results::{Evidence, RunFolder, RunOutcome, RunStore, TestRecord, bug_report, plural};
 use perjury_runner::exit;
 
 use super::ShrinkArgs;
 use super::case::{Case, Moment};
 use super::search::{Trials, search};
-use crate::cli::child::{self, Children, ScratchRun, TestCommand};
+use crate::cli::child::{self, Children, ScratchRun};
 use crate::cli::interrupt::InterruptGuard;
-use crate::cli::{CommandError, Outcome, repeat, stdout};
+use crate::cli::{CommandError, Outcome, options, repeat, run_file, stdout};
 
 const DEFAULT_LIMIT: Duration = Duration::from_secs(15 * 60);
 
@@ -48,9 +49,9 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
     let is_remote = is_remote(&evidence, args)?;
     let mut shrinker = Shrinker {
         args,
-        base: base_command(&evidence)?,
+        base: base_spec(&evidence.test)?,
         kind,
-        children: Children::default(),
+        children: Children::new(options::test_defaults()?.check_limit),
         jobs: args
             .jobs
             .unwrap_or(if is_remote { 1 } else { child::default_jobs() })
@@ -60,13 +61,14 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
         overhead: ran.saturating_sub(Duration::from_millis(original.time_limit_ms)),
         first_seed: evidence.test.seed,
         runs: 0,
+        replaces_result: output.is_file(),
         output,
         best: original.clone(),
         example: None,
         candidates: Vec::new(),
         error: None,
     };
-    write_plan(&shrinker.output, &original)?;
+    shrinker.save()?;
     let children = shrinker.children.clone();
     let _armed = InterruptGuard::new(move || {
         say!("interrupted: keeping the smallest case found so far");
@@ -85,9 +87,26 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
     }
     let (hits, tries, kept) = shrinker.measure();
     match shrinker.error.take() {
+        // The exit code of a run that could not be stored is not the command's.
+        Some(CommandError::Unkept { problem, .. }) if shrinker.example.is_none() => {
+            return Err(CommandError::Harness(problem));
+        }
         Some(error) if shrinker.example.is_none() => return Err(error),
         Some(error) => say!("error: {error}"),
         None => {}
+    }
+    if !shrinker.save()? {
+        say!(
+            "the failure did not recur; the earlier result in {} is unchanged",
+            shrinker.output.display()
+        );
+        if args.json {
+            let json = serde_json::json!({
+                "property": shrinker.kind, "runs": shrinker.runs, "reproduced": hits, "tries": tries, "file": null,
+            });
+            writeln!(stdout::lock(), "{json}")?;
+        }
+        return Ok(exit::UNKNOWN);
     }
 
     let rate = match tries {
@@ -95,18 +114,14 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
         _ => format!("{hits} of {}", plural(tries as u64, "run")),
     };
     let example = shrinker.example.as_ref().unwrap_or(&evidence);
-    let command = |plan: &Path| {
-        shrinker
-            .command(&shrinker.best, plan, example.test.seed)
-            .to_string()
-    };
+    let command = |plan: &Path| shrinker.spec(&shrinker.best, plan, example.test.seed).command();
     let text = bug_report::render(
         example,
         &plan_json(&shrinker.best)?,
         &command(Path::new("plan.json")),
         &rate,
     );
-    write(&text_file, &text)?;
+    run_file::replace(&text_file, text.as_bytes())?;
     say!(
         "to   {}, in {}",
         describe(&shrinker.best),
@@ -141,25 +156,21 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
     })
 }
 
-/// The run's command without the options that generate faults.
-fn base_command(evidence: &Evidence) -> Result<TestCommand, CommandError> {
-    let test = &evidence.test;
-    let is_embedded = test.description.as_ref().is_some_and(|file| file.embedded);
-    let Some(mut command) =
-        TestCommand::parse(&test.command).filter(|command| !is_embedded && command.get("workload").is_some())
-    else {
+/// The run's spec without the options that generate faults. It has no credentials.
+fn base_spec(test: &TestRecord) -> Result<TestSpec, CommandError> {
+    let Some(mut spec) = TestSpec::of_record(test).filter(|spec| spec.rerun == Rerun::Test) else {
         return Err(CommandError::Usage(format!(
             "run {} cannot be shrunk: its faults and load were not chosen by options of `perjury test`",
             test.id
         )));
     };
-    command.remove("interval");
-    command.remove("target");
+    (spec.interval, spec.fault_target, spec.fault_role) = (None, None, None);
     // That nemesis also chooses the Byzantine nodes.
     if test.traitors.is_empty() {
-        command.remove("nemesis");
+        "none".clone_into(&mut spec.nemesis);
     }
-    Ok(command)
+    spec.name = Some("shrink".to_owned());
+    Ok(spec)
 }
 
 /// Whether the nodes are on other hosts. Fails if the system file or a credential is missing.
@@ -188,7 +199,7 @@ fn is_remote(evidence: &Evidence, args: &ShrinkArgs) -> Result<bool, CommandErro
 
 struct Shrinker<'a> {
     args: &'a ShrinkArgs,
-    base: TestCommand,
+    base: TestSpec,
     /// The kind of failure that has to recur.
     kind: String,
     children: Children,
@@ -200,6 +211,8 @@ struct Shrinker<'a> {
     first_seed: u64,
     runs: u64,
     output: PathBuf,
+    /// Whether the output file existed before.
+    replaces_result: bool,
     best: Case,
     /// A failing run of the best case.
     example: Option<Evidence>,
@@ -209,19 +222,40 @@ struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
-    fn command(&self, case: &Case, plan: &Path, seed: u64) -> TestCommand {
-        let mut command = self.base.clone();
-        command.set("concurrency", case.concurrency);
-        if case.keys > 0 {
-            command.set("keys", case.keys);
+    fn spec(&self, case: &Case, plan: &Path, seed: u64) -> TestSpec {
+        TestSpec {
+            concurrency: (case.concurrency as u32).into(),
+            keys: Some(case.keys as u32).filter(|keys| *keys > 0).or(self.base.keys),
+            time_limit: Some(Duration::from_millis(case.time_limit_ms)),
+            plan: Some(plan.to_owned()),
+            seed,
+            ..self.base.clone()
         }
-        command.set(
-            "time-limit",
-            repeat::duration_arg(Duration::from_millis(case.time_limit_ms)),
-        );
-        command.set("plan", plan.display());
-        command.set("seed", seed);
-        command
+    }
+
+    /// Writes the best case to the output file, unless that would replace an earlier result by a case that never failed.
+    fn save(&self) -> Result<bool, CommandError> {
+        let may_write = self.example.is_some() || !self.replaces_result;
+        if may_write {
+            write_plan(&self.output, &self.best)?;
+        }
+        Ok(may_write)
+    }
+
+    /// Runs cases at once from plan files that are not kept.
+    fn try_batch(&mut self, cases: &[&Case]) -> Option<Vec<Option<ScratchRun>>> {
+        let prepare = || {
+            let folder = RunStore::at(&self.args.store.dir).scratch()?;
+            let mut planned = Vec::new();
+            for (index, case) in cases.iter().enumerate() {
+                let plan = folder.path().join(format!("{index}.json"));
+                write_plan(&plan, case)?;
+                planned.push((*case, plan));
+            }
+            Ok((folder, planned))
+        };
+        let (_folder, planned) = prepare().map_err(|error| self.error = Some(error)).ok()?;
+        self.run_batch(&planned)
     }
 
     fn expected_time(&self, case: &Case) -> Duration {
@@ -233,11 +267,10 @@ impl Shrinker<'_> {
         let began = Instant::now();
         let results: Vec<_> = std::thread::scope(|scope| {
             let start = |(number, (case, plan)): (u64, &(&Case, PathBuf))| {
-                let mut command = self.command(case, plan, self.first_seed.wrapping_add(number));
-                command.set("name", "shrink");
-                command.add_settings(&self.args.settings);
+                let mut spec = self.spec(case, plan, self.first_seed.wrapping_add(number));
+                spec.settings.extend_from_slice(&self.args.settings);
                 let (children, store) = (&self.children, &self.args.store.dir);
-                scope.spawn(move || children.try_run(&command, store))
+                scope.spawn(move || children.try_run(&spec, store))
             };
             let threads: Vec<_> = (self.runs..).zip(cases).map(start).collect();
             threads
@@ -293,17 +326,28 @@ impl Shrinker<'_> {
             } else if self.began.elapsed() + self.expected_time(&best) > self.limit {
                 break;
             }
-            let batch = vec![(&best, self.output.clone()); self.jobs.min(MEASURED_RUNS - tries)];
-            let Some(runs) = self.run_batch(&batch) else { break };
+            let cases = vec![&best; self.jobs.min(MEASURED_RUNS - tries)];
+            let Ok(is_saved) = self.save().map_err(|error| self.error = Some(error)) else {
+                break;
+            };
+            let runs = match is_saved {
+                true => self.run_batch(
+                    &cases
+                        .iter()
+                        .map(|case| (*case, self.output.clone()))
+                        .collect::<Vec<_>>(),
+                ),
+                false => self.try_batch(&cases),
+            };
+            let Some(runs) = runs else { break };
             tries += runs.len();
             for scratch in runs.into_iter().flatten() {
                 hits += 1;
                 if kept.is_none() {
                     self.example = scratch.evidence().ok().or(self.example.take());
-                    kept = scratch
-                        .keep(&self.args.store.dir)
-                        .map_err(|error| self.error = Some(error))
-                        .ok();
+                    // The rerun command of a kept run names its plan file, which has to stay.
+                    let keep = is_saved.then(|| scratch.keep(&self.args.store.dir));
+                    kept = keep.and_then(|kept| kept.map_err(|error| self.error = Some(error)).ok());
                 }
             }
         }
@@ -322,18 +366,7 @@ impl Trials for Shrinker<'_> {
         if self.error.is_some() || self.began.elapsed() + batch + measuring.min(self.limit / 2) > self.limit {
             return None;
         }
-        let prepare = || {
-            let folder = child::scratch_folder(&self.args.store.dir)?;
-            let mut planned = Vec::new();
-            for (index, case) in cases.iter().enumerate() {
-                let plan = folder.path().join(format!("{index}.json"));
-                write_plan(&plan, case)?;
-                planned.push((*case, plan));
-            }
-            Ok((folder, planned))
-        };
-        let (_folder, planned) = prepare().map_err(|error| self.error = Some(error)).ok()?;
-        let runs = self.run_batch(&planned)?;
+        let runs = self.try_batch(cases)?;
         let recurred = runs.iter().map(Option::is_some).collect();
         let failed = cases
             .iter()
@@ -348,7 +381,10 @@ impl Trials for Shrinker<'_> {
         self.best = case.clone();
         let run = self.candidates.drain(..).find(|(candidate, _)| candidate == case);
         self.example = run.and_then(|(_, run)| run.evidence().ok());
-        self.error = write_plan(&self.output, case).err();
+        // A process that is killed leaves its best case so far, but not in place of a finished result.
+        if !self.replaces_result {
+            self.error = self.save().err();
+        }
     }
 }
 
@@ -377,9 +413,5 @@ fn plan_json(case: &Case) -> Result<String, CommandError> {
 }
 
 fn write_plan(path: &Path, case: &Case) -> Result<(), CommandError> {
-    write(path, &plan_json(case)?)
-}
-
-fn write(path: &Path, text: &str) -> Result<(), CommandError> {
-    std::fs::write(path, text).map_err(|error| CommandError::Harness(format!("{}: {error}", path.display())))
+    run_file::replace(path, plan_json(case)?.as_bytes())
 }

@@ -90,6 +90,8 @@ pub fn test(sample: &Sample) -> TestRecord {
         mutant: sample.lie.then(|| "raft/read-local-at-leader".to_owned()),
         settings: BTreeMap::new(),
         expected: None,
+        expected_by: None,
+        spec: None,
         description: None,
         maelstrom: false,
         plan: Plan::default(),

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::foreign::driver::message::Response;
+use crate::foreign::driver::message::{CONNECTION_REFUSED, NO_LEADER, PRECONDITION, Response};
 use crate::foreign::protocol::secrets::Secrets;
 
 /// When programs were killed, for the threads that read responses.
@@ -85,7 +85,10 @@ fn discard_if_truncated(response: Response, kills: &Kills) -> Response {
 pub(super) fn screen(response: Response, secrets: &Secrets, kills: &Kills) -> Response {
     let mut response = discard_if_truncated(response, kills);
     for error in [&mut response.fail, &mut response.info].into_iter().flatten() {
-        *error = secrets.redact(error);
+        // The protocol's own errors classify a response, even if a password happens to be one of their words.
+        if ![PRECONDITION, CONNECTION_REFUSED, NO_LEADER].contains(&error.as_str()) {
+            *error = secrets.redact(error);
+        }
     }
     response
 }

@@ -65,6 +65,7 @@ impl ForeignCluster {
         if let Some(call) = inbox.take_pending(attempt) {
             let responder = response.node.as_deref().and_then(|node| node.parse().ok());
             let answer = self.conclude(&call, response);
+            let answer = self.secrets.mask_answer(&call, answer);
             inbox.push(match responder.or(rerouted) {
                 Some(node) => Input::Redirected {
                     attempt,

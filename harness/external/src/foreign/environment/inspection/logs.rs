@@ -10,6 +10,7 @@ use perjury_workloads::{AnomalyKind, signature_of_report};
 
 use super::{Inspection, Line, MAX_LINE_CHARS, Output, Scan, lines_of, names_of};
 use crate::foreign::description::LogPattern;
+use crate::foreign::protocol::secrets::Secrets;
 
 const LINES_BEFORE: usize = 3;
 const LINES_AFTER: usize = 5;
@@ -21,12 +22,12 @@ const MAX_REPORT_LINES: usize = 60;
 const BUFFER_BLOCK: u64 = 1024;
 
 /// Checks the programs of each role against the role's patterns.
-pub(super) fn check(roles: &[(&[LogPattern], Vec<Output>)], inspection: &mut Inspection) {
+pub(super) fn check(roles: &[(&[LogPattern], Vec<Output>)], secrets: &Secrets, inspection: &mut Inspection) {
     let (mut scan, mut lines) = (Scan::default(), 0);
     for (patterns, outputs) in roles {
         let lines_before = lines;
         for output in outputs {
-            match scan_log(output, patterns, &mut scan) {
+            match scan_log(output, patterns, secrets, &mut scan) {
                 Ok(count) => lines += count,
                 Err(error) => {
                     scan.add_doubt(format!("The log of {} could not be read: {error}.", output.name))
@@ -54,7 +55,12 @@ pub(super) fn check(roles: &[(&[LogPattern], Vec<Output>)], inspection: &mut Ins
 }
 
 /// Adds the matches in one log, and returns its number of lines.
-fn scan_log(output: &Output, patterns: &[LogPattern], scan: &mut Scan) -> io::Result<usize> {
+fn scan_log(
+    output: &Output,
+    patterns: &[LogPattern],
+    secrets: &Secrets,
+    scan: &mut Scan,
+) -> io::Result<usize> {
     let mut lines = lines_of(output.log)?;
     // The lines around the current one, which is at the index `current`.
     let (mut window, mut current, mut count) = (VecDeque::<Line>::new(), 0, 0);
@@ -64,7 +70,10 @@ fn scan_log(output: &Output, patterns: &[LogPattern], scan: &mut Scan) -> io::Re
         }
         let Some(line) = window.get(current) else { break };
         count += 1;
-        if let Some(pattern) = patterns.iter().find(|pattern| pattern.regex.is_match(&line.text)) {
+        let matches = |pattern: &&LogPattern| {
+            secrets.matched_unredacted(&line.text, &pattern.source, |line| pattern.regex.is_match(line))
+        };
+        if let Some(pattern) = patterns.iter().find(matches) {
             add_match(output, pattern, &window, current, scan);
         }
         if current == LINES_BEFORE {
@@ -170,7 +179,7 @@ mod tests {
             })
             .collect();
         let mut inspection = Inspection::default();
-        check(&roles, &mut inspection);
+        check(&roles, &Secrets::default(), &mut inspection);
         inspection
     }
 

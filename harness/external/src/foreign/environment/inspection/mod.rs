@@ -167,7 +167,7 @@ impl ForeignCluster {
         }
         let mut inspection = Inspection::default();
         if !with_patterns.is_empty() {
-            logs::check(&with_patterns, &mut inspection);
+            logs::check(&with_patterns, &self.secrets, &mut inspection);
         }
         if !with_assertions.is_empty() {
             assertions::check(&with_assertions, &self.secrets, &mut inspection);

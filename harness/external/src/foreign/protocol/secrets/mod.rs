@@ -1,9 +1,14 @@
 //! Finds the credentials of a system file and its settings, and removes them from what is printed or stored.
 
-use std::collections::BTreeSet;
+mod evidence;
+mod literals;
+
+use std::cmp::Reverse;
+use std::ops::Range;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 
 use crate::foreign::description::{Description, Template};
 
@@ -29,26 +34,20 @@ const NAME_PARTS: &[&str] = &[
 /// So does a name with one of these words between its `-` and `_`.
 const NAME_WORDS: &[&str] = &["auth", "authentication", "bearer", "jwt", "pass", "pw", "pwd"];
 
-/// An option or configuration key with one of these endings is followed by a credential.
-const KEY_ENDINGS: &[&str] = &[
-    "api-key",
-    "api_key",
-    "apikey",
-    "masterauth",
-    "passwd",
-    "password",
-    "requirepass",
-    "secret",
-    "token",
-];
-
 /// The words that precede the credential in an `Authorization` header.
 const SCHEMES: &[&str] = &["apikey", "basic", "bearer", "digest", "token"];
 
 /// Values that switch authentication on or off.
 const SWITCHES: &[&str] = &[
-    "0", "1", "false", "no", "none", "null", "off", "on", "true", "yes",
+    "0", "1", "disabled", "enabled", "false", "no", "none", "null", "off", "on", "true", "yes",
 ];
+
+/// The characters that are percent-encoded in a URL.
+const URL_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
 
 fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
@@ -70,19 +69,18 @@ pub fn is_secret_header(name: &str, value: &str) -> bool {
         || scheme.is_some_and(|scheme| SCHEMES.contains(&scheme.as_str()))
 }
 
-/// The credentials of one run.
+/// The credentials of one run. Those that do not depend on the generated password come first, so their indexes are fixed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Secrets(BTreeSet<String>);
+pub struct Secrets(Vec<String>);
 
 impl Secrets {
     /// The credentials in a system file and its settings, and the generated password.
     pub fn of(description: &Description, generated: Option<&str>) -> Self {
         let mut secrets = Secrets::default();
-        secrets.add(generated.unwrap_or_default());
         for (name, value) in &description.settings {
             // `tokens=256` and `token_ttl=30s` are no credentials.
             let is_quantity = value.len() < 6 && value.starts_with(|letter: char| letter.is_ascii_digit());
-            if is_secret_name(name) && (!is_quantity || name.contains("pass")) {
+            if (is_secret_name(name) || literals::is_key(name)) && (!is_quantity || name.contains("pass")) {
                 secrets.add(value);
             }
             secrets.scan(value, description);
@@ -93,7 +91,16 @@ impl Secrets {
                 secrets.add_template(text.template.source(), description);
             }
         }
-        // Servers and proxies log the encoded form of `user:password`.
+        secrets.add_rendered(description, None);
+        if let Some(password) = generated {
+            secrets.add(password);
+            secrets.add_rendered(description, generated);
+        }
+        secrets
+    }
+
+    /// Adds the credentials of URLs and headers as they are sent. Servers and proxies log the encoded form of `user:password`.
+    fn add_rendered(&mut self, description: &Description, generated: Option<&str>) {
         let settings = description
             .settings
             .iter()
@@ -102,16 +109,15 @@ impl Secrets {
         let render = |source: &str| Template::parse(source).ok()?.fill(&context).ok();
         for text in description.settings.values().chain([&description.text]) {
             for (_, info) in user_infos(text).filter(|(_, info)| info.contains(':')) {
-                secrets.add(&BASE64.encode(percent_decode(&render(info).unwrap_or_default())));
+                self.add(&BASE64.encode(percent_decode(&render(info).unwrap_or_default())));
             }
         }
         for (name, text) in &description.clients.headers {
             let value = text.template.fill(&context).unwrap_or_default();
             if is_secret_header(name, &value) {
-                secrets.add_words(&value);
+                self.add_words(&value);
             }
         }
-        secrets
     }
 
     fn add(&mut self, secret: &str) {
@@ -120,13 +126,21 @@ impl Secrets {
             return;
         }
         let escaped = serde_json::Value::from(secret).to_string();
-        self.0.extend([
+        let mut forms = vec![
             secret.to_owned(),
             percent_decode(secret),
             escaped[1..escaped.len() - 1].to_owned(),
-        ]);
-        if secret.len() >= 6 {
-            self.0.insert(BASE64.encode(secret));
+            percent_encoding::utf8_percent_encode(secret, URL_ESCAPES).to_string(),
+        ];
+        // It may come from a TOML string with escapes.
+        forms.extend(serde_json::from_str::<String>(&format!("\"{secret}\"")).ok());
+        forms.extend((secret.len() >= 6).then(|| BASE64.encode(secret)));
+        // Logs are redacted line by line.
+        forms.extend(secret.lines().filter(|line| line.len() >= 16).map(str::to_owned));
+        for form in forms {
+            if !self.0.contains(&form) {
+                self.0.push(form);
+            }
         }
     }
 
@@ -169,58 +183,24 @@ impl Secrets {
         self.add_words(rest);
     }
 
-    /// Adds the passwords of URLs, and the values in `--password x`, `token=x` and `password|default("x")`.
+    /// Adds the passwords of URLs, the literals that look like credentials, and those of the environment that the text names.
     fn scan(&mut self, text: &str, description: &Description) {
-        for (scheme, info) in user_infos(text) {
-            match info.split_once(':') {
-                Some((_, password)) => self.add_template(password, description),
-                None if scheme.starts_with("http") => self.add_template(info, description),
-                None => {}
+        for password in url_passwords(text) {
+            self.add_template(password, description);
+        }
+        for literal in literals::find(text) {
+            match literal.starts_with("{{") {
+                true => self.add_template(literal, description),
+                false => self.add(literal),
             }
         }
-        let lower = text.to_ascii_lowercase();
-        for (at, ending) in KEY_ENDINGS.iter().flat_map(|ending| lower.match_indices(ending)) {
-            let end = at + ending.len();
-            let key = lower[..end]
-                .rsplit(|letter| !is_word(letter) && letter != '-')
-                .next()
-                .unwrap_or_default();
-            let rest = text[end..].trim_start_matches(['"', '\'', '\\', ' ']);
-            let takes_word = key.starts_with("--") || matches!(key, "requirepass" | "masterauth");
-            let default = rest
-                .strip_prefix('|')
-                .and_then(|rest| rest.trim_start().strip_prefix("default("));
-            let value = match default.or_else(|| rest.strip_prefix(['=', ':'])) {
-                // etcd's `--initial-cluster-token` is a name.
-                _ if key.ends_with("cluster-token") => continue,
-                Some(value) => value.trim_start_matches([' ', '\\']),
-                None if takes_word && text[end..].starts_with(' ') => {
-                    text[end..].trim_start_matches([' ', '\\'])
-                }
-                None => continue,
-            };
-            let literal = match value.chars().next() {
-                Some(quote @ ('"' | '\'')) => value[1..].split([quote, '\n', '\\']).next(),
-                _ if default.is_some() => None,
-                _ => value
-                    .split(|letter: char| letter.is_whitespace() || "\"'\\,;&)}".contains(letter))
-                    .next(),
-            };
-            // A lock in SQL sets its fencing `token` to one of these.
-            let is_expression = |literal: &str| {
-                let is_sum = value
-                    .strip_prefix(literal)
-                    .is_some_and(|rest| rest.starts_with(" + "));
-                let is_sql =
-                    is_sum || literal.ends_with('(') || literal.eq_ignore_ascii_case("excluded.token");
-                *ending == *"token" && is_sql
-            };
-            if let Some(literal) = literal.filter(|literal| {
-                !literal.starts_with(['$', '-', '=', '/'])
-                    && !literal.contains('{')
-                    && !is_expression(literal)
-            }) {
-                self.add(literal);
+        for name in text
+            .split(|letter| !is_word(letter))
+            .filter(|name| literals::is_key(name))
+        {
+            let value = std::env::var(name).unwrap_or_default();
+            if !value.starts_with('/') {
+                self.add(&value);
             }
         }
     }
@@ -237,7 +217,7 @@ impl Secrets {
 
     /// The value of a setting with each credential replaced, however short.
     pub fn redact_value(&self, value: &str) -> String {
-        if self.0.contains(value.trim()) {
+        if self.0.iter().any(|secret| secret == value.trim()) {
             REDACTED.to_owned()
         } else {
             self.redact(value)
@@ -246,7 +226,7 @@ impl Secrets {
 
     /// A string with each credential replaced.
     pub fn redact(&self, text: &str) -> String {
-        let mut spans: Vec<(usize, usize)> = Vec::new();
+        let mut spans: Vec<_> = self.occurrences(text).into_iter().map(|(span, _)| span).collect();
         // An error that was abbreviated can end in the middle of a credential.
         for (cut, _) in text.match_indices('…') {
             for secret in &self.0 {
@@ -254,37 +234,68 @@ impl Secrets {
                 spans.extend(
                     prefixes
                         .find(|prefix| text[..cut].ends_with(prefix))
-                        .map(|prefix| (cut - prefix.len(), cut)),
+                        .map(|prefix| cut - prefix.len()..cut),
                 );
             }
         }
-        for secret in &self.0 {
-            let found = text
-                .match_indices(secret.as_str())
-                .map(|(at, _)| (at, at + secret.len()));
-            spans.extend(found.filter(|(from, to)| {
-                let (before, after) = (&text[..*from], &text[*to..]);
-                let whole_word =
-                    !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric);
+        replace_spans(text, spans)
+    }
+
+    /// Like [`Self::redact`], but a credential that is a plain word or number is replaced only where it is used as one. In a
+    /// system file, `postgres` may be both the password and the scheme of a URL.
+    pub fn redact_sparingly(&self, text: &str) -> String {
+        let start_of = |literal| literals::offset_in(text, literal);
+        let uses: Vec<usize> = literals::find(text)
+            .into_iter()
+            .chain(url_passwords(text))
+            .map(start_of)
+            .collect();
+        let spans = self
+            .occurrences(text)
+            .into_iter()
+            .map(|(span, _)| span)
+            .filter(|span| {
+                let secret = &text[span.clone()];
+                let is_plain =
+                    secret.chars().all(char::is_alphabetic) || secret.chars().all(char::is_numeric);
+                !is_plain || uses.contains(&span.start) || follows_key(&text[..span.start])
+            });
+        replace_spans(text, spans.collect())
+    }
+
+    /// Where each credential occurs, with its index: from left to right, and the longest first.
+    fn occurrences(&self, text: &str) -> Vec<(Range<usize>, usize)> {
+        let mut found = Vec::new();
+        for (index, secret) in self.0.iter().enumerate() {
+            for (at, _) in text.match_indices(secret.as_str()) {
+                let (before, after) = (&text[..at], &text[at + secret.len()..]);
+                let whole_word = (!before.ends_with(char::is_alphanumeric) || before.ends_with(" -p"))
+                    && !after.starts_with(char::is_alphanumeric);
                 // A short credential is also part of other words, and a very short one is a word of its own.
-                match secret.len() {
+                let is_credential = match secret.len() {
                     8.. => true,
                     4.. => whole_word,
                     _ => whole_word && follows_key(before),
-                }
-            }));
-        }
-        spans.sort_unstable();
-        let (mut redacted, mut done) = (String::new(), 0);
-        for (from, to) in spans {
-            if from >= done {
-                redacted += &text[done..from];
-                redacted += REDACTED;
+                };
+                found.extend(is_credential.then_some((at..at + secret.len(), index)));
             }
-            done = done.max(to);
         }
-        redacted + &text[done..]
+        found.sort_unstable_by_key(|(span, _)| (span.start, Reverse(span.end)));
+        found
     }
+}
+
+fn replace_spans(text: &str, mut spans: Vec<Range<usize>>) -> String {
+    spans.sort_unstable_by_key(|span| span.start);
+    let (mut redacted, mut done) = (String::new(), 0);
+    for span in spans {
+        if span.start >= done {
+            redacted += &text[done..span.start];
+            redacted += REDACTED;
+        }
+        done = done.max(span.end);
+    }
+    redacted + &text[done..]
 }
 
 fn is_word(letter: char) -> bool {
@@ -298,8 +309,17 @@ fn follows_key(before: &str) -> bool {
         .filter(|word| !word.is_empty());
     words.next().is_some_and(|word| {
         is_secret_header(word, "")
+            || literals::is_key(word)
             || SCHEMES.contains(&&*word.to_ascii_lowercase())
             || word.starts_with("//") && before.ends_with(':')
+    })
+}
+
+/// The passwords and tokens of the URLs in a text, which may be a template.
+fn url_passwords(text: &str) -> impl Iterator<Item = &str> {
+    user_infos(text).filter_map(|(scheme, info)| match info.split_once(':') {
+        Some((_, password)) => Some(password),
+        None => scheme.starts_with("http").then_some(info),
     })
 }
 

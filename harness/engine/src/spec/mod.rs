@@ -1,4 +1,8 @@
-//! What to test: the input of the engine.
+//! What to test: the input of the engine. A run's `test.json` stores it, and child runs receive it.
+
+mod command;
+mod migration;
+mod text;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -7,14 +11,20 @@ use std::time::Duration;
 
 use perjury_checker::transactions::IsolationLevel;
 use perjury_nemesis::{Node, TargetClass};
+use perjury_results::TestRecord;
+use serde::{Deserialize, Serialize};
 
 use crate::guarantee::Guarantee;
 
 /// The largest cluster, unless an environment allows more.
 pub const MAX_NODES: u16 = 15;
 
+/// The name of a kind of network. The alias keeps Serde from borrowing it from the input.
+type NetworkName = &'static str;
+
 /// The system under test.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Target {
     /// A protocol that is part of Perjury.
     Bundled(Bundled),
@@ -23,7 +33,8 @@ pub enum Target {
         /// The file's path, or the name of a file that ships with Perjury.
         system: String,
         /// The kind of network between its nodes; `None` chooses one that supports the faults.
-        network: Option<&'static str>,
+        #[serde(default, with = "text::optional")]
+        network: Option<NetworkName>,
     },
     /// A node that speaks Maelstrom's protocol.
     Maelstrom {
@@ -33,7 +44,7 @@ pub enum Target {
 }
 
 /// A bundled protocol, with the options that only those have.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Bundled {
     /// Its name: `raft`.
     pub system: String,
@@ -58,7 +69,9 @@ impl Target {
 }
 
 /// A test, as the command line or the public API asks for it. An option that is `None` is left to the system or the workload.
-#[derive(Clone, Debug)]
+///
+/// Stored runs contain it, so a new field needs a default.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TestSpec {
     /// The system under test.
     pub target: Target,
@@ -69,10 +82,15 @@ pub struct TestSpec {
     /// The workload's name.
     pub workload: Option<String>,
     /// A guarantee to check instead of the declared one.
+    #[serde(default, with = "text::optional")]
     pub expect: Option<Guarantee>,
     /// An isolation level to check instead of the declared one.
+    #[serde(default, with = "text::optional")]
     pub isolation: Option<IsolationLevel>,
+    /// The option, environment variable or file that set `expect` or `isolation`.
+    pub expected_by: Option<String>,
     /// The number of clients.
+    #[serde(with = "text")]
     pub concurrency: Concurrency,
     /// Operations per second, of all clients together; 0 for no limit.
     pub rate: f64,
@@ -87,18 +105,23 @@ pub struct TestSpec {
     /// The faults to inject, comma-separated.
     pub nemesis: String,
     /// The mean time between faults.
+    #[serde(default, with = "text::optional")]
     pub interval: Option<Duration>,
     /// The nodes that faults affect.
+    #[serde(default, with = "text::optional")]
     pub fault_target: Option<TargetClass>,
     /// The role of an external system among whose nodes the targets are chosen.
     pub fault_role: Option<String>,
     /// A file with the faults, instead of generating them.
     pub plan: Option<PathBuf>,
     /// The length of the main phase.
+    #[serde(default, with = "text::optional")]
     pub time_limit: Option<Duration>,
     /// How long a client waits for a response.
+    #[serde(with = "text")]
     pub request_timeout: Duration,
     /// How long the healed cluster has to recover.
+    #[serde(default, with = "text::optional")]
     pub recovery_limit: Option<Duration>,
     /// Whether the main phase ends at the first violation.
     pub stop_on_violation: bool,
@@ -106,8 +129,20 @@ pub struct TestSpec {
     pub seed: u64,
     /// The name of the test's folder in the store.
     pub name: Option<String>,
-    /// The command that repeats the run, if that is not `perjury test`.
-    pub rerun: Option<String>,
+    /// The command that repeats the run.
+    pub rerun: Rerun,
+}
+
+/// The command that repeats a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Rerun {
+    /// `perjury test` with the options of the spec.
+    Test,
+    /// Another subcommand. The settings are appended to it, so that they can be redacted first.
+    Subcommand(String),
+    /// A command that runs the program that defines the test.
+    Program(String),
 }
 
 impl TestSpec {
@@ -120,6 +155,7 @@ impl TestSpec {
             workload: None,
             expect: None,
             isolation: None,
+            expected_by: None,
             concurrency: 10.into(),
             rate: 200.0,
             keys: None,
@@ -137,8 +173,23 @@ impl TestSpec {
             stop_on_violation: false,
             seed,
             name: None,
-            rerun: None,
+            rerun: Rerun::Test,
         }
+    }
+
+    /// The spec of a stored run. `None` if it was not planned from one, as a replayed simulation is not.
+    pub fn of_record(record: &TestRecord) -> Option<Self> {
+        match &record.spec {
+            Some(json) => Self::deserialize(json).ok(),
+            None => migration::spec_of(record),
+        }
+    }
+
+    /// Stores the spec in a record, with the rerun command that follows from it.
+    pub fn store_in(&self, record: &mut TestRecord) {
+        record.command = self.command();
+        // It fails only for a path that is not UTF-8.
+        record.spec = serde_json::to_value(self).ok();
     }
 }
 

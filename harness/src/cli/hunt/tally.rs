@@ -1,0 +1,237 @@
+//! Adds up the runs of a hunt on real clusters, and reports its result.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use perjury_checker::words::sanitize_lines;
+use perjury_results::{RunOutcome, plural};
+use perjury_runner::exit;
+use serde::{Deserialize, Serialize};
+
+use crate::cli::interrupt::is_interrupted;
+use crate::cli::store::StoreArg;
+use crate::cli::{Outcome, ci, repeat, stdout};
+
+/// The kind of a run that had a harness error.
+pub const HARNESS_ERROR: &str = "harness error";
+
+/// What a hunt remembers of a run. It is also the run's line in a shard's file.
+#[derive(Serialize, Deserialize)]
+pub struct RunLine {
+    seed: u64,
+    /// Shards of earlier builds lack it.
+    workload: Option<String>,
+    outcome: RunOutcome,
+    pub operations: u64,
+    pub faults: u64,
+    pub failovers: u64,
+    /// The kind of failure, or [`HARNESS_ERROR`].
+    pub kind: Option<String>,
+    /// Set for the first run of its kind.
+    pub kept: Option<KeptRun>,
+}
+
+impl RunLine {
+    pub fn new(seed: u64, workload: Option<String>, outcome: RunOutcome) -> Self {
+        RunLine {
+            seed,
+            workload,
+            outcome,
+            operations: 0,
+            faults: 0,
+            failovers: 0,
+            kind: None,
+            kept: None,
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct KeptRun {
+    pub headline: String,
+    pub again: String,
+    /// The id and folder of the run; `None` if it did not start or could not be stored.
+    pub stored: Option<(String, PathBuf)>,
+}
+
+/// The runs of one kind.
+struct Group {
+    runs: u64,
+    seed: u64,
+    first: KeptRun,
+}
+
+#[derive(Default)]
+pub struct Tally {
+    /// Whether each workload had a run that was decided.
+    decided: BTreeMap<String, bool>,
+    outcomes: BTreeMap<RunOutcome, u64>,
+    operations: u64,
+    faults: u64,
+    failovers: u64,
+    groups: BTreeMap<String, Group>,
+}
+
+impl Tally {
+    pub fn add(&mut self, line: RunLine) {
+        if let Some(workload) = line.workload {
+            *self.decided.entry(workload).or_default() |=
+                matches!(line.outcome, RunOutcome::Valid | RunOutcome::Invalid);
+        }
+        *self.outcomes.entry(line.outcome).or_default() += 1;
+        self.operations += line.operations;
+        self.faults += line.faults;
+        self.failovers += line.failovers;
+        let Some(kind) = line.kind else { return };
+        if let Some(group) = self.groups.get_mut(&kind) {
+            group.runs += 1;
+        } else if let Some(first) = line.kept {
+            self.groups.insert(
+                kind,
+                Group {
+                    runs: 1,
+                    seed: line.seed,
+                    first,
+                },
+            );
+        }
+    }
+
+    pub fn has_kind(&self, kind: &str) -> bool {
+        self.groups.contains_key(kind)
+    }
+
+    fn undecided_workloads(&self) -> Vec<&str> {
+        let undecided = self.decided.iter().filter(|(_, is_decided)| !**is_decided);
+        undecided.map(|(workload, _)| workload.as_str()).collect()
+    }
+
+    fn exit_code(&self) -> u8 {
+        if self.count(RunOutcome::Invalid) > 0 {
+            exit::VIOLATION
+        } else if self.count(RunOutcome::HarnessFailed) > 0 {
+            exit::HARNESS
+        } else if is_interrupted() {
+            exit::INTERRUPTED
+        } else if self.count(RunOutcome::Valid) == 0 || !self.undecided_workloads().is_empty() {
+            exit::UNKNOWN
+        } else {
+            exit::VALID
+        }
+    }
+
+    pub fn count(&self, outcome: RunOutcome) -> u64 {
+        self.outcomes.get(&outcome).copied().unwrap_or(0)
+    }
+
+    pub fn runs(&self) -> u64 {
+        self.outcomes.values().sum()
+    }
+
+    pub fn summary(&self, elapsed: Duration) -> String {
+        format!(
+            "{} in {}; {}, {}, {}; {} undecided, {} failed",
+            plural(self.runs(), "run"),
+            repeat::duration_arg(Duration::from_secs(elapsed.as_secs())),
+            plural(self.operations, "operation"),
+            plural(self.faults, "fault"),
+            plural(self.failovers, "failover"),
+            self.count(RunOutcome::Unknown) + self.count(RunOutcome::HarnessFailed),
+            self.count(RunOutcome::Invalid),
+        )
+    }
+}
+
+/// Prints the result, and returns the exit code.
+pub fn report(tally: &Tally, elapsed: Duration, store: &StoreArg, as_json: bool) -> Outcome {
+    let (valid, failed) = (tally.count(RunOutcome::Valid), tally.count(RunOutcome::Invalid));
+    let undecided = tally.undecided_workloads();
+    let conclusion = match (failed, valid) {
+        (0, 0) if tally.runs() == 0 => "unknown: no run finished".to_owned(),
+        (0, 0) => format!("unknown: none of {} was decided", plural(tally.runs(), "run")),
+        (0, _) if !undecided.is_empty() => {
+            format!("unknown: no run of {} was decided", undecided.join(" or "))
+        }
+        (0, _) => format!(
+            "no violation in {}, of which {valid} decided",
+            plural(tally.runs(), "run")
+        ),
+        _ => format!("{failed} of {} failed", plural(tally.runs(), "run")),
+    };
+    say!("{}", tally.summary(elapsed));
+    ci::add(&format!("### hunt: {conclusion}\n\n{}\n", tally.summary(elapsed)));
+    let mut out = stdout::lock();
+    if as_json {
+        writeln!(out, "{}", to_json(tally))?;
+    } else {
+        for (kind, Group { runs, seed, first }) in &tally.groups {
+            let mut text = format!(
+                "{kind}: {}, first with seed {seed}\n  {}\n  rerun: {}\n",
+                plural(*runs, "run"),
+                first.headline,
+                first.again
+            );
+            if let Some((id, folder)) = &first.stored {
+                if kind != HARNESS_ERROR {
+                    text += &format!(
+                        "  shrink: {} {id}{}\n",
+                        repeat::program_invocation("shrink"),
+                        store.as_given()
+                    );
+                }
+                text += &format!("  saved in {}\n", folder.display());
+            }
+            write!(out, "{}", sanitize_lines(&text))?;
+        }
+        writeln!(out, "{conclusion}")?;
+    }
+    Ok(tally.exit_code())
+}
+
+/// The fields have the names of those of a simulated hunt.
+fn to_json(tally: &Tally) -> serde_json::Value {
+    let describe = |(kind, Group { runs, seed, first }): (&String, &Group)| {
+        let (id, folder) = first.stored.clone().unzip();
+        serde_json::json!({
+            "seed": seed, "runs": runs, "property": kind, "violations": [first.headline],
+            "run": id, "folder": folder, "again": first.again,
+        })
+    };
+    let failures = tally.groups.iter().filter(|(kind, _)| *kind != HARNESS_ERROR);
+    serde_json::json!({
+        "runs": tally.runs(),
+        "failed": tally.count(RunOutcome::Invalid),
+        "undecided": tally.count(RunOutcome::Unknown),
+        "undecided_workloads": tally.undecided_workloads(),
+        "operations": tally.operations,
+        "failovers": tally.failovers,
+        "found": failures.map(describe).collect::<Vec<_>>(),
+        "harness_error": tally.groups.get_key_value(HARNESS_ERROR).map(describe),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn code(runs: &[(&str, RunOutcome)]) -> u8 {
+        let mut tally = Tally::default();
+        for (workload, outcome) in runs {
+            tally.add(RunLine::new(1, Some((*workload).to_owned()), *outcome));
+        }
+        tally.exit_code()
+    }
+
+    #[test]
+    fn a_hunt_is_valid_only_if_each_workload_was_decided() {
+        use RunOutcome::{Invalid, Unknown, Valid};
+
+        assert_eq!(code(&[]), exit::UNKNOWN);
+        assert_eq!(code(&[("set", Unknown)]), exit::UNKNOWN);
+        assert_eq!(code(&[("set", Valid), ("cas", Unknown)]), exit::UNKNOWN);
+        assert_eq!(code(&[("set", Valid), ("set", Unknown)]), exit::VALID);
+        assert_eq!(code(&[("set", Invalid), ("cas", Unknown)]), exit::VIOLATION);
+    }
+}
