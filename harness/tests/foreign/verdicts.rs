@@ -23,6 +23,8 @@ pub fn trials() -> Vec<Trial> {
         in_python("transactions are checked at the declared level", isolation),
         in_python("a commit that is gone for good is a lost write", lost_commits),
         in_python("a failed write that is read is a violation", failed_write),
+        trial("unreadable responses make the verdict unknown", unreadable),
+        in_python("inferred offsets prove no violation", inferred_offsets),
         in_python("a stalled control node excuses a timeout", stalled),
     ]
 }
@@ -172,6 +174,40 @@ fn failed_write() -> Result<(), Failed> {
         ],
     )
     .map(drop)
+}
+
+/// Whether the latest run has a gap for unreadable responses.
+fn has_unreadable_gap(folder: &TempDir) -> Result<bool, Failed> {
+    let verdict = std::fs::read_to_string(folder.path().join("results/runs/latest/verdict.json"))?;
+    Ok(verdict.contains("\"unreadable-responses\""))
+}
+
+fn unreadable() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    // Only the response for a missing key can be interpreted.
+    write(
+        folder.path(),
+        &described("none")?.replace("json.value", "json.value|unb64|unb64|unb64"),
+    )?;
+    test(&folder, &["-w", "register", "--recovery-limit", "2s"], 2, &[])?;
+    assert!(has_unreadable_gap(&folder)?);
+    Ok(())
+}
+
+fn inferred_offsets() -> Result<(), Failed> {
+    let shared_sequence = "    rows = state.setdefault('rows', [])
+    if op['f'] == 'send':
+        rows.append((op['key'], op['value']))
+        return {'ok': True, 'value': len(rows) - 1}
+    return {'ok': True, 'value': [message for key, message in rows[op['value']:] if key == op['key']]}";
+    let options = ["-w", "kafka", "--recovery-limit", "2s"];
+    let folder = scripted("['send', 'poll']", shared_sequence, "")?;
+    test(&folder, &options, 2, &[])?;
+    assert!(has_unreadable_gap(&folder)?);
+    let skips = shared_sequence
+        .replace("setdefault('rows'", "setdefault(op['key']")
+        .replace("if key == op['key']", "if message % 10");
+    test(&scripted("['send', 'poll']", &skips, "")?, &options, 1, &[]).map(drop)
 }
 
 fn no_failover() -> Result<(), Failed> {

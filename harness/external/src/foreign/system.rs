@@ -24,7 +24,7 @@ use perjury_workloads::{Gap, GapKind, Workload, guarantees_of};
 use super::description::{DEFAULT_SCRIPT_TIMEOUT, DEFAULT_START_TIMEOUT, Description};
 use super::driver::EmbeddedDriver;
 use super::environment::{ForeignCluster, ForeignConfig};
-use super::{checker, credentials, failed_writes, feasible, systems, targets, unreadable, workloads};
+use super::{checker, credentials, failed_writes, feasible, systems, targets, workloads};
 
 /// Builds a workload that is not in the catalogue.
 pub type CustomWorkload = Box<dyn Fn() -> Box<dyn Workload>>;
@@ -197,7 +197,9 @@ impl Environment for ExternalSystem {
             cluster.run(step, listener)
         });
         finished.coverage.add_gaps(inspection.gaps);
-        unreadable::add_gaps(&mut finished, &record.workload);
+        inspection
+            .unreadable
+            .add_gaps(&mut finished.failures, &mut finished.coverage);
         let own = run_own_checker(&description, &record.workload, &mut finished, context.check_limit);
         let own_anomaly = own.as_ref().and_then(checker::anomaly);
         Ok(ExecutedTest {

@@ -7,13 +7,14 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
-use super::meaning::{DescribedClient, RequestOutcome, interpret_answer};
+use super::client::DescribedClient;
+use super::meaning::{Outcome, Rules};
 use super::message::{ACCEPTS, ASK, Hello, RawExchange, Request, Response, SETUP, Welcome};
 use super::routes::{Route, Routes};
 use crate::foreign::description::Description;
 use crate::foreign::layout::Layout;
 use crate::foreign::protocol::secrets::Secrets;
-use crate::foreign::protocol::{self, Connection, Destination, Exchange, Settings};
+use crate::foreign::protocol::{self, Connection, Destination, Settings};
 
 /// State that all clients share.
 struct DriverState {
@@ -211,17 +212,9 @@ fn set_up(
 ) -> Response {
     let limit = Duration::from_millis(request.timeout_ms);
     let got = connection.exchange(to, &request.key, limit);
-    let outcome = match &got {
-        Exchange::Answered(reply) => interpret_answer(description, SETUP, None, reply),
-        Exchange::NotDone(why) => RequestOutcome::Not(why.clone()),
-        Exchange::Unknown(why) => RequestOutcome::Unknown(why.clone()),
-    };
-    let response = match outcome {
-        RequestOutcome::Done(_) => Response {
-            ok: true,
-            ..Response::default()
-        },
-        RequestOutcome::Not(why) | RequestOutcome::Unknown(why) => not_sent(why),
+    let response = match Rules::new(description, SETUP).classify(&got) {
+        Outcome::Failed(why) | Outcome::Indeterminate(why) | Outcome::Unreadable(why) => not_sent(why),
+        success => success.into_response(),
     };
     let sent = request.key.clone();
     Response {

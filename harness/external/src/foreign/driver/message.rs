@@ -17,9 +17,10 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::foreign::layout::Layout;
-use crate::foreign::protocol::Exchange;
+use crate::foreign::protocol::{Exchange, json};
 
 /// The first line to a driver.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -114,6 +115,7 @@ pub const NO_LEADER: &str = "no-leader";
 
 /// The response to a request: one of `ok`, `fail` and `info`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(try_from = "ResponseLine")]
 pub struct Response {
     /// The id of the request.
     pub id: u64,
@@ -129,6 +131,9 @@ pub struct Response {
     /// The error of an operation whose outcome is indeterminate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub info: Option<String>,
+    /// With `info`: the system reported no error, but its response could not be interpreted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unreadable: bool,
     /// The node that handled the request, if it is not the target node: after a redirect, for example.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -140,6 +145,75 @@ pub struct Response {
     pub raw: Vec<RawExchange>,
 }
 
+/// A [`Response`] as a driver wrote it.
+#[derive(Deserialize)]
+struct ResponseLine {
+    id: u64,
+    #[serde(default)]
+    ok: bool,
+    value: Option<Box<RawValue>>,
+    fail: Option<String>,
+    info: Option<String>,
+    /// Not part of the protocol, but a likely name for either.
+    #[serde(default)]
+    error: Value,
+    #[serde(default)]
+    unreadable: bool,
+    node: Option<String>,
+    unframed_since: Option<SystemTime>,
+    #[serde(default)]
+    raw: Vec<RawExchange>,
+}
+
+impl TryFrom<ResponseLine> for Response {
+    type Error = serde_json::Error;
+
+    /// Leaves one outcome, so that no reader can take a contradiction for a success.
+    fn try_from(line: ResponseLine) -> Result<Self, Self::Error> {
+        let value = line.value.map(|value| json::parse(value.get())).transpose()?;
+        let response = Response {
+            id: line.id,
+            node: line.node,
+            unframed_since: line.unframed_since,
+            raw: line.raw,
+            ..Response::default()
+        };
+        let error = match line.error {
+            Value::String(text) => Some(text),
+            Value::Null | Value::Bool(false) => None,
+            error if error == 0 => None,
+            error => Some(error.to_string()),
+        };
+        // Some JSON libraries write every field, with "" for those that are not set.
+        let errors = [("fail", &line.fail), ("info", &line.info), ("error", &error)];
+        let contradiction = errors.into_iter().find_map(|(field, text)| {
+            let text = text.as_deref().filter(|text| line.ok && !text.is_empty())?;
+            Some(format!("the driver returned both `ok` and `{field}`: {text}"))
+        });
+        Ok(match contradiction {
+            Some(why) => Response {
+                info: Some(why),
+                unreadable: true,
+                ..response
+            },
+            None if line.ok => Response {
+                ok: true,
+                value: value.unwrap_or_default(),
+                ..response
+            },
+            None if line.fail.is_some() && line.info.is_none() => Response {
+                fail: line.fail,
+                ..response
+            },
+            None => Response {
+                info: line.info.or(error),
+                unreadable: line.unreadable,
+                ..response
+            },
+        })
+    }
+}
+
 /// A raw request and its response.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RawExchange {
@@ -147,4 +221,39 @@ pub struct RawExchange {
     pub sent: String,
     /// The outcome.
     pub got: Exchange,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(fields: &str) -> Response {
+        serde_json::from_str(&format!(r#"{{"id":1,{fields}}}"#)).expect("a response")
+    }
+
+    #[test]
+    fn a_response_that_contradicts_itself_is_indeterminate() {
+        for fields in [
+            r#""ok":true,"fail":"no leader""#,
+            r#""ok":true,"value":5,"info":"timeout""#,
+            r#""ok":true,"error":"timeout""#,
+            r#""ok":true,"error":{"code":7}"#,
+            r#""fail":"no leader","info":"timeout""#,
+        ] {
+            let response = parse(fields);
+            assert!(
+                !response.ok && response.fail.is_none() && response.info.is_some(),
+                "{fields}"
+            );
+            assert_eq!(response.unreadable, fields.contains("ok"), "{fields}");
+        }
+        assert!(parse(r#""ok":true,"fail":"","info":null,"error":false"#).ok);
+        assert!(parse(r#""ok":false,"fail":"no leader""#).fail.is_some());
+    }
+
+    #[test]
+    fn a_value_is_not_rounded() {
+        let response = parse(r#""ok":true,"value":{"id":[18446744073709551617]}"#);
+        assert_eq!(response.value["id"][0], "18446744073709551617");
+    }
 }

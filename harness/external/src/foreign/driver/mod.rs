@@ -3,9 +3,9 @@
 //! The built-in protocols also run in a driver ([`built_in`]), so that all operations take the same path.
 
 pub mod built_in;
+mod client;
 pub mod meaning;
 pub mod message;
-pub mod messaging;
 mod routes;
 
 use std::io::{self, BufRead, BufReader, Write};

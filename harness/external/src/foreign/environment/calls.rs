@@ -9,8 +9,10 @@ use serde_json::Value as Json;
 
 use super::ForeignCluster;
 use crate::foreign::description::{key_of, required_keys};
+use crate::foreign::driver::meaning::{Offsets, Outcome, history_result, is_false, without_objects};
 use crate::foreign::driver::message::{CONNECTION_REFUSED, NO_LEADER, PRECONDITION, Request, Response};
-use crate::foreign::driver::messaging::{history_result, is_false, returns_offset_zero, without_objects};
+use crate::foreign::protocol::abbreviate;
+use crate::foreign::unreadable::{Unreadable, UnreadableResponses};
 
 /// The messaging workloads, each with the operation that probes a system that has no `read`.
 const PROBES: [(&str, &str); 6] = [
@@ -22,8 +24,63 @@ const PROBES: [(&str, &str); 6] = [
     ("unique-ids", "generate"),
 ];
 
+const MAX_PLACEHOLDER_CHARS: usize = 60;
+
 /// Probes write values above this, which no workload reaches.
 const FIRST_PROBE_VALUE: i64 = 1 << 30;
+
+/// What earlier responses show about later ones.
+#[derive(Debug, Default)]
+pub(super) struct ResponseState {
+    pub unreadable: UnreadableResponses,
+    offsets: Offsets,
+    /// What a key that was never written reads as, if that looks like a value: `-1` or `"not found"`.
+    placeholder: Option<Json>,
+    /// Whether the workload has begun.
+    has_begun: bool,
+}
+
+impl ResponseState {
+    /// The result of a named workload's operation, as the history has it.
+    fn result(&mut self, workload: &str, call: &Call, returned: &Json) -> Result<Json, Unreadable> {
+        let (f, argument) = (key_of(workload, &call.f), to_json(&call.value));
+        if f == "write" && workload != WATCH {
+            return Ok(Json::Null);
+        }
+        let result = history_result(f, &argument, returned)?;
+        if f == "read" && &*call.key == PROBE_KEY {
+            let is_empty_counter = result == 0 && required_keys(workload).contains(&"increment");
+            if !self.has_begun && !result.is_null() && result.as_i64() <= Some(0) && !is_empty_counter {
+                self.placeholder = Some(result.clone());
+            }
+        } else if f == "read" {
+            // A text may include the key.
+            let matches =
+                |placeholder: &Json| *placeholder == result || placeholder.is_string() && result.is_string();
+            self.reject_placeholder(matches)?;
+        } else {
+            let recorded = self.offsets.record(f, &call.key, &argument, returned, &result);
+            recorded.map_err(Unreadable::systematic)?;
+        }
+        Ok(result)
+    }
+
+    /// A placeholder may be the system's way to say "missing" or a phantom value, so it decides nothing.
+    fn reject_placeholder(&self, applies: impl Fn(&Json) -> bool) -> Result<(), Unreadable> {
+        let Some(placeholder) = self
+            .placeholder
+            .as_ref()
+            .filter(|placeholder| applies(placeholder))
+        else {
+            return Ok(());
+        };
+        Err(Unreadable::systematic(format!(
+            "`read` returns {} for a key that was never written; if that means \"missing\", make its expression or the \
+             driver return nothing instead",
+            abbreviate(&placeholder.to_string(), MAX_PLACEHOLDER_CHARS)
+        )))
+    }
+}
 
 pub(super) fn success(value: Value) -> Answer {
     Answer::Ok {
@@ -118,49 +175,103 @@ impl ForeignCluster {
     /// What a client may conclude from its driver's response.
     pub(super) fn conclude(&mut self, call: &Call, response: Response) -> Answer {
         let (f, is_probe) = (call.f.name(), &*call.key == PROBE_KEY);
-        let is_messaging = self.messaging_probe().is_some();
-        if response.ok && is_messaging && f == "acquire" && !is_probe && is_false(&response.value) {
-            return failure(PRECONDITION_FAILED);
-        }
-        if response.ok {
-            self.has_offset_zero |= returns_offset_zero(f, &response.value);
-            let result = match call.f {
-                _ if is_messaging && is_probe => Ok(Json::Null),
-                _ if is_messaging => {
-                    history_result(f, &to_json(&call.value), response.value, self.has_offset_zero)
-                }
-                _ if self.description.own_workload(&self.workload).is_some() => {
-                    Ok(without_objects(response.value))
-                }
-                Function::Read | Function::Txn | Function::Other(_) => Ok(response.value),
-                _ => Ok(Json::Null),
-            };
-            let value = result
-                .and_then(|json| serde_json::from_value(json).map_err(|error| format!("no value: {error}")));
-            return value.map_or_else(|why| unknown(&why), success);
-        }
-        match (response.fail, response.info) {
-            (Some(why), None) if why == PRECONDITION && f == "acquire" && is_probe => success(Value::Nil),
-            (Some(why), None)
+        let is_lock = f == "acquire" && self.messaging_probe().is_some();
+        self.responses.has_begun |= !is_probe;
+        let answer = match Outcome::of_response(response) {
+            Outcome::Ok(result) if is_lock && !is_probe && is_false(&result) => {
+                Ok(failure(PRECONDITION_FAILED))
+            }
+            Outcome::Ok(result) => self.value_of(call, result).map(success),
+            Outcome::Failed(why) if why == PRECONDITION && f == "acquire" && is_probe => {
+                Ok(success(Value::Nil))
+            }
+            Outcome::Failed(why)
                 if why == PRECONDITION && matches!(call.f, Function::Cas | Function::Other(_)) =>
             {
-                failure(PRECONDITION_FAILED)
+                // The built-in driver may have compared with a placeholder.
+                let expects_nothing = call.f == Function::Cas && to_json(&call.value)[0].is_null();
+                let compared = self.responses.reject_placeholder(|_| expects_nothing);
+                compared.map(|()| failure(PRECONDITION_FAILED))
             }
-            (Some(why), None) if f == WATCH && why.to_lowercase().contains(COMPACTED) => failure(COMPACTED),
-            // A compare-and-set that was refused is not tried again: it may have been the comparison. Nor is a transaction that was
+            Outcome::Failed(why) if f == WATCH && why.to_lowercase().contains(COMPACTED) => {
+                Ok(failure(COMPACTED))
+            }
+            // A compare-and-set that was rejected is not tried again: it may have been the comparison. Nor is a transaction that was
             // rolled back: what it wrote must never be seen.
-            (Some(why), None)
+            Outcome::Failed(why)
                 if (matches!(call.f, Function::Cas | Function::Txn) || f == LOG_TXN)
                     && why != CONNECTION_REFUSED
                     && why != NO_LEADER =>
             {
-                failure(&why)
+                Ok(failure(&why))
             }
-            (Some(why), None) => Answer::Unavailable {
+            Outcome::Failed(why) => Ok(Answer::Unavailable {
                 error: why.into(),
                 leader: None,
-            },
-            (_, why) => unknown(why.as_deref().unwrap_or("no-answer")),
+            }),
+            Outcome::Indeterminate(why) => Ok(unknown(&why)),
+            Outcome::Unreadable(why) => Err(why.into()),
+        };
+        answer.unwrap_or_else(|mut unreadable: Unreadable| {
+            unreadable.reason = self.secrets.redact(&unreadable.reason);
+            let answer = unknown(&unreadable.reason);
+            if !is_probe {
+                self.responses.unreadable.record(f, unreadable);
+            }
+            answer
+        })
+    }
+
+    /// The value of a successful call in the history, or why its result is unreadable.
+    fn value_of(&mut self, call: &Call, result: Json) -> Result<Value, Unreadable> {
+        let result = match call.f {
+            _ if self.messaging_probe().is_some() && &*call.key == PROBE_KEY => Json::Null,
+            _ if self.description.own_workload(&self.workload).is_some() => without_objects(result),
+            _ if !required_keys(&self.workload).is_empty() => {
+                self.responses.result(&self.workload, call, &result)?
+            }
+            // Workloads in Rust and Maelstrom's get what the client returned.
+            Function::Read | Function::Txn | Function::Other(_) => result,
+            _ => Json::Null,
+        };
+        serde_json::from_value(result)
+            .map_err(|error| format!("`{}` did not return a value: {error}", call.f.name()).into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn what_an_unwritten_key_reads_as_is_no_phantom_value() {
+        for (workload, unwritten, returned, is_readable) in [
+            ("register", json!(-1), json!(-1), false),
+            ("register", json!(0), json!("0"), false),
+            ("register", json!("probe not found"), json!("k0 not found"), false),
+            ("register", json!(-1), json!(-2), true),
+            ("register", json!("not found"), json!(7), true),
+            ("register", Json::Null, json!("garbage"), true),
+            ("register", json!(999), json!(999), true),
+            ("counter", json!(0), json!(0), true),
+        ] {
+            let mut state = ResponseState::default();
+            let mut read = |key: &str, returned| {
+                let call = Call {
+                    f: Function::Read,
+                    key: key.into(),
+                    value: Value::Nil,
+                };
+                state.result(workload, &call, returned).is_ok()
+            };
+            assert!(read(PROBE_KEY, &unwritten));
+            assert_eq!(
+                read("k0", &returned),
+                is_readable,
+                "{workload} {unwritten} {returned}"
+            );
         }
     }
 }

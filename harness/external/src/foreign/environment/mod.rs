@@ -148,8 +148,7 @@ pub struct ForeignCluster {
     announced_waits: BTreeSet<usize>,
     /// When the length of the nodes' output is next recorded.
     next_sample_ns: u64,
-    /// Whether a send has returned offset 0.
-    has_offset_zero: bool,
+    responses: calls::ResponseState,
     /// Kills what is left and removes the data, so it is dropped last.
     _guard: Guard,
 }
@@ -323,7 +322,7 @@ impl ForeignCluster {
             readiness: Default::default(),
             announced_waits: BTreeSet::new(),
             next_sample_ns: 0,
-            has_offset_zero: false,
+            responses: Default::default(),
             _guard: guard,
         })
     }

@@ -20,7 +20,11 @@ impl ForeignCluster {
     /// cluster. Returns what the nodes' own output shows.
     pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Inspection {
         event_loop::run(&mut self, step, listener);
-        self.inspect()
+        let unreadable = self.responses.unreadable.finish();
+        Inspection {
+            unreadable,
+            ..self.inspect()
+        }
     }
 
     /// Handles anything but the response to a client's attempt.

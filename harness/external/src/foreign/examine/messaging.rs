@@ -6,8 +6,8 @@ use perjury_workloads::kafka::{COMPACTED, LOG_TXN};
 use serde_json::{Value as Json, json};
 
 use super::{Examination, ExaminationError, InterpretedAnswer, LIMIT, RETRY_PAUSE};
+use crate::foreign::driver::meaning::{history_result, is_false};
 use crate::foreign::driver::message::PRECONDITION;
-use crate::foreign::driver::messaging::{history_result, is_false};
 
 type Result<T> = std::result::Result<T, ExaminationError>;
 
@@ -98,7 +98,7 @@ impl Examination<'_> {
         match self
             .perform_raw(f, key, &value)?
             // `try_log` checks the numbering of messages without offsets.
-            .map(|result| history_result(f, &value, result, true))
+            .map(|result| history_result(f, &value, &result))
             .transpose()
         {
             Ok(result) => Ok(result),

@@ -8,7 +8,7 @@ use perjury_nemesis::{ExternalFault, FaultSort, Node, ResolvedFault, TargetClass
 use serde_json::{Value as Json, json};
 
 use super::{Examination, ExaminationError, RETRY_PAUSE};
-use crate::foreign::driver::messaging::without_objects;
+use crate::foreign::driver::meaning::without_objects;
 use crate::foreign::{checker, targets};
 
 type Result<T> = std::result::Result<T, ExaminationError>;

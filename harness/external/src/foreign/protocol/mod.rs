@@ -4,6 +4,7 @@
 //! protocol only identifies the requests that definitely had no effect.
 
 pub mod http;
+pub mod json;
 pub mod redis;
 pub mod secrets;
 mod sql;
@@ -98,7 +99,7 @@ pub struct Rows {
 
 impl Reply {
     /// An error in a protocol that has error codes.
-    fn of_error(code: String, text: String) -> Self {
+    pub(crate) fn of_error(code: String, text: String) -> Self {
         Reply {
             text: text.clone(),
             code: code.into(),

@@ -1,112 +1,265 @@
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
+use super::super::client::DescribedClient;
+use super::super::message::Request;
 use super::*;
+use crate::foreign::description::OPERATIONS;
+use crate::foreign::protocol::{Connection, Destination};
 
-/// What is made of an answer by HTTP to an operation, with these lines under `[client]`.
-fn made_of(client: &str, f: &str, status: i64, text: &str) -> RequestOutcome {
-    let file = format!("[node]\nstart = \"x {{{{ http.listen }}}}\"\n[client]\n{client}");
-    let description = Description::parse("x.toml", Path::new("/"), &file, &BTreeMap::new()).expect("well");
-    let reply = Reply {
+fn http(status: i64, text: &str) -> Reply {
+    Reply {
         status,
-        json: serde_json::from_str(text).unwrap_or_default(),
+        json: json::parse(text).unwrap_or_default(),
         error: (status >= 300 || status == 202).then(|| format!("status {status}")),
         text: text.to_owned(),
         ..Reply::default()
+    }
+}
+
+/// The result or the class of a reply, after both steps and the built-in driver's pipe. `rules` are lines under `[client]`,
+/// and `operation` is a name, which an expression may follow. `scan` and `insert` belong to a workload of the file.
+fn class(rules: &str, operation: &str, reply: Reply) -> String {
+    let (f, expression) = operation.split_once(' ').unwrap_or((operation, ""));
+    let operations = OPERATIONS.iter().filter(|operation| operation.key == f);
+    let names = operations.flat_map(|operation| operation.names).chain(&["key"]);
+    let variables = names.map(|name| ["/{{ ", name, "|default(0) }}"].concat());
+    let path: String = variables.collect();
+    let mut client = match expression {
+        "" => format!("{rules}\n{f} = 'GET {path}'\n"),
+        _ => format!("{rules}\n{f} = ['GET {path}', '{expression}']\n"),
     };
-    let action = &description.clients.operations[f];
-    interpret_answer(&description, f, action.meaning.as_ref(), &reply)
+    let is_own = matches!(f, "scan" | "insert");
+    if is_own {
+        let other = if f == "scan" { "insert" } else { "scan" };
+        client += &format!(
+            "{other} = 'GET /'\n[workload.rows]\noperations = ['insert']\nfinal = ['scan']\ncheck = 'true'"
+        );
+    }
+    let value = match f {
+        "txn" => serde_json::json!([["r", "k", null]]),
+        _ => 0.into(),
+    };
+    let request = Request {
+        f: f.into(),
+        value: value.clone(),
+        ..Request::default()
+    };
+    let line = serde_json::to_string(&run(&client, request, vec![reply])).expect("JSON");
+    match Outcome::of_response(serde_json::from_str(&line).expect("a response")) {
+        Outcome::Ok(result) if is_own || f == "write" => without_objects(result).to_string(),
+        Outcome::Ok(result) => {
+            history_result(f, &value, &result).map_or("unreadable".to_owned(), |result| result.to_string())
+        }
+        Outcome::Failed(why) if why == PRECONDITION || why == COMPACTED => why,
+        Outcome::Failed(_) => "fail".to_owned(),
+        Outcome::Indeterminate(_) => "info".to_owned(),
+        Outcome::Unreadable(_) => "unreadable".to_owned(),
+    }
+}
+
+fn check(rules: &str, rows: &[(&str, i64, &str, &str)]) {
+    for (operation, status, text, expected) in rows {
+        let found = class(rules, operation, http(*status, text));
+        assert_eq!(found, *expected, "{rules}: {operation}: {status} {text}");
+    }
 }
 
 #[test]
-fn an_answer_is_believed_only_as_far_as_the_description_and_the_protocol_go() {
-    const PLAIN: &str = r#"
-            read = "GET /{{ key }}"
-            write = "PUT /{{ key }} {{ value }}"
-            cas = "POST /{{ key }} {{ old }} {{ new }}""#;
-    const JSON: &str = r#"
-            read = ["GET /{{ key }}", "json.kvs[0].value|unb64"]
-            cas = ["POST /{{ key }} {{ old }} {{ new }}", "json.succeeded"]"#;
-    const CLAIMS: &str = r#"
-            ok = "status == 200 and not json.failure"
-            fail = "'not leader' in text"
-            read = "GET /{{ key }}"
-            write = "PUT /{{ key }} {{ value }}""#;
-    const LOOSE: &str = r#"
-            ok = "not json.failure"
-            read = "GET /{{ key }}"
-            write = "PUT /{{ key }} {{ value }}"
-            cas = "POST /{{ key }} {{ old }} {{ new }}""#;
-    const NEGATED: &str = r#"
-            ok = "status != 500"
-            read = "GET /{{ key }}""#;
-    const LISTED: &str = r#"
-            ok = "status in [200, 303, 400, 404]"
-            read = "GET /{{ key }}"
-            write = "PUT /{{ key }} {{ value }}"
-            delete = "DELETE /{{ key }}"
-            cas = "POST /{{ key }} {{ old }} {{ new }}"
-            txn = "POST /txn {{ steps }}""#;
-    for (client, f, status, text, expected) in [
-        (PLAIN, "read", 200, "41", "41"),
-        (PLAIN, "read", 200, "", "done"),
-        (PLAIN, "read", 404, "no such key", "done"),
-        (PLAIN, "read", 503, "no leader", "unknown"),
-        (PLAIN, "read", 200, r#"{"error":"leadership lost"}"#, "unknown"),
-        (PLAIN, "read", 200, r#"{"value":41}"#, "unknown"),
-        (PLAIN, "write", 204, "", "done"),
-        (PLAIN, "write", 404, "", "unknown"),
-        (PLAIN, "write", 500, "request timed out", "unknown"),
-        (
-            PLAIN,
-            "write",
-            200,
-            r#"{"results":[],"error":"leadership lost"}"#,
-            "unknown",
-        ),
-        (PLAIN, "write", 200, r#"{"error":null}"#, "done"),
-        (PLAIN, "cas", 412, "", "not done"),
-        (PLAIN, "cas", 409, "", "unknown"),
-        (
-            JSON,
-            "read",
-            200,
-            r#"{"kvs":[{"value":"NDE="}],"count":"1"}"#,
-            "41",
-        ),
-        (JSON, "read", 200, r#"{"header":{"revision":"5"}}"#, "done"),
-        (JSON, "read", 200, "", "unknown"),
-        (JSON, "read", 200, "<html>please log in</html>", "unknown"),
-        (JSON, "cas", 200, r#"{"succeeded":true}"#, "done"),
-        (JSON, "cas", 200, r#"{"responses":[]}"#, "not done"),
-        (JSON, "cas", 200, "", "unknown"),
-        (CLAIMS, "write", 200, r#"{"failure":"no quorum"}"#, "unknown"),
-        (CLAIMS, "write", 503, "not leader", "not done"),
-        (CLAIMS, "write", 202, "", "unknown"),
-        (CLAIMS, "read", 404, "", "unknown"),
-        (LOOSE, "write", 200, "", "done"),
-        (LOOSE, "write", 503, "no leader", "unknown"),
-        (LOOSE, "write", 202, "{}", "unknown"),
-        (LOOSE, "write", 200, r#"{"error":"no leader"}"#, "unknown"),
-        (LOOSE, "read", 503, "", "unknown"),
-        (LOOSE, "read", 404, "no such key", "done"),
-        (LOOSE, "cas", 412, "", "not done"),
-        (NEGATED, "read", 503, "", "unknown"),
-        (LISTED, "read", 400, "no such key", "done"),
-        (LISTED, "write", 303, "", "done"),
-        (LISTED, "write", 400, "", "unknown"),
-        (LISTED, "delete", 404, "", "done"),
-        (LISTED, "cas", 404, "", "unknown"),
-        (LISTED, "txn", 404, "", "unknown"),
+fn every_way_to_say_missing_is_an_empty_result() {
+    let ways = [
+        (404, "no such key"),
+        (404, r#"{"error":"not found"}"#),
+        (204, ""),
+        (200, ""),
+        (200, "null\n"),
+        (200, "{}"),
+        (200, r#"{"value":null}"#),
+    ];
+    for (f, expected) in [
+        ("read", "null"),
+        ("members", "null"),
+        ("dequeue", "null"),
+        ("poll", "[]"),
+        ("watch", "[]"),
     ] {
-        let made = match made_of(client, f, status, text) {
-            RequestOutcome::Done(Json::Null) => "done".to_owned(),
-            RequestOutcome::Done(value) => value.to_string(),
-            RequestOutcome::Not(_) => "not done".to_owned(),
-            RequestOutcome::Unknown(_) => "unknown".to_owned(),
-        };
-        assert_eq!(made, expected, "{f}: {status} {text}");
+        for (status, text) in ways {
+            check("", &[(f, status, text, expected)]);
+            check("", &[(&format!("{f} json.value"), status, text, expected)]);
+        }
     }
+    assert_eq!(class("", "read", Reply::default()), "null");
+    check("", &[("read", 200, "nil", "null"), ("scan", 404, "[]", "null")]);
+}
+
+#[test]
+fn the_defaults_follow_the_table() {
+    const ERROR: &str = r#"{"results":[],"error":"leadership lost"}"#;
+    check(
+        "",
+        &[
+            ("read", 200, "41\n", "41"),
+            ("read", 200, "\"41\"", "41"),
+            ("read", 200, "41.0", "41"),
+            ("read", 200, "41.5", "\"41.5\""),
+            ("read", 200, "4x", "\"4x\""),
+            ("read", 503, "no leader", "info"),
+            ("read", 200, ERROR, "info"),
+            ("read", 200, r#"{"value":41}"#, "unreadable"),
+            ("read", 200, r#"{"value":4"#, "unreadable"),
+            (
+                "read json.kvs[0].value|unb64",
+                200,
+                r#"{"kvs":[{"value":"NDE="}]}"#,
+                "41",
+            ),
+            (
+                "read json.kvs[0].value|unb64",
+                200,
+                r#"{"header":{"revision":"5"}}"#,
+                "null",
+            ),
+            ("read json.value", 200, "<html>please log in</html>", "unreadable"),
+            ("read json.value|unb64", 200, r#"{"value":"?"}"#, "unreadable"),
+            ("write", 204, "", "null"),
+            ("write", 202, "", "info"),
+            ("write", 404, "", "info"),
+            ("write", 500, "request timed out", "info"),
+            ("write", 200, ERROR, "info"),
+            ("write", 200, r#"{"error":null}"#, "null"),
+            ("write json.revision", 200, r#"{"revision":"5"}"#, "5"),
+            ("write json.stored", 200, r#"{"stored":false}"#, "info"),
+            ("delete", 404, "", "info"),
+            ("cas", 412, "", "precondition"),
+            ("cas", 409, "", "info"),
+            ("cas", 200, "false", "info"),
+            ("cas json.succeeded", 200, r#"{"succeeded":true}"#, "null"),
+            ("cas json.succeeded", 200, r#"{"responses":[]}"#, "precondition"),
+            ("cas json.succeeded", 200, "", "unreadable"),
+            ("txn", 200, "null", r#"[["r","k",null]]"#),
+            ("txn", 200, r#"["1"]"#, r#"[["r","k",[1]]]"#),
+            ("txn", 200, "false", "info"),
+            ("txn", 404, "", "info"),
+            ("send", 200, "0", "0"),
+            ("send", 404, "", "info"),
+            ("watch", 410, "", "compacted"),
+            ("acquire", 200, "", "null"),
+            ("acquire", 200, "7", "7"),
+            ("acquire", 200, "false", "precondition"),
+            ("acquire", 423, "", "precondition"),
+            ("release", 404, "", "precondition"),
+            ("insert", 404, "", "info"),
+            ("insert", 200, "false", "false"),
+        ],
+    );
+}
+
+#[test]
+fn json_that_may_have_been_cut_off_is_not_an_empty_result() {
+    let unframed = Reply {
+        unframed: true,
+        ..http(200, "")
+    };
+    assert_eq!(class("", "read json.value", unframed), "unreadable");
+}
+
+#[test]
+fn large_integers_are_not_rounded() {
+    const BODY: &str = r#"{"id":[18446744073709551617]}"#;
+    for operation in [
+        "generate",
+        "generate json.id",
+        "generate json.id[0]|int",
+        "insert",
+        "read json.id[0]",
+    ] {
+        let found = class("", operation, http(200, BODY));
+        assert!(found.contains("18446744073709551617"), "{operation}: {found}");
+    }
+}
+
+#[test]
+fn ok_only_narrows() {
+    let operations = [
+        "read",
+        "read json.value",
+        "members",
+        "write",
+        "delete",
+        "cas",
+        "cas json.value",
+        "txn",
+        "enqueue",
+        "dequeue",
+        "send",
+        "poll",
+        "watch",
+        "acquire",
+        "release",
+        "generate",
+        "scan",
+        "insert",
+    ];
+    let bodies = ["", "1", r#"{"value":1,"error":"no leader"}"#];
+    for operation in operations {
+        for (status, body) in [200, 202, 204, 404, 409, 503]
+            .into_iter()
+            .flat_map(|status| bodies.map(|body| (status, body)))
+        {
+            let by_default = class("", operation, http(status, body));
+            let is_failure = [PRECONDITION, COMPACTED].contains(&by_default.as_str()) && status >= 400;
+            for (ok, holds) in [
+                ("status == 200", status == 200),
+                ("status < 500", status < 500),
+                ("status != 500 and json.error != 'timeout'", true),
+            ] {
+                let expected = if holds || is_failure { &by_default } else { "info" };
+                check(&format!("ok = \"{ok}\""), &[(operation, status, body, expected)]);
+            }
+        }
+    }
+}
+
+#[test]
+fn an_error_that_ok_names_has_no_value_and_acknowledges_no_write() {
+    check(
+        "ok = 'status in [200, 303, 400, 404]'",
+        &[
+            ("read", 400, "no such key", "null"),
+            ("read json.value", 400, r#"{"value":1}"#, "null"),
+            ("scan", 404, "[]", "null"),
+            ("write", 303, "", "null"),
+            ("write", 400, "", "info"),
+            ("delete", 404, "", "null"),
+            ("cas", 404, "", "info"),
+            ("cas json.swapped", 400, r#"{"swapped":false}"#, "precondition"),
+            ("cas json.swapped", 400, r#"{"swapped":true}"#, "info"),
+            ("txn", 404, "", "info"),
+        ],
+    );
+    let body = r#"{"error":"OK","value":1}"#;
+    check(
+        "ok = \"json.error == 'OK'\"",
+        &[("read json.value", 200, body, "1")],
+    );
+    let error = || Reply::of_error("42P01".to_owned(), "no such table".to_owned());
+    let named = "ok = \"code in [none, '42P01']\"";
+    assert_eq!(class(named, "read", error()), "null");
+    assert_eq!(class(named, "write", error()), "info");
+    assert_eq!(class("ok = \"code != '40001'\"", "read", error()), "info");
+}
+
+#[test]
+fn a_rule_that_cannot_be_evaluated_makes_only_a_success_unreadable() {
+    check(
+        "fail = 'json.code + 1 == 8'",
+        &[
+            ("write", 503, r#"{"code":7}"#, "fail"),
+            ("write", 503, "bad gateway", "info"),
+            ("write", 200, "done", "unreadable"),
+        ],
+    );
 }
 
 /// Returns these replies in turn.

@@ -36,6 +36,8 @@ pub struct Inspection {
     pub gaps: Vec<Gap>,
     /// The kinds of the invalid findings.
     pub anomalies: Vec<Anomaly>,
+    /// The responses that could not be interpreted.
+    pub(crate) unreadable: crate::foreign::unreadable::UnreadableResponses,
 }
 
 impl Inspection {

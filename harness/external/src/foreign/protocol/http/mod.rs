@@ -12,7 +12,7 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TRANSFER
 use reqwest::{Certificate, Client, Method, StatusCode, Url, retry};
 use tokio::runtime::{Builder, Runtime};
 
-use super::{Connection, Destination, Exchange, Headers, Reply, Settings};
+use super::{Connection, Destination, Exchange, Headers, Reply, Settings, json};
 
 /// The methods that make a line a request.
 const METHODS: [&str; 6] = ["GET", "PUT", "POST", "DELETE", "PATCH", "HEAD"];
@@ -258,16 +258,10 @@ async fn read_response(response: reqwest::Response, listen_until: Option<Instant
         Ok(text) => text,
         Err(error) => return Exchange::Unknown(innermost_reason(&error)),
     };
-    let first = serde_json::Deserializer::from_str(&text)
-        .into_iter::<serde_json::Value>()
-        .next();
-    if !framed
-        && text.trim_start().starts_with(['{', '[', '"'])
-        && first.is_some_and(|json| json.is_err_and(|error| error.is_eof()))
-    {
+    if !framed && json::is_truncated(&text) {
         return Exchange::Unknown("the connection closed in the middle of the body".to_owned());
     }
-    let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+    let json = json::parse(&text).unwrap_or_default();
     // RFC 9110, section 15.3: 202 is not done yet, and 206 and 207 report only a part.
     let done = matches!(status.as_u16(), 200 | 201 | 203 | 204 | 205);
     Exchange::Answered(Reply {

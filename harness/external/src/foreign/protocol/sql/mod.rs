@@ -213,7 +213,7 @@ fn build_reply(results: Vec<Json>, results_at_commit: Option<usize>) -> Reply {
 
 /// A value that a server returned as text; JSON is parsed.
 fn parse_value(text: &str) -> Json {
-    serde_json::from_str(text).unwrap_or_else(|_| Json::from(text))
+    super::json::parse(text).unwrap_or_else(|_| Json::from(text))
 }
 
 #[cfg(test)]
