@@ -8,6 +8,7 @@ use perjury_external::foreign::environment::{ForeignCluster, ForeignConfig};
 use perjury_external::foreign::feasible;
 use perjury_runner::{Action, Input, exit};
 
+use super::args::NetworkArg;
 use super::interrupt::InterruptGuard;
 use super::listener::{self, Detail};
 use super::parse::setting;
@@ -24,6 +25,9 @@ pub struct ClusterArgs {
     /// Number of nodes. Default: the number in the system file, or 3.
     #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=15))]
     pub nodes: Option<u16>,
+    /// Network between an external system's nodes.
+    #[arg(long, env = "PERJURY_NETWORK", value_enum, default_value = "auto")]
+    pub network: NetworkArg,
     /// Enable a mutant (a deliberate bug). See `perjury list mutants`.
     #[arg(long, env = "PERJURY_MUTANT")]
     pub mutant: Option<String>,
@@ -44,7 +48,12 @@ pub fn cluster_command(args: &ClusterArgs) -> Outcome {
                 "--mutant applies to bundled systems only".to_owned(),
             ));
         }
-        return keep_up(description, args.nodes, logs.path());
+        return keep_up(description, args, logs.path());
+    }
+    if args.network != NetworkArg::Auto {
+        return Err(CommandError::Usage(
+            "--network applies to external systems only".to_owned(),
+        ));
     }
     let nodes = args.nodes.unwrap_or(DEFAULT_NODES);
     let mut config = ClusterConfig::new(&args.system, nodes, logs.path().to_owned());
@@ -91,10 +100,12 @@ pub fn cluster_command(args: &ClusterArgs) -> Outcome {
 }
 
 /// Starts a cluster without a test, prints where it is, and keeps it up until Ctrl-C.
-fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Outcome {
-    let nodes = nodes.unwrap_or(description.nodes());
+fn keep_up(description: Description, args: &ClusterArgs, logs: &Path) -> Outcome {
+    let nodes = description
+        .cluster_size(args.nodes)
+        .map_err(CommandError::usage)?;
     let progress = listener::events(Detail::Quiet);
-    let net = feasible::direct_network(&description, nodes, &progress)?;
+    let net = feasible::network_without_faults(&description, nodes, args.network.name(), &progress)?;
     let config = ForeignConfig {
         progress,
         ..ForeignConfig::new(description, nodes, logs.to_owned())
@@ -117,6 +128,9 @@ fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Outcome
         "\nlogs are in {}\nCtrl-C stops the cluster and removes its data",
         logs.display()
     );
+    if let Some(prefix) = cluster.client_shell() {
+        say!("the nodes are in network namespaces; to reach them, run a client as:\n  {prefix} COMMAND");
+    }
     if let Some(path) = cluster.write_password()? {
         say!("the generated password is in {}", path.display());
     }

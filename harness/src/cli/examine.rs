@@ -1,17 +1,19 @@
 //! `perjury try`: validates a system file against a running cluster.
 
-use std::io::Write;
-
 use clap::Args;
+use perjury_engine::Expectation;
+use perjury_results::plural;
 use perjury_runner::exit;
 
+use super::args::NetworkArg;
 use super::interrupt::{InterruptGuard, is_interrupted};
 use super::listener::{self, Detail};
 use super::parse::setting;
+use super::repeat::{program_invocation, shell_quote};
 use super::{CommandError, Outcome};
 use perjury_external::foreign::environment::{ForeignCluster, ForeignConfig};
-use perjury_external::foreign::examine::{self, Examination};
-use perjury_external::foreign::{feasible, targets};
+use perjury_external::foreign::examine::{Examination, ExaminationError, Report};
+use perjury_external::foreign::{feasible, repertoire, targets};
 use perjury_nemesis::FaultSort;
 
 /// The options of `try`.
@@ -22,6 +24,9 @@ pub struct TryArgs {
     /// Number of nodes. Default: the number in the system file, or 3.
     #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=15))]
     pub nodes: Option<u16>,
+    /// Network between an external system's nodes.
+    #[arg(long, env = "PERJURY_NETWORK", value_enum, default_value = "auto")]
+    pub network: NetworkArg,
     /// Set a variable of the system file. Replaces {{ NAME }} in the file. Can be repeated.
     #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_parser = setting)]
     pub settings: Vec<(String, String)>,
@@ -36,67 +41,85 @@ pub fn examine_command(args: &TryArgs) -> Outcome {
         ))
     })?;
     let logs = tempfile::Builder::new().prefix("perjury-logs-").tempdir()?;
-    let nodes = args
-        .nodes
-        .filter(|_| !description.has_roles)
-        .unwrap_or(description.nodes());
-    let mut out = super::stdout::lock();
-    let mut mistakes = 0;
-    for problem in description.direct_calls() {
-        mistakes += 1;
-        writeln!(out, "MISTAKE  {problem}\n")?;
-    }
+    let nodes = description
+        .cluster_size(args.nodes)
+        .map_err(CommandError::usage)?;
+    let network = args.network.name();
+    // A file without a complete workload can still be tried.
+    let workload = repertoire::default_workload(&description, nodes, network, Expectation::default());
     let progress = listener::events(Detail::Quiet);
-    let net = feasible::direct_network(&description, nodes, &progress)?;
-    let config = ForeignConfig {
+    let net = feasible::network_without_faults(&description, nodes, network, &progress)?;
+    let mut config = ForeignConfig {
         progress,
         upgrades: targets::obstacle(&description, nodes, FaultSort::Upgrade).is_none(),
         ..ForeignConfig::new(description.clone(), nodes, logs.path().to_owned())
     };
-    let failed = |error: perjury_engine::StartError| CommandError::Usage(error.to_string());
-    let mut cluster = ForeignCluster::prepare(config, net).map_err(failed)?;
-    writeln!(out, "these commands run as your user:")?;
-    for (name, line) in cluster.commands() {
-        writeln!(out, "  {name}: {line}")?;
+    if let Ok(workload) = workload {
+        workload.clone_into(&mut config.workload);
     }
-    for (file, content) in cluster.first_files().map_err(failed)? {
-        writeln!(out, "with {}:", file.display())?;
-        for line in content.lines().filter(|line| !line.trim().is_empty()) {
-            writeln!(out, "    {line}")?;
-        }
+    let mut cluster = ForeignCluster::prepare(config, net).map_err(CommandError::usage)?;
+    let mut out = super::stdout::lock();
+    let mut report = Report::new(&mut out, cluster.secrets().clone());
+    for problem in description.direct_calls() {
+        report.mistake(&problem.to_string())?;
     }
-    out.flush()?;
+    show_commands(&cluster, &mut report)?;
     let began = std::time::Instant::now();
-    cluster.bring_up().map_err(failed)?;
-    writeln!(
-        out,
-        "ok       the cluster is ready after {:.1} s",
+    cluster.bring_up().map_err(CommandError::usage)?;
+    report.ok(&format!(
+        "the cluster is ready after {:.1} s",
         began.elapsed().as_secs_f64()
-    )?;
+    ))?;
     let interrupter = cluster.interrupter();
     let _armed = InterruptGuard::new(move || interrupter.interrupt())?;
-    let examined = Examination::new(&description, cluster, nodes, &mut out).carry_out();
-    if is_interrupted() {
-        return Ok(exit::INTERRUPTED);
+    let examined = Examination::new(&description, cluster, nodes, &mut report).run();
+    match examined {
+        _ if is_interrupted() => return Ok(exit::INTERRUPTED),
+        Ok(()) | Err(ExaminationError::Unresponsive) => {}
+        Err(ExaminationError::Cluster(error)) => return Err(CommandError::usage(error)),
+        Err(ExaminationError::Output(error)) => return Err(error.into()),
     }
-    mistakes += examined.map_err(|trouble| match trouble {
-        examine::ExaminationError::Cluster(error) => CommandError::Usage(error.to_string()),
-        examine::ExaminationError::Output(error) => error.into(),
-    })?;
-    if mistakes > 0 {
-        writeln!(
-            out,
-            "\n{mistakes} mistake{} in {}",
-            if mistakes == 1 { "" } else { "s" },
-            description.file
-        )?;
+    let skipped = match report.skipped() {
+        0 => String::new(),
+        count => format!(", {} skipped", plural(count as u64, "check")),
+    };
+    if report.mistakes() > 0 {
+        let mistakes = plural(report.mistakes() as u64, "mistake");
+        report.line(&format!("\n{mistakes} in {}{skipped}", description.file))?;
         return Ok(exit::USAGE);
     }
-    writeln!(
-        out,
-        "\nno mistake found; next: {} --system {} --nemesis kill,pause",
-        super::repeat::program_invocation("test"),
-        super::repeat::shell_quote(&args.system)
-    )?;
+    report.line(&format!(
+        "\nno mistake found{skipped}; next: {}",
+        next_command(args)
+    ))?;
     Ok(exit::VALID)
+}
+
+fn show_commands(cluster: &ForeignCluster, report: &mut Report<'_>) -> Result<(), CommandError> {
+    report.line("these commands run as your user:")?;
+    for (name, line) in cluster.commands() {
+        report.line(&format!("  {name}: {line}"))?;
+    }
+    for (file, content) in cluster.first_files().map_err(CommandError::usage)? {
+        report.line(&format!("with {}:", file.display()))?;
+        for line in content.lines().filter(|line| !line.trim().is_empty()) {
+            report.line(&format!("    {line}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// A test of the same cluster.
+fn next_command(args: &TryArgs) -> String {
+    let mut words = vec![
+        program_invocation("test"),
+        format!("--system {}", shell_quote(&args.system)),
+    ];
+    words.extend(args.nodes.map(|nodes| format!("--nodes {nodes}")));
+    words.extend(args.network.name().map(|network| format!("--network {network}")));
+    for (name, value) in &args.settings {
+        words.push(format!("--set {}", shell_quote(&format!("{name}={value}"))));
+    }
+    words.push("--nemesis kill,pause".to_owned());
+    words.join(" ")
 }

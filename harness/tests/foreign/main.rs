@@ -1,6 +1,7 @@
 //! Systems that others wrote, as their authors would test them: described in a file, examined, broken and judged.
 
 mod containers;
+mod examine;
 mod files;
 mod library;
 mod own_checks;
@@ -51,6 +52,7 @@ fn main() -> ExitCode {
     trials.extend(own_faults::trials());
     trials.extend(search::trials());
     trials.extend(power::trials());
+    trials.extend(examine::trials());
     trials.extend(files::trials());
     trials.extend(recovery::trials());
     trials.extend(routing::trials());
@@ -249,7 +251,10 @@ fn driver_lacking() -> Result<(), Failed> {
         folder.path(),
         &format!("{nodes}[client]\ndriver = \"sh driver.sh\""),
     )?;
-    let found = perjury(folder.path(), &["test", "--system", "./mykv.toml"])?;
+    let found = perjury(
+        folder.path(),
+        &["test", "--system", "./mykv.toml", "-w", "register"],
+    )?;
     expect(found, 255, &["register also needs write: try --workload set"])
 }
 

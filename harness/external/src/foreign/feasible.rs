@@ -10,7 +10,7 @@ use perjury_results::TestRecord;
 use crate::foreign::description::Description;
 use crate::foreign::targets;
 use perjury_inject::host::allowed;
-use perjury_inject::net::{self, LinkFault, LoopbackNet, Net, NetworkKind};
+use perjury_inject::net::{self, LinkFault, Net, NetworkKind};
 use perjury_inject::remote::{HostTarget, Hosts};
 
 /// Whether a plan has network faults.
@@ -45,14 +45,26 @@ fn connect(description: &Description, nodes: u16, events: &Events) -> io::Result
     Ok(hosts)
 }
 
-/// The network for a cluster without network faults.
-pub fn direct_network(description: &Description, nodes: u16, events: &Events) -> Result<Box<dyn Net>> {
-    if !description.is_remote() {
-        return Ok(Box::new(LoopbackNet::default()));
+/// The network for a cluster without network faults: the named kind, or else direct connections.
+///
+/// # Errors
+/// If this machine does not allow it, or the hosts cannot be reached.
+pub fn network_without_faults(
+    description: &Description,
+    nodes: u16,
+    kind: Option<&str>,
+    events: &Events,
+) -> Result<Box<dyn Net>> {
+    match kind.and_then(NetworkKind::find_by_name) {
+        Some(_) if description.is_remote() => Err(Error::Usage(format!(
+            "--network does not apply to {}: its nodes are on other hosts",
+            description.file
+        ))),
+        None if description.is_remote() => Ok(Box::new(
+            connect(description, nodes, events).map_err(Error::usage)?,
+        )),
+        kind => net::start(kind.unwrap_or(NetworkKind::Loopback), nodes, 0).map_err(Error::usage),
     }
-    Ok(Box::new(
-        connect(description, nodes, events).map_err(|error| Error::Usage(error.to_string()))?,
-    ))
 }
 
 /// The kind of network that a record asks for.

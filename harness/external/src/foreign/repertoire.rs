@@ -1,4 +1,4 @@
-//! The workloads and faults that a hunt can choose from for an external system on this machine.
+//! The workloads and faults that a test or a hunt can choose from for an external system on this machine.
 
 use perjury_engine::{Error, Events, Expectation, Result};
 use perjury_nemesis::{Nemesis, external::SystemFile};
@@ -7,13 +7,22 @@ use super::description::Description;
 use super::environment::{ForeignCluster, ForeignConfig, missing_operations};
 use super::{feasible, workloads};
 
-/// The workloads that the system serves and that check no more than it declares.
-///
-/// A driver is started, without the cluster, because only it knows its operations.
-///
-/// # Errors
-/// If there is none, or the driver does not start.
-pub fn workloads(description: &Description, nodes: u16, events: &Events) -> Result<Vec<String>> {
+/// The operations in a driver's hello. The driver is started for that, without the cluster.
+fn driver_operations(
+    description: &Description,
+    nodes: u16,
+    network: Option<&str>,
+    events: &Events,
+) -> Result<Vec<String>> {
+    let logs = tempfile::Builder::new().prefix("perjury-logs-").tempdir()?;
+    let config = ForeignConfig::new(description.clone(), nodes, logs.path().to_owned());
+    let net = feasible::network_without_faults(description, nodes, network, events)?;
+    let cluster = ForeignCluster::prepare(config, net).map_err(Error::usage)?;
+    Ok(cluster.operations().to_vec())
+}
+
+/// The workloads that the file allows and that can check the expected guarantee, strictest first.
+fn candidates(description: &Description, expected: Expectation) -> Vec<&str> {
     let own = description
         .workloads
         .iter()
@@ -23,15 +32,46 @@ pub fn workloads(description: &Description, nodes: u16, events: &Events) -> Resu
         .chain(own.map(|table| table.name.as_str()));
     let is_usable = |name: &&str| {
         workloads::serves_workload(description, name)
-            && workloads::choose_workload(description, Some(name), Expectation::default()).is_ok()
+            && workloads::choose_workload(description, Some(name), expected).is_ok()
     };
-    let mut names: Vec<&str> = names.filter(is_usable).collect();
+    names.filter(is_usable).collect()
+}
+
+/// The workload of a test that names none. A driver that lacks the operations of the default gets one that it supports.
+///
+/// # Errors
+/// If no workload can run on this system.
+pub fn default_workload<'a>(
+    description: &'a Description,
+    nodes: u16,
+    network: Option<&str>,
+    expected: Expectation,
+) -> Result<&'a str> {
+    let default = workloads::choose_workload(description, None, expected)?;
+    let is_implied = expected.isolation.is_some() || expected.property.is_some();
+    if description.clients.driver.is_none() || description.clients.embedded || is_implied {
+        return Ok(default);
+    }
+    // If the driver does not start, the run reports that and keeps its log.
+    let Ok(operations) = driver_operations(description, nodes, network, &Events::default()) else {
+        return Ok(default);
+    };
+    let mut names = [default, "register"]
+        .into_iter()
+        .chain(candidates(description, expected));
+    let supported = names.find(|name| missing_operations(&operations, description, name).is_empty());
+    Ok(supported.unwrap_or(default))
+}
+
+/// The workloads that the system serves and that check no more than it declares.
+///
+/// # Errors
+/// If there is none, or the driver does not start.
+pub fn workloads(description: &Description, nodes: u16, events: &Events) -> Result<Vec<String>> {
+    let mut names = candidates(description, Expectation::default());
     if description.clients.has_driver() {
-        let logs = tempfile::Builder::new().prefix("perjury-logs-").tempdir()?;
-        let config = ForeignConfig::new(description.clone(), nodes, logs.path().to_owned());
-        let net = feasible::direct_network(description, nodes, events)?;
-        let cluster = ForeignCluster::prepare(config, net).map_err(Error::usage)?;
-        names.retain(|name| missing_operations(cluster.operations(), description, name).is_empty());
+        let operations = driver_operations(description, nodes, None, events)?;
+        names.retain(|name| missing_operations(&operations, description, name).is_empty());
     }
     // `cas` also reads and writes.
     if names.contains(&"cas") {

@@ -24,7 +24,7 @@ use perjury_workloads::{Gap, GapKind, Workload, guarantees_of};
 use super::description::{DEFAULT_SCRIPT_TIMEOUT, DEFAULT_START_TIMEOUT, Description};
 use super::driver::EmbeddedDriver;
 use super::environment::{ForeignCluster, ForeignConfig};
-use super::{checker, credentials, failed_writes, feasible, systems, targets, workloads};
+use super::{checker, credentials, failed_writes, feasible, repertoire, systems, targets, workloads};
 
 /// Builds a workload that is not in the catalogue.
 pub type CustomWorkload = Box<dyn Fn() -> Box<dyn Workload>>;
@@ -115,14 +115,15 @@ impl Environment for ExternalSystem {
             // This process cannot enter the nodes' network namespaces.
             network = Some(NetworkKind::Proxies.name());
         }
-        record.workload = match self.workload {
-            Some(_) => CUSTOM_WORKLOAD,
-            None => workloads::choose_workload(&description, spec.workload.as_deref(), expected)?,
+        record.nodes = description.cluster_size(spec.nodes).map_err(Error::usage)?;
+        record.workload = match (&self.workload, spec.workload.as_deref()) {
+            (Some(_), _) => CUSTOM_WORKLOAD,
+            (None, None) => repertoire::default_workload(&description, record.nodes, network, expected)?,
+            (None, given) => workloads::choose_workload(&description, given, expected)?,
         }
         .to_owned();
         system.clone_into(&mut record.system);
         "process".clone_into(&mut record.environment);
-        record.nodes = spec.nodes.unwrap_or(description.nodes());
         record.description = Some(DescriptionRecord {
             file: description.file.clone(),
             folder: description.folder.display().to_string(),
@@ -345,11 +346,6 @@ fn reject_impossible(spec: &TestSpec, description: &Description, names_network: 
         missing.to_string()
     } else if spec.nodes.is_some_and(|nodes| nodes > MAX_NODES) {
         format!("--nodes is at most {MAX_NODES} for an external system")
-    } else if description.has_roles && spec.nodes.is_some_and(|nodes| nodes != description.nodes()) {
-        format!(
-            "--nodes does not apply to {system}, whose roles have {} nodes; change their `count`",
-            description.nodes()
-        )
     } else if description.is_remote() && names_network {
         format!(
             "--network does not apply to {system}: its nodes are on other hosts, whose links get proxies when faults need them"

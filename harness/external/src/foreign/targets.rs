@@ -205,11 +205,13 @@ fn corruption_obstacle(description: &Description, damage: Damage) -> Option<Stri
         .then(|| "files on other hosts cannot be corrupted".to_owned())
 }
 
-/// Rejects a plan from a file that needs something that the system file does not have.
+/// Rejects a stored run, or a plan from a file, that needs something that the system file does not have.
 ///
 /// # Errors
 /// For the first such fault.
 pub fn validate_plan(description: &Description, nodes: u16, plan: &Plan) -> Result<()> {
+    description.cluster_size(Some(nodes)).map_err(Error::usage)?;
+    plan.validate(nodes).map_err(Error::usage)?;
     let problem = |fault: &Fault| match *fault {
         Fault::Leave { .. } => obstacle(description, nodes, FaultSort::Membership),
         Fault::External { action, .. } => match action {

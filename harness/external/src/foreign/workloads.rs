@@ -76,7 +76,7 @@ fn find_workload<'a>(
     }
     let Some(name) = given.or(implied) else {
         if description.clients.has_driver() {
-            // A driver tells its operations only once it runs.
+            // Only a running driver lists its operations; see `repertoire::default_workload`.
             return Ok("register");
         }
         let fit = USUAL

@@ -71,11 +71,19 @@ impl<'a> Validator<'a> {
                 self.add_problem(Some(line.line), what.to_owned());
             }
             self.check_script(&table.join, group, &MEMBERSHIP_NAMES[..1], used);
+            // A node that rejoins gets all of these again, for each of its processes.
+            let groups = description
+                .groups
+                .iter()
+                .filter(|other| other.offset == group.offset);
+            let mut templates = groups.flat_map(|group| {
+                let files = group.files.iter().flat_map(|(path, content)| [path, content]);
+                files.chain(&group.init).chain([&group.start])
+            });
             if table.join.is_empty()
-                && !group.start.template.uses("joining")
-                && !group.start.template.uses("members")
+                && !templates.any(|text| text.template.uses("joining") || text.template.uses("members"))
             {
-                let what = "[membership] has no `join`, and `start` uses neither {{ joining }} nor {{ members }}, so no node could rejoin";
+                let what = "[membership] has no `join`, and no `start`, `init` or file uses {{ joining }} or {{ members }}, so no node could rejoin";
                 self.add_problem(Some(table.line), what.to_owned());
             }
         }
@@ -393,6 +401,22 @@ mod tests {
             assert!(
                 problems.contains(&format!("x.toml:{expected}")),
                 "{rest}: {problems}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_node_can_rejoin_through_a_file_or_init() {
+        let membership = "[membership]\nmembers = 'GET /m'\nleave = 'POST /leave/{{ name }}'";
+        for keys in [
+            "[node.file]\nconf = '{% if joining %}join{% endif %}'",
+            "[node.file]\nconf = '{{ members.http }}'",
+            "init = 'kv init {{ joining }}'",
+        ] {
+            assert_eq!(
+                parse(&format!("{NODE}{keys}\n{membership}")).err(),
+                None,
+                "{keys}"
             );
         }
     }

@@ -215,6 +215,8 @@ pub struct Description {
     pub durable_setup: bool,
     /// How long it may take to start, and to recover after a fault.
     pub start_timeout: Option<Duration>,
+    /// `count` under `[node]`: the number of nodes unless a test asks for another.
+    pub count: Option<u16>,
     /// The kinds of processes, in the order in which they are started.
     pub groups: Vec<ProcessGroup>,
     /// Whether these are roles, which share no nodes.
@@ -287,11 +289,32 @@ impl Description {
         }
         let most = self.groups.iter().filter_map(|group| group.count).max();
         let all = self.groups.iter().any(|group| group.count.is_none());
-        let usual = match self.placement.hosts.len() {
+        let usual = self.count.unwrap_or(match self.placement.hosts.len() {
             0 => DEFAULT_NODES,
             hosts => hosts as u16,
-        };
+        });
         most.map_or(usual, |most| if all { most.max(usual) } else { most })
+    }
+
+    /// The size of the cluster: the requested one, or that of the file.
+    ///
+    /// # Errors
+    /// If the file cannot start that many nodes.
+    pub fn cluster_size(&self, requested: Option<u16>) -> Result<u16, Problem> {
+        let (own, nodes) = (self.nodes(), requested.unwrap_or(self.nodes()));
+        let what = if self.has_roles && nodes != own {
+            format!(
+                "--nodes {nodes} does not apply, because the roles have {own} in all\nhint: change their `count`"
+            )
+        } else if nodes > own && self.groups.iter().all(|group| group.count.is_some()) {
+            format!(
+                "--nodes {nodes} is too many, because `count` limits every process to at most {own}\n\
+                 hint: omit --nodes, or, if the system replicates its data, raise `count` under [node.NAME]"
+            )
+        } else {
+            return self.targets(nodes).map(|_| nodes);
+        };
+        Err(self.problem_at(None, what))
     }
 
     /// A problem at a place in it.
@@ -378,5 +401,62 @@ impl Description {
     /// Whether the file says how to find the leader.
     pub fn reports_leader(&self) -> bool {
         self.groups.iter().any(|group| group.leader.is_some())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// For each kind of process, the number of nodes that run it.
+    fn processes(text: &str, requested: Option<u16>) -> Option<Vec<usize>> {
+        let description =
+            Description::parse_cluster("x.toml", Path::new("."), text, &BTreeMap::new()).unwrap();
+        let nodes = description.cluster_size(requested).ok()?;
+        let used: BTreeSet<Node> = description
+            .groups
+            .iter()
+            .flat_map(|group| group.nodes(nodes))
+            .collect();
+        assert_eq!(used, (1..=nodes).map(Node).collect(), "every node runs a process");
+        Some(
+            description
+                .groups
+                .iter()
+                .map(|group| group.nodes(nodes).count())
+                .collect(),
+        )
+    }
+
+    #[test]
+    fn the_requested_number_of_nodes_is_started_or_rejected() {
+        let single = "[node]\ncount = 2\nstart = 'a'";
+        let several = "[node]\ncount = 2\n[node.a]\nstart = 'a'\n[node.b]\ncount = 1\nstart = 'b'";
+        let limited = "[node.a]\ncount = 2\nstart = 'a'\n[node.b]\ncount = 1\nstart = 'b'";
+        let uneven = "[node]\ncount = 1\n[node.a]\nstart = 'a'\n[node.b]\ncount = 3\nstart = 'b'";
+        let roles = "[role.a]\ncount = 2\nstart = 'a'\n[role.b]\nstart = 'b'";
+        let hosts = "hosts = ['a', 'b']\n[node]\ncount = 1\nstart = 'a'";
+        for (text, requested, expected) in [
+            (single, None, Some(vec![2])),
+            (single, Some(1), Some(vec![1])),
+            (single, Some(5), Some(vec![5])),
+            (several, None, Some(vec![2, 1])),
+            (several, Some(5), Some(vec![5, 1])),
+            (limited, Some(1), Some(vec![1, 1])),
+            (limited, Some(3), None),
+            (uneven, None, Some(vec![1, 3])),
+            (uneven, Some(4), None),
+            (roles, Some(3), Some(vec![2, 1])),
+            (roles, Some(2), None),
+            (roles, Some(4), None),
+            (hosts, Some(2), Some(vec![2])),
+            (hosts, Some(3), None),
+        ] {
+            assert_eq!(
+                processes(text, requested),
+                expected,
+                "{requested:?} nodes of {text}"
+            );
+        }
     }
 }

@@ -33,6 +33,7 @@ pub fn read(file: &str, folder: &Path, text: &str, needs_client: bool) -> Result
         problems: Vec::new(),
         failover: Failover::Unknown,
         durable_setup: false,
+        count: None,
     };
     let table = match DeTable::parse(text) {
         Ok(table) => table,
@@ -64,6 +65,7 @@ pub(super) struct DescriptionReader<'t> {
     problems: Vec<Problem>,
     failover: Failover,
     durable_setup: bool,
+    count: Option<u16>,
 }
 
 impl DescriptionReader<'_> {
@@ -165,6 +167,7 @@ impl DescriptionReader<'_> {
             isolation,
             failover: self.failover,
             durable_setup: self.durable_setup,
+            count: self.count,
             start_timeout: patience.max(role_timeout),
             properties,
             has_roles,
@@ -187,7 +190,7 @@ impl DescriptionReader<'_> {
         let named = |(key, item): &(Key<'_, '_>, Item<'_, '_>)| {
             item.get_ref().is_table() && &**key.get_ref() != "file"
         };
-        let (mut patience, mut count) = (None, None);
+        let mut patience = None;
         let mut groups: Vec<(usize, Option<ProcessGroup>)> = Vec::new();
         if table.iter().any(|entry| named(&entry)) {
             for (key, item) in table {
@@ -198,7 +201,7 @@ impl DescriptionReader<'_> {
                     groups.push((key.span().start, group));
                 } else if self.read_cluster_key(key, item, &mut patience) {
                 } else if &**key.get_ref() == "count" {
-                    count = self.count(key, item);
+                    self.count = self.read_count(key, item);
                 } else if placement::KEYS.contains(&&**key.get_ref()) {
                     self.report_unknown_key(key, "[node]", &keys::names(NODE));
                 } else {
@@ -212,14 +215,19 @@ impl DescriptionReader<'_> {
             }
         } else {
             let line = self.line_at(key.span().start);
-            groups.push((0, self.read_group("node", line, table, &mut patience)));
+            let mut group = self.read_group("node", line, table, &mut patience);
+            self.count = group.as_mut().and_then(|group| group.count.take());
+            groups.push((0, group));
         }
         // A table is sorted by its keys; processes are started in the file's order.
         groups.sort_by_key(|(place, _)| *place);
         let groups: Option<Vec<ProcessGroup>> = groups.into_iter().map(|(_, group)| group).collect();
         let mut groups = groups?;
-        for group in &mut groups {
-            group.count = group.count.or(count);
+        // Below the `count` of a process, that of `[node]` is not the size of the cluster, but a limit for the others.
+        if groups.iter().any(|group| group.count > self.count) {
+            for group in &mut groups {
+                group.count = group.count.or(self.count);
+            }
         }
         Some((groups, patience))
     }
@@ -253,7 +261,7 @@ impl DescriptionReader<'_> {
             (Vec::new(), Vec::new(), Vec::new(), false);
         for (key, item) in table {
             match &**key.get_ref() {
-                "count" => count = self.count(key, item),
+                "count" => count = self.read_count(key, item),
                 "start" => start = self.read_template(key, item),
                 "init" => init = self.read_template(key, item),
                 "setup" => setup = self.read_template(key, item),
@@ -413,7 +421,7 @@ impl DescriptionReader<'_> {
         Some(hosts)
     }
 
-    fn count(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<u16> {
+    fn read_count(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<u16> {
         let number = item.get_ref().as_integer().and_then(|number| {
             u16::from_str_radix(number.as_str(), number.radix())
                 .ok()

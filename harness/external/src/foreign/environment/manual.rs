@@ -4,12 +4,14 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use perjury_checker::words::sanitize;
+use perjury_inject::net::NetworkKind;
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{FaultEffect, Input};
 use serde_json::Value as Json;
 
 use super::ForeignCluster;
-use super::queries::{QueryPurpose, text_of_answer};
+use super::queries::{QueryPurpose, is_affirmative, text_of_answer};
+use crate::foreign::description::DEFAULT_START_TIMEOUT;
 use crate::foreign::driver::message::{Request, Response};
 use perjury_engine::StartError;
 
@@ -24,6 +26,8 @@ const RESPONSE_GRACE: Duration = Duration::from_secs(2);
 
 /// How long a fault may take to be injected or healed, beyond the start timeout.
 const FAULT_LIMIT: Duration = Duration::from_secs(60);
+
+const READY_PAUSE: Duration = Duration::from_millis(100);
 
 const MAX_VERSION_CHARS: usize = 200;
 
@@ -120,24 +124,58 @@ impl ForeignCluster {
         self.procedures.is_interrupted
     }
 
-    /// For each process with `corrupt`, its name and the patterns that match none of its files.
-    pub fn unmatched_patterns(&self) -> Vec<(String, String)> {
-        let processes = self.layout.processes.iter().filter(|process| process.index == 1);
-        let patterns = processes.flat_map(|process| {
-            self.description.groups[process.group]
-                .corrupt
-                .iter()
-                .map(move |pattern| (process, pattern))
-        });
-        let unmatched = patterns.filter(|(process, pattern)| pattern.find_files(&process.data).is_empty());
-        unmatched
-            .map(|(process, pattern)| (process.name.clone(), pattern.glob.clone()))
+    /// Each pattern of `corrupt`, and whether it matches a file of any process that it is for.
+    pub fn corrupt_patterns(&self) -> Vec<(String, bool)> {
+        let mut patterns = Vec::new();
+        for (group, kind) in self.description.groups.iter().enumerate() {
+            for pattern in &kind.corrupt {
+                let mut processes = self
+                    .layout
+                    .processes
+                    .iter()
+                    .filter(|process| process.group == group);
+                let has_files = processes.any(|process| !pattern.find_files(&process.data).is_empty());
+                patterns.push((pattern.glob.clone(), has_files));
+            }
+        }
+        patterns
+    }
+
+    /// The name and the last lines of output of each program of a node.
+    pub fn last_output(&self, node: Node) -> Vec<(String, String)> {
+        let programs = self
+            .programs
+            .iter()
+            .filter(|program| program.process.node == node);
+        programs
+            .map(|program| (program.process.name.clone(), program.log.last_lines()))
             .collect()
+    }
+
+    /// The command that runs a program on the clients' side of the network, if the nodes cannot be reached from outside.
+    pub fn client_shell(&self) -> Option<String> {
+        let client = self.asker.id();
+        let is_separate = |kind: &str| {
+            let of = |process: &str| std::fs::read_link(format!("/proc/{process}/ns/{kind}")).ok();
+            of(&client.to_string()) != of("self")
+        };
+        let user = if is_separate("user") {
+            " --user --preserve-credentials"
+        } else {
+            ""
+        };
+        (self.net.name() == NetworkKind::Namespaces.name())
+            .then(|| format!("nsenter --target {client} --net{user}"))
     }
 
     /// The operations that the driver or the system file supports.
     pub fn operations(&self) -> &[String] {
         &self.clients.as_ref().unwrap_or(&self.asker).operations
+    }
+
+    /// The workload that the driver was started for.
+    pub fn workload(&self) -> &str {
+        &self.workload
     }
 
     /// How many requests were sent outside a test; it makes keys unique.
@@ -152,18 +190,57 @@ impl ForeignCluster {
         }
     }
 
-    /// Restarts a killed node, and waits until it listens.
+    /// Restarts killed nodes in the order of the first start: one kind of process after the other.
     ///
     /// # Errors
-    /// If it does not come up.
-    pub fn revive_node(&mut self, node: Node) -> Result<(), StartError> {
-        let places = self.programs.indexes_of_node(node);
-        for place in &places {
-            self.programs
-                .start(*place, &mut *self.net, &self.event_sender)
-                .map_err(StartError::new)?;
+    /// If a program does not come up.
+    pub fn restart_nodes(&mut self, nodes: &[Node]) -> Result<(), StartError> {
+        let mut earlier = Vec::new();
+        for group in 0..self.description.groups.len() {
+            let mut places = self.programs.indexes_of_group(group);
+            places.retain(|place| nodes.contains(&self.programs.get(*place).process.node));
+            if places.is_empty() {
+                continue;
+            }
+            let deadline = Instant::now() + self.description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+            for place in earlier {
+                while !self.passes_ready_check(place)? && Instant::now() < deadline {
+                    std::thread::sleep(READY_PAUSE);
+                }
+            }
+            for place in &places {
+                self.programs
+                    .start(*place, &mut *self.net, &self.event_sender)
+                    .map_err(StartError::new)?;
+            }
+            places.iter().try_for_each(|place| self.await_again(*place))?;
+            earlier = places;
         }
-        places.into_iter().try_for_each(|place| self.await_again(place))
+        Ok(())
+    }
+
+    /// The name of a program that fails its `ready` check. One whose data a fault has damaged does not count.
+    ///
+    /// # Errors
+    /// If a program ended meanwhile.
+    pub fn first_unready(&mut self) -> Result<Option<String>, StartError> {
+        for place in 0..self.layout.processes.len() {
+            if !self.programs.get(place).is_damaged && !self.passes_ready_check(place)? {
+                return Ok(Some(self.programs.get(place).process.name.clone()));
+            }
+        }
+        Ok(None)
+    }
+
+    fn passes_ready_check(&mut self, place: usize) -> Result<bool, StartError> {
+        let description = std::sync::Arc::clone(&self.description);
+        let Some(ready) = &description.groups[self.programs.get(place).process.group].ready else {
+            return Ok(true);
+        };
+        let id = self
+            .ask_action(place, ready, Duration::from_secs(2), QueryPurpose::Waited)
+            .map_err(StartError::new)?;
+        Ok(is_affirmative(Some(ready), &self.wait_for(id)?).is_ok())
     }
 
     /// Pauses or resumes a node.

@@ -1,154 +1,225 @@
 //! The part of `perjury try` that pauses and kills nodes.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use perjury_engine::StartError;
 use perjury_nemesis::Node;
 use serde_json::{Value as Json, json};
 
-use super::{Examination, ExaminationError, InterpretedAnswer, LAST, LIMIT, RETRY_PAUSE, describe_answer};
-use crate::foreign::driver::message::{PRECONDITION, RawExchange};
+use super::markers::Marker;
+use super::{Answer, Examination, LIMIT, Result, describe_response};
+use crate::foreign::driver::message::RawExchange;
 use crate::foreign::protocol::Exchange;
 
-/// How long a response is waited for while a node is paused.
-const FROZEN_LIMIT: Duration = Duration::from_secs(1);
+/// The timeout of a request that a fault probably blocks.
+const BLOCKED_LIMIT: Duration = Duration::from_secs(1);
 
-impl Examination<'_> {
-    /// What is made of the silence of a frozen node, at the node itself and at the others, who may have asked it.
-    pub(super) fn try_frozen_node(&mut self) -> Result<(), ExaminationError> {
-        let mut wrong = 0;
+/// How long an acknowledged write may take to become visible after a restart.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(3);
+
+impl Examination<'_, '_> {
+    pub(super) fn try_pauses_and_kills(&mut self) -> Result<()> {
+        let Some(marker) = self.marker else {
+            return Ok(self
+                .report
+                .skip("pauses and kills, which need a write that works")?);
+        };
+        self.try_pauses(marker)?;
+        if !self.is_healthy {
+            return Ok(self.report.skip("kills, since the cluster has not recovered")?);
+        }
+        self.try_kills(marker)
+    }
+
+    /// Checks how the silence of a paused node is classified, at that node and at the others, which may forward to it.
+    fn try_pauses(&mut self, marker: Marker<'_>) -> Result<()> {
+        let (f, before, mut unread) = (marker.operation(), self.report.mistakes(), 0);
         let ends = BTreeSet::from([self.serving, self.nodes[self.nodes.len() - 1]]);
-        for silent in ends.into_iter().rev() {
-            self.cluster.freeze_node(silent, true)?;
-            let mut refused = Vec::new();
+        for paused in ends.into_iter().rev() {
+            self.cluster.freeze_node(paused, true)?;
+            let mut failed = Vec::new();
             for node in self.nodes.clone() {
-                let key = format!("try-frozen-{silent}-{node}");
-                let understood = self.write(node, &key, 3, FROZEN_LIMIT)?;
-                let reached = self.handled_by == silent;
-                if node == silent && reached {
-                    self.show_exchange(&format!("a write to {node}, which is paused"), &understood)?;
+                let (id, answer) = self.write_marker(marker, node, BLOCKED_LIMIT)?;
+                if node == paused {
+                    self.check_unreachable(marker, id, node, &answer, "is paused")?;
                 }
-                match understood {
-                    InterpretedAnswer::Done(_) if node == silent && reached => {
-                        self.print_mistake(&format!(
-                            "a write to {node} was reported as successful while the node was paused\n\
-                             hint: a driver must report success only after its node has responded"
-                        ))?;
-                    }
-                    InterpretedAnswer::Not(why) => refused.push((node, key, why)),
-                    _ => {}
+                if let Answer::Failed(why) = answer {
+                    failed.push((node, id, why));
                 }
             }
-            self.cluster.freeze_node(silent, false)?;
-            for (node, key, why) in refused {
-                if self.read_when_serving(&key)? == Some(json!(3)) {
-                    wrong += 1;
-                    self.print_mistake(&format!(
-                        "while {silent} was paused, a write to {node} was classified as definitely failed ({why}), but its \
-                         value was read after {silent} resumed\n\
+            self.cluster.freeze_node(paused, false)?;
+            self.await_recovery(&format!("{paused} was resumed"))?;
+            if !self.is_healthy {
+                return Ok(self
+                    .report
+                    .skip("whether writes that failed during a pause took effect")?);
+            }
+            for (node, id, why) in failed {
+                match self.find_marker(marker, id, Duration::ZERO)? {
+                    Some(true) => self.report.mistake(&format!(
+                        "while {paused} was paused, `{f}` on {node} was classified as definitely failed ({why}), but its \
+                         value was read after {paused} resumed\n\
                          hint: `fail` matches too many errors; a timeout is indeterminate, even if a node reports it"
-                    ))?;
+                    ))?,
+                    Some(false) => {}
+                    None => unread += 1,
                 }
             }
         }
-        if wrong == 0 {
-            self.print_success("no write that was classified as failed during a pause was read later")?;
+        if unread > 0 {
+            self.report_unreadable(f, "during a pause")?;
+        } else if self.report.mistakes() == before {
+            self.report.ok(&format!(
+                "no `{f}` that was classified as failed during a pause was read later"
+            ))?;
         }
         Ok(())
     }
 
-    /// Shows how a cluster without a majority is understood.
-    pub(super) fn try_without_majority(&mut self) -> Result<(), ExaminationError> {
-        self.find_serving_node()?;
-        let left = self.serving;
-        let majority = self.nodes.len() / 2 + 1;
-        let gone: Vec<Node> = self.serving_first().into_iter().rev().take(majority).collect();
-        if gone.contains(&left) {
+    fn report_unreadable(&mut self, f: &str, when: &str) -> Result<()> {
+        Ok(self.report.skip(&format!(
+            "the classification of `{f}` {when}, since its effect could not be read back"
+        ))?)
+    }
+
+    /// Checks the last write, which was meant for a node that cannot respond.
+    fn check_unreachable(
+        &mut self,
+        marker: Marker<'_>,
+        id: u64,
+        node: Node,
+        answer: &Answer,
+        state: &str,
+    ) -> Result<()> {
+        if self.last.handled_by != node {
             return Ok(());
         }
-        let comparable =
-            self.has_operation("cas") && self.read(left, "try")? == InterpretedAnswer::Done(json!(LAST));
-        for node in &gone {
+        let what = format!("`{}` on {node}, which {state}", marker.operation());
+        self.show_exchange(&what, answer)?;
+        if !answer.is_ok() {
+            return Ok(());
+        }
+        // If a read succeeds too, the client does not depend on this node.
+        if matches!(marker, Marker::Opaque(_)) || self.read_marker(marker, id, node, BLOCKED_LIMIT)?.is_some()
+        {
+            return Ok(self.report.note(&format!(
+                "{what}, succeeded, so something else served it\n\
+                 hint: a driver that uses another node should name it in its response: \"node\":\"n2\""
+            ))?);
+        }
+        Ok(self.report.mistake(&format!(
+            "{what}, was reported as successful\nhint: a driver must report success only after its node has responded"
+        ))?)
+    }
+
+    /// Kills a majority, as far as one node remains, and checks how that node's responses are classified.
+    fn try_kills(&mut self, marker: Marker<'_>) -> Result<()> {
+        let (f, left, count) = (marker.operation(), self.serving, self.nodes.len());
+        let victims = (count / 2 + 1).min(count - 1).max(1);
+        let killed: Vec<Node> = self.serving_first().into_iter().rev().take(victims).collect();
+        let when = format!("with {victims} of {count} nodes killed");
+        let can_compare = count > 1
+            && f == "write"
+            && self.has_operation("cas")
+            && self.ask(left, f, "try-cas-alone", json!(1))?.is_ok()
+            && self.read_until("read", "try-cas-alone", &Json::Null, |value| *value == 1)?
+                == Answer::Ok(json!(1));
+        for node in &killed {
             self.cluster.kill(*node);
         }
-        let refused = self.write(gone[0], "try-killed", 4, LIMIT)?;
-        if self.handled_by == gone[0] {
-            self.show_exchange(&format!("a write to {}, which was killed", gone[0]), &refused)?;
-        }
-        let alone = self.write(left, "try-alone", 5, LIMIT)?;
-        let raw = self.last.clone();
-        let of = format!("{majority} of {} nodes killed", self.nodes.len());
-        self.show_exchange(&format!("a write to {left}, with {of}"), &alone)?;
-        if comparable {
-            let arguments = [Json::Null, json!(LAST), json!(LAST + 1)];
-            let compared = self.ask(left, "cas", "try", arguments, LIMIT)?;
-            if compared == InterpretedAnswer::Not(PRECONDITION.to_owned()) {
-                self.show_exchange(
-                    "a compare-and-set on that node, with the correct old value",
-                    &compared,
-                )?;
-                let line = self.last.last().and_then(find_error_field);
-                let line = line.map_or_else(
-                    || "ok = \"…\"".to_owned(),
-                    |key| format!("ok = \"not json.{key}\""),
-                );
-                self.print_mistake(&format!(
-                    "an error response was classified as a compare-and-set mismatch\nhint: add under [client]: {line}"
-                ))?;
+        let (id, answer) = self.write_marker(marker, killed[0], LIMIT)?;
+        self.check_unreachable(marker, id, killed[0], &answer, "was killed")?;
+        if count == 1 {
+            self.restart(&killed)?;
+            if self.is_healthy {
+                self.report.ok(&format!("{left} restarts after a kill"))?;
             }
+            return Ok(());
         }
-        for node in &gone {
-            self.cluster.revive_node(*node)?;
+        let (id, answer) = self.write_marker(marker, left, LIMIT)?;
+        let raw = self.last.raw.last().cloned();
+        self.show_exchange(&format!("`{f}` on {left}, {when}"), &answer)?;
+        // A write that is visible now was a true success, even if the system loses it in a failover.
+        let took_effect = answer.is_ok()
+            && !marker.is_consumed()
+            && self.read_marker(marker, id, left, BLOCKED_LIMIT)? == Some(true);
+        if can_compare {
+            self.try_comparison_without_majority(left)?;
         }
-        let seen = self.read_when_serving("try-alone")?;
-        match (alone, seen) {
-            (InterpretedAnswer::Done(_), Some(value)) if value == json!(5) => self.print_note(&format!(
-                "with {of}, a write was acknowledged and survived; test with --nemesis partition to see whether both sides \
+        self.restart(&killed)?;
+        let is_visible = match answer {
+            _ if took_effect => Some(true),
+            Answer::Unknown(_) => Some(false),
+            _ if !self.is_healthy => None,
+            Answer::Ok(_) => self.find_marker(marker, id, CATCH_UP_LIMIT)?,
+            Answer::Failed(_) => self.find_marker(marker, id, Duration::ZERO)?,
+        };
+        match (answer, is_visible) {
+            (_, None) => self.report_unreadable(f, &when)?,
+            (Answer::Ok(_), Some(true)) => self.report.note(&format!(
+                "{when}, `{f}` was acknowledged and took effect; test with --nemesis partition to see whether both sides \
                  of a partition accept writes"
             ))?,
-            (InterpretedAnswer::Done(_), Some(_)) => {
-                let line = match raw.last().and_then(find_error_field) {
-                    Some(key) => format!("ok = \"not json.{key}\""),
-                    None => "ok = \"…\", with an expression that holds only for a success".to_owned(),
+            (Answer::Ok(_), Some(false)) => {
+                let hint = match &raw {
+                    Some(raw) => format!(
+                        "the response was {}. If that is an error, add under [client]: {}",
+                        describe_response(&raw.got),
+                        suggest_ok(Some(raw))
+                    ),
+                    None => "a driver must report success only if the system did".to_owned(),
                 };
-                let answer = raw.last().map(|raw| describe_answer(&raw.got)).unwrap_or_default();
-                self.print_mistake(&format!(
-                    "with {of}, a write was classified as successful, but its value was missing afterwards; the response \
-                     was {answer}\n\
-                     hint: if that is an error response, add under [client]: {line}"
+                self.report.mistake(&format!(
+                    "{when}, `{f}` was classified as successful, but its value was missing afterwards\nhint: {hint}"
                 ))?;
             }
-            (InterpretedAnswer::Not(why), Some(value)) if value == json!(5) => self.print_mistake(&format!(
-                "with {of}, a write was classified as definitely failed ({why}), but its value was read later\n\
+            (Answer::Failed(why), Some(true)) => self.report.mistake(&format!(
+                "{when}, `{f}` was classified as definitely failed ({why}), but its value was read later\n\
                  hint: `fail` matches too many errors"
             ))?,
-            _ => self.print_success("no misclassified write was found with a majority of the nodes killed")?,
+            _ => self.report.ok(&format!("no misclassified `{f}` was found {when}"))?,
         }
         Ok(())
     }
 
-    /// The value of a key once the cluster serves again.
-    fn read_when_serving(&mut self, key: &str) -> Result<Option<Json>, ExaminationError> {
-        let deadline = Instant::now() + self.timeout();
-        while Instant::now() < deadline {
-            self.refresh_leader()?;
-            for node in self.serving_first() {
-                if let InterpretedAnswer::Done(value) = self.read(node, key)? {
-                    return Ok(Some(value));
-                }
-            }
-            std::thread::sleep(RETRY_PAUSE);
+    fn try_comparison_without_majority(&mut self, node: Node) -> Result<()> {
+        let answer = self.send(
+            node,
+            "cas",
+            "try-cas-alone",
+            [Json::Null, json!(1), json!(2)],
+            LIMIT,
+        )?;
+        if answer.is_declined() {
+            self.show_exchange(
+                "a compare-and-set on that node, with the correct old value",
+                &answer,
+            )?;
+            self.report.mistake(&format!(
+                "an error response was classified as a compare-and-set mismatch\nhint: add under [client]: {}",
+                suggest_ok(self.last.raw.last())
+            ))?;
         }
-        self.print_note("the cluster did not recover after all nodes were restarted")?;
-        Ok(None)
+        Ok(())
+    }
+
+    fn restart(&mut self, nodes: &[Node]) -> Result<()> {
+        let restarted = self.cluster.restart_nodes(nodes);
+        restarted.map_err(|error| StartError::new(format!("during the restart after a kill, {error}")))?;
+        self.await_recovery("the killed nodes were restarted")
     }
 }
 
-/// Where an answer that is JSON may tell what is wrong: the first text in it.
-fn find_error_field(raw: &RawExchange) -> Option<&String> {
-    let Exchange::Answered(reply) = &raw.got else {
-        return None;
+/// An `ok` rule that rejects this response. In JSON, the first string is probably the error.
+fn suggest_ok(raw: Option<&RawExchange>) -> String {
+    let fields = match raw.map(|raw| &raw.got) {
+        Some(Exchange::Answered(reply)) => reply.json.as_object(),
+        _ => None,
     };
-    let texts = |(_, value): &(&String, &Json)| value.as_str().is_some_and(|text| !text.is_empty());
-    reply.json.as_object()?.iter().find(texts).map(|(key, _)| key)
+    let is_text = |(_, value): &(&String, &Json)| value.as_str().is_some_and(|text| !text.is_empty());
+    match fields.into_iter().flatten().find(is_text) {
+        Some((key, _)) => format!("ok = \"not json.{key}\""),
+        None => "ok = \"…\", with an expression that holds only for a success".to_owned(),
+    }
 }

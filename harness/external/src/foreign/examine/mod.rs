@@ -1,48 +1,60 @@
 //! `perjury try`: checks that a cluster responds as its system file says.
 //!
 //! A wrong system file causes false positives or hides violations. This module sends the operations, prints the raw exchanges,
-//! and kills and pauses nodes to check how errors and timeouts are classified.
+//! and kills and pauses nodes to check how errors and timeouts are classified. It reports a mistake only for what a correct file
+//! cannot cause, and lists what it could not check.
 
+mod availability;
 mod faults;
+mod markers;
 mod messaging;
+mod registers;
+mod report;
 mod tables;
+mod transactions;
 
-use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::collections::BTreeSet;
+use std::io;
 use std::time::{Duration, Instant};
 
-use perjury_checker::quorum::Promise;
 use perjury_nemesis::Node;
+use perjury_workloads::kafka::{COMPACTED, LOG_TXN};
 use serde_json::{Value as Json, json};
 
-use super::description::{DEFAULT_START_TIMEOUT, Description};
-use super::driver::message::{PRECONDITION, RawExchange, Response};
+use super::description::{DEFAULT_START_TIMEOUT, Description, OPERATIONS};
+use super::driver::message::{PRECONDITION, RawExchange};
 use super::environment::ForeignCluster;
 use super::protocol::{Exchange, abbreviate};
+use markers::Marker;
 use perjury_engine::StartError;
+pub use report::Report;
 
-/// How long an answer is waited for.
+/// The timeout of a request to a healthy cluster.
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// The pause before the nodes are asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// How often a value is written at one node and read at all, to find reads of old values.
-const ROUNDS: i64 = 20;
+/// How long a replica may take to show a write.
+const LAG_LIMIT: Duration = Duration::from_secs(2);
 
-/// What is written first then, and last.
-const FIRST_VALUE: i64 = 100;
-const LAST: i64 = FIRST_VALUE + ROUNDS - 1;
+/// After this many timeouts in a row, a healthy cluster is not examined further.
+const MAX_TIMEOUTS: u32 = 3;
 
-/// The longest part of an answer that is shown.
+/// The longest part of a response that is shown.
 const MAX_SHOWN_CHARS: usize = 300;
+
+const TIMEOUT_HINT: &str = "check that clients use the right port and protocol, and that the nodes reach each other. If the \
+                            cluster needs longer to form, add a `ready` check under [node]";
 
 /// Why an examination ended early.
 #[derive(Debug)]
 pub enum ExaminationError {
     /// The cluster is gone.
     Cluster(StartError),
-    /// Nobody reads what is said.
+    /// Requests time out. This has been reported as a mistake.
+    Unresponsive,
+    /// The output cannot be written.
     Output(io::Error),
 }
 
@@ -58,161 +70,129 @@ impl From<io::Error> for ExaminationError {
     }
 }
 
-/// The interpretation of an answer.
+type Result<T> = std::result::Result<T, ExaminationError>;
+
+/// How a response was classified.
 #[derive(Clone, Debug, PartialEq)]
-enum InterpretedAnswer {
-    Done(Json),
-    Not(String),
+enum Answer {
+    Ok(Json),
+    Failed(String),
     Unknown(String),
 }
 
+impl Answer {
+    fn is_ok(&self) -> bool {
+        matches!(self, Answer::Ok(_))
+    }
+
+    /// Whether the system evaluated the request and declined it, as with a lock that is held.
+    fn is_declined(&self) -> bool {
+        matches!(self, Answer::Failed(why) if why == PRECONDITION || why == COMPACTED)
+    }
+}
+
+/// What is known about a request besides its classification.
+#[derive(Clone, Debug)]
+struct Sent {
+    raw: Vec<RawExchange>,
+    is_read: bool,
+    handled_by: Node,
+    timed_out: bool,
+}
+
 /// An examination of a running cluster.
-pub struct Examination<'a> {
+pub struct Examination<'a, 'o> {
     description: &'a Description,
     cluster: ForeignCluster,
     nodes: Vec<Node>,
-    out: &'a mut dyn Write,
-    mistakes: usize,
-    last: Vec<RawExchange>,
-    /// Whether that was a read.
-    read_last: bool,
-    /// The node that handled the last request.
-    handled_by: Node,
+    report: &'a mut Report<'o>,
+    last: Sent,
+    /// The operations that were sent and shown.
+    tried: BTreeSet<String>,
     /// A node that accepts writes.
     serving: Node,
+    /// Requests to that node that timed out in a row.
+    timeouts: u32,
+    has_shown_log: bool,
+    /// The number of leaders that the healthy cluster reported.
+    leaders: usize,
+    /// The first kind of write that was found to work.
+    marker: Option<Marker<'a>>,
+    /// The messages that were dequeued in search of a marker.
+    dequeued: Vec<Json>,
+    /// Whether the cluster has recovered from every fault so far.
+    is_healthy: bool,
     faults_tried: u32,
 }
 
-impl<'a> Examination<'a> {
-    /// An examination of `cluster` that writes its results to `out`.
+impl<'a, 'o> Examination<'a, 'o> {
+    /// An examination of `cluster`, whose results go to `report`.
     pub fn new(
         description: &'a Description,
         cluster: ForeignCluster,
         nodes: u16,
-        out: &'a mut dyn Write,
+        report: &'a mut Report<'o>,
     ) -> Self {
         Examination {
             description,
             cluster,
             nodes: (1..=nodes).map(Node).collect(),
-            out,
-            mistakes: 0,
-            last: Vec::new(),
-            read_last: false,
-            handled_by: Node(1),
+            report,
+            last: Sent {
+                raw: Vec::new(),
+                is_read: false,
+                handled_by: Node(1),
+                timed_out: false,
+            },
+            tried: BTreeSet::new(),
             serving: Node(1),
+            timeouts: 0,
+            has_shown_log: false,
+            leaders: 0,
+            marker: None,
+            dequeued: Vec::new(),
+            is_healthy: true,
             faults_tried: 0,
         }
     }
 
-    /// Runs the checks, and returns the number of errors found.
+    /// Runs the checks, and adds their results to the report.
     ///
     /// # Errors
-    /// If the cluster fails before the end, or the output cannot be written.
-    pub fn carry_out(mut self) -> Result<usize, ExaminationError> {
-        self.check_leaders()?;
-        self.find_serving_node()?;
-        self.reads_and_writes()?;
-        self.compare_and_set()?;
-        self.check_collections()?;
+    /// If the examination ends early.
+    pub fn run(mut self) -> Result<()> {
+        self.await_first_response()?;
+        self.try_leader()?;
+        self.try_registers()?;
+        self.try_transactions()?;
         self.try_messaging()?;
         self.try_own_workloads()?;
-        if self.has_operation("write") && self.has_operation("read") {
-            self.try_frozen_node()?;
-            self.try_without_majority()?;
-        } else {
-            self.print_note(
-                "errors during pauses and kills were not tried, since that needs `read` and `write`",
-            )?;
+        self.try_remaining_operations()?;
+        if self.marker.is_none() {
+            self.show_log()?;
         }
+        self.try_pauses_and_kills()?;
         for leak in self.cluster.leaking_connections() {
-            self.print_mistake(&format!(
+            self.report.mistake(&format!(
                 "{leak}: a partition would not affect this connection\n\
                  hint: give peers a node's advertised address, such as {{{{ raft }}}}, not its listen address"
             ))?;
         }
         self.try_tables()?;
-        self.try_output()?;
-        Ok(self.mistakes)
+        self.try_output()
     }
 
     fn has_operation(&self, f: &str) -> bool {
         self.cluster.operations().iter().any(|one| one == f)
     }
 
-    fn print_mistake(&mut self, what: &str) -> io::Result<()> {
-        self.mistakes += 1;
-        writeln!(self.out, "MISTAKE  {}\n", self.cluster.secrets().redact(what))
+    /// Whether the file's own workloads send this operation. It may then mean anything, whatever its name.
+    fn is_own(&self, f: &str) -> bool {
+        let mut tables = self.description.workloads.iter();
+        tables.any(|table| table.operations.iter().any(|own| own == f))
     }
 
-    fn print_success(&mut self, what: &str) -> io::Result<()> {
-        writeln!(self.out, "ok       {what}")
-    }
-
-    fn print_note(&mut self, what: &str) -> io::Result<()> {
-        writeln!(self.out, "note     {what}")
-    }
-
-    fn ask(
-        &mut self,
-        node: Node,
-        f: &str,
-        key: &str,
-        arguments: [Json; 3],
-        limit: Duration,
-    ) -> Result<InterpretedAnswer, ExaminationError> {
-        let response = self.cluster.run_operation(node, f, key, arguments, limit)?;
-        self.last.clone_from(&response.raw);
-        let named = self
-            .nodes
-            .iter()
-            .find(|one| response.node == Some(one.to_string()));
-        self.handled_by = named.copied().unwrap_or(node);
-        self.read_last = matches!(f, "read" | "members" | "dequeue");
-        Ok(match response {
-            Response { ok: true, value, .. } => InterpretedAnswer::Done(value),
-            Response { fail: Some(why), .. } => InterpretedAnswer::Not(why),
-            Response { info, .. } => InterpretedAnswer::Unknown(info.unwrap_or_default()),
-        })
-    }
-
-    fn write(
-        &mut self,
-        node: Node,
-        key: &str,
-        value: i64,
-        limit: Duration,
-    ) -> Result<InterpretedAnswer, ExaminationError> {
-        self.ask(node, "write", key, [json!(value), Json::Null, Json::Null], limit)
-    }
-
-    fn read(&mut self, node: Node, key: &str) -> Result<InterpretedAnswer, ExaminationError> {
-        self.ask(node, "read", key, Default::default(), LIMIT)
-    }
-
-    /// Shows what was sent and answered last, and what was made of it.
-    fn show_exchange(&mut self, what: &str, understood: &InterpretedAnswer) -> io::Result<()> {
-        let meant = match understood {
-            InterpretedAnswer::Done(Json::Null) if self.read_last => "succeeded: no value".to_owned(),
-            InterpretedAnswer::Done(Json::Null) => "succeeded".to_owned(),
-            InterpretedAnswer::Done(value) => format!("succeeded: {value}"),
-            InterpretedAnswer::Not(why) => format!("definitely failed: {why}"),
-            InterpretedAnswer::Unknown(why) => format!("indeterminate: {why}"),
-        };
-        writeln!(self.out, "{what}")?;
-        let secrets = self.cluster.secrets();
-        for raw in &self.last {
-            writeln!(
-                self.out,
-                "    → {}",
-                abbreviate(&secrets.redact(&raw.sent), MAX_SHOWN_CHARS)
-            )?;
-            writeln!(self.out, "    ← {}", secrets.redact(&describe_answer(&raw.got)))?;
-        }
-        writeln!(self.out, "    = {}", secrets.redact(&meant))
-    }
-
-    fn timeout(&self) -> Duration {
+    fn start_timeout(&self) -> Duration {
         self.description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
     }
 
@@ -223,273 +203,197 @@ impl<'a> Examination<'a> {
         nodes
     }
 
-    /// Asks who leads, if requests depend on it.
-    fn refresh_leader(&mut self) -> Result<(), ExaminationError> {
-        if self.description.clients.uses_leader || self.description.clients.driver.is_some() {
-            self.cluster.query_leader()?;
-        }
-        Ok(())
-    }
-
-    /// Looks for a node that accepts writes. While all reject them, an election may be in progress.
-    fn find_serving_node(&mut self) -> Result<(), ExaminationError> {
-        let changes = ["write", "add", "append", "increment"];
-        let Some(f) = changes.into_iter().find(|f| self.has_operation(f)) else {
-            return Ok(());
-        };
-        let deadline = Instant::now() + self.timeout();
-        for value in 1.. {
-            self.refresh_leader()?;
-            let mut all_rejected = true;
-            for node in self.serving_first() {
-                let key = format!("try-serving-{node}-{}", self.cluster.queries_sent());
-                match self.ask(node, f, &key, [json!(value), Json::Null, Json::Null], LIMIT)? {
-                    InterpretedAnswer::Done(_) => {
-                        self.serving = self.handled_by;
-                        return Ok(());
-                    }
-                    InterpretedAnswer::Not(_) => {}
-                    InterpretedAnswer::Unknown(_) => all_rejected = false,
-                }
-            }
-            if !all_rejected || Instant::now() >= deadline {
-                break;
-            }
-            std::thread::sleep(RETRY_PAUSE);
-        }
-        Ok(())
-    }
-
-    fn check_leaders(&mut self) -> Result<(), ExaminationError> {
-        if !self.description.reports_leader() {
-            return Ok(self.print_note(
-                "the system file has no `leader`: faults cannot target the leader, and --target leader is rejected",
-            )?);
-        }
-        let deadline = Instant::now() + self.timeout();
-        let mut leaders = self.cluster.query_leader()?;
-        while leaders.is_empty() && Instant::now() < deadline {
-            std::thread::sleep(RETRY_PAUSE);
-            leaders = self.cluster.query_leader()?;
-        }
-        match leaders[..] {
-            [leader] => self.print_success(&format!("{leader} leads"))?,
-            [] => self.print_mistake("`leader`: no node reports itself or another node as the leader")?,
-            _ => self.print_note(&format!(
-                "{} nodes are reported as leaders. That is expected with one leader per shard; otherwise, make `leader` \
-                 compare the reported leader with the node's own name",
-                leaders.len()
-            ))?,
-        }
-        Ok(())
-    }
-
-    fn reads_and_writes(&mut self) -> Result<(), ExaminationError> {
-        if !self.has_operation("read") {
-            return Ok(());
-        }
-        let first = self.serving;
-        let nothing = self.read(first, "try-nothing")?;
-        self.show_exchange("a read of a key that was never written", &nothing)?;
-        match &nothing {
-            InterpretedAnswer::Done(Json::Null) => {}
-            InterpretedAnswer::Done(Json::Array(list)) if list.is_empty() && !self.has_operation("write") => {}
-            InterpretedAnswer::Done(value) => self.print_mistake(&format!(
-                "`read` of a key that was never written returned {value}\n\
-                 hint: add an expression that extracts the value from the response, such as read = [\"GET /kv/{{{{ key \
-                 }}}}\", \"json.value\"]"
-            ))?,
-            InterpretedAnswer::Not(_) | InterpretedAnswer::Unknown(_) => {
-                let status = self.status();
-                let line = match status {
-                    Some(status) => format!("ok = \"status in [200, {status}]\""),
-                    None => "ok = \"…\"".to_owned(),
-                };
-                self.print_mistake(&format!(
-                    "`read` of a key that was never written did not succeed, so a test cannot start\n\
-                     hint: if this is the system's response for a missing key, add under [client]: {line}"
-                ))?;
-            }
-        }
-        if !self.has_operation("write") {
-            return Ok(());
-        }
-        let written = self.write(first, "try", 1, LIMIT)?;
-        self.show_exchange("a write", &written)?;
-        if !matches!(written, InterpretedAnswer::Done(_)) {
-            self.print_mistake("`write` did not succeed on a healthy cluster; see the response above")?;
-            return Ok(());
-        }
-        let read = self.read(first, "try")?;
-        self.show_exchange("a read of that key on the same node", &read)?;
-        if read != InterpretedAnswer::Done(json!(1)) {
-            let hint = match &read {
-                InterpretedAnswer::Done(_) | InterpretedAnswer::Unknown(_) => {
-                    "\nhint: add an expression that extracts the value from the response, such as \"json.value\""
-                }
-                InterpretedAnswer::Not(_) => "",
-            };
-            self.print_mistake(&format!(
-                "a write of 1 was acknowledged, but `read` did not return 1{hint}"
-            ))?;
-            return Ok(());
-        }
-        self.old_values()
-    }
-
-    /// Writes at one node and reads at all others at once.
-    fn old_values(&mut self) -> Result<(), ExaminationError> {
-        let (mut old, mut refused) = (Vec::new(), BTreeMap::new());
-        for round in 0..ROUNDS {
-            let mut at = self.nodes[round as usize % self.nodes.len()];
-            let value = FIRST_VALUE + round;
-            let written = self.write(at, "try", value, LIMIT)?;
-            if !matches!(written, InterpretedAnswer::Done(_)) {
-                refused.entry(at).or_insert((self.last.clone(), written));
-                at = self.serving;
-                if !matches!(self.write(at, "try", value, LIMIT)?, InterpretedAnswer::Done(_)) {
-                    continue;
-                }
-            }
-            for node in self.nodes.clone() {
-                match self.read(node, "try")? {
-                    InterpretedAnswer::Done(read) if read != json!(value) => {
-                        old.push(format!(
-                            "{node} returned {read} after {value} was written on {at}"
-                        ));
-                    }
-                    InterpretedAnswer::Done(_) => {}
-                    other => drop(refused.entry(node).or_insert((self.last.clone(), other))),
-                }
-            }
-        }
-        self.show_refusals(&refused)?;
-        let may_lag = matches!(
-            self.description.promise,
-            Some(Promise::Sequential | Promise::Eventual)
-        );
-        match old.first() {
-            Some(first) if may_lag => self.print_note(&format!("reads can be stale, which `promises` allows: {first}"))?,
-            Some(first) => self.print_mistake(&format!(
-                "stale reads in {ROUNDS} rounds: {}; in the first, {first}\n\
-                 hint: reads may come from a cache or a lagging replica. If the system has consistent reads, use them in \
-                 `read`; if it allows stale reads, add under [client]: promises = \"eventual\" (or \"sequential\")",
-                old.len()
-            ))?,
-            None => self.print_success(&format!(
-                "no node returned a stale value in {ROUNDS} rounds"
-            ))?,
-        }
-        Ok(())
-    }
-
-    /// Shows what a healthy cluster does not carry out at every node, and what is made of that.
-    fn show_refusals(
+    /// Sends a request. The arguments are `value`, `old` and `new`.
+    fn send(
         &mut self,
-        refused: &BTreeMap<Node, (Vec<RawExchange>, InterpretedAnswer)>,
-    ) -> io::Result<()> {
-        let Some((node, (raw, understood))) = refused.iter().next() else {
-            return Ok(());
+        node: Node,
+        f: &str,
+        key: &str,
+        arguments: [Json; 3],
+        limit: Duration,
+    ) -> Result<Answer> {
+        let began = Instant::now();
+        let response = self.cluster.run_operation(node, f, key, arguments, limit)?;
+        let answer = match (response.ok, response.fail) {
+            (true, _) => Answer::Ok(response.value),
+            (false, Some(why)) => Answer::Failed(why),
+            (false, None) => Answer::Unknown(response.info.unwrap_or_default()),
         };
-        self.last.clone_from(raw);
-        self.show_exchange(
-            &format!("an operation that did not succeed on {node}"),
-            understood,
-        )?;
-        let names: Vec<String> = refused.keys().map(Node::to_string).collect();
-        let names = names.join(", ");
-        match understood {
-            InterpretedAnswer::Not(_) => self.print_note(&format!("clients of {names} will switch to another node")),
-            _ => self.print_note(&format!(
-                "operations on {names} are indeterminate\n\
-                 hint: if this response guarantees that the request had no effect, add under [client]: fail = \"'…' in \
-                 text\", with a phrase from the response"
-            )),
+        let handled_by = response.node.and_then(|name| name.parse().ok());
+        self.last = Sent {
+            raw: response.raw,
+            is_read: matches!(f, "read" | "members" | "dequeue"),
+            handled_by: handled_by
+                .filter(|node| self.nodes.contains(node))
+                .unwrap_or(node),
+            // A driver's timer may fire a little early.
+            timed_out: !answer.is_ok() && began.elapsed() >= limit * 9 / 10,
+        };
+        Ok(answer)
+    }
+
+    /// Sends a request to a healthy cluster, and ends the examination if requests keep timing out.
+    fn ask_with(&mut self, node: Node, f: &str, key: &str, arguments: [Json; 3]) -> Result<Answer> {
+        let answer = self.send(node, f, key, arguments, LIMIT)?;
+        self.tried.insert(f.to_owned());
+        if !self.last.timed_out {
+            self.timeouts = 0;
+        } else if node == self.serving {
+            self.timeouts += 1;
+        }
+        if self.timeouts >= MAX_TIMEOUTS {
+            return self.give_up(f, &answer);
+        }
+        Ok(answer)
+    }
+
+    fn ask(&mut self, node: Node, f: &str, key: &str, value: Json) -> Result<Answer> {
+        self.ask_with(node, f, key, [value, Json::Null, Json::Null])
+    }
+
+    /// Asks one node after the other, for as long as they reject the request and `patience` lasts.
+    fn ask_any(&mut self, f: &str, key: &str, value: &Json, patience: Duration) -> Result<Answer> {
+        let deadline = Instant::now() + patience;
+        loop {
+            self.refresh_leader()?;
+            let mut answer = Answer::Unknown(String::new());
+            for node in self.serving_first() {
+                answer = self.ask(node, f, key, value.clone())?;
+                if answer.is_ok() {
+                    self.serving = self.last.handled_by;
+                }
+                if !matches!(answer, Answer::Failed(_)) || answer.is_declined() {
+                    return Ok(answer);
+                }
+            }
+            if Instant::now() >= deadline {
+                return Ok(answer);
+            }
+            std::thread::sleep(RETRY_PAUSE);
         }
     }
 
-    fn compare_and_set(&mut self) -> Result<(), ExaminationError> {
-        if !self.has_operation("cas") || !self.has_operation("write") {
+    /// Repeats a read for a little while if its result is not the expected one, since the node may lag.
+    fn read_until(
+        &mut self,
+        f: &str,
+        key: &str,
+        value: &Json,
+        is_expected: impl Fn(&Json) -> bool,
+    ) -> Result<Answer> {
+        let deadline = Instant::now() + LAG_LIMIT;
+        loop {
+            match self.ask_any(f, key, value, LAG_LIMIT)? {
+                Answer::Ok(result) if !is_expected(&result) && Instant::now() < deadline => {
+                    std::thread::sleep(RETRY_PAUSE);
+                }
+                answer => return Ok(answer),
+            }
+        }
+    }
+
+    /// Shows the last request, its response, and how that was classified.
+    fn show_exchange(&mut self, what: &str, answer: &Answer) -> Result<()> {
+        self.report.line(what)?;
+        for raw in &self.last.raw {
+            // Before it is shortened, which could leave half of a credential.
+            let sent = self.cluster.secrets().redact(&raw.sent);
+            self.report
+                .line(&format!("    → {}", abbreviate(&sent, MAX_SHOWN_CHARS)))?;
+            self.report
+                .line(&format!("    ← {}", describe_response(&raw.got)))?;
+        }
+        let meaning = match answer {
+            Answer::Ok(Json::Null) if self.last.is_read => "succeeded: no value".to_owned(),
+            Answer::Ok(Json::Null) => "succeeded".to_owned(),
+            Answer::Ok(value) => format!("succeeded: {value}"),
+            Answer::Failed(why) => format!("definitely failed: {why}"),
+            Answer::Unknown(why) => format!("indeterminate: {why}"),
+        };
+        Ok(self.report.line(&format!("    = {meaning}"))?)
+    }
+
+    /// Reports a mistake that the last request showed. `hint` is about its response, so it does not apply if there was none.
+    fn report_response(&mut self, what: &str, hint: &str) -> Result<()> {
+        let is_unanswered = matches!(
+            self.last.raw.last().map(|raw| &raw.got),
+            Some(Exchange::NotDone(_) | Exchange::Unknown(_))
+        );
+        if self.last.timed_out {
+            self.report
+                .mistake(&format!("{what}: the request timed out\nhint: {TIMEOUT_HINT}"))?;
+            return self.show_log();
+        }
+        Ok(match hint.is_empty() || is_unanswered {
+            true => self.report.mistake(what),
+            false => self.report.mistake(&format!("{what}\nhint: {hint}")),
+        }?)
+    }
+
+    fn report_failure(&mut self, f: &str) -> Result<()> {
+        self.report_response(&format!("`{f}` did not succeed on a healthy cluster"), "")
+    }
+
+    /// Shows the end of the log of the node that handled the last request, once.
+    fn show_log(&mut self) -> Result<()> {
+        if std::mem::replace(&mut self.has_shown_log, true) {
             return Ok(());
         }
-        let first = self.serving;
-        self.write(first, "try-cas", 1, LIMIT)?;
-        let won = self.ask(first, "cas", "try-cas", [Json::Null, json!(1), json!(2)], LIMIT)?;
-        self.show_exchange("a compare-and-set from 1 to 2, when the value is 1", &won)?;
-        if !matches!(won, InterpretedAnswer::Done(_)) {
-            self.print_mistake(
-                "a compare-and-set with the correct old value was not classified as successful",
-            )?;
-        }
-        let lost = self.ask(first, "cas", "try-cas", [Json::Null, json!(7), json!(8)], LIMIT)?;
-        self.show_exchange("a compare-and-set from 7 to 8, when the value is not 7", &lost)?;
-        let stands = self.read(first, "try-cas")?;
-        match (&lost, stands) {
-            (InterpretedAnswer::Done(_), InterpretedAnswer::Done(value)) if value == json!(8) => self.print_mistake(
-                "a compare-and-set always succeeds: it wrote 8 although the value was not 7\n\
-                 hint: check that the request passes {{ old }} in the form that the system expects",
-            )?,
-            (InterpretedAnswer::Done(_), _) => self.print_mistake(
-                "a compare-and-set that had no effect was classified as successful\n\
-                 hint: add an expression that is true only if it succeeded, such as cas = [\"…\", \"json.succeeded\"]",
-            )?,
-            (InterpretedAnswer::Not(why), _) if why == PRECONDITION => {
-                self.print_success("a compare-and-set with the wrong old value fails")?;
-            }
-            (InterpretedAnswer::Not(_) | InterpretedAnswer::Unknown(_), _) => {
-                let line = match self.status() {
-                    Some(status) => format!("fail = \"status == {status}\""),
-                    None => "cas = [\"…\", \"json.succeeded\"]".to_owned(),
-                };
-                self.print_note(&format!(
-                    "a compare-and-set mismatch cannot be distinguished from other errors, which weakens the tests\n\
-                     hint: if this response guarantees that the request had no effect, add {line}"
-                ))?;
-            }
+        for (process, lines) in self.cluster.last_output(self.last.handled_by) {
+            self.report.line(&match lines.is_empty() {
+                true => format!("{process} has printed nothing"),
+                false => format!("the last output of {process}:\n{lines}"),
+            })?;
         }
         Ok(())
     }
 
-    fn check_collections(&mut self) -> Result<(), ExaminationError> {
-        let first = self.serving;
-        for (change, read) in [("add", "members"), ("append", "members"), ("increment", "read")] {
-            let read = if self.has_operation(read) { read } else { "read" };
-            if !self.has_operation(change) || !self.has_operation(read) {
+    /// Sends the operations that no check has used, for example because their counterpart is missing.
+    fn try_remaining_operations(&mut self) -> Result<()> {
+        for f in self.cluster.operations().to_vec() {
+            if self.tried.contains(&f) {
                 continue;
             }
-            let key = format!("try-{change}");
-            let one = if change == "increment" { 1 } else { 5 };
-            let done = self.ask(first, change, &key, [json!(one), Json::Null, Json::Null], LIMIT)?;
-            self.show_exchange(&format!("`{change}`"), &done)?;
-            let seen = self.ask(first, read, &key, Default::default(), LIMIT)?;
-            self.show_exchange(&format!("`{read}` after it"), &seen)?;
-            let expected = if change == "increment" {
-                json!(1)
-            } else {
-                json!([5])
+            if !OPERATIONS.iter().any(|known| known.key == f) {
+                self.report.skip(&format!("`{f}`, which no workload uses"))?;
+                continue;
+            }
+            let key = format!("try-{f}");
+            let answer = match f.as_str() {
+                "cas" => self.ask_with(self.serving, &f, &key, [Json::Null, json!(1), json!(2)])?,
+                LOG_TXN => self.ask_any(&f, "", &json!([["send", key, 1]]), LAG_LIMIT)?,
+                "poll" => self.ask_any(&f, &key, &json!(0), LAG_LIMIT)?,
+                "read" | "members" | "delete" | "dequeue" => {
+                    self.ask_any(&f, &key, &Json::Null, LAG_LIMIT)?
+                }
+                _ => self.ask_any(&f, &key, &json!(1), LAG_LIMIT)?,
             };
-            if !matches!(done, InterpretedAnswer::Done(_))
-                || seen != InterpretedAnswer::Done(expected.clone())
-            {
-                self.print_mistake(&format!(
-                    "after `{change}`, `{read}` must return {expected}\n\
-                     hint: add an expression that extracts the result from the response, such as {read} = [\"GET /set/{{{{ \
-                     key }}}}\", \"json.members\"]"
+            self.show_exchange(&format!("`{f}` on {key}"), &answer)?;
+            // These may be refused for a key that nothing has prepared.
+            let needs_key = matches!(
+                f.as_str(),
+                "cas" | "delete" | "dequeue" | "poll" | "watch" | "release"
+            );
+            if answer.is_ok() || answer.is_declined() || needs_key && !self.last.timed_out {
+                self.report.skip(&format!(
+                    "the effect of `{f}`: an operation that it needs is missing or did not work"
                 ))?;
+            } else {
+                self.report_failure(&f)?;
             }
         }
         Ok(())
     }
 
-    fn status(&self) -> Option<i64> {
-        match &self.last.last()?.got {
+    fn last_status(&self) -> Option<i64> {
+        match &self.last.raw.last()?.got {
             Exchange::Answered(reply) if reply.status > 0 => Some(reply.status),
             _ => None,
         }
     }
 }
 
-fn describe_answer(exchange: &Exchange) -> String {
+fn describe_response(exchange: &Exchange) -> String {
     match exchange {
         Exchange::Answered(reply) => reply.summary_line(MAX_SHOWN_CHARS),
         Exchange::NotDone(why) => format!("nothing was sent: {why}"),

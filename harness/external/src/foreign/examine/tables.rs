@@ -1,119 +1,184 @@
 //! The part of `perjury try` that uses the file's own faults, membership changes, releases, checkers and log patterns.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use perjury_checker::{HistoryBuilder, Outcome, Verdict};
 use perjury_engine::StartError;
 use perjury_nemesis::{ExternalFault, FaultSort, Node, ResolvedFault, TargetClass};
+use perjury_runner::FaultEffect;
 use serde_json::{Value as Json, json};
 
-use super::{Examination, ExaminationError, RETRY_PAUSE};
+use super::markers::Marker;
+use super::{Answer, Examination, RETRY_PAUSE, Result};
+use crate::foreign::description::{FaultTable, WorkloadTable};
 use crate::foreign::driver::meaning::without_objects;
 use crate::foreign::{checker, targets};
 
-type Result<T> = std::result::Result<T, ExaminationError>;
-
 const CHECK_LIMIT: Duration = Duration::from_secs(60);
 
-impl Examination<'_> {
-    /// Performs each operation of the file's own workloads once, and gives that history to the checker.
+/// The pauses before a fault is injected again. A system may reject a command for a while after an earlier fault, although it
+/// serves clients.
+const FAULT_RETRIES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(4)];
+
+/// The outcomes of injecting and of healing a fault.
+type Outcomes = [std::result::Result<FaultEffect, String>; 2];
+
+impl<'a> Examination<'a, '_> {
     pub(super) fn try_own_workloads(&mut self) -> Result<()> {
-        for table in &self.description.workloads {
-            let mut history = HistoryBuilder::default();
-            let changes = table.operations.iter().filter(|f| !table.finals.contains(f));
-            for (number, f) in (1..).zip(changes.chain(&table.finals)) {
-                let value = if f == "read" || table.finals.contains(f) {
-                    Json::Null
-                } else {
-                    json!(number)
-                };
-                let Some(result) = self.perform_raw(f, "k0", &value)? else {
-                    continue;
-                };
-                let [value, result] = [value, without_objects(result)]
-                    .map(|json| serde_json::from_value::<perjury_checker::Value>(json).unwrap_or_default());
-                // One process, one operation at a time: the builder has nothing to reject.
-                let _ = history.invoke(0, 2 * number, f.as_str(), "k0", value);
-                let _ = history.complete(0, 2 * number + 1, Outcome::Ok, result);
-            }
-            let name = &table.name;
-            match checker::run(self.description, table, &history.finish(), CHECK_LIMIT) {
-                Ok((Verdict::Invalid, lines)) => self.print_mistake(&format!(
-                    "the checker of {name} rejects a history without faults: {}",
-                    lines[0]
+        let tables = self.description.workloads.iter();
+        let (built_in, own): (Vec<_>, Vec<_>) = tables.partition(|table| table.operations.is_empty());
+        // Each has its own key, so that its checker sees no value of another.
+        for (index, table) in own.into_iter().enumerate() {
+            self.try_own_workload(table, &format!("k{index}"))?;
+        }
+        for WorkloadTable { name, .. } in built_in {
+            match checker::validate(self.description, name) {
+                Ok(()) => self.report.skip(&format!(
+                    "the checker of {name}, which needs the history of a test"
                 ))?,
-                Ok((_, lines)) => self.print_success(&format!("the checker of {name} runs: {}", lines[0]))?,
-                Err(why) => self.print_mistake(&format!("`check` of {name}: {why}"))?,
+                Err(why) => self.report.mistake(&why)?,
             }
+        }
+        Ok(())
+    }
+
+    /// Performs each operation once, and gives that history to the checker.
+    fn try_own_workload(&mut self, table: &'a WorkloadTable, key: &str) -> Result<()> {
+        let (mut history, mut is_complete, name) = (HistoryBuilder::default(), true, &table.name);
+        let changes = table.operations.iter().filter(|f| !table.finals.contains(f));
+        for (number, f) in (1..).zip(changes.chain(&table.finals)) {
+            if !self.has_operation(f) {
+                is_complete = false;
+                self.report.mistake(&format!(
+                    "the workload {name} needs `{f}`, which the driver's hello does not list"
+                ))?;
+                continue;
+            }
+            let is_read = f == "read" || table.finals.contains(f);
+            let value = if is_read { Json::Null } else { json!(number) };
+            let (outcome, result) = match self.perform_raw(f, key, &value)? {
+                Answer::Ok(result) => (Outcome::Ok, result),
+                answer if answer.is_declined() && !is_read => (Outcome::Fail, value.clone()),
+                _ => {
+                    is_complete = false;
+                    self.report_failure(f)?;
+                    continue;
+                }
+            };
+            if !is_read {
+                self.offer_marker(Marker::Opaque(f));
+            }
+            let [value, result] = [value, without_objects(result)]
+                .map(|json| serde_json::from_value::<perjury_checker::Value>(json).unwrap_or_default());
+            // One process, one operation at a time: the builder has nothing to reject.
+            let _ = history.invoke(0, 2 * number, f.as_str(), key, value);
+            let _ = history.complete(0, 2 * number + 1, outcome, result);
+        }
+        if !is_complete {
+            return Ok(self.report.skip(&format!(
+                "the checker of {name}, since an operation did not succeed"
+            ))?);
+        }
+        match checker::run(self.description, table, &history.finish(), CHECK_LIMIT) {
+            Ok((Verdict::Invalid, lines)) => self.report.mistake(&format!(
+                "the checker of {name} rejects a history without faults: {}",
+                lines[0]
+            ))?,
+            Ok((_, lines)) => self
+                .report
+                .ok(&format!("the checker of {name} runs: {}", lines[0]))?,
+            Err(why) => self.report.mistake(&format!("`check` of {name}: {why}"))?,
         }
         Ok(())
     }
 
     pub(super) fn try_tables(&mut self) -> Result<()> {
         let (description, count) = (self.description, self.nodes.len() as u16);
-        for (process, pattern) in self
-            .cluster
-            .unmatched_patterns()
-            .into_iter()
-            .filter(|_| !description.is_remote())
-        {
-            self.print_mistake(&format!(
-                "`corrupt`: {pattern:?} matches no file in the data directory of {process}"
-            ))?;
-        }
-        let last_of = |role: &Option<String>| {
-            let group = role
-                .as_ref()
-                .and_then(|role| description.group_named(role))
-                .unwrap_or(0);
-            description.groups[group].nodes(count).last().unwrap_or(Node(1))
-        };
+        self.try_patterns()?;
         if description.groups.iter().any(|group| !group.releases.is_empty()) {
             self.try_upgrade()?;
         }
         if let Some(table) = &description.membership {
-            let before = self.mistakes;
             match targets::obstacle(description, count, FaultSort::Membership) {
-                Some(why) => self.print_note(&format!("membership changes are not possible: {why}"))?,
-                None => self.try_fault(
-                    "[membership]",
-                    ResolvedFault::Leave {
-                        nodes: [last_of(&table.role)].into(),
-                    },
-                )?,
-            }
-            if self.mistakes > before && !description.faults.is_empty() {
-                return Ok(self.print_note(
-                    "the file's own faults were not tried, since a node may not have rejoined",
-                )?);
+                Some(why) => self.report.skip(&format!("[membership]: {why}"))?,
+                None => {
+                    let nodes = self.nodes_of(table.role.as_deref()).pop().into_iter().collect();
+                    self.try_fault("[membership]", ResolvedFault::Leave { nodes })?;
+                }
             }
         }
         // A fault that stops its node may leave it down, so those come last.
         let mut faults: Vec<_> = description.faults.iter().collect();
         faults.sort_by_key(|table| table.stopped);
-        for table in faults {
-            let leader = self
-                .cluster
-                .query_leader()?
-                .pop()
-                .filter(|_| table.target == Some(TargetClass::Leader));
+        faults.into_iter().try_for_each(|table| self.try_own_fault(table))
+    }
+
+    fn try_patterns(&mut self) -> Result<()> {
+        if self.description.is_remote() {
+            return Ok(());
+        }
+        for (pattern, has_files) in self.cluster.corrupt_patterns() {
+            match has_files {
+                true => self.report.ok(&format!("`corrupt`: {pattern:?} matches a file"))?,
+                false => self.report.skip(&format!(
+                    "`corrupt`: {pattern:?} matches no file yet. Check its spelling, unless the system creates such files \
+                     later, as with snapshots"
+                ))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The nodes of a role or kind of process; by default, of the first.
+    fn nodes_of(&self, role: Option<&str>) -> Vec<Node> {
+        let group = role.and_then(|role| self.description.group_named(role));
+        self.description.groups[group.unwrap_or(0)]
+            .nodes(self.nodes.len() as u16)
+            .collect()
+    }
+
+    fn try_own_fault(&mut self, table: &FaultTable) -> Result<()> {
+        let what = format!("[fault.{}]", table.name);
+        if self.skip_if_unhealthy(&what)? {
+            return Ok(());
+        }
+        // A command that fails may have damaged a stopped node's data.
+        let mut retries = FAULT_RETRIES.into_iter().filter(|_| !table.stopped);
+        loop {
+            let mut nodes = self.nodes_of(table.role.as_deref());
+            if table.target == Some(TargetClass::Leader) {
+                let leaders = self.cluster.query_leader()?;
+                nodes.retain(|node| leaders.contains(node));
+            }
+            let Some(node) = nodes.pop() else {
+                return Ok(self
+                    .report
+                    .skip(&format!("{what}, since none of its nodes is the leader"))?);
+            };
             let action = ExternalFault::Defined {
                 name: table.name,
                 stopped: table.stopped,
             };
-            let nodes = [leader.unwrap_or(last_of(&table.role))].into();
-            self.try_fault(
-                &format!("[fault.{}]", table.name),
-                ResolvedFault::External { nodes, action },
+            let began = Instant::now();
+            let outcomes = self.inject_and_heal(
+                &what,
+                ResolvedFault::External {
+                    nodes: [node].into(),
+                    action,
+                },
             )?;
+            let was_rejected = matches!(outcomes, [Err(_), Ok(_)]) && began.elapsed() < table.timeout;
+            match retries.next().filter(|_| was_rejected) {
+                Some(pause) => std::thread::sleep(pause),
+                None => return self.report_fault(&what, outcomes),
+            }
         }
-        Ok(())
     }
 
     fn try_upgrade(&mut self) -> Result<()> {
         let count = self.nodes.len() as u16;
         if let Some(why) = targets::obstacle(self.description, count, FaultSort::Upgrade) {
-            return Ok(self.print_note(&format!("an upgrade is not possible: {why}"))?);
+            return Ok(self.report.skip(&format!("`releases`: {why}"))?);
         }
         let most = self
             .description
@@ -146,7 +211,24 @@ impl Examination<'_> {
         Ok(())
     }
 
+    fn skip_if_unhealthy(&mut self, what: &str) -> Result<bool> {
+        if !self.is_healthy {
+            self.report.skip(&format!(
+                "{what}, since the cluster has not recovered from an earlier fault"
+            ))?;
+        }
+        Ok(!self.is_healthy)
+    }
+
     fn try_fault(&mut self, what: &str, fault: ResolvedFault) -> Result<()> {
+        if self.skip_if_unhealthy(what)? {
+            return Ok(());
+        }
+        let outcomes = self.inject_and_heal(what, fault)?;
+        self.report_fault(what, outcomes)
+    }
+
+    fn inject_and_heal(&mut self, what: &str, fault: ResolvedFault) -> Result<Outcomes> {
         self.faults_tried += 1;
         let id = self.faults_tried;
         let hint = match fault {
@@ -164,35 +246,51 @@ impl Examination<'_> {
             return Err(StartError::new("interrupted".to_owned()).into());
         }
         let explain = |error: StartError| StartError::new(format!("during {what}, {error}{hint}"));
-        match (injected.map_err(explain)?, healed.map_err(explain)?) {
-            (Err(why), _) => self.print_mistake(&format!("{what} could not be injected: {why}"))?,
-            (_, Err(why)) => self.print_mistake(&format!("{what} could not be healed: {why}"))?,
-            (Ok(injected), Ok(healed)) => {
+        Ok([injected.map_err(explain)?, healed.map_err(explain)?])
+    }
+
+    /// Reports the outcome of a fault, and waits until the cluster has recovered from it.
+    fn report_fault(&mut self, what: &str, outcomes: Outcomes) -> Result<()> {
+        self.is_healthy = outcomes[1].is_ok();
+        match outcomes {
+            [Err(why), _] => self
+                .report
+                .mistake(&format!("{what} could not be injected: {why}"))?,
+            [_, Err(why)] => self
+                .report
+                .mistake(&format!("{what} could not be healed: {why}"))?,
+            [Ok(injected), Ok(healed)] => {
                 let evidence = if healed.evidence.is_empty() {
                     injected.evidence
                 } else {
                     healed.evidence
                 };
                 match injected.bit || healed.bit {
-                    true => self.print_success(&format!("{what}: {evidence}"))?,
-                    false => self.print_mistake(&format!("{what} had no effect: {evidence}"))?,
+                    true => self.report.ok(&format!("{what}: {evidence}"))?,
+                    false => self
+                        .report
+                        .mistake(&format!("{what} had no effect: {evidence}"))?,
                 }
             }
         }
-        self.find_serving_node()
+        if self.is_healthy {
+            self.await_recovery(&format!("{what} was healed"))?;
+        }
+        Ok(())
     }
 
     /// Stops the cluster. A pattern that matches now would fail every test.
     pub(super) fn try_output(&mut self) -> Result<()> {
         match self.cluster.query_version()? {
-            Ok(Some(version)) => self.print_success(&format!("the version is {version}"))?,
+            Ok(Some(version)) => self.report.ok(&format!("the version is {version}"))?,
             Ok(None) => {}
-            Err(problem) => self.print_mistake(&problem)?,
+            Err(problem) => self.report.mistake(&problem)?,
         }
         for finding in self.cluster.inspect().findings {
             match finding.verdict {
-                Verdict::Valid => self.print_success(&finding.sentence)?,
-                _ => self.print_mistake(&finding.sentence)?,
+                Verdict::Valid => self.report.ok(&finding.sentence)?,
+                Verdict::Invalid => self.report.mistake(&finding.sentence)?,
+                Verdict::Unknown => self.report.skip(&finding.sentence)?,
             }
         }
         Ok(())

@@ -133,15 +133,6 @@ impl Files {
         Ok(Arc::new(file))
     }
 
-    fn resize(&self, number: INodeNo, length: u64) -> io::Result<()> {
-        let file = self.to_write(number)?;
-        let now = file.metadata()?.len();
-        self.disk
-            .unsynced
-            .before_change(number.0, &file, length.min(now)..now, Instant::now())?;
-        file.set_len(length)
-    }
-
     /// A name is about to mean nothing, or another file.
     fn loses_name(&self, parent: &File, name: &OsStr) {
         if let Ok(found) = unix::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)
@@ -209,7 +200,7 @@ impl Filesystem for Files {
     ) {
         let change = || {
             if let Some(size) = size {
-                self.resize(number, size)?;
+                self.disk.resize(&self.to_write(number)?, size)?;
             }
             let path = path(&*self.place(number)?);
             if let Some(wanted) = wanted {
@@ -385,6 +376,8 @@ impl Filesystem for Files {
         };
         match create() {
             Ok((found, file)) => {
+                // The number may have belonged to a file that was deleted.
+                self.disk.reserved.release(found.ino.0, 0..u64::MAX);
                 let handle = self.keep_open(file);
                 reply.created(
                     &KERNEL_CACHE_TTL,
@@ -543,30 +536,17 @@ impl Filesystem for Files {
     fn fallocate(
         &self,
         _: &Request,
-        number: INodeNo,
+        _: INodeNo,
         handle: FileHandle,
         offset: u64,
         length: u64,
         how: i32,
         reply: ReplyEmpty,
     ) {
+        let flags = unix::FallocateFlags::from_bits_retain(how as u32);
         let allocate = || {
-            let file = self.opened(handle)?;
-            // Only the end moves, unless it makes a hole.
-            let changes = if how & libc::FALLOC_FL_PUNCH_HOLE != 0 {
-                offset..offset + length
-            } else {
-                self.disk.allocate()?;
-                0..0
-            };
-            if how & !(libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE) != 0 {
-                return Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP));
-            }
             self.disk
-                .unsynced
-                .before_change(number.0, &file, changes, Instant::now())?;
-            let how = unix::FallocateFlags::from_bits_retain(how as u32);
-            Ok(unix::fallocate(&file, how, offset, length)?)
+                .fallocate(&self.opened(handle)?, offset..offset + length, flags)
         };
         reply_empty(reply, allocate());
     }

@@ -6,14 +6,16 @@
 
 mod files;
 mod fuse;
+mod reserved;
 mod unsynced;
 
 use std::collections::HashMap;
 use std::ffi::CString;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader};
+use std::ops::Range;
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -22,12 +24,14 @@ use std::time::{Duration, Instant};
 use fuser::{Config, Session, SessionACL};
 use nix::libc;
 use nix::sched::CloneFlags;
+use rustix::fs::{FallocateFlags, SeekFrom};
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_change};
 
 use super::keeper::{self, KeeperHandle, LostWrites, Report, Tail};
 use super::{namespaces, spawn};
 use crate::subprocess;
 use files::Files;
+use reserved::Reservations;
 use unsynced::DirtyFiles;
 
 /// The unit in which space is allocated: a sector, so that even a slow writer soon finds the disk full.
@@ -57,6 +61,7 @@ enum FsyncFault {
 pub struct Disk {
     root: PathBuf,
     unsynced: DirtyFiles,
+    reserved: Reservations,
     /// By handle, the open files, each with the last `sync` during which it was open. A mapping keeps its handle open.
     handles: Mutex<HashMap<u64, Option<Instant>>>,
     fsyncs: Mutex<FsyncFault>,
@@ -93,6 +98,7 @@ impl Disk {
                 ))
             })?;
         let disk = Arc::new(Disk {
+            reserved: Reservations::load(&root),
             root,
             ..Disk::default()
         });
@@ -156,20 +162,59 @@ impl Disk {
         Err(io::Error::from_raw_os_error(libc::ENOSPC))
     }
 
-    /// The part of a write that fits. On a full disk, a file can still grow to the end of its last block.
+    /// The part of a write that fits. On a full disk, a file can still grow to the end of its last block, and into the space
+    /// that it has reserved.
     fn fitting<'a>(&self, file: &File, offset: u64, bytes: &'a [u8]) -> io::Result<&'a [u8]> {
         if !self.is_full() {
             return Ok(bytes);
         }
-        let room = file
-            .metadata()?
-            .len()
-            .next_multiple_of(BLOCK_BYTES)
-            .saturating_sub(offset);
+        let metadata = file.metadata()?;
+        let allocated = metadata.len().next_multiple_of(BLOCK_BYTES).max(offset);
+        let room = self.reserved.end_from(metadata.ino(), allocated) - offset;
         if room == 0 {
             return self.allocate().map(|()| bytes);
         }
         Ok(&bytes[..room.min(bytes.len() as u64) as usize])
+    }
+
+    /// Carries out `fallocate`. On a full disk, it succeeds only for space that the file already has.
+    fn fallocate(&self, file: &Arc<File>, bytes: Range<u64>, flags: FallocateFlags) -> io::Result<()> {
+        if !(FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE).contains(flags) {
+            return Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP));
+        }
+        let (inode, is_hole) = (file.metadata()?.ino(), flags.contains(FallocateFlags::PUNCH_HOLE));
+        if !is_hole {
+            let written = rustix::fs::seek(file, SeekFrom::Hole(bytes.start)).unwrap_or(bytes.start);
+            if self.reserved.end_from(inode, written) < bytes.end {
+                self.allocate()?;
+            }
+        }
+        // Only the end moves, unless it makes a hole.
+        let changes = if is_hole { bytes.clone() } else { 0..0 };
+        self.unsynced
+            .before_change(inode, file, changes, Instant::now())?;
+        rustix::fs::fallocate(file, flags, bytes.start, bytes.end - bytes.start)?;
+        if is_hole {
+            self.reserved.release(inode, bytes);
+        } else {
+            let start = bytes.start / BLOCK_BYTES * BLOCK_BYTES;
+            self.reserved
+                .reserve(inode, start..bytes.end.next_multiple_of(BLOCK_BYTES));
+        }
+        Ok(())
+    }
+
+    /// Sets the length of a file. Unless it grows, the space beyond its end is freed.
+    fn resize(&self, file: &Arc<File>, length: u64) -> io::Result<()> {
+        let metadata = file.metadata()?;
+        let (inode, before) = (metadata.ino(), metadata.len());
+        self.unsynced
+            .before_change(inode, file, length.min(before)..before, Instant::now())?;
+        file.set_len(length)?;
+        if length <= before {
+            self.reserved.release(inode, length..u64::MAX);
+        }
+        Ok(())
     }
 
     /// Blocks all fsyncs, so that unsynced writes accumulate.
@@ -274,5 +319,63 @@ pub fn try_out() -> io::Result<()> {
         Some(Report::NotStarted(why)) => Err(io::Error::other(why)),
         Some(other) => Err(io::Error::other(other.to_string())),
         None => Err(io::Error::other("the test process died")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn disk_in(directory: &Path) -> Disk {
+        Disk {
+            reserved: Reservations::load(&directory.join("n1")),
+            ..Disk::default()
+        }
+    }
+
+    /// How much of a write of 4 KiB fits.
+    fn room(disk: &Disk, file: &File, offset: u64) -> usize {
+        disk.fitting(file, offset, &[0; 4096]).map_or(0, <[u8]>::len)
+    }
+
+    #[test]
+    fn reserved_space_stays_writable_on_a_full_disk_and_after_a_restart() {
+        for flags in [FallocateFlags::KEEP_SIZE, FallocateFlags::empty()] {
+            let directory = tempfile::tempdir().unwrap();
+            let [file, other] = [(); 2].map(|()| Arc::new(tempfile::tempfile().unwrap()));
+            for bytes in [4096..8192, 0..4096] {
+                disk_in(directory.path()).fallocate(&file, bytes, flags).unwrap();
+            }
+            let disk = disk_in(directory.path());
+            disk.fill(true);
+            assert_eq!(
+                [0, 2048, 7168, 8192].map(|offset| room(&disk, &file, offset)),
+                [4096, 4096, 1024, 0]
+            );
+            assert_eq!(room(&disk, &other, 0), 0);
+            assert!(disk.fallocate(&file, 0..8192, flags).is_ok());
+            assert!(disk.fallocate(&file, 0..8193, flags).is_err());
+        }
+    }
+
+    #[test]
+    fn holes_and_truncation_free_reserved_space() {
+        let directory = tempfile::tempdir().unwrap();
+        let (disk, file) = (disk_in(directory.path()), Arc::new(tempfile::tempfile().unwrap()));
+        disk.fallocate(&file, 0..16384, FallocateFlags::KEEP_SIZE)
+            .unwrap();
+        disk.fill(true);
+        disk.fallocate(
+            &file,
+            4096..8192,
+            FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+        )
+        .unwrap();
+        assert_eq!(
+            [0, 4096, 8192].map(|offset| room(&disk, &file, offset)),
+            [4096, 0, 4096]
+        );
+        disk.resize(&file, 0).unwrap();
+        assert_eq!([0, 8192].map(|offset| room(&disk, &file, offset)), [0, 0]);
     }
 }
