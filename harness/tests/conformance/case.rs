@@ -1,0 +1,522 @@
+//! Generates a test case from a seed. The store, the driver and the checker generate the same case from the same seed.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+/// The default length of the main phase.
+const TIME_LIMIT_MS: u64 = 3_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Workload {
+    Register,
+    Cas,
+    Delete,
+    Append,
+    Set,
+    Counter,
+    TxnAppend,
+    Queue,
+    Kafka,
+    Watch,
+    Lock,
+    UniqueIds,
+    /// The system file's own workload, with its own checker.
+    Rows,
+}
+
+/// Legal behaviour of the store, its driver or its system file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Habit {
+    /// A body is the result itself, so a missing key is the document `null`.
+    BareBodies,
+    MissingIs404,
+    MissingIs400,
+    MissingIsEmptyObject,
+    EmptyIs204,
+    NumbersAsStrings,
+    /// IDs, offsets, revisions and tokens do not fit into a double.
+    LargeNumbers,
+    OffsetGaps,
+    /// Polls return messages without their offsets.
+    BareMessages,
+    /// The file has an `ok` rule that names the statuses.
+    OkRule,
+    /// Some responses are `200 {"error": …}`, before or after the operation took effect.
+    ErrorBodies,
+    /// The same with `failure`, which needs an `ok` rule.
+    FailureBodies,
+    ErrorsAfterEffect,
+    CutOffResponses,
+    /// Bodies have no length and arrive in pieces, so the end of the process truncates them.
+    UnframedResponses,
+    RejectingFollowers,
+    /// Followers return 503, which no rule classifies.
+    UnavailableFollowers,
+    RedirectingFollowers,
+    /// The node that was restarted becomes the leader.
+    LeaderMoves,
+    /// A restarted follower's rejections contain the word "timeout".
+    RejectionsMentionTimeout,
+    /// Followers lag, and the file declares `eventual`.
+    EventualLag,
+    /// The same with `sequential`.
+    SequentialLag,
+    DeclaresRegular,
+    LateRedelivery,
+    /// Redelivery takes 20 s, which the recovery limit allows.
+    VeryLateRedelivery,
+    /// There is one queue, whatever the key.
+    IgnoresKey,
+    Compaction,
+    FencingTokens,
+    SlowStart,
+    UnreadyAtFirst,
+    ReadOnlyAfterRestart,
+    NoReadyCheck,
+    /// The file or driver has `read` and `write` besides the operations of the workload.
+    ExtraOperations,
+    /// `--nodes` overrides `count = 1`.
+    CountOverridden,
+    /// n1 is a storage node that clients never use.
+    StorageRole,
+    SlowDriver,
+    DriverHangs,
+    DriverExits,
+    /// The driver reports some requests that it never sent as both `ok` and `info`.
+    DriverContradictsItself,
+    CheckerCrashes,
+}
+
+/// Behaviour that the declared guarantee forbids.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bug {
+    StaleRead,
+    LostWrite,
+    LostOnRestart,
+    NoReplication,
+    PhantomValue,
+    FailedWriteApplied,
+    CasIgnoresPrecondition,
+    /// Repeats an ID, an offset, a fencing token, or a message of an exactly-once queue.
+    Duplicate,
+    TwoLockHolders,
+    /// Rejects watches as compacted even at the newest revision.
+    EndlessCompaction,
+    NeverListensAgain,
+    NeverReadyAgain,
+    ErrorsAfterRestart,
+    NoWritesAfterRestart,
+    CannotRestart,
+    Crash,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    None,
+    Kill,
+    KillAll,
+    Pause,
+    /// Kills and pauses from Perjury's own plan.
+    Generated,
+    LostResponse,
+    /// An own fault, during which the node returns 503.
+    Maintenance,
+    /// The same, but `do` and `undo` both fail halfway.
+    HalfDone,
+    /// The same, but `undo` always fails.
+    UndoFails,
+    /// An own fault that crashes the node.
+    Failpoint,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    TimeLimit,
+    /// Ctrl-C, this long after the first operation.
+    Interrupt {
+        after_ms: u64,
+    },
+    /// `perjury hunt --for`, which cuts the last run short.
+    Hunt,
+}
+
+#[derive(Clone, Debug)]
+pub struct Case {
+    pub seed: u64,
+    pub workload: Workload,
+    pub habits: BTreeSet<Habit>,
+    pub bug: Option<Bug>,
+    /// The bug affects one in this many of the operations that it can.
+    pub bug_period: u64,
+    /// Such a bug begins this long after the first operation.
+    pub bug_onset_ms: u64,
+    pub fault: Fault,
+    /// The node that the fault hits, from 1.
+    pub target: usize,
+    pub fault_at_ms: u64,
+    pub heal_at_ms: u64,
+    pub time_limit_ms: u64,
+    pub uses_driver: bool,
+    pub ending: Ending,
+}
+
+impl Workload {
+    #[rustfmt::skip]
+    pub const ALL: &[Self] = &[
+        Self::Register, Self::Cas, Self::Delete, Self::Append, Self::Set, Self::Counter, Self::TxnAppend,
+        Self::Queue, Self::Kafka, Self::Watch, Self::Lock, Self::UniqueIds, Self::Rows,
+    ];
+
+    /// Its name for `--workload`, and its operations in a system file.
+    pub fn definition(self) -> (&'static str, &'static [&'static str]) {
+        match self {
+            Self::Register => ("register", &["read", "write"]),
+            Self::Cas => ("cas", &["read", "write", "cas"]),
+            Self::Delete => ("delete", &["read", "write", "delete"]),
+            Self::Append => ("append", &["append", "members"]),
+            Self::Set => ("set", &["add", "members"]),
+            Self::Counter => ("counter", &["increment", "read"]),
+            Self::TxnAppend => ("txn-append", &["txn"]),
+            Self::Queue => ("queue", &["enqueue", "dequeue"]),
+            Self::Kafka => ("kafka", &["send", "poll"]),
+            Self::Watch => ("watch", &["write", "watch"]),
+            Self::Lock => ("lock", &["acquire", "release"]),
+            Self::UniqueIds => ("unique-ids", &["generate"]),
+            Self::Rows => ("rows", &["insert", "scan"]),
+        }
+    }
+}
+
+impl Bug {
+    #[rustfmt::skip]
+    pub const ALL: &[Self] = &[
+        Self::StaleRead, Self::LostWrite, Self::LostOnRestart, Self::NoReplication, Self::PhantomValue,
+        Self::FailedWriteApplied, Self::CasIgnoresPrecondition, Self::Duplicate, Self::TwoLockHolders,
+        Self::EndlessCompaction, Self::NeverListensAgain, Self::NeverReadyAgain, Self::ErrorsAfterRestart,
+        Self::NoWritesAfterRestart, Self::CannotRestart, Self::Crash,
+    ];
+
+    /// The workloads in which the store can name a witness of this bug.
+    fn workloads(self) -> &'static [Workload] {
+        use Workload::*;
+        match self {
+            Self::StaleRead | Self::NoReplication => &[Register, Cas, Append, Set, Counter, TxnAppend],
+            Self::LostWrite => &[
+                Register, Cas, Append, Set, Counter, TxnAppend, Queue, Queue, Queue, Kafka, Watch, Rows,
+            ],
+            Self::LostOnRestart => &[Register, Append, Set, Counter, TxnAppend, Queue, Kafka, Rows],
+            Self::PhantomValue => &[Register, Cas, Delete, Append, Set, Counter, Queue],
+            Self::FailedWriteApplied => &[Register, Append, Set, Queue, Kafka],
+            Self::CasIgnoresPrecondition => &[Cas],
+            Self::Duplicate => &[UniqueIds, Queue, Kafka, Lock],
+            Self::TwoLockHolders => &[Lock],
+            Self::EndlessCompaction => &[Watch],
+            Self::NoWritesAfterRestart | Self::Crash => &[Register, Cas, Append, Set, Queue, Kafka, Rows],
+            Self::NeverListensAgain
+            | Self::NeverReadyAgain
+            | Self::ErrorsAfterRestart
+            | Self::CannotRestart => Workload::ALL,
+        }
+    }
+
+    fn faults(self) -> &'static [Fault] {
+        use Fault::*;
+        match self {
+            Self::CannotRestart => &[Failpoint, Failpoint, Kill],
+            // A kill could hide the crash.
+            Self::Crash => &[None],
+            _ if self.needs_restart() => &[Kill],
+            _ => &[
+                None,
+                None,
+                Kill,
+                Pause,
+                Pause,
+                Generated,
+                LostResponse,
+                Maintenance,
+            ],
+        }
+    }
+
+    fn needs_restart(self) -> bool {
+        matches!(self, Self::LostOnRestart | Self::NoWritesAfterRestart) || self.breaks_one_node()
+    }
+
+    pub fn breaks_one_node(self) -> bool {
+        use Bug::*;
+        matches!(
+            self,
+            NeverListensAgain | NeverReadyAgain | ErrorsAfterRestart | CannotRestart
+        )
+    }
+}
+
+/// Each habit, with its probability in percent where it applies.
+pub const HABITS: &[(Habit, u64)] = &[
+    (Habit::VeryLateRedelivery, 25),
+    (Habit::BareBodies, 35),
+    (Habit::MissingIs404, 25),
+    (Habit::MissingIs400, 12),
+    (Habit::MissingIsEmptyObject, 20),
+    (Habit::EmptyIs204, 35),
+    (Habit::NumbersAsStrings, 25),
+    (Habit::LargeNumbers, 35),
+    (Habit::OffsetGaps, 40),
+    (Habit::BareMessages, 40),
+    (Habit::OkRule, 35),
+    (Habit::ErrorBodies, 25),
+    (Habit::FailureBodies, 10),
+    (Habit::ErrorsAfterEffect, 15),
+    (Habit::CutOffResponses, 15),
+    (Habit::UnframedResponses, 20),
+    (Habit::StorageRole, 15),
+    (Habit::EventualLag, 30),
+    (Habit::SequentialLag, 25),
+    (Habit::DeclaresRegular, 25),
+    (Habit::RejectingFollowers, 15),
+    (Habit::UnavailableFollowers, 4),
+    (Habit::RedirectingFollowers, 15),
+    (Habit::LeaderMoves, 40),
+    (Habit::RejectionsMentionTimeout, 60),
+    (Habit::LateRedelivery, 40),
+    (Habit::IgnoresKey, 25),
+    (Habit::Compaction, 30),
+    (Habit::FencingTokens, 50),
+    (Habit::SlowStart, 15),
+    (Habit::UnreadyAtFirst, 15),
+    (Habit::ReadOnlyAfterRestart, 35),
+    (Habit::NoReadyCheck, 20),
+    (Habit::ExtraOperations, 40),
+    (Habit::CountOverridden, 8),
+    (Habit::SlowDriver, 25),
+    (Habit::DriverHangs, 12),
+    (Habit::DriverExits, 6),
+    (Habit::DriverContradictsItself, 12),
+    (Habit::CheckerCrashes, 15),
+];
+
+const FOLLOWER_HABITS: &[Habit] = &[
+    Habit::RejectingFollowers,
+    Habit::UnavailableFollowers,
+    Habit::RedirectingFollowers,
+];
+const LAG_HABITS: &[Habit] = &[Habit::EventualLag, Habit::SequentialLag];
+const BROKEN_TOOLS: &[Habit] = &[
+    Habit::DriverHangs,
+    Habit::DriverExits,
+    Habit::DriverContradictsItself,
+    Habit::CheckerCrashes,
+];
+
+struct Random(ChaCha8Rng);
+
+impl Random {
+    fn below(&mut self, bound: u64) -> u64 {
+        self.0.next_u64() % bound
+    }
+
+    fn percent(&mut self, percent: u64) -> bool {
+        self.below(100) < percent
+    }
+
+    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.below(choices.len() as u64) as usize]
+    }
+}
+
+impl Case {
+    pub fn generate(seed: u64) -> Self {
+        let mut random = Random(ChaCha8Rng::seed_from_u64(seed));
+        // Every workload can lose a write, so that bug gets more cases.
+        let bugs = [Bug::ALL, &[Bug::LostWrite; 4]].concat();
+        let bug = random.percent(42).then(|| random.pick(&bugs));
+        let workloads = [
+            Workload::ALL,
+            &[Workload::Register, Workload::Queue, Workload::Rows],
+        ]
+        .concat();
+        let workload = random.pick(bug.map_or(&workloads[..], |bug| bug.workloads()));
+        let ending = match random.below(100) {
+            share if share >= 30 || (share >= 14 && workload != Workload::Rows) => Ending::TimeLimit,
+            share if share % 3 == 0 => Ending::Hunt,
+            _ => Ending::Interrupt {
+                after_ms: 300 + random.below(TIME_LIMIT_MS),
+            },
+        };
+        #[rustfmt::skip]
+        let faults = [
+            Fault::None, Fault::None, Fault::None, Fault::Kill, Fault::Kill, Fault::Kill, Fault::Kill, Fault::KillAll,
+            Fault::Pause, Fault::Pause, Fault::Generated, Fault::LostResponse, Fault::Maintenance, Fault::HalfDone,
+            Fault::UndoFails, Fault::Failpoint, Fault::Failpoint,
+        ];
+        let fault = match ending {
+            Ending::Hunt => Fault::Generated,
+            _ => random.pick(bug.map_or(&faults[..], |bug| bug.faults())),
+        };
+        let is_late = random.percent(25);
+        let fault_at_ms = if is_late { 1_900 } else { 300 } + random.below(300);
+        let mut case = Case {
+            seed,
+            workload,
+            habits: BTreeSet::new(),
+            bug,
+            bug_period: random.pick(&[4, 10, 25]),
+            bug_onset_ms: random.pick(&[0, 0, 2_400]),
+            fault,
+            target: 1 + random.below(3) as usize,
+            fault_at_ms,
+            heal_at_ms: fault_at_ms + 750,
+            time_limit_ms: TIME_LIMIT_MS,
+            uses_driver: random.percent(35),
+            ending,
+        };
+        if seed % 50 == 49 {
+            // Too rare by chance: a queue drops a message or two, long after some dequeues timed out.
+            (case.bug, case.workload, case.ending) =
+                (Some(Bug::LostWrite), Workload::Queue, Ending::TimeLimit);
+            (case.fault, case.fault_at_ms, case.heal_at_ms) = (Fault::Pause, 100, 1_300);
+            (case.bug_onset_ms, case.bug_period, case.time_limit_ms) = (2_400, 25, 4_000);
+        }
+        if case.is(Bug::Duplicate) && case.workload == Workload::Lock {
+            case.habits.insert(Habit::FencingTokens);
+        }
+        for &(habit, percent) in HABITS {
+            if random.percent(percent) && case.allows(habit) {
+                case.habits.insert(habit);
+            }
+        }
+        if case.has(Habit::StorageRole) {
+            case.target = 1;
+        } else if case.has_leader() {
+            // Without n1 no operation succeeds, and the fault is not covered.
+            case.target = case.target.max(2);
+        }
+        case
+    }
+
+    /// Whether a habit applies to this case and is legal together with the habits chosen so far.
+    fn allows(&self, habit: Habit) -> bool {
+        use Habit::*;
+        use Workload::*;
+        let is = |workloads: &[Workload]| workloads.contains(&self.workload);
+        let (is_http, is_legal) = (!self.uses_driver, self.bug.is_none());
+        let reads_keys = is_http && is(&[Register, Cas, Delete, Append, Set, Counter, Rows]);
+        let breaks_one_node = self.bug.is_some_and(Bug::breaks_one_node);
+        let restarts = matches!(self.fault, Fault::Kill | Fault::KillAll | Fault::Failpoint);
+        // Each indeterminate dequeue excuses a missing message, which would hide what such a case is about.
+        let misses_messages = is(&[Queue]) && (self.has(VeryLateRedelivery) || self.is(Bug::LostWrite));
+        match habit {
+            ErrorBodies | FailureBodies | ErrorsAfterEffect | CutOffResponses if misses_messages => false,
+            BareBodies | NumbersAsStrings | OkRule | FailureBodies => is_http,
+            MissingIs404 => reads_keys,
+            MissingIs400 => reads_keys && !is(&[Rows]) && !self.has(MissingIs404),
+            MissingIsEmptyObject => reads_keys && !self.has_any(&[BareBodies, MissingIs404, MissingIs400]),
+            EmptyIs204 => is_http && is(&[Queue, Kafka, Watch]),
+            LargeNumbers => is(&[Kafka, Watch, Lock, UniqueIds]),
+            OffsetGaps => is(&[Kafka, Watch]),
+            BareMessages => is(&[Kafka]) && is_legal && !self.has(LargeNumbers),
+            StorageRole => matches!(self.fault, Fault::Kill | Fault::Pause),
+            EventualLag => is(&[Register, Set, Counter, Kafka]) && is_legal,
+            SequentialLag => is(&[Register, Set, Counter]) && is_legal && !self.has(EventualLag),
+            DeclaresRegular => is(&[Register, Set]) && !self.lags(),
+            RejectingFollowers | UnavailableFollowers | RedirectingFollowers => {
+                !self.has_leader() && !self.lags() && !self.has(StorageRole) && !self.is(Bug::NoReplication)
+            }
+            LeaderMoves => self.has_leader() && restarts && !breaks_one_node,
+            RejectionsMentionTimeout => {
+                self.has_leader() && restarts && !self.has_any(&[LeaderMoves, RedirectingFollowers])
+            }
+            LateRedelivery => is(&[Queue]) && !self.has(VeryLateRedelivery),
+            VeryLateRedelivery => is(&[Queue]) && is_legal && self.ending == Ending::TimeLimit,
+            IgnoresKey => is(&[Queue]) && is_legal && !self.has(ExtraOperations),
+            Compaction => is(&[Watch]) && is_legal,
+            FencingTokens => is(&[Lock]),
+            ReadOnlyAfterRestart => restarts,
+            NoReadyCheck => !breaks_one_node,
+            ExtraOperations => is(&[Queue, Kafka, Lock, UniqueIds, Rows]) && !self.has(IgnoresKey),
+            CountOverridden => !self.has(StorageRole) && self.ending == Ending::TimeLimit,
+            SlowDriver => self.uses_driver,
+            DriverHangs | DriverExits | DriverContradictsItself => {
+                self.uses_driver && !self.has_any(BROKEN_TOOLS) && !self.has(VeryLateRedelivery)
+            }
+            CheckerCrashes => is(&[Rows]),
+            ErrorBodies | ErrorsAfterEffect | CutOffResponses | UnframedResponses | SlowStart
+            | UnreadyAtFirst => true,
+        }
+    }
+
+    pub fn has(&self, habit: Habit) -> bool {
+        self.habits.contains(&habit)
+    }
+
+    fn has_any(&self, habits: &[Habit]) -> bool {
+        habits.iter().any(|habit| self.has(*habit))
+    }
+
+    pub fn is(&self, bug: Bug) -> bool {
+        self.bug == Some(bug)
+    }
+
+    pub fn lags(&self) -> bool {
+        self.has_any(LAG_HABITS)
+    }
+
+    /// Whether only one node executes operations, at first n1.
+    pub fn has_leader(&self) -> bool {
+        self.has_any(FOLLOWER_HABITS)
+    }
+
+    /// The operations of the system file or the driver.
+    pub fn operations(&self) -> Vec<&'static str> {
+        let extra: &[&str] = match self.has(Habit::ExtraOperations) {
+            true => &["read", "write"],
+            false => &[],
+        };
+        [self.workload.definition().1, extra].concat()
+    }
+
+    /// Short where the run is expected to use it up, and otherwise long enough for a busy machine.
+    pub fn recovery_limit_ms(&self) -> u64 {
+        let never_recovers = matches!(self.fault, Fault::HalfDone | Fault::UndoFails)
+            || self.has_any(&[Habit::DriverHangs, Habit::DriverExits]);
+        match self.bug {
+            _ if self.has(Habit::VeryLateRedelivery) => 30_000,
+            None if !never_recovers => 10_000,
+            _ => 5_000,
+        }
+    }
+
+    /// Whether an unknown result has a good reason.
+    pub fn is_disturbed(&self) -> bool {
+        use Fault::*;
+        self.ending != Ending::TimeLimit
+            || matches!(
+                self.fault,
+                KillAll | Generated | LostResponse | HalfDone | UndoFails
+            )
+            || self.has_any(BROKEN_TOOLS)
+            || self.is(Bug::EndlessCompaction)
+            || self.has_any(&[Habit::UnavailableFollowers, Habit::Compaction, Habit::IgnoresKey])
+            || (self.has(Habit::BareMessages) && self.has(Habit::OffsetGaps))
+    }
+}
+
+impl fmt::Display for Case {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let client = if self.uses_driver { "driver" } else { "HTTP" };
+        write!(f, "{:?} by {client}, ", self.workload)?;
+        match self.bug {
+            Some(bug) => write!(f, "bug {bug:?}")?,
+            None => write!(f, "no bug")?,
+        }
+        write!(
+            f,
+            ", fault {:?}, ending {:?}, habits {:?}",
+            self.fault, self.ending, self.habits
+        )
+    }
+}

@@ -1,0 +1,126 @@
+//! The store's driver, and the checker of the workload `rows`.
+
+use std::collections::BTreeSet;
+use std::io::{self, BufRead, Read, Write};
+use std::net::TcpStream;
+use std::process::ExitCode;
+use std::thread::sleep;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::case::{Case, Habit, Workload};
+use crate::replica::random;
+use crate::truth::History;
+
+/// A driver that hangs or exits does so at this request, not counting probes.
+const FATAL_REQUEST: usize = 100;
+
+fn respond(response: &Value) {
+    // The control node may be gone.
+    let _ = writeln!(io::stdout().lock(), "{response}");
+}
+
+/// Runs the driver until its input ends.
+pub fn main(case: &Case) -> io::Result<()> {
+    let mut lines = io::stdin().lock().lines();
+    let hello: Value = serde_json::from_str(&lines.next().unwrap_or(Ok(String::new()))?)?;
+    if case.has(Habit::SlowDriver) {
+        sleep(Duration::from_secs(1));
+    }
+    let operations = case.operations().into_iter();
+    let operations: Vec<_> = operations
+        .map(|f| if f == "members" { "read" } else { f })
+        .collect();
+    respond(&json!({"hello": 1, "ops": operations}));
+    let mut count = 0;
+    for line in lines {
+        let line = line?;
+        count += usize::from(!line.contains("probe"));
+        if count == FATAL_REQUEST && case.has(Habit::DriverHangs) {
+            sleep(Duration::from_secs(3_600));
+        }
+        if count == FATAL_REQUEST && case.has(Habit::DriverExits) {
+            return Err(io::Error::other("the client library crashed"));
+        }
+        let request: Value = serde_json::from_str(&line)?;
+        let node = &hello["nodes"][request["node"].as_str().unwrap_or_default()];
+        let (case, address) = (case.clone(), node["http"].as_str().unwrap_or_default().to_owned());
+        std::thread::spawn(move || {
+            let mut response = match case.has(Habit::DriverContradictsItself) && random().is_multiple_of(15) {
+                true => json!({"ok": true, "info": "the request was not sent"}),
+                false => perform(&case, &address, &request).unwrap_or(json!({"info": "bad response"})),
+            };
+            if case.has(Habit::SlowDriver) {
+                sleep(Duration::from_millis(random() % 120));
+            }
+            response["id"] = request["id"].clone();
+            respond(&response);
+        });
+    }
+    Ok(())
+}
+
+/// Returns `None` if the outcome is indeterminate.
+fn perform(case: &Case, address: &str, request: &Value) -> Option<Value> {
+    let f = match request["f"].as_str()? {
+        "read" if matches!(case.workload, Workload::Append | Workload::Set) => "members",
+        f => f,
+    };
+    let key = request["key"].as_str().unwrap_or_default();
+    let (path, body) = match f {
+        "cas" => (
+            format!("/cas/{key}/{}/{}", request["old"], request["new"]),
+            String::new(),
+        ),
+        "txn" => ("/txn".to_owned(), request["value"].to_string()),
+        _ => (format!("/{f}/{key}/{}", request["value"]), String::new()),
+    };
+    let Ok(mut stream) = TcpStream::connect(address) else {
+        return Some(json!({"fail": "connection refused"}));
+    };
+    let message = format!(
+        "POST {path} HTTP/1.1\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(message.as_bytes()).ok()?;
+    // Every body is one JSON object, which also shows where the response ends.
+    let (mut received, mut buffer) = (String::new(), [0; 4096]);
+    let (head, body) = loop {
+        let length = stream.read(&mut buffer).ok().filter(|length| *length > 0)?;
+        received += str::from_utf8(&buffer[..length]).ok()?;
+        if let Some((head, body)) = received.split_once("\r\n\r\n")
+            && let Ok(body) = serde_json::from_str::<Value>(body)
+        {
+            break (head, body);
+        }
+    };
+    Some(match head.split(' ').nth(1)? {
+        "200" if body.get("error").is_none() => json!({"ok": true, "value": body["value"]}),
+        "307" => perform(case, head.split_once("http://")?.1.split('/').next()?, request)?,
+        "410" => json!({"fail": "compacted"}),
+        "412" => json!({"fail": "precondition"}),
+        "421" => json!({"fail": body["error"]}),
+        _ => json!({"info": body["error"]}),
+    })
+}
+
+/// Checks that every acknowledged row is in a scan. Like a user's checker, it relies on the final reads.
+pub fn check_rows(case: &Case, history: &str) -> io::Result<ExitCode> {
+    if case.has(Habit::CheckerCrashes) {
+        eprintln!("TypeError: Cannot read properties of undefined\n    at check (check.js:7:3)");
+        return Ok(ExitCode::FAILURE);
+    }
+    let history = History::parse(&std::fs::read_to_string(history)?);
+    let succeeded = |f| {
+        let operations = history.operations.iter();
+        operations.filter(move |it| it.f == f && it.outcome == "ok")
+    };
+    let text = |row: &Value| row.to_string().replace('"', "");
+    let rows = succeeded("scan").filter_map(|scan| scan.result.as_array());
+    let scanned: BTreeSet<_> = rows.flatten().map(text).collect();
+    let lost = succeeded("insert").filter(|insert| !scanned.contains(&text(&insert.argument)));
+    let lost = lost.count();
+    println!("{lost} acknowledged rows are in no scan");
+    Ok(ExitCode::from(u8::from(lost > 0)))
+}

@@ -1,0 +1,205 @@
+//! Writes a case as a user would: a system file, a fault plan and a command line.
+
+use std::io;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::case::{Bug, Case, Ending, Fault, Habit, Workload};
+
+pub const NODES: usize = 3;
+
+/// The store of runs, in the case's folder.
+pub const RUNS: &str = "runs";
+
+/// Writes the files into the case's folder, and returns Perjury's arguments.
+pub fn write(case: &Case, folder: &Path) -> io::Result<Vec<String>> {
+    let this = std::env::current_exe()?;
+    let program = |role: &str| format!("'{}' {role} {}", this.display(), case.seed);
+    let tables = [
+        node_tables(case, &format!("{} '{}'", program(crate::NODE), folder.display())),
+        own_tables(case, &program(crate::CRASH), &program(crate::CHECKER)),
+        client_table(case, &program(crate::DRIVER)),
+    ];
+    std::fs::write(folder.join("store.toml"), tables.concat())?;
+
+    let (workload, seed, limit_ms) = (case.workload.definition().0, case.seed, case.recovery_limit_ms());
+    let mut line = format!("--system ./store.toml --store {RUNS} --workload {workload} --seed {seed}");
+    if case.ending == Ending::Hunt {
+        std::fs::write(
+            folder.join("perjury.toml"),
+            format!("[test]\nrecovery-limit = \"{limit_ms}ms\"\n"),
+        )?;
+        // A hunt deletes the histories that confirm a witness, so with a bug its only run is cut short and cannot be valid.
+        let time_limit = if case.bug.is_some() { "60s" } else { "2s" };
+        line = format!("hunt {line} --nemesis kill,pause --nodes {NODES} --jobs 1 --for 4s -t {time_limit}");
+    } else {
+        let time_limit_ms = case.time_limit_ms;
+        line = format!("test {line} -t {time_limit_ms}ms --recovery-limit {limit_ms}ms --rate 60 -c 6");
+        if case.has(Habit::CountOverridden) {
+            line += &format!(" --nodes {NODES}");
+        }
+        line += match case.workload {
+            Workload::Queue => " --keys 1",
+            Workload::Lock => " --keys 3",
+            _ => " --keys 2",
+        };
+        line += match case.fault {
+            Fault::None => "",
+            Fault::Generated => " --nemesis kill,pause --interval 700ms",
+            Fault::LostResponse => " --nemesis lost-response --interval 700ms",
+            // Requests have to time out during the pause.
+            Fault::Pause => " --plan plan.json --request-timeout 500ms",
+            _ => " --plan plan.json",
+        };
+        if let Some(plan) = plan(case) {
+            std::fs::write(folder.join("plan.json"), plan.to_string())?;
+        }
+    }
+    Ok(line.split(' ').map(str::to_owned).collect())
+}
+
+fn plan(case: &Case) -> Option<Value> {
+    let target = json!({"nodes": [format!("n{}", case.target)]});
+    let fault = match case.fault {
+        Fault::None | Fault::Generated | Fault::LostResponse => return None,
+        Fault::Kill => json!({"kind": "kill", "target": target, "crash": "kill"}),
+        Fault::KillAll => json!({"kind": "kill", "target": {"nodes": ["n1", "n2", "n3"]}, "crash": "kill"}),
+        Fault::Pause => json!({"kind": "pause", "target": target}),
+        Fault::Maintenance | Fault::HalfDone | Fault::UndoFails | Fault::Failpoint => {
+            json!({"kind": "external", "target": target, "action": {"defined": {"name": "own"}}})
+        }
+    };
+    Some(json!({"steps": [
+        {"at_ms": case.fault_at_ms, "id": 1, "inject": fault},
+        {"at_ms": case.heal_at_ms, "id": 1, "heal": true},
+    ]}))
+}
+
+/// A line of TOML. A JSON string is also a TOML string.
+fn entry(key: &str, value: &str) -> String {
+    format!("{key} = {}\n", Value::from(value))
+}
+
+fn node_tables(case: &Case, program: &str) -> String {
+    let process = |port: &str, peers: &str| {
+        let start = format!(
+            "{program} {{{{ name }}}} {{{{ {port}.listen }}}} {{{{ data }}}} {{{{ shared }}}} {peers}"
+        );
+        let ready = (!case.has(Habit::NoReadyCheck)).then(|| entry("ready", "GET /health"));
+        entry("start", &start) + &ready.unwrap_or_default()
+    };
+    let common = "[node]\nfailover = \"never\"\n";
+    if case.has(Habit::StorageRole) {
+        let (storage, gateway) = (process("rpc", "-"), process("http", "-"));
+        return format!("{common}[role.storage]\ncount = 1\n{storage}[role.gateway]\ncount = 2\n{gateway}");
+    }
+    let count = if case.has(Habit::CountOverridden) {
+        1
+    } else {
+        NODES
+    };
+    format!("{common}count = {count}\n{}", process("http", "{{ all.http }}"))
+}
+
+fn own_tables(case: &Case, crash: &str, checker: &str) -> String {
+    let (enter, leave) = ("POST /enter/maintenance", "POST /leave/maintenance");
+    let fault = match case.fault {
+        Fault::Maintenance => entry("do", enter) + &entry("undo", leave),
+        Fault::HalfDone => {
+            entry("do", &format!("{enter}\nPOST /fail")) + &entry("undo", &format!("POST /fail\n{leave}"))
+        }
+        Fault::UndoFails => entry("do", enter) + &entry("undo", "POST /fail"),
+        Fault::Failpoint => entry("do", &format!("{crash} {{{{ http }}}}")) + "crashes = true\n",
+        _ => String::new(),
+    };
+    let mut tables = String::new();
+    if !fault.is_empty() {
+        tables += &format!("[fault.own]\n{fault}");
+    }
+    if case.workload == Workload::Rows {
+        tables += "[workload.rows]\noperations = [\"insert\"]\nfinal = [\"scan\"]\n";
+        tables += &entry("check", &format!("{checker} {{{{ history }}}}"));
+    }
+    tables
+}
+
+fn client_table(case: &Case, driver: &str) -> String {
+    let promises = [
+        ("eventual", case.has(Habit::EventualLag)),
+        ("sequential", case.has(Habit::SequentialLag)),
+        ("regular", case.has(Habit::DeclaresRegular)),
+        (
+            "exactly-once",
+            case.workload == Workload::Queue && case.is(Bug::Duplicate),
+        ),
+        ("mutex", case.workload == Workload::Lock),
+        ("fencing", case.has(Habit::FencingTokens)),
+    ];
+    let promises: Vec<_> = promises.iter().filter(|it| it.1).map(|it| it.0).collect();
+    let mut table = "[client]\n".to_owned();
+    if !promises.is_empty() {
+        table += &format!("promises = {promises:?}\n");
+    }
+    if case.has(Habit::StorageRole) {
+        table += &entry("role", "gateway");
+    }
+    if case.uses_driver {
+        return table + &entry("driver", driver);
+    }
+    table += &entry("fail", "status == 421");
+    if let Some(rule) = ok_rule(case) {
+        table += &entry("ok", &rule);
+    }
+    for f in case.operations() {
+        table += &operation(case, f);
+    }
+    table
+}
+
+fn ok_rule(case: &Case) -> Option<String> {
+    let has_404 = case.has(Habit::MissingIs404);
+    let statuses = [
+        (200, true),
+        (204, case.has(Habit::EmptyIs204)),
+        (400, case.has(Habit::MissingIs400)),
+        (404, has_404),
+    ];
+    let statuses: Vec<_> = statuses.iter().filter(|it| it.1).map(|it| it.0).collect();
+    // These statuses are no success by default.
+    let needs_statuses = case.has(Habit::MissingIs400) || (has_404 && case.workload == Workload::Rows);
+    let mut rules = Vec::new();
+    if needs_statuses || case.has(Habit::OkRule) {
+        rules.push(format!("status in {statuses:?}"));
+    }
+    if case.has(Habit::FailureBodies) {
+        rules.push("'failure' not in text".to_owned());
+    }
+    (!rules.is_empty()).then(|| rules.join(" and "))
+}
+
+fn operation(case: &Case, f: &str) -> String {
+    let request = match f {
+        "read" | "members" | "scan" => format!("GET /{f}/{{{{ key }}}}"),
+        "poll" => "GET /poll/{{ key }}/{{ offset }}".to_owned(),
+        "watch" => "GET /watch/{{ key }}/{{ revision }}".to_owned(),
+        "cas" => "POST /cas/{{ key }}/{{ old }}/{{ new }}".to_owned(),
+        "txn" => "POST /txn {{ steps|tojson }}".to_owned(),
+        "delete" | "dequeue" | "generate" => format!("POST /{f}/{{{{ key }}}}"),
+        _ => format!("POST /{f}/{{{{ key }}}}/{{{{ value }}}}"),
+    };
+    let is_bare = case.has(Habit::BareBodies);
+    let needs_expression = match f {
+        "write" => case.workload == Workload::Watch,
+        "delete" | "append" | "add" | "increment" | "enqueue" | "release" | "insert" => false,
+        "cas" => true,
+        _ => !is_bare,
+    };
+    match needs_expression {
+        true => format!(
+            "{f} = {}\n",
+            json!([request, if is_bare { "json" } else { "json.value" }])
+        ),
+        false => entry(f, &request),
+    }
+}

@@ -1,0 +1,139 @@
+//! Tests Perjury's verdicts against a store that knows the ground truth.
+//!
+//! A seed chooses the store's legal habits and at most one bug, a workload, a fault, a client and the way in which the run ends.
+//! A legal store must never be invalid, and a violation that the clients observed must never be valid. This program is also the
+//! store's nodes, its driver and its checker.
+
+mod campaign;
+mod case;
+mod driver;
+mod files;
+mod node;
+mod replica;
+mod run;
+mod state;
+mod truth;
+
+use std::io;
+use std::process::ExitCode;
+
+use libtest_mimic::{Arguments, Failed, Trial};
+use serde_json::json;
+
+use case::{Bug, Case, HABITS, Habit, Workload};
+use truth::{History, Step, Witness};
+
+// The first argument of each role. The second is the seed.
+const NODE: &str = "as-node";
+const DRIVER: &str = "as-driver";
+const CHECKER: &str = "as-checker";
+const CRASH: &str = "as-failpoint";
+
+/// The number of cases in `cargo test`.
+const QUICK_CASES: usize = 12;
+
+/// Runs mostly wait, so there are more of them than cores.
+const DEFAULT_JOBS: u64 = 6;
+
+fn main() -> io::Result<ExitCode> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if let [role, seed, rest @ ..] = &arguments[..]
+        && let Ok(case) = seed.parse().map(Case::generate)
+    {
+        match (&**role, rest) {
+            (NODE, _) => return node::main(case, rest).map(|()| ExitCode::SUCCESS),
+            (DRIVER, []) => return driver::main(&case).map(|()| ExitCode::SUCCESS),
+            (CHECKER, [history]) => return driver::check_rows(&case, history),
+            (CRASH, [address]) => return node::crash(address).map(|()| ExitCode::SUCCESS),
+            _ => {}
+        }
+    }
+    let trials = match std::env::var_os("CONFORMANCE_COUNT") {
+        Some(_) => vec![Trial::test("campaign", full_campaign)],
+        None => vec![
+            Trial::test("a_slice_of_the_seeds_has_no_wrong_verdict", quick_slice),
+            Trial::test("a_campaign_has_every_habit_bug_and_workload", covers_everything),
+            Trial::test(
+                "a_witness_counts_only_if_the_clients_observed_it",
+                confirms_witnesses,
+            ),
+        ],
+    };
+    Ok(libtest_mimic::run(&Arguments::from_args(), trials).exit_code())
+}
+
+fn setting(name: &str, default: u64) -> Result<u64, Failed> {
+    let value = std::env::var(name).map_or(Ok(default), |text| text.parse());
+    value.map_err(|error| format!("{name}: {error}").into())
+}
+
+fn full_campaign() -> Result<(), Failed> {
+    let (first, count) = (
+        setting("CONFORMANCE_FIRST_SEED", 1)?,
+        setting("CONFORMANCE_COUNT", 0)?,
+    );
+    let jobs = setting("CONFORMANCE_JOBS", DEFAULT_JOBS)?.max(1) as usize;
+    let cases = (first..first + count).map(Case::generate).collect();
+    let outcomes = campaign::run(cases, jobs, campaign::print_outcome)?;
+    let shares = campaign::check_shares(&outcomes);
+    campaign::check_verdicts(&outcomes).and(shares)
+}
+
+/// A busy machine makes results unknown, so this does not check their share.
+fn quick_slice() -> Result<(), Failed> {
+    let cases = (1..).map(Case::generate);
+    let quick = cases.filter(|case| !case.has(Habit::VeryLateRedelivery));
+    campaign::check_verdicts(&campaign::run(quick.take(QUICK_CASES).collect(), 6, |_| {})?)
+}
+
+fn covers_everything() -> Result<(), Failed> {
+    let cases: Vec<_> = (1..=500).map(Case::generate).collect();
+    for (habit, _) in HABITS {
+        assert!(cases.iter().any(|case| case.has(*habit)), "{habit:?}");
+    }
+    for bug in Bug::ALL {
+        assert!(cases.iter().any(|case| case.is(*bug)), "{bug:?}");
+    }
+    for workload in Workload::ALL {
+        let is_legal_run =
+            |case: &Case| case.workload == *workload && case.bug.is_none() && !case.is_disturbed();
+        assert!(cases.iter().any(is_legal_run), "{workload:?}");
+    }
+    Ok(())
+}
+
+fn confirms_witnesses() -> Result<(), Failed> {
+    // Each operation is its function, value, outcome, and the seconds of its invocation and completion.
+    let history = |operations: &[(&str, u64, &str, u64, u64)]| {
+        let events = operations
+            .iter()
+            .flat_map(|&(f, value, outcome, invoked, completed)| {
+                [("invoke", invoked), (outcome, completed)].map(|(kind, second)| {
+                    let time = second * 1_000_000_000;
+                    format!(
+                        "{}\n",
+                        json!({"time": time, "process": f, "type": kind, "f": f, "key": "k", "value": value})
+                    )
+                })
+            });
+        History::parse(&events.collect::<String>())
+    };
+    let step = |f: &str, result: u64| Step {
+        f: f.to_owned(),
+        key: "k".to_owned(),
+        argument: None,
+        outcome: Some("ok".to_owned()),
+        result: Some(result.into()),
+        count: 1,
+    };
+    let stale = Witness::Sequence(vec![step("write", 2), step("read", 1)]);
+    assert!(history(&[("write", 2, "ok", 1, 2), ("read", 1, "ok", 3, 4)]).contains(&stale));
+    assert!(!history(&[("write", 2, "ok", 1, 4), ("read", 1, "ok", 3, 5)]).contains(&stale));
+    assert!(!history(&[("write", 2, "info", 1, 2), ("read", 1, "ok", 3, 4)]).contains(&stale));
+    assert!(!history(&[("write", 2, "ok", 1, 2), ("read", 2, "ok", 3, 4)]).contains(&stale));
+
+    let dropped = Witness::DroppedMessage(step("enqueue", 7).into());
+    assert!(history(&[("dequeue", 0, "info", 1, 2), ("enqueue", 7, "ok", 5, 6)]).contains(&dropped));
+    assert!(!history(&[("enqueue", 7, "ok", 1, 2), ("dequeue", 0, "info", 5, 6)]).contains(&dropped));
+    Ok(())
+}

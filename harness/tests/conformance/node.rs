@@ -1,0 +1,312 @@
+//! A node of the store: its HTTP interface, its habits on the wire, and the bugs that concern the process.
+
+use std::collections::BTreeSet;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::case::{Bug, Case, Habit};
+use crate::replica::{Replica, random};
+use crate::state::{RESTART, Reply, Request};
+use crate::truth::{self, Record, Witness};
+
+const START_DELAY: Duration = Duration::from_millis(600);
+
+/// A habit that spoils responses affects one in this many.
+const ERROR_PERIOD: u64 = 20;
+
+struct Node {
+    case: Case,
+    index: usize,
+    peers: Vec<String>,
+    /// This file exists once the leader has moved.
+    moved: PathBuf,
+    started: Instant,
+    is_restarted: bool,
+    /// The maintenance modes that own faults have entered.
+    modes: Mutex<BTreeSet<String>>,
+    replica: Mutex<Replica>,
+}
+
+/// Runs a node until it is killed.
+pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
+    let [folder, name, listen, data, shared, peers] = arguments else {
+        return Err(io::Error::other("expected FOLDER NAME LISTEN DATA SHARED PEERS"));
+    };
+    let folder = Path::new(folder);
+    let index = name.trim_start_matches('n').parse().map_err(io::Error::other)?;
+    truth::record(folder, &Record::Started { node: index });
+    let mut replica = Replica::open(&case, index, folder, Path::new(shared))?;
+    let marker = Path::new(data).join("listened");
+    let is_restarted = marker.exists();
+    if is_restarted {
+        replica.execute(Request {
+            f: RESTART.to_owned(),
+            ..Request::default()
+        })?;
+        if case.bug.is_some_and(Bug::breaks_one_node) {
+            truth::record(folder, &Record::Triggered);
+            truth::record(folder, &Record::Witness(Witness::BrokenNode));
+        }
+        if case.is(Bug::CannotRestart) {
+            return Err(io::Error::other("the log has a half-written record"));
+        }
+        if case.is(Bug::NeverListensAgain) {
+            sleep(Duration::from_secs(3_600));
+        }
+    }
+    if case.has(Habit::SlowStart) {
+        sleep(START_DELAY);
+    }
+    let listener = TcpListener::bind(listen)?;
+    std::fs::write(marker, "")?;
+    let moved = Path::new(shared).join("moved");
+    if is_restarted && case.has(Habit::LeaderMoves) {
+        std::fs::write(&moved, "")?;
+    }
+    let node = &Node {
+        case,
+        index,
+        peers: peers.split(',').map(str::to_owned).collect(),
+        moved,
+        started: Instant::now(),
+        is_restarted,
+        modes: Mutex::default(),
+        replica: Mutex::new(replica),
+    };
+    std::thread::scope(|scope| {
+        for stream in listener.incoming().flatten() {
+            scope.spawn(move || {
+                let mut reader = BufReader::new(&stream);
+                while node.serve(&mut reader).is_some() {}
+            });
+        }
+    });
+    Ok(())
+}
+
+/// The path and the body of the next request.
+fn read_request(reader: &mut impl BufRead) -> Option<(String, String)> {
+    let mut lines = reader.by_ref().lines();
+    let path = lines.next()?.ok()?.split(' ').nth(1)?.to_owned();
+    let mut length = 0;
+    loop {
+        let line = lines.next()?.ok()?.to_lowercase();
+        if line.is_empty() {
+            break;
+        }
+        if let Some(value) = line.strip_prefix("content-length:") {
+            length = value.trim().parse().ok()?;
+        }
+    }
+    let mut body = vec![0; length];
+    reader.read_exact(&mut body).ok()?;
+    Some((path, String::from_utf8(body).ok()?))
+}
+
+/// Parses `/F/KEY/ARGUMENT…`. The steps of a transaction are in the body.
+fn parse_request(path: &str, body: &str) -> Request {
+    let mut parts = path.split('/').skip(1);
+    let mut text = || parts.next().unwrap_or_default().to_owned();
+    let (f, key) = (text(), text());
+    let mut value = || serde_json::from_str(&text()).unwrap_or(Value::Null);
+    let argument = match &*f {
+        "cas" => json!([value(), value()]),
+        "txn" => {
+            let steps: Vec<Value> = serde_json::from_str(body).unwrap_or_default();
+            steps
+                .iter()
+                .map(|step| json!([step[0], step[1], step[2]]))
+                .collect()
+        }
+        _ => value(),
+    };
+    Request { f, key, argument }
+}
+
+fn quote_numbers(value: Value) -> Value {
+    match value {
+        Value::Number(number) => number.to_string().into(),
+        Value::Array(elements) => elements.into_iter().map(quote_numbers).collect(),
+        other => other,
+    }
+}
+
+fn error(status: u16, message: &str) -> (u16, Value) {
+    (status, json!({ "error": message }))
+}
+
+impl Node {
+    /// Handles one request. Returns `None` to close the connection.
+    fn serve(&self, reader: &mut BufReader<&TcpStream>) -> Option<()> {
+        let (path, body) = read_request(reader)?;
+        let request = parse_request(&path, &body);
+        let is_operation = !matches!(&*request.f, "health" | "enter" | "leave" | "fail" | "crash");
+        let (status, body) = match is_operation {
+            true => self.operate(request),
+            false => self.administer(&request),
+        };
+        let body = if status == 204 {
+            String::new()
+        } else {
+            body.to_string()
+        };
+        let mut head = format!("HTTP/1.1 {status} -\r\ncontent-type: application/json\r\n");
+        if status == 307 {
+            head += &format!("location: http://{}{path}\r\n", self.peers[self.leader() - 1]);
+        }
+        let mut stream = *reader.get_ref();
+        stream.set_nodelay(true).ok()?;
+        let (first, rest) = body.split_at(body.len() / 2);
+        let is_cut_off = is_operation && self.sometimes(Habit::CutOffResponses);
+        if is_operation && !is_cut_off && self.case.has(Habit::UnframedResponses) {
+            stream
+                .write_all(format!("{head}connection: close\r\n\r\n{first}").as_bytes())
+                .ok()?;
+            sleep(Duration::from_millis(40));
+            stream.write_all(rest.as_bytes()).ok()?;
+            return None;
+        }
+        let sent = if is_cut_off { first } else { &body };
+        let response = format!("{head}content-length: {}\r\n\r\n{sent}", body.len());
+        stream
+            .write_all(response.as_bytes())
+            .ok()
+            .filter(|()| !is_cut_off)
+    }
+
+    fn leader(&self) -> usize {
+        if self.moved.exists() { self.case.target } else { 1 }
+    }
+
+    fn sometimes(&self, habit: Habit) -> bool {
+        self.case.has(habit) && random().is_multiple_of(ERROR_PERIOD)
+    }
+
+    fn is_starting(&self) -> bool {
+        self.case.has(Habit::UnreadyAtFirst) && self.started.elapsed() < START_DELAY
+    }
+
+    fn administer(&self, request: &Request) -> (u16, Value) {
+        let mut modes = self.modes.lock().expect("no panic");
+        let succeeds = match &*request.f {
+            "health" => {
+                let is_broken = self.is_restarted && self.case.bug.is_some_and(Bug::breaks_one_node);
+                !is_broken && !self.is_starting()
+            }
+            "enter" => {
+                modes.insert(request.key.clone());
+                true
+            }
+            "leave" => {
+                modes.remove(&request.key);
+                true
+            }
+            "crash" => std::process::exit(1),
+            _ => false,
+        };
+        if succeeds {
+            (200, json!({}))
+        } else {
+            error(503, "not now")
+        }
+    }
+
+    fn operate(&self, request: Request) -> (u16, Value) {
+        let case = &self.case;
+        if self.is_restarted && case.is(Bug::ErrorsAfterRestart) {
+            return error(500, "the log is corrupt");
+        }
+        if self.is_starting() {
+            return error(421, "starting");
+        }
+        if !self.modes.lock().expect("no panic").is_empty() {
+            return error(503, "maintenance");
+        }
+        if case.has_leader() && self.index != self.leader() {
+            let status = match case.has(Habit::RedirectingFollowers) {
+                true => 307,
+                false if case.has(Habit::RejectingFollowers) => 421,
+                false => 503,
+            };
+            return match self.is_restarted && case.has(Habit::RejectionsMentionTimeout) {
+                true => error(
+                    status,
+                    "not the leader: became a follower after the election timeout",
+                ),
+                false => error(status, "not the leader"),
+            };
+        }
+        let spoiled = if self.sometimes(Habit::ErrorBodies) {
+            Some(error(200, "no leader"))
+        } else if self.sometimes(Habit::FailureBodies) {
+            Some((200, json!({"failure": "no quorum"})))
+        } else {
+            None
+        };
+        // Such an error says nothing about the effect, so half of them have one.
+        if let Some(response) = spoiled.clone().filter(|_| random().is_multiple_of(2)) {
+            return response;
+        }
+        let f = request.f.clone();
+        let reply = self.replica.lock().expect("no panic").execute(request);
+        let response = self.encode(&f, reply.expect("the log is usable"));
+        if self.sometimes(Habit::ErrorsAfterEffect) {
+            return error(500, "replication timed out");
+        }
+        spoiled.unwrap_or(response)
+    }
+
+    fn encode(&self, f: &str, reply: Reply) -> (u16, Value) {
+        let has = |habit| self.case.has(habit);
+        let reads_key = matches!(f, "read" | "members" | "scan");
+        let mut result = match reply {
+            Reply::Crash => std::process::exit(101),
+            Reply::Rejected => return error(421, "try again"),
+            Reply::Compacted => return error(410, "compacted"),
+            Reply::PreconditionFailed if f == "release" || self.case.uses_driver => {
+                return error(412, "precondition failed");
+            }
+            Reply::PreconditionFailed => false.into(),
+            Reply::Missing if reads_key && has(Habit::MissingIs404) => return (404, json!({})),
+            Reply::Missing if reads_key && has(Habit::MissingIs400) => return (400, json!({})),
+            Reply::Missing if reads_key && has(Habit::MissingIsEmptyObject) => return (200, json!({})),
+            Reply::Missing if !reads_key && has(Habit::EmptyIs204) => return (204, Value::Null),
+            Reply::Missing if matches!(f, "read" | "dequeue") => Value::Null,
+            Reply::Missing => json!([]),
+            Reply::Ok(steps) if f == "txn" && !self.case.uses_driver => {
+                let reads = steps
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .filter(|step| step[0] == "r");
+                match &reads.map(|step| step[2].clone()).collect::<Vec<_>>()[..] {
+                    [only] => only.clone(),
+                    several => several.into(),
+                }
+            }
+            Reply::Ok(result) => result,
+        };
+        if has(Habit::NumbersAsStrings) {
+            result = quote_numbers(result);
+        }
+        match has(Habit::BareBodies) {
+            true => (200, result),
+            false => (200, json!({ "value": result })),
+        }
+    }
+}
+
+/// Crashes the node at an address, and returns when its process has closed the connection.
+pub fn crash(address: &str) -> io::Result<()> {
+    let mut stream = TcpStream::connect(address)?;
+    stream.write_all(b"POST /crash HTTP/1.1\r\n\r\n")?;
+    // A reset is as good as an orderly close.
+    let _ = stream.read_to_end(&mut Vec::new());
+    Ok(())
+}

@@ -1,0 +1,535 @@
+//! The store's state machine, with the bugs that concern data. Every node applies the same commands in the same order.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::case::{Bug, Case, Habit, Workload};
+use crate::truth::{Record, Step, Witness};
+
+/// The function of the command that a node logs when it starts again.
+pub const RESTART: &str = "restart";
+
+/// No client writes this value.
+const PHANTOM: u64 = 987_654_321;
+const LAG_MS: u64 = 400;
+const READ_ONLY_MS: u64 = 1_200;
+const RETENTION_MS: u64 = 1_500;
+
+/// An operation, with its argument as the history records it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Request {
+    pub f: String,
+    pub key: String,
+    pub argument: Value,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Command {
+    pub request: Request,
+    pub node: usize,
+    pub at_ms: u64,
+    /// Makes the random choices, so that every node makes the same.
+    pub random: u64,
+}
+
+pub enum Reply {
+    Ok(Value),
+    /// The key does not exist, or there is no message.
+    Missing,
+    PreconditionFailed,
+    /// The request had no effect.
+    Rejected,
+    Compacted,
+    Crash,
+}
+
+impl Request {
+    pub fn is_read(&self) -> bool {
+        matches!(&*self.f, "read" | "members" | "scan" | "poll" | "watch")
+    }
+
+    /// Probes are not in the history, so bugs leave them alone.
+    fn is_probe(&self) -> bool {
+        self.key.contains("probe") || self.argument.to_string().contains("probe")
+    }
+
+    /// Matches this very operation, with any outcome.
+    fn invoked(&self) -> Step {
+        Step {
+            f: if self.f == "members" { "read" } else { &self.f }.to_owned(),
+            key: self.key.clone(),
+            argument: Some(self.argument.clone()),
+            outcome: None,
+            result: None,
+            count: 1,
+        }
+    }
+
+    fn ended(&self, outcome: &str) -> Step {
+        Step {
+            outcome: Some(outcome.to_owned()),
+            ..self.invoked()
+        }
+    }
+
+    /// Matches this many successful operations of the same function and key, with this result if there is one.
+    fn returned(&self, result: Option<&Value>, count: usize) -> Step {
+        Step {
+            argument: None,
+            result: result.cloned(),
+            count,
+            ..self.ended("ok")
+        }
+    }
+}
+
+/// One version of a register, element of a list, increment or message.
+#[derive(Clone, Default)]
+struct Entry {
+    request: Request,
+    value: Value,
+    offset: u64,
+    node: usize,
+    at_ms: u64,
+    is_lost: bool,
+    was_rejected: bool,
+    was_returned: bool,
+    deliveries: u32,
+    hidden_until_ms: u64,
+}
+
+/// The entries of a key that a read sees, and those that the bug hides from it.
+struct View {
+    visible: Vec<Entry>,
+    hidden: Vec<Entry>,
+}
+
+pub struct State {
+    case: Case,
+    entries: BTreeMap<String, Vec<Entry>>,
+    /// The last ID, offset or token of each key.
+    sequences: BTreeMap<String, u64>,
+    holders: BTreeMap<String, Vec<Request>>,
+    released: BTreeSet<(String, String)>,
+    first_operation_ms: Option<u64>,
+    restarted_ms: Option<u64>,
+    /// What the last command adds to the journal.
+    records: Vec<Record>,
+}
+
+impl State {
+    pub fn new(case: Case) -> Self {
+        State {
+            case,
+            entries: BTreeMap::new(),
+            sequences: BTreeMap::new(),
+            holders: BTreeMap::new(),
+            released: BTreeSet::new(),
+            first_operation_ms: None,
+            restarted_ms: None,
+            records: Vec::new(),
+        }
+    }
+
+    pub fn apply(&mut self, command: &Command) -> (Reply, Vec<Record>) {
+        let reply = self.execute(command);
+        (reply, std::mem::take(&mut self.records))
+    }
+
+    fn execute(&mut self, command: &Command) -> Reply {
+        let request = &command.request;
+        if request.f == RESTART {
+            return self.restart(command);
+        }
+        if self.first_operation_ms.is_none() && !request.is_probe() && !request.is_read() {
+            self.first_operation_ms = Some(command.at_ms);
+            self.records.push(Record::FirstOperation);
+        }
+        if let Some(restarted_ms) = self.restarted_ms.filter(|_| !request.is_read()) {
+            if self.case.is(Bug::NoWritesAfterRestart) {
+                self.records.push(Record::Triggered);
+                if !request.argument.is_null() {
+                    self.witness(Witness::All(vec![request.ended("fail")]));
+                }
+                return Reply::Rejected;
+            }
+            if self.case.has(Habit::ReadOnlyAfterRestart) && command.at_ms < restarted_ms + READ_ONLY_MS {
+                return Reply::Rejected;
+            }
+        }
+        match &*request.f {
+            "read" | "members" | "scan" => self.read(command),
+            "poll" | "watch" => self.poll(command),
+            "cas" => self.cas(command),
+            "txn" => self.txn(command),
+            "dequeue" => self.dequeue(command),
+            "acquire" => self.acquire(command),
+            "release" => self.release(request),
+            "generate" => Reply::Ok(self.next_number(command).into()),
+            _ => self.write(command),
+        }
+    }
+
+    /// Whether the bug affects this command, which the journal then records.
+    fn triggers(&mut self, bug: Bug, command: &Command) -> bool {
+        let onset_ms = self
+            .first_operation_ms
+            .map(|first| first + self.case.bug_onset_ms);
+        let triggers = self.case.is(bug)
+            && onset_ms.is_some_and(|onset_ms| command.at_ms >= onset_ms)
+            && command.random.is_multiple_of(self.case.bug_period)
+            && !command.request.is_probe();
+        if triggers {
+            self.records.push(Record::Triggered);
+        }
+        triggers
+    }
+
+    fn witness(&mut self, witness: Witness) {
+        self.records.push(Record::Witness(witness));
+    }
+
+    fn entries_of(&mut self, key: &str) -> &mut Vec<Entry> {
+        let key = if self.case.has(Habit::IgnoresKey) { "" } else { key };
+        self.entries.entry(key.to_owned()).or_default()
+    }
+
+    fn push(&mut self, command: &Command, key: &str, value: &Value) -> &mut Entry {
+        let entries = self.entries_of(key);
+        entries.push(Entry {
+            request: command.request.clone(),
+            value: value.clone(),
+            node: command.node,
+            at_ms: command.at_ms,
+            ..Entry::default()
+        });
+        entries.last_mut().expect("the new entry")
+    }
+
+    /// The next ID, offset, revision or token.
+    fn next_number(&mut self, command: &Command) -> u64 {
+        let request = &command.request;
+        let is_id = request.f == "generate";
+        let sequence = if is_id { "" } else { &request.key };
+        let first = match (self.case.has(Habit::LargeNumbers), is_id) {
+            (true, true) => (1 << 63) + 1,
+            (true, false) => (1 << 60) + 1,
+            (false, _) => u64::from(request.f != "send"),
+        };
+        let gap = u64::from(self.case.has(Habit::OffsetGaps)) * (command.random >> 32) % 3;
+        let number = match self.sequences.get(sequence).copied() {
+            None => first,
+            Some(last) if self.triggers(Bug::Duplicate, command) => {
+                self.witness(Witness::All(vec![request.returned(Some(&last.into()), 2)]));
+                last
+            }
+            Some(last) => last + 1 + gap,
+        };
+        self.sequences.insert(sequence.to_owned(), number);
+        number
+    }
+
+    /// Records a loss that the final reads must show, because no response ever contained the entry.
+    fn witness_loss(&mut self, request: &Request) {
+        match self.case.workload {
+            Workload::Queue => self.witness(Witness::DroppedMessage(request.ended("ok").into())),
+            Workload::Rows | Workload::Kafka if self.case.is(Bug::LostWrite) => {
+                self.witness(Witness::All(vec![request.ended("ok")]));
+            }
+            _ => {}
+        }
+    }
+
+    fn restart(&mut self, command: &Command) -> Reply {
+        self.restarted_ms = Some(command.at_ms);
+        if self.case.is(Bug::LostOnRestart) {
+            self.records.push(Record::Triggered);
+            let mut lost = Vec::new();
+            for entry in self
+                .entries
+                .values_mut()
+                .flat_map(|it| it.iter_mut().rev().take(3))
+            {
+                entry.is_lost = true;
+                lost.extend((entry.deliveries == 0).then(|| entry.request.clone()));
+            }
+            lost.iter().for_each(|request| self.witness_loss(request));
+        }
+        Reply::Ok(Value::Null)
+    }
+
+    fn write(&mut self, command: &Command) -> Reply {
+        let request = &command.request;
+        if self.triggers(Bug::Crash, command) {
+            self.witness(Witness::All(vec![request.ended("info")]));
+            return Reply::Crash;
+        }
+        // Clients retry after a rejection. The operation only fails if every attempt is rejected.
+        let mut earlier = self.entries_of(&request.key).iter();
+        if earlier.any(|entry| entry.was_rejected && entry.value == request.argument) {
+            return Reply::Rejected;
+        }
+        let has_offset = matches!(self.case.workload, Workload::Kafka | Workload::Watch);
+        let offset = has_offset.then(|| self.next_number(command));
+        let is_lost = self.triggers(Bug::LostWrite, command);
+        let was_rejected = self.triggers(Bug::FailedWriteApplied, command);
+        if is_lost {
+            self.witness_loss(request);
+        }
+        let entry = self.push(command, &request.key, &request.argument);
+        (entry.offset, entry.is_lost, entry.was_rejected) = (offset.unwrap_or(0), is_lost, was_rejected);
+        match was_rejected {
+            true => Reply::Rejected,
+            false => Reply::Ok(offset.map_or(true.into(), Value::from)),
+        }
+    }
+
+    fn view(&mut self, command: &Command, key: &str) -> View {
+        let mut entries = self.entries_of(key).clone();
+        if self.case.lags() && command.node != 1 {
+            // A follower catches up whenever it writes, which keeps each of its clients' order.
+            let has_arrived = |it: &Entry| it.at_ms + LAG_MS <= command.at_ms || it.node == command.node;
+            entries.truncate(entries.iter().rposition(has_arrived).map_or(0, |last| last + 1));
+        }
+        if !entries.is_empty() && command.request.f != "cas" && self.triggers(Bug::StaleRead, command) {
+            let newest = entries.iter_mut().rev().take(3);
+            newest.for_each(|entry| entry.is_lost = true);
+        }
+        if self.case.is(Bug::NoReplication) && !command.request.is_probe() {
+            for entry in entries.iter_mut().filter(|entry| entry.node != command.node) {
+                entry.is_lost = true;
+            }
+            let hides = entries.iter().any(|entry| entry.is_lost);
+            self.records.extend(hides.then_some(Record::Triggered));
+        }
+        let (hidden, visible) = entries.into_iter().partition(|entry| entry.is_lost);
+        View { visible, hidden }
+    }
+
+    /// Records the rejected writes among the entries that a response returns.
+    fn witness_rejected(&mut self, returned: &[Entry], read: &Step) {
+        for entry in returned.iter().filter(|entry| entry.was_rejected) {
+            self.witness(Witness::All(vec![entry.request.ended("fail"), read.clone()]));
+        }
+    }
+
+    /// Records that an operation saw `seen`, or no value, after a later write had replaced it.
+    fn witness_overwritten(&mut self, seen: Option<&Entry>, later: &Entry, operation: Step) {
+        let writes = seen
+            .into_iter()
+            .chain([later])
+            .map(|entry| entry.request.ended("ok"));
+        self.witness(Witness::Sequence(writes.chain([operation]).collect()));
+    }
+
+    fn read(&mut self, command: &Command) -> Reply {
+        let request = &command.request;
+        let View { visible, hidden } = self.view(command, &request.key);
+        let is_list = request.f != "read";
+        let is_counter = self.case.workload == Workload::Counter;
+        let values = visible.iter().map(|entry| entry.value.clone());
+        if self.triggers(Bug::PhantomValue, command) {
+            let result = match is_list {
+                true => values.chain([PHANTOM.into()]).collect(),
+                false => PHANTOM.into(),
+            };
+            self.witness(Witness::All(vec![request.returned(Some(&result), 1)]));
+            return Reply::Ok(result);
+        }
+        let result = match visible.last() {
+            None => Value::Null,
+            Some(_) if is_list => values.collect(),
+            Some(_) if is_counter => values.filter_map(|value| value.as_i64()).sum::<i64>().into(),
+            Some(last) => last.value.clone(),
+        };
+        let read = request.returned(Some(&result), 1);
+        let returned = if is_list {
+            0
+        } else {
+            visible.len().saturating_sub(1)
+        };
+        self.witness_rejected(&visible[returned..], &read);
+        for entry in hidden.iter().rev().take(3) {
+            if is_list {
+                self.witness(Witness::Sequence(vec![entry.request.ended("ok"), read.clone()]));
+            } else if is_counter {
+                let increments = entry
+                    .request
+                    .returned(None, result.as_u64().unwrap_or(0) as usize + 1);
+                self.witness(Witness::Sequence(vec![increments, read.clone()]));
+            } else {
+                self.witness_overwritten(visible.last(), entry, read.clone());
+            }
+        }
+        match result {
+            Value::Null => Reply::Missing,
+            result => Reply::Ok(result),
+        }
+    }
+
+    fn cas(&mut self, command: &Command) -> Reply {
+        let request = &command.request;
+        let (old, new) = (&request.argument[0], &request.argument[1]);
+        let visible = self.view(command, &request.key).visible;
+        let current = visible.last();
+        if current.map_or(&Value::Null, |entry| &entry.value) != old {
+            let Some(current) = current.filter(|_| self.triggers(Bug::CasIgnoresPrecondition, command))
+            else {
+                return Reply::PreconditionFailed;
+            };
+            let expected = visible.iter().find(|entry| entry.value == *old);
+            self.witness_overwritten(expected, current, request.ended("ok"));
+        }
+        self.push(command, &request.key, new).is_lost = self.triggers(Bug::LostWrite, command);
+        Reply::Ok(true.into())
+    }
+
+    fn txn(&mut self, command: &Command) -> Reply {
+        let request = &command.request;
+        let mut steps = request.argument.as_array().cloned().unwrap_or_default();
+        let (mut appended, mut missed) = (Vec::new(), Vec::new());
+        for step in &mut steps {
+            let key = step[1].as_str().unwrap_or_default().to_owned();
+            if step[0] == "r" {
+                let View { visible, hidden } = self.view(command, &key);
+                step[2] = visible.into_iter().map(|entry| entry.value).collect();
+                missed.extend(hidden.into_iter().rev().take(2));
+            } else {
+                self.push(command, &key, &step[2]);
+                appended.push((self.entries_of(&key).len() - 1, key));
+            }
+        }
+        if !appended.is_empty() && self.triggers(Bug::LostWrite, command) {
+            for (index, key) in appended {
+                self.entries_of(&key)[index].is_lost = true;
+            }
+        }
+        let result = Value::from(steps);
+        for entry in missed {
+            let steps = vec![entry.request.ended("ok"), request.returned(Some(&result), 1)];
+            self.witness(Witness::Sequence(steps));
+        }
+        Reply::Ok(result)
+    }
+
+    fn dequeue(&mut self, command: &Command) -> Reply {
+        let request = &command.request;
+        if self.triggers(Bug::PhantomValue, command) {
+            self.witness(Witness::All(vec![request.returned(Some(&PHANTOM.into()), 1)]));
+            return Reply::Ok(PHANTOM.into());
+        }
+        let redelivery_ms = match () {
+            () if self.case.has(Habit::VeryLateRedelivery) => Some(20_000),
+            () if self.case.has(Habit::LateRedelivery) => Some(1_500),
+            () => None,
+        };
+        let is_due = |it: &Entry| !it.is_lost && it.deliveries == 0 && it.hidden_until_ms <= command.at_ms;
+        let Some(index) = self.entries_of(&request.key).iter().position(is_due) else {
+            return Reply::Missing;
+        };
+        let stays = self.triggers(Bug::Duplicate, command);
+        let entry = &mut self.entries_of(&request.key)[index];
+        // The delay counts from the enqueue, so it ends within the recovery limit.
+        let is_delayed = entry.hidden_until_ms == 0 && (command.random >> 32).is_multiple_of(12);
+        if let Some(delay_ms) = redelivery_ms.filter(|_| is_delayed) {
+            entry.hidden_until_ms = entry.at_ms + delay_ms;
+            return Reply::Rejected;
+        }
+        entry.deliveries += u32::from(!stays);
+        let is_repeated = std::mem::replace(&mut entry.was_returned, true);
+        let entry = entry.clone();
+        if is_repeated {
+            self.witness(Witness::All(vec![request.returned(Some(&entry.value), 2)]));
+        }
+        let dequeue = request.returned(Some(&entry.value), 1);
+        self.witness_rejected(std::slice::from_ref(&entry), &dequeue);
+        Reply::Ok(entry.value)
+    }
+
+    fn poll(&mut self, command: &Command) -> Reply {
+        let request = &command.request;
+        let from = request.argument.as_u64().unwrap_or(0);
+        let View { mut visible, hidden } = self.view(command, &request.key);
+        let age_ms = self
+            .first_operation_ms
+            .map_or(0, |first| command.at_ms.saturating_sub(first));
+        if self.case.is(Bug::EndlessCompaction) && age_ms > RETENTION_MS && !request.is_probe() {
+            self.records.push(Record::Triggered);
+            if visible.last().is_some_and(|newest| newest.offset <= from) {
+                self.witness(Witness::All(vec![request.ended("fail")]));
+            }
+            return Reply::Compacted;
+        }
+        visible.retain(|entry| entry.offset >= from);
+        // The newest entry is never compacted.
+        let is_expired = visible.len() > 1 && visible[0].at_ms + RETENTION_MS < command.at_ms;
+        if self.case.has(Habit::Compaction) && is_expired {
+            return Reply::Compacted;
+        }
+        let (Some(first), Some(last)) = (visible.first(), visible.last()) else {
+            return Reply::Missing;
+        };
+        let pair = |entry: &Entry| match self.case.has(Habit::BareMessages) {
+            true => entry.value.clone(),
+            false => json!([entry.offset, entry.value]),
+        };
+        let result: Value = visible.iter().map(pair).collect();
+        let poll = request.returned(Some(&result), 1);
+        for skipped in hidden
+            .iter()
+            .filter(|it| (first.offset..last.offset).contains(&it.offset))
+        {
+            self.witness(Witness::Sequence(vec![skipped.request.ended("ok"), poll.clone()]));
+        }
+        self.witness_rejected(&visible, &poll);
+        Reply::Ok(result)
+    }
+
+    fn acquire(&mut self, command: &Command) -> Reply {
+        let request = &command.request;
+        // An acquire that its own release overtook would hold the lock forever.
+        if self
+            .released
+            .contains(&(request.key.clone(), request.argument.to_string()))
+        {
+            return Reply::PreconditionFailed;
+        }
+        if let Some(holder) = self.holders.get(&request.key).and_then(|it| it.last()).cloned() {
+            if !self.triggers(Bug::TwoLockHolders, command) {
+                return Reply::PreconditionFailed;
+            }
+            let release = Request {
+                f: "release".to_owned(),
+                ..holder.clone()
+            };
+            let steps = vec![holder.ended("ok"), request.ended("ok"), release.invoked()];
+            self.witness(Witness::Sequence(steps));
+        }
+        self.holders
+            .entry(request.key.clone())
+            .or_default()
+            .push(request.clone());
+        match self.case.has(Habit::FencingTokens) {
+            true => Reply::Ok(self.next_number(command).into()),
+            false => Reply::Ok(true.into()),
+        }
+    }
+
+    fn release(&mut self, request: &Request) -> Reply {
+        self.released
+            .insert((request.key.clone(), request.argument.to_string()));
+        let holders = self.holders.entry(request.key.clone()).or_default();
+        match holders
+            .iter()
+            .position(|holder| holder.argument == request.argument)
+        {
+            Some(index) => {
+                holders.remove(index);
+                Reply::Ok(true.into())
+            }
+            None => Reply::PreconditionFailed,
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! The ground truth: what the store records about its own bug.
+//!
+//! When the bug shows in a response, the store records a *witness*: the few operations that together prove the violation. A
+//! server cannot know whether its response arrived before the client gave up, so a witness counts only if the history contains
+//! those operations. That lookup is all that the history is used for.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The store's journal, in the case's folder.
+const JOURNAL: &str = "truth.jsonl";
+
+/// How long after its timeout, or after a fault, a dequeue may still be executed.
+const LATE_DEQUEUE_NS: u64 = 1_000_000_000;
+
+/// Matches operations in a history.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Step {
+    pub f: String,
+    pub key: String,
+    /// Identifies one operation: the first with this argument.
+    pub argument: Option<Value>,
+    /// `ok`, `fail` or `info`; by default any.
+    pub outcome: Option<String>,
+    pub result: Option<Value>,
+    /// How many operations must match.
+    pub count: usize,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Witness {
+    /// Each step completed before the next was invoked.
+    Sequence(Vec<Step>),
+    /// The steps occurred in any order.
+    All(Vec<Step>),
+    /// This enqueue was dropped, and no indeterminate dequeue can have taken its message.
+    DroppedMessage(Box<Step>),
+    /// A node will never be usable again, which needs no operation to show.
+    BrokenNode,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Record {
+    Started {
+        node: usize,
+    },
+    FirstOperation,
+    /// The bug changed the store's behaviour, whether or not a client can see it.
+    Triggered,
+    Witness(Witness),
+}
+
+/// Appends to the journal. Each record starts a new line, so one that a kill cuts off does not damage the next.
+pub fn record(folder: &Path, record: &Record) {
+    let line = format!("\n{}", serde_json::to_string(record).expect("JSON"));
+    let journal = OpenOptions::new()
+        .create(true)
+        .append(true)
+        .open(folder.join(JOURNAL));
+    journal
+        .and_then(|mut journal| journal.write_all(line.as_bytes()))
+        .expect("the journal is writable");
+}
+
+/// The contents of a journal.
+#[derive(Default)]
+pub struct Journal {
+    pub started: BTreeSet<usize>,
+    pub has_operations: bool,
+    pub is_triggered: bool,
+    pub witnesses: Vec<Witness>,
+}
+
+impl Journal {
+    pub fn read(folder: &Path) -> Self {
+        let text = std::fs::read_to_string(folder.join(JOURNAL)).unwrap_or_default();
+        let mut journal = Journal::default();
+        for record in text.lines().filter_map(|line| serde_json::from_str(line).ok()) {
+            match record {
+                Record::Started { node } => drop(journal.started.insert(node)),
+                Record::FirstOperation => journal.has_operations = true,
+                Record::Triggered => journal.is_triggered = true,
+                Record::Witness(witness) => journal.witnesses.push(witness),
+            }
+        }
+        journal
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Event {
+    time: u64,
+    process: Value,
+    r#type: String,
+    f: String,
+    key: Value,
+    value: Value,
+}
+
+pub struct Operation {
+    pub f: String,
+    key: Value,
+    pub argument: Value,
+    pub outcome: String,
+    pub result: Value,
+    invoked_ns: u64,
+    completed_ns: u64,
+}
+
+pub struct History {
+    /// In the order of their invocations.
+    pub operations: Vec<Operation>,
+    last_fault_ns: u64,
+}
+
+/// Text that is equal for equal values, whether numbers are quoted and in whichever order a set is listed.
+fn canonical(value: &Value) -> Vec<String> {
+    let text = |value: &Value| value.to_string().replace('"', "");
+    let mut elements: Vec<_> = match value {
+        Value::Array(elements) => elements.iter().map(text).collect(),
+        other => vec![text(other)],
+    };
+    elements.sort();
+    elements
+}
+
+impl History {
+    /// Parses the text of a `history.jsonl`.
+    pub fn parse(text: &str) -> Self {
+        let (mut operations, mut last_fault_ns) = (Vec::new(), 0);
+        let mut pending = BTreeMap::new();
+        for event in text
+            .lines()
+            .filter_map(|line| serde_json::from_str::<Event>(line).ok())
+        {
+            if event.process == "nemesis" {
+                last_fault_ns = event.time;
+            } else if event.r#type == "invoke" {
+                pending.insert(event.process.to_string(), operations.len());
+                operations.push(Operation {
+                    f: event.f,
+                    key: event.key,
+                    argument: event.value,
+                    outcome: "info".to_owned(),
+                    result: Value::Null,
+                    invoked_ns: event.time,
+                    completed_ns: u64::MAX,
+                });
+            } else if let Some(index) = pending.remove(&event.process.to_string()) {
+                let operation = &mut operations[index];
+                operation.outcome = event.r#type;
+                operation.result = event.value;
+                operation.completed_ns = event.time;
+            }
+        }
+        History {
+            operations,
+            last_fault_ns,
+        }
+    }
+
+    /// The operation that completes a step earliest, among those invoked after a time.
+    fn find(&self, step: &Step, after_ns: u64) -> Option<&Operation> {
+        let is_equal = |wanted: &Option<Value>, found: &Value| {
+            wanted
+                .as_ref()
+                .is_none_or(|wanted| canonical(wanted) == canonical(found))
+        };
+        let mut matches: Vec<_> = self
+            .operations
+            .iter()
+            .filter(|it| it.f == step.f && it.key.as_str().unwrap_or_default() == step.key)
+            .filter(|it| {
+                step.argument
+                    .as_ref()
+                    .is_none_or(|argument| *argument == it.argument)
+            })
+            .take(if step.argument.is_some() { 1 } else { usize::MAX })
+            .filter(|it| step.outcome.as_ref().is_none_or(|outcome| *outcome == it.outcome))
+            .filter(|it| it.invoked_ns > after_ns && is_equal(&step.result, &it.result))
+            .collect();
+        matches.sort_by_key(|it| it.completed_ns);
+        matches.get(step.count - 1).copied()
+    }
+
+    /// Whether the clients observed a witness.
+    pub fn contains(&self, witness: &Witness) -> bool {
+        match witness {
+            Witness::Sequence(steps) => steps
+                .iter()
+                .try_fold(0, |after_ns, step| Some(self.find(step, after_ns)?.completed_ns))
+                .is_some(),
+            Witness::All(steps) => steps.iter().all(|step| self.find(step, 0).is_some()),
+            Witness::DroppedMessage(enqueue) => {
+                let operations = self.operations.iter();
+                let in_doubt = operations.filter(|it| it.f == "dequeue" && it.outcome == "info");
+                let ends = in_doubt.map(|it| it.completed_ns.max(self.last_fault_ns));
+                let after_ns = ends.max().map_or(0, |end| end.saturating_add(LATE_DEQUEUE_NS));
+                self.find(enqueue, after_ns).is_some()
+            }
+            Witness::BrokenNode => true,
+        }
+    }
+}
