@@ -15,7 +15,7 @@ use perjury_workloads::{Coverage, Failovers, Gap, GapKind};
 use crate::availability::{Availability, MissedFailover, ObservedFailover};
 use crate::clients::OpenOperation;
 use crate::options::{External, Failover, MS};
-use crate::probes::is_response;
+use crate::probes::suggests_silence;
 use crate::step::Answer;
 
 /// A node is presumed to lead once it has accepted this many writes in a row.
@@ -217,7 +217,7 @@ impl FailoverWatch {
                 streak.contested |= !is_hit
                     && operation.call.writes()
                     && now_ns < operation.deadline_ns
-                    && is_response(error);
+                    && !suggests_silence(error);
             }
             return;
         }

@@ -38,6 +38,11 @@ impl Runner {
         let usual_ms = self.options.request_timeout_ms * if self.retries { RETRIED_TIMEOUTS } else { 1 };
         let patience_ms = self.extend_timeout(usual_ms) + self.workload.blocks_ms(&call);
         let state = &mut self.clients[client];
+        // A guarantee per session does not cover a client that moves to another node.
+        let has_sessions = self.options.external.as_ref().is_some_and(|one| one.pins_clients);
+        if has_sessions && purpose == Purpose::FinalRead {
+            state.retire_client(self.options.concurrency);
+        }
         let deadline_ns = self.now_ns.saturating_add(patience_ms.saturating_mul(MS));
         let operation = match purpose {
             Purpose::WriteCheck => UNRECORDED,

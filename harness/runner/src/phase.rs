@@ -163,7 +163,7 @@ impl Runner {
             return false;
         };
         watch.followers_reject = self.now_ns >= since_ns + FOLLOWER_GRACE_MS * MS
-            && self.probes.all_serve(&self.probes.rejecting());
+            && self.probes.all_serve(&self.probes.clearly_rejecting());
         watch.followers_reject
     }
 

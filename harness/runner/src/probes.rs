@@ -7,24 +7,37 @@ use perjury_checker::{Function, Key, Value};
 use perjury_nemesis::Node;
 use perjury_workloads::Call;
 
-use crate::step::Answer;
+use crate::step::{Answer, DRIVER_TIMEOUT};
 use crate::summary::RecoveryEvidence;
 
 /// The key that probes read. No workload uses it, and probes are not part of the history.
 pub const PROBE_KEY: &str = "probe";
 
-/// Whether an error that came before its request's deadline is a node's response. Client libraries word their errors freely,
-/// so this looks for their usual words for a connection that failed.
-pub(crate) fn is_response(error: &str) -> bool {
+/// The error codes of a request that reached no node, or got no response.
+const NO_RESPONSE: [&str; 4] = [
+    "timeout",
+    DRIVER_TIMEOUT,
+    "connection-refused",
+    "connection-reset",
+];
+
+/// Whether an error has a client library's usual words for a connection that failed, and no HTTP status. A node's response
+/// can have those words too, so they are a reason for doubt and never for a violation.
+pub(crate) fn suggests_silence(error: &str) -> bool {
+    let is_status = |word: &str| word.parse().is_ok_and(|code: u16| (200..600).contains(&code));
+    if shape_of(error).split(' ').any(is_status) {
+        return false;
+    }
     let error = error.to_lowercase().replace([' ', '-', '_'], "");
-    let silence = [
+    [
         "timeout",
         "timedout",
         "connectionrefused",
         "econnrefused",
         "connectionreset",
-    ];
-    !silence.iter().any(|word| error.contains(word))
+    ]
+    .iter()
+    .any(|word| error.contains(word))
 }
 
 /// The start of an error, with its status code but without the numbers in names and addresses.
@@ -103,20 +116,29 @@ impl Probes {
         nodes.map(|(node, _)| Node(node)).collect()
     }
 
+    /// Those of them that cannot be mistaken for a node that is still starting.
+    pub(crate) fn clearly_rejecting(&self) -> BTreeSet<Node> {
+        let mut nodes = self.rejecting();
+        nodes.retain(|node| !suggests_silence(self.last_error(*node)));
+        nodes
+    }
+
     /// Remembers how a node rejected a request before any fault.
     pub(crate) fn learn_rejection(&mut self, error: &str) {
-        if self.healthy_rejections.len() < MAX_SHAPES {
+        if self.healthy_rejections.len() < MAX_SHAPES && !suggests_silence(error) {
             self.healthy_rejections.insert(shape_of(error));
         }
     }
 
-    /// Whether another node serves, and this one's rejection is no sign of a defect. An indeterminate error could be either, so
-    /// it takes a readiness check, or the same error from a healthy node.
+    /// Whether another node serves, and this one's rejection is no sign of a defect. Unless it is a plain definite failure, that
+    /// takes a readiness check, or the same error from a healthy node.
     pub(crate) fn rejects_as_follower(&self, node: Node, passed_ready_check: bool) -> bool {
         let is_familiar = || self.healthy_rejections.contains(&shape_of(self.last_error(node)));
         let rejection = self.probe(node).and_then(|probe| probe.rejection);
         self.first_served_ns.is_some()
-            && rejection.is_some_and(|is_definite| is_definite || passed_ready_check || is_familiar())
+            && rejection.is_some_and(|is_definite| {
+                is_definite && !suggests_silence(self.last_error(node)) || passed_ready_check || is_familiar()
+            })
     }
 
     pub(crate) fn mark_sent(&mut self, place: usize, attempt: u64, deadline_ns: u64) {
@@ -155,7 +177,8 @@ impl Probes {
             Answer::Failed { error, .. } => (error, None, true),
             Answer::Unknown { error } => (error, None, false),
         };
-        probe.rejection = (now_ns < probe.deadline_ns && is_response(&error)).then_some(is_definite);
+        probe.rejection =
+            (now_ns < probe.deadline_ns && !NO_RESPONSE.contains(&&*error)).then_some(is_definite);
         (probe.error, probe.hint) = (Some(error), hint);
         true
     }

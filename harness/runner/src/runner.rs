@@ -359,7 +359,8 @@ impl Runner {
         out: &mut Vec<Action>,
     ) {
         let slot = (attempt % self.slots()) as usize;
-        if let Answer::Unknown { error } = &answer
+        if let Answer::Unknown { error } | Answer::Unavailable { error, .. } | Answer::Failed { error, .. } =
+            &answer
             && self.watch.is_some()
             && self.is_healthy()
         {

@@ -18,6 +18,10 @@ pub fn trials() -> Vec<Trial> {
             "recovery: a role without clients has to listen again",
             silent_role,
         ),
+        Trial::test(
+            "recovery: processes are restarted in the order of the file",
+            order,
+        ),
         Trial::test("recovery: a node has to start after a failpoint", failpoint),
         Trial::test(
             "recovery: a fault that was half undone is no violation",
@@ -106,6 +110,19 @@ fn silent_role() -> Result<(), Failed> {
         )
     })?;
     expect(run(folder.path(), KILL, 500, &[])?, 1, "not-recovered")
+}
+
+fn order() -> Result<(), Failed> {
+    let folder = prepare("sleep 0.5; touch store-is-up", "", "")?;
+    edit(folder.path(), |file| {
+        let gateway = "[node.gateway]\nstart = \"sh -c 'rm store-is-up && exec sleep 600'\"\n[client]";
+        let store = "[node]\ncount = 1\nfailover = 'never'\n[node.store]";
+        file.replace("[node]\nfailover = \"never\"", store)
+            .replace("[client]", gateway)
+    })?;
+    let (code, kinds) = run(folder.path(), &KILL.replace("n2", "n1"), 1_000, &[])?;
+    assert!([0, 2].contains(&code), "{code}: {kinds:?}");
+    Ok(())
 }
 
 fn failpoint() -> Result<(), Failed> {

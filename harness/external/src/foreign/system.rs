@@ -391,7 +391,7 @@ fn runner_knowledge(record: &TestRecord, description: &Description) -> External 
             .filter(|_| description.has_roles)
             .map(|role| role.nodes(record.nodes).collect())
             .collect(),
-        max_outage_ms: None,
+        max_outage_ms: description.max_outage.map(|limit| limit.as_millis() as u64),
     }
 }
 

@@ -1,7 +1,7 @@
 //! What counts as recovery and as an outage, for an external cluster of three nodes in virtual time. n2 is down from 1 s to 2 s.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use perjury_checker::{Outcome, Value};
 use perjury_nemesis::{Node, Plan};
@@ -187,7 +187,12 @@ fn a_follower_has_recovered_only_if_it_rejects_as_a_healthy_one() {
         &run(unknown("HTTP 500 ask 127.0.0.1:70"), false),
         GapKind::RecoveryNotShown,
     );
+    assert_only_gap(
+        &run(unknown("connect timed out"), false),
+        GapKind::RecoveryNotShown,
+    );
     for finished in [
+        run(unknown("HTTP 421 ask again after the election timeout"), false),
         run(unknown("HTTP 421 ask 127.0.0.2:81"), false),
         run(rejected(), false),
         run(unknown("HTTP 503"), true),
@@ -220,6 +225,19 @@ fn a_cluster_that_only_reads_has_not_recovered() {
     );
     assert!(run(END_MS + 4_000, false).accepted_write);
     assert_only_gap(&run(u64::MAX, true), GapKind::RecoveryNotShown);
+}
+
+#[test]
+fn a_session_stays_at_one_node_during_the_final_reads() {
+    let mut scenario = Scenario::default();
+    scenario.external.pins_clients = true;
+    let mut nodes = BTreeMap::new();
+    for operation in scenario.run(|_, _| None).history.operations {
+        assert_eq!(
+            *nodes.entry(operation.process).or_insert(operation.node.clone()),
+            operation.node
+        );
+    }
 }
 
 #[test]

@@ -73,6 +73,7 @@ impl CustomSystem {
                 trigger.strike = TriggeredFault::KillAfter;
             }
         }
+        setup.options.checks_writes = !setup.safety_only;
         setup.weather.transfer_every_ms = 0;
         if self.duplicates && draws.weather && draws.triggers && chance_percent(rng, 20) {
             add_replay(setup, rng);

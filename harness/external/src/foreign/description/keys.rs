@@ -132,6 +132,12 @@ pub(super) const NODE: &[Key] = &[
         example: r#""10s""#,
     },
     Key {
+        name: "max_outage",
+        kind: Kind::String,
+        about: "A guarantee: while a majority is connected, some write succeeds within this time. Default: outages are only reported.",
+        example: r#""15s""#,
+    },
+    Key {
         name: "start_timeout",
         kind: Kind::String,
         about: "How long a node may take to start, and to become usable after a fault. Default: 30s.",

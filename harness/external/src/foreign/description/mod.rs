@@ -213,6 +213,8 @@ pub struct Description {
     pub failover: Failover,
     /// Whether everything that nodes write before the clients start survives a power failure.
     pub durable_setup: bool,
+    /// The longest time without a successful write that it guarantees while a majority is connected.
+    pub max_outage: Option<Duration>,
     /// How long it may take to start, and to recover after a fault.
     pub start_timeout: Option<Duration>,
     /// `count` under `[node]`: the number of nodes unless a test asks for another.

@@ -33,6 +33,7 @@ pub fn read(file: &str, folder: &Path, text: &str, needs_client: bool) -> Result
         problems: Vec::new(),
         failover: Failover::Unknown,
         durable_setup: false,
+        max_outage: None,
         count: None,
     };
     let table = match DeTable::parse(text) {
@@ -65,6 +66,7 @@ pub(super) struct DescriptionReader<'t> {
     problems: Vec<Problem>,
     failover: Failover,
     durable_setup: bool,
+    max_outage: Option<Duration>,
     count: Option<u16>,
 }
 
@@ -167,6 +169,7 @@ impl DescriptionReader<'_> {
             isolation,
             failover: self.failover,
             durable_setup: self.durable_setup,
+            max_outage: self.max_outage,
             count: self.count,
             start_timeout: patience.max(role_timeout),
             properties,
@@ -241,6 +244,7 @@ impl DescriptionReader<'_> {
     ) -> bool {
         match &**key.get_ref() {
             "failover" => self.read_failover(key, item),
+            "max_outage" => self.max_outage = self.read_duration(key, item),
             "durable_setup" => self.durable_setup |= self.read_flag(key, item),
             "start_timeout" | "patience" => *patience = (*patience).max(self.read_duration(key, item)),
             _ => return false,

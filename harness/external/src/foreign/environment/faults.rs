@@ -38,6 +38,8 @@ struct ActiveFault {
     effect: FaultEffect,
     /// The programs that have to listen again until it is healed, and until when.
     waiting: BTreeSet<usize>,
+    /// The programs that are started after those.
+    to_start: BTreeSet<usize>,
     next_check: Instant,
     deadline: Instant,
 }
@@ -147,6 +149,7 @@ impl ForeignCluster {
             healing: false,
             effect: FaultEffect::default(),
             waiting: BTreeSet::new(),
+            to_start: BTreeSet::new(),
             next_check: now,
             deadline: now,
         };
@@ -376,19 +379,37 @@ impl ForeignCluster {
 
     fn start_again(&mut self, id: u32, nodes: &BTreeSet<Node>) {
         let places = self.programs_of(nodes);
-        for place in &places {
+        if let Some(active) = self.faults.active.get_mut(&id) {
+            active.deadline =
+                Instant::now() + self.description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+            active.to_start = places;
+        }
+        self.continue_restart(id);
+    }
+
+    /// Starts the next kind of process, or reports the heal after the last. They start in the order of the file, because a
+    /// gateway may exit without its store.
+    fn continue_restart(&mut self, id: u32) {
+        let Some(active) = self.faults.active.get_mut(&id) else {
+            return;
+        };
+        let group_of = |place: &usize| self.programs.get(*place).process.group;
+        let Some(group) = active.to_start.iter().map(group_of).min() else {
+            let lasted = active.since.elapsed().as_secs_f64();
+            let evidence = format!("{}, restarted after {lasted:.1} s", active.effect.evidence);
+            let effect = FaultEffect::new(active.effect.bit, evidence);
+            return self.report_healed(id, Ok(effect));
+        };
+        let to_start = std::mem::take(&mut active.to_start).into_iter();
+        (active.waiting, active.to_start) = to_start.partition(|place| group_of(place) == group);
+        active.next_check = Instant::now();
+        for place in active.waiting.clone() {
             // Healing may be asked for twice.
-            if !self.programs.is_well(*place)
-                && let Err(why) = self.programs.start(*place, &mut *self.net, &self.event_sender)
+            if !self.programs.is_running(place)
+                && let Err(why) = self.programs.start(place, &mut *self.net, &self.event_sender)
             {
                 return self.report_healed(id, Err(why));
             }
-        }
-        let patience = self.description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
-        if let Some(active) = self.faults.active.get_mut(&id) {
-            active.waiting = places;
-            active.next_check = Instant::now();
-            active.deadline = active.next_check + patience;
         }
     }
 
@@ -428,7 +449,7 @@ impl ForeignCluster {
             .collect();
         for id in late {
             // That it does not serve is found out when the cluster has to recover.
-            self.on_restarted(id);
+            self.continue_restart(id);
         }
     }
 
@@ -441,15 +462,7 @@ impl ForeignCluster {
             }
         }
         for id in done {
-            self.on_restarted(id);
-        }
-    }
-
-    fn on_restarted(&mut self, id: u32) {
-        if let Some(active) = self.faults.active.get(&id) {
-            let lasted = active.since.elapsed().as_secs_f64();
-            let evidence = format!("{}, restarted after {lasted:.1} s", active.effect.evidence);
-            self.report_healed(id, Ok(FaultEffect::new(active.effect.bit, evidence)));
+            self.continue_restart(id);
         }
     }
 }

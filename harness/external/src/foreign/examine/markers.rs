@@ -130,7 +130,7 @@ impl<'a> Examination<'a, '_> {
             else {
                 break;
             };
-            match history_result("dequeue", &Json::Null, result, true) {
+            match history_result("dequeue", &Json::Null, &result) {
                 Ok(Json::Null) => return Ok(Some(false)),
                 Ok(message) => self.dequeued.push(message),
                 Err(_) => break,
