@@ -5,4 +5,5 @@ mod samples;
 mod schema;
 mod store;
 mod stories;
+mod summaries;
 mod text;

@@ -204,7 +204,7 @@ pub(super) const FAULT: &[Key] = &[
     Key {
         name: "crashes",
         kind: Kind::Boolean,
-        about: "Whether the node may exit or refuse to start because of the fault. Default: false.",
+        about: "Whether the node may exit because of the fault. With `stopped`, it may also refuse to start. Default: false.",
         example: r#"true"#,
     },
     Key {
