@@ -1,5 +1,6 @@
 //! The entry point: checks linearizability, then weaker models for the keys that violate it.
 
+use crate::anomaly::Classified;
 use crate::history::History;
 use crate::levels;
 use crate::linearizability::{Options, check_keys, map_in_parallel, partition_by_key};
@@ -11,6 +12,11 @@ use crate::verdict::Finding;
 /// Operations that constrain nothing, such as failed writes and failed or indeterminate reads, are ignored. If the model does
 /// not support an operation, the verdict is at best `unknown`.
 pub fn check<M: Model>(history: &History, model: &M, options: &Options) -> Finding {
+    classify(history, model, options).finding
+}
+
+/// Like [`check`], with the kinds of the counterexamples.
+pub fn classify<M: Model>(history: &History, model: &M, options: &Options) -> Classified {
     let checked = check_keys(history, model, options);
     if !options.levels || checked.invalid.is_empty() {
         return checked.finding;
@@ -23,8 +29,8 @@ pub fn check<M: Model>(history: &History, model: &M, options: &Options) -> Findi
         let name = key.map(|key| format!("{key}: ")).unwrap_or_default();
         (name, levels::judge_key(operations, model, &budget))
     });
-    Finding {
+    checked.finding.map(|finding| Finding {
         levels: levels::merge(&judged, checked.undecided),
-        ..checked.finding
-    }
+        ..finding
+    })
 }

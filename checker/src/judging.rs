@@ -25,6 +25,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use crate::anomaly::Classified;
 use crate::formats::{Keys, Reading};
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::linearizability::Options;
@@ -118,18 +119,30 @@ impl fmt::Display for ReadAs {
 /// # Errors
 /// Fails if no model is given and none fits the operations.
 pub fn judge(reading: &Reading, question: &Question, options: &Options) -> Result<Judgement, Unrecognised> {
-    let judgement = judge_by_keys(reading, question, options)?;
-    let Some(in_order) = &reading.in_order else {
-        return Ok(judgement);
+    let (Classified { finding, .. }, read_as) = classify(reading, question, options)?;
+    Ok(Judgement { finding, read_as })
+}
+
+/// Like [`judge`], with the kinds of the counterexamples.
+#[doc(hidden)]
+pub fn classify(
+    reading: &Reading,
+    question: &Question,
+    options: &Options,
+) -> Result<(Classified, ReadAs), Unrecognised> {
+    let (loose, read_as) = judge_by_keys(reading, question, options)?;
+    let Some(in_order) = reading
+        .in_order
+        .as_ref()
+        .filter(|_| loose.verdict == Verdict::Valid)
+    else {
+        return Ok((loose, read_as));
     };
-    if judgement.finding.verdict != Verdict::Valid {
-        return Ok(judgement);
-    }
-    let strict = judge_by_keys(in_order, question, options)?.finding;
-    Ok(Judgement {
-        finding: reconcile_orders(reading, judgement.finding, strict),
-        ..judgement
-    })
+    let (strict, _) = judge_by_keys(in_order, question, options)?;
+    Ok((
+        reconcile_orders(reading, loose.finding, strict.finding).into(),
+        read_as,
+    ))
 }
 
 /// Combines the findings for a file whose event order is ambiguous: `loose` for [`Reading::history`] and `strict` for
@@ -161,7 +174,7 @@ fn judge_by_keys(
     reading: &Reading,
     question: &Question,
     options: &Options,
-) -> Result<Judgement, Unrecognised> {
+) -> Result<(Classified, ReadAs), Unrecognised> {
     let whole = || Interpretation::new(reading, &reading.history, question, options);
     let Some(apart) = reading
         .apart
@@ -176,30 +189,17 @@ fn judge_by_keys(
     if question.keys == Some(Keys::Values) {
         return Ok(by_key);
     }
-    let whole = whole()?.judge();
-    if whole.finding.verdict == by_key.finding.verdict {
-        return Ok(whole);
+    let ((mut whole, read_as), (by_key, _)) = (whole()?.judge(), by_key);
+    if whole.verdict != by_key.verdict {
+        whole.sentence = format!(
+            "Not decided: the values are pairs that may start with a key. The history is {} if they are plain \
+             values, and {} if they are [key value] pairs. Pass --keys field or --keys values.",
+            whole.verdict, by_key.verdict
+        );
+        whole.verdict = Verdict::Unknown;
+        whole.levels.clear();
     }
-    let told = |judgement: &Judgement| judgement.finding.verdict.to_string();
-    let sentence = format!(
-        "Not decided: the values are pairs that may start with a key. The history is {} if they are plain \
-         values, and {} if they are [key value] pairs. Pass --keys field or --keys values.",
-        told(&whole),
-        told(&by_key)
-    );
-    Ok(mark_undecided(whole, sentence))
-}
-
-fn mark_undecided(judgement: Judgement, sentence: String) -> Judgement {
-    Judgement {
-        finding: Finding {
-            verdict: Verdict::Unknown,
-            sentence,
-            levels: Vec::new(),
-            ..judgement.finding
-        },
-        ..judgement
-    }
+    Ok((whole, read_as))
 }
 
 /// One way to take a history apart, judged by one model.
@@ -242,7 +242,7 @@ impl<'a> Interpretation<'a> {
         }
     }
 
-    fn judge(&self) -> Judgement {
+    fn judge(&self) -> (Classified, ReadAs) {
         let silent = self.history.operations.iter().filter(|one| saw_nil(one)).count();
         let known = self.question.nil_read.or(self.reading.nil_read);
         let (mut finding, nil_read) = match known {
@@ -255,13 +255,13 @@ impl<'a> Interpretation<'a> {
             && !waives_reads
             && let Some(reason) = why_vacuous(self.history, self.model, nil_read.unwrap_or_default())
         {
-            finding = mark_unknown(finding, reason);
+            finding = mark_unknown(finding.finding, reason).into();
         }
         if finding.verdict == Verdict::Invalid
             && self.question.model.is_none()
             && let Some(other) = self.find_weaker_model(&finding)
         {
-            finding = other;
+            finding.finding = other;
         }
         if finding.verdict == Verdict::Invalid && self.reading.blind > 0 {
             finding.verdict = Verdict::Unknown;
@@ -303,7 +303,7 @@ impl<'a> Interpretation<'a> {
             time_origin_s: self.reading.time_origin_s,
             completions_only: *completions_only,
         };
-        Judgement { finding, read_as }
+        (finding, read_as)
     }
 
     /// The finding to report instead of a violation of a detected model, where Jepsen or Maelstrom have a test with the
@@ -349,7 +349,7 @@ impl<'a> Interpretation<'a> {
     }
 
     /// Judges with both meanings of a read of `nil`; the meaning comes back if the verdict rests on one.
-    fn judge_both_meanings(&self, silent: usize) -> (Finding, Option<NilRead>) {
+    fn judge_both_meanings(&self, silent: usize) -> (Classified, Option<NilRead>) {
         let strict = self.judge_by_model(NilRead::Absent);
         if strict.verdict == Verdict::Valid {
             return (strict, None);
@@ -373,15 +373,15 @@ impl<'a> Interpretation<'a> {
             verdict: Verdict::Unknown,
             sentence,
             levels: Vec::new(),
-            ..strict
+            ..strict.finding
         };
-        (finding, None)
+        (finding.into(), None)
     }
 
     /// Judges by the model, or by what may have been promised instead if nobody said.
-    fn judge_by_model(&self, nil_read: NilRead) -> Finding {
+    fn judge_by_model(&self, nil_read: NilRead) -> Classified {
         let meaning = self.model_options(nil_read);
-        let finding = self.model.check(self.history, &meaning, self.options);
+        let finding = self.model.classify(self.history, &meaning, self.options);
         let weaker = match self.model {
             ModelName::FifoQueue if self.question.model.is_none() => ModelName::UnorderedQueue,
             _ => return finding,
@@ -389,7 +389,7 @@ impl<'a> Interpretation<'a> {
         if finding.verdict != Verdict::Invalid {
             return finding;
         }
-        let other = weaker.check(self.history, &meaning, self.options);
+        let other = weaker.classify(self.history, &meaning, self.options);
         if other.verdict != Verdict::Valid {
             return other;
         }
@@ -401,8 +401,9 @@ impl<'a> Interpretation<'a> {
                 finding.sentence, self.model
             ),
             levels: Vec::new(),
-            ..finding
+            ..finding.finding
         }
+        .into()
     }
 }
 

@@ -165,6 +165,8 @@
 //! [`judging`] checks a history whose meaning is ambiguous, [`budget`] limits the cost of a check, and [`generate`] produces
 //! histories for tests and benchmarks.
 
+#[doc(hidden)]
+pub mod anomaly;
 pub mod budget;
 pub mod cap;
 mod check;

@@ -1,36 +1,117 @@
 //! The kinds of failure by which `hunt` groups runs and `shrink` compares them.
 
-use perjury_checker::transactions::IsolationLevel;
 use perjury_checker::{Finding, Verdict};
+use perjury_workloads::{Anomaly, AnomalyKind};
 
 use crate::verdict::VerdictRecord;
 
 impl VerdictRecord {
-    /// What failed, in words that are the same for another run with the same kind of failure. The headline's kind is first.
-    pub fn failure_kinds(&self) -> Vec<String> {
-        let violations = self
-            .findings
+    fn violations(&self) -> impl Iterator<Item = &Finding> {
+        self.findings
             .iter()
-            .filter(|finding| finding.verdict == Verdict::Invalid);
-        let kinds = violations.map(|finding| match anomaly_name(finding) {
-            Some(anomaly) => format!("{}: {anomaly}", finding.property),
-            None => finding.property.clone(),
-        });
+            .filter(|finding| finding.verdict == Verdict::Invalid)
+    }
+
+    /// The anomalies of a finding, beginning with that of its first counterexample.
+    pub(crate) fn anomalies_of<'a>(&'a self, finding: &'a Finding) -> impl Iterator<Item = &'a Anomaly> {
+        self.anomalies
+            .iter()
+            .filter(|anomaly| anomaly.property == finding.property)
+    }
+
+    /// Gives each invalid finding the anomalies of its property, or else the kind that the property implies.
+    pub fn set_anomalies(&mut self, known: &[Anomaly]) {
+        let mut anomalies = Vec::new();
+        for finding in self.violations() {
+            let implied = Anomaly {
+                property: finding.property.clone(),
+                kind: AnomalyKind::of_property(&finding.property),
+                signature: None,
+            };
+            let mut own = known
+                .iter()
+                .filter(|one| one.property == finding.property)
+                .peekable();
+            let implied = own.peek().is_none().then_some(&implied);
+            for anomaly in own.chain(implied) {
+                if !anomalies.contains(anomaly) {
+                    anomalies.push(anomaly.clone());
+                }
+            }
+        }
+        self.anomalies = anomalies;
+    }
+
+    /// What failed, in words that are the same for another run with the same kind of failure. The headline's kind is first.
+    ///
+    /// The violated properties are listed by themselves too, since that is all that is known of some runs of earlier versions.
+    pub fn failure_kinds(&self) -> Vec<String> {
+        let anomalies = self
+            .violations()
+            .flat_map(|finding| self.anomalies_of(finding))
+            .map(describe);
+        let properties = self.violations().map(|finding| finding.property.clone());
         let failures = self.system_failures.iter().map(|failure| match failure.node {
             Some(_) => "node crashed".to_owned(),
             None => "did not recover".to_owned(),
         });
-        kinds.chain(failures).collect()
+        let mut kinds = Vec::new();
+        for kind in anomalies.chain(properties).chain(failures) {
+            if !kinds.contains(&kind) {
+                kinds.push(kind);
+            }
+        }
+        kinds
     }
 }
 
-/// The anomaly that a violation's text begins with, without its key: `Lost write` for `Lost write in k1: …`.
-fn anomaly_name(finding: &Finding) -> Option<&str> {
-    if finding.property.parse::<IsolationLevel>().is_ok() {
-        return finding.witnesses.first()?.story.first()?.strip_suffix(':');
+/// `linearizability: stale read`, `strict-serializable: G-single (realtime)`.
+fn describe(anomaly: &Anomaly) -> String {
+    let property = &anomaly.property;
+    match (anomaly.kind.name(), anomaly.signature.as_deref()) {
+        (Some(name), Some(signature)) => format!("{property}: {name} ({signature})"),
+        (Some(detail), None) | (None, Some(detail)) => format!("{property}: {detail}"),
+        (None, None) => property.clone(),
     }
-    let (title, _) = finding.sentence.split_once(':')?;
-    let name = title.split(" in ").next()?.split(" of ").next()?;
-    let is_plain = name.chars().all(|letter| letter.is_alphabetic() || letter == ' ');
-    (is_plain && name.split(' ').count() <= 3 && !name.starts_with("Not ")).then_some(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::RunFolder;
+
+    /// The verdict of a run that was stored without anomalies.
+    fn released(story: &str) -> VerdictRecord {
+        let stories = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stories");
+        RunFolder::at(stories.join(story)).verdict().unwrap().unwrap()
+    }
+
+    #[test]
+    fn a_released_run_has_the_kind_of_a_new_run_whatever_its_wording() {
+        let old = released("stale-read-of-a-deposed-leader");
+        assert_eq!(old.anomalies[0].kind, AnomalyKind::StaleRead);
+        let mut new = old.clone();
+        new.findings[0].sentence = "Lost write: reworded.".to_owned();
+        new.set_anomalies(&old.anomalies);
+        assert_eq!(new.failure_kinds(), old.failure_kinds());
+    }
+
+    #[test]
+    fn signatures_separate_failures_but_not_from_a_run_that_has_none() {
+        let kinds = |signature: Option<&str>| {
+            let mut verdict = released("stale-read-of-a-deposed-leader");
+            verdict.findings[0].property = "logs".to_owned();
+            verdict.set_anomalies(&[Anomaly {
+                property: "logs".to_owned(),
+                kind: AnomalyKind::LogMatch,
+                signature: signature.map(str::to_owned),
+            }]);
+            verdict.failure_kinds()
+        };
+        let panic = kinds(Some("index out of bounds"));
+        assert!(!panic.contains(&kinds(Some("division by zero"))[0]));
+        assert!(panic.contains(&kinds(None)[0]));
+    }
 }

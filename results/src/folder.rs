@@ -106,7 +106,9 @@ impl RunFolder {
     /// # Errors
     /// If the file is corrupt or has a newer schema.
     pub fn verdict(&self) -> Result<Option<VerdictRecord>, StoreError> {
-        Ok(self.read_optional(VERDICT)?.map(crate::migration::add_breach))
+        Ok(self
+            .read_optional(VERDICT)?
+            .map(crate::migration::migrate_verdict))
     }
 
     fn read_gossip(&self) -> Result<Option<GossipRecord>, StoreError> {

@@ -1,7 +1,8 @@
 //! The one-line headline of a run, and the details that are shown below it.
 
-use perjury_checker::transactions::IsolationLevel;
+use perjury_checker::transactions::{IsolationLevel, Phenomenon};
 use perjury_checker::{Finding, Verdict, Witness};
+use perjury_workloads::kafka;
 
 use crate::evidence::Evidence;
 use crate::loss::Loss;
@@ -92,7 +93,7 @@ impl Headline {
         let verdict = evidence.verdict.as_ref();
         let invalid = verdict.filter(|verdict| verdict.outcome == RunOutcome::Invalid);
         let violation = invalid.and_then(VerdictRecord::violation);
-        let (line, rest) = split_headline(describe_outcome(evidence), violation.and_then(name_anomaly));
+        let (line, rest) = split_headline(describe_outcome(evidence), invalid.and_then(name_anomaly));
         // A harness error stays in one piece, so that it can be searched for. A violation need not repeat its first clause.
         let rest = rest.map(|rest| {
             let repeated = format!("{}: ", line.trim_end_matches('.'));
@@ -167,16 +168,17 @@ fn split_headline(text: String, summary: Option<String>) -> (String, Option<Stri
 
 /// For an isolation violation, the level and the anomaly of the first counterexample:
 /// `Not serializable: a write skew (G2-item).` For a log or a watch, the anomaly and its key.
-fn name_anomaly(finding: &Finding) -> Option<String> {
-    if ["log", "watch"].contains(&&*finding.property) {
-        let (anomaly, _) = finding.sentence.split_once(": ")?;
-        return Some(format!("{}.", words::sanitize(anomaly, MAX_HEADLINE_CHARS)));
-    }
-    finding.property.parse::<IsolationLevel>().ok()?;
-    let title = finding.witnesses.first()?.story.first()?.strip_suffix(':')?;
-    let mut characters = title.chars();
-    let initial = characters.next()?.to_lowercase();
-    let line = format!("Not {}: {initial}{}.", finding.property, characters.as_str());
+fn name_anomaly(verdict: &VerdictRecord) -> Option<String> {
+    let finding = verdict.violation()?;
+    let anomaly = verdict.anomalies_of(finding).next()?;
+    let line = if finding.property.parse::<IsolationLevel>().is_ok() {
+        let mut title = Phenomenon::of_stored(anomaly)?.title();
+        title.get_mut(..1)?.make_ascii_lowercase();
+        format!("Not {}: {title}.", finding.property)
+    } else {
+        let title = kafka::anomaly_title(&finding.property, anomaly.kind)?;
+        format!("{title} in {}.", finding.witnesses.first()?.key.as_ref()?)
+    };
     Some(words::sanitize(&line, MAX_HEADLINE_CHARS))
 }
 

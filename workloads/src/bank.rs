@@ -8,14 +8,15 @@
 //! Accounts start at zero and may be overdrawn, so the total is always zero. The total changes if only half of a transfer is
 //! applied, applied twice, or visible to a read.
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::Watch;
-use perjury_checker::{Finding, Function, History, Key, Value, transactions};
+use perjury_checker::{Function, History, Key, Value, transactions};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, chance_percent};
 use crate::options::Options;
-use crate::transactions::{step, transaction_call};
+use crate::transactions::{require_commits, step, transaction_call};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const ACCOUNTS: usize = 6;
@@ -82,8 +83,8 @@ impl Workload for Bank {
         true
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![PROMISE.check(history)]
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
+        require_commits(history, vec![PROMISE.check(history).into()])
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {

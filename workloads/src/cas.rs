@@ -8,9 +8,10 @@
 //! fail; a success points to a node with stale state. Values are unique, so each identifies its writer, and a failed
 //! compare-and-set reports the value that it observed.
 
-use perjury_checker::linearizability::{Online, Watch};
+use perjury_checker::anomaly::Classified;
+use perjury_checker::linearizability::{self, Online, Watch};
 use perjury_checker::models::Cell;
-use perjury_checker::{Finding, Function, History, Operation, Outcome, Value};
+use perjury_checker::{Function, History, Operation, Outcome, Value};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
@@ -124,8 +125,8 @@ impl Workload for CasWorkload {
         false
     }
 
-    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![perjury_checker::check(history, &Cell::cas_register(), options)]
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        vec![linearizability::classify(history, &Cell::cas_register(), options)]
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {

@@ -9,8 +9,9 @@
 //! Some transactions must abort, because they would overdraw an empty account. [`perjury_checker::commitment`] describes the
 //! checks. Unresponsive participants come from faults and the system's settings, not from this workload.
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::quorum::Promise;
-use perjury_checker::{Finding, Function, History, Value, commitment};
+use perjury_checker::{Function, History, Value, commitment};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -86,8 +87,11 @@ impl Workload for CommitWorkload {
         false
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         commitment::check(history, self.isolated)
+            .into_iter()
+            .map(Classified::from)
+            .collect()
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -10,8 +10,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::quorum::Promise;
-use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, replicated};
+use perjury_checker::{Function, History, Key, Operation, Outcome, Value, replicated};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, chance_percent};
@@ -106,10 +107,10 @@ impl Workload for CounterWorkload {
         true
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         vec![match self.convergence {
-            Some(convergence) => replicated::check_eventual_counter(history, convergence),
-            None => perjury_checker::counter::check(history, 0),
+            Some(convergence) => replicated::classify_eventual_counter(history, convergence),
+            None => perjury_checker::counter::classify(history, 0),
         }]
     }
 

@@ -1,5 +1,6 @@
 //! Builds the findings of checkers that need no search.
 
+use perjury_checker::anomaly::{AnomalyKind, Classified};
 use perjury_checker::words::describe_operation;
 use perjury_checker::{Finding, History, Operation, Verdict, Witness};
 
@@ -28,16 +29,20 @@ pub(crate) fn witness(evidence: &[&Operation], conclusion: String) -> Witness {
 pub(crate) fn finding(
     history: &History,
     property: &str,
-    mut witnesses: Vec<Witness>,
+    mut witnesses: Vec<(AnomalyKind, Witness)>,
     otherwise: (Verdict, String),
-) -> Finding {
+) -> Classified {
     witnesses.truncate(MAX_WITNESSES);
+    let (kinds, witnesses): (Vec<_>, Vec<_>) = witnesses.into_iter().unzip();
     let (verdict, sentence) = match witnesses.first().and_then(|witness| witness.story.last()) {
         Some(conclusion) => (Verdict::Invalid, conclusion.clone()),
         None => otherwise,
     };
-    Finding::new(property, verdict, sentence, "one pass over each key")
-        .with_evidence(history.operations.len() as u64, witnesses)
+    let finding = Finding::new(property, verdict, sentence, "one pass over each key");
+    Classified::new(
+        finding.with_evidence(history.operations.len() as u64, witnesses),
+        kinds,
+    )
 }
 
 /// `1 message`, `2 messages`.

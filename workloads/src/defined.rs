@@ -1,6 +1,7 @@
 //! A workload that a system file defines. Perjury only generates its calls; the file's own checker decides the verdict.
 
-use perjury_checker::{Finding, Function, History, Key, Value};
+use perjury_checker::anomaly::Classified;
+use perjury_checker::{Function, History, Key, Value};
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
@@ -9,6 +10,9 @@ use crate::options::Options;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
+
+/// Low, because an operation may be one that succeeds only once for each key.
+const MIN_SUCCESSES: u64 = KEYS as u64;
 
 /// Calls of named operations, each with a key and a unique value.
 #[derive(Clone, Debug)]
@@ -75,12 +79,13 @@ impl Workload for DefinedWorkload {
         false
     }
 
-    fn judge(&self, _history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, _history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         Vec::new()
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
-        let each = self.operations.iter().chain(&self.finals).map(|f| (f.clone(), 1));
+        let finals = self.finals.iter().map(|f| (f.clone(), 1));
+        let each = finals.chain(self.operations.iter().map(|f| (f.clone(), MIN_SUCCESSES)));
         common::minimum(&each.collect::<Vec<_>>())
     }
 }

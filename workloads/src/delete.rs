@@ -8,10 +8,11 @@
 //! as a write of nil, and the history is checked against the system's consistency model for registers
 //! ([`perjury_checker::quorum`]).
 
-use perjury_checker::linearizability::Watch;
+use perjury_checker::anomaly::Classified;
+use perjury_checker::linearizability::{self, Watch};
 use perjury_checker::models::Cell;
 use perjury_checker::quorum::{self, Promise};
-use perjury_checker::{Finding, Function, History, Value};
+use perjury_checker::{Function, History, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -73,13 +74,13 @@ impl Workload for DeleteWorkload {
         false
     }
 
-    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
         if self.promise == Promise::Linearizable {
-            let mut findings = vec![perjury_checker::check(history, &Cell::key_value(), options)];
-            findings.extend(quorum::evidence(history, self.promise));
+            let mut findings = vec![linearizability::classify(history, &Cell::key_value(), options)];
+            findings.extend(quorum::evidence(history, self.promise).map(Classified::from));
             return findings;
         }
-        quorum::judge(&common::deletes_as_nil_writes(history), self.promise, options)
+        quorum::classify(&common::deletes_as_nil_writes(history), self.promise, options)
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {

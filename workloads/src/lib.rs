@@ -7,6 +7,8 @@
 
 mod common;
 mod counterexample;
+#[cfg(test)]
+mod cut_short;
 mod guarantees;
 mod keys;
 mod options;
@@ -14,7 +16,6 @@ mod rows;
 #[cfg(test)]
 mod tests;
 
-mod anomaly;
 pub mod append;
 pub mod bank;
 pub mod cas;
@@ -41,10 +42,10 @@ pub mod transfers;
 pub mod view;
 pub mod workload;
 
-pub use anomaly::{Anomaly, AnomalyKind};
 pub use catalogue::{CATALOGUE, NamedWorkload, Needs, UnknownWorkload, all, build, find, guarantees_of};
 pub use gap::{Gap, GapKind};
 pub use guarantees::{Guarantees, Properties, Property};
 pub use options::Options;
+pub use perjury_checker::anomaly::{Anomaly, AnomalyKind};
 pub use signature::{signature_of, signature_of_report};
 pub use workload::{Call, Coverage, Failovers, FaultCounts, MinimumCoverage, OutcomeCounts, Workload};

@@ -8,15 +8,16 @@
 //! Two reads of one group form a long fork if each saw a write that the other missed. Because every key is written once,
 //! this can be detected without knowing any version order.
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::Watch;
 use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};
-use perjury_checker::{Finding, Function, History, Key, Value};
+use perjury_checker::{Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, chance_percent};
 use crate::options::Options;
-use crate::transactions::{step, transaction_call};
+use crate::transactions::{require_commits, step, transaction_call};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS_PER_GROUP: usize = 3;
@@ -108,12 +109,10 @@ impl Workload for LongFork {
         true
     }
 
-    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
         let judged = [TransactionModel::LongFork, TransactionModel::RwRegister];
-        judged
-            .into_iter()
-            .map(|model| model.check_within(history, self.isolation, &options.budget))
-            .collect()
+        let findings = judged.map(|model| model.classify(history, self.isolation, &options.budget));
+        require_commits(history, findings.into())
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {

@@ -7,9 +7,10 @@
 //! Values are unique. Once a read or a failed compare-and-set has observed a value, every later operation must observe the
 //! same one. Keys are replaced quickly, because a register that is already decided can expose few bugs.
 
-use perjury_checker::linearizability::{Online, Watch};
+use perjury_checker::anomaly::Classified;
+use perjury_checker::linearizability::{self, Online, Watch};
 use perjury_checker::models::Cell;
-use perjury_checker::{Finding, Function, History, Value};
+use perjury_checker::{Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
@@ -66,8 +67,8 @@ impl Workload for OnceWorkload {
         false
     }
 
-    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![perjury_checker::check(history, &Cell::cas_register(), options)]
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        vec![linearizability::classify(history, &Cell::cas_register(), options)]
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {

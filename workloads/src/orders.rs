@@ -9,7 +9,8 @@
 //! Eventually every accepted order must have taken effect exactly once in each of its other rows, in the order of acceptance
 //! ([`perjury_checker::commitment`]).
 
-use perjury_checker::{Finding, Function, History, Value, commitment};
+use perjury_checker::anomaly::Classified;
+use perjury_checker::{Function, History, Value, commitment};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -83,10 +84,10 @@ impl Workload for OrdersWorkload {
         false
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         let mut findings = commitment::check(history, false);
         findings.push(commitment::in_order(history));
-        findings
+        findings.into_iter().map(Classified::from).collect()
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

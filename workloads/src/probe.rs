@@ -10,9 +10,11 @@
 
 use std::collections::BTreeSet;
 
+use perjury_checker::anomaly::Classified;
+use perjury_checker::linearizability;
 use perjury_checker::models::Cell;
 use perjury_checker::quorum::{self, Promise};
-use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value};
+use perjury_checker::{Function, History, Key, Operation, Outcome, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -252,11 +254,11 @@ impl Workload for ProbeWorkload {
         self.agrees_within_ms
     }
 
-    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
         match self.write_kind {
-            ProbeWrite::Write => quorum::judge(history, self.promise, options),
-            ProbeWrite::Add => quorum::judge(&additions_as_writes(history.clone()), self.promise, options),
-            ProbeWrite::Once => vec![perjury_checker::check(history, &Cell::cas_register(), options)],
+            ProbeWrite::Write => quorum::classify(history, self.promise, options),
+            ProbeWrite::Add => quorum::classify(&additions_as_writes(history.clone()), self.promise, options),
+            ProbeWrite::Once => vec![linearizability::classify(history, &Cell::cas_register(), options)],
         }
     }
 

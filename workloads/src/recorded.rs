@@ -1,8 +1,9 @@
 //! The workloads of Jepsen and Maelstrom that are not checked for linearizability or isolation, as models of `check`.
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::models::ModelName;
 use perjury_checker::recorded::{finals, is_flagged, queues};
-use perjury_checker::{Finding, Function, History, Operation, Value};
+use perjury_checker::{Function, History, Operation, Value};
 
 use crate::kafka;
 use crate::maelstrom::echo;
@@ -101,13 +102,13 @@ impl WorkloadModel {
     }
 
     /// Checks a history. Counters begin with `initial`.
-    pub fn check(self, history: &History, initial: i64) -> Finding {
+    pub fn check(self, history: &History, initial: i64) -> Classified {
         match self {
             Broadcast | GSet => finals::check_eventual_set(history),
             GCounter | PnCounter => finals::check_eventual_counter(history, initial),
             Kafka => kafka::check_recorded(history),
             TotalQueue => queues::check_total(history),
-            Echo => echo::check(history),
+            Echo => echo::check(history).into(),
         }
     }
 }

@@ -10,10 +10,11 @@
 //! Values are unique, so a read identifies the write that it saw, and linearizability can be decided in O(n log n) (Gibbons
 //! and Korach, Testing Shared Memories, 1997).
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::Watch;
 use perjury_checker::models::Cell;
 use perjury_checker::quorum::{self, Promise};
-use perjury_checker::{Finding, Function, History, Value};
+use perjury_checker::{Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
@@ -69,8 +70,8 @@ impl Workload for RegisterWorkload {
         false
     }
 
-    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
-        quorum::judge(history, self.promise, options)
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        quorum::classify(history, self.promise, options)
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {

@@ -10,8 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::quorum::Promise;
-use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, replicated};
+use perjury_checker::{Function, History, Key, Operation, Outcome, Value, replicated};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, ValueGenerator, chance_percent};
@@ -94,10 +95,10 @@ impl Workload for SetWorkload {
         false
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         match self.convergence {
-            Some(convergence) => replicated::check_set(history, self.promise, convergence),
-            None => vec![perjury_checker::sets::check_every_read(history)],
+            Some(convergence) => replicated::classify_set(history, self.promise, convergence),
+            None => vec![perjury_checker::sets::classify(history, true)],
         }
     }
 

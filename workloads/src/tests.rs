@@ -249,7 +249,7 @@ fn the_catalogue_is_what_it_says() {
             .collect();
         for function in workload.minimum_coverage().succeeded.keys() {
             assert!(
-                drawn.contains(function),
+                drawn.contains(function) || function == crate::lock::RELEASE,
                 "{} demands {function}, which it never calls",
                 entry.name
             );

@@ -11,9 +11,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::Watch;
+use perjury_checker::recorded::mark_unknown;
 use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};
-use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, replicated};
+use perjury_checker::{Function, History, Key, Operation, Outcome, Value, Verdict, replicated};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -31,6 +33,8 @@ const READS_PERCENT: u32 = 50;
 const KEYS_AT_ONCE: usize = 25;
 /// How many keys are read in the end.
 const FINAL_KEYS: usize = 250;
+/// How many readers, and how many writers, have to commit if that many were invoked.
+const MIN_COMMITS: usize = 3;
 
 /// The workloads `txn-append` and `txn-register`.
 #[derive(Clone, Debug)]
@@ -100,6 +104,31 @@ fn steps_named<'a>(f: &'a str, transaction: &'a Value) -> impl Iterator<Item = (
         })
 }
 
+/// Withdraws a pass if too few readers or writers committed. Coverage counts both as `txn`, so either could make up for the other.
+pub(crate) fn require_commits(history: &History, mut findings: Vec<Classified>) -> Vec<Classified> {
+    let shortfall = |(verb, is_read): (&str, bool)| {
+        let has_step = |transaction: &&Operation| {
+            let reads = steps_named("r", &transaction.argument).count();
+            if is_read {
+                reads > 0
+            } else {
+                reads < common::elements_of(&transaction.argument).len()
+            }
+        };
+        let invoked = history.operations.iter().filter(has_step);
+        let committed = invoked.clone().filter(|one| common::is_ok(one)).count();
+        let invoked = invoked.count();
+        (committed < invoked.clamp(1, MIN_COMMITS))
+            .then(|| format!("only {committed} of {invoked} transactions that {verb} committed"))
+    };
+    if let Some(reason) = [("write", false), ("read", true)].into_iter().find_map(shortfall) {
+        for passed in findings.iter_mut().filter(|one| one.verdict == Verdict::Valid) {
+            passed.finding = mark_unknown(passed.finding.clone(), &reason);
+        }
+    }
+    findings
+}
+
 /// Reads of all keys, in transactions of some each.
 pub(crate) fn read_all_keys(keys: &[Key]) -> Vec<Call> {
     let read = |key: &Key| step("r", key, Value::Nil);
@@ -164,16 +193,14 @@ impl Workload for TransactionsWorkload {
         true
     }
 
-    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
-        let mut findings = vec![self.model.check_within(history, self.isolation, &options.budget)];
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        let mut findings = vec![self.model.classify(history, self.isolation, &options.budget)];
         if let Some(convergence) = self.convergence {
-            findings.extend(replicated::check_durable_appends(
-                history,
-                self.isolation,
-                convergence,
-            ));
+            findings.extend(
+                replicated::check_durable_appends(history, self.isolation, convergence).map(Classified::from),
+            );
         }
-        findings
+        require_commits(history, findings)
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {

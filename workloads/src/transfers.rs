@@ -7,8 +7,9 @@
 //!
 //! A read of all accounts must return the total that was deposited, and no account may be overdrawn.
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::quorum::Promise;
-use perjury_checker::{Finding, Function, History, Value, commitment};
+use perjury_checker::{Function, History, Value, commitment};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -99,8 +100,11 @@ impl Workload for TransfersWorkload {
         false
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         commitment::transfers(history, self.isolated)
+            .into_iter()
+            .map(Classified::from)
+            .collect()
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -4,9 +4,11 @@
 //! ([`perjury_checker::convergence`]). A store may reject locks, but must not grant one twice. The member lists are checked
 //! by the caller, which knows the faults ([`perjury_checker::detection`]).
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::detection::MEMBERS_KEY;
+use perjury_checker::linearizability;
 use perjury_checker::models::Cell;
-use perjury_checker::{Finding, Function, History, Operation, Outcome, Value, convergence};
+use perjury_checker::{Function, History, Operation, Outcome, Value, convergence};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, chance_percent};
@@ -97,23 +99,23 @@ impl Workload for ViewWorkload {
         self.probe.rests_ms()
     }
 
-    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
         let registers = hide_operations(history.clone(), |one| {
             one.f == Function::Cas || one.key.as_deref() == Some(MEMBERS_KEY)
         });
         let mut findings = self
             .probe
-            .judge(&common::deletes_as_nil_writes(&registers), options);
+            .check(&common::deletes_as_nil_writes(&registers), options);
         // Without a time within which nodes agree, that they do not proves nothing.
         let rest_ns = self.rests_ms().saturating_mul(1_000_000);
-        findings.extend((rest_ns > 0).then(|| convergence::check(&registers, rest_ns)));
+        findings.extend((rest_ns > 0).then(|| convergence::check(&registers, rest_ns).into()));
         if history
             .operations
             .iter()
             .any(|one| one.f == Function::Cas && one.completion.outcome == Outcome::Ok)
         {
             let locks = hide_operations(history.clone(), |one| one.f != Function::Cas);
-            findings.push(perjury_checker::check(&locks, &Cell::cas_register(), options));
+            findings.push(linearizability::classify(&locks, &Cell::cas_register(), options));
         }
         findings
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use perjury_checker::anomaly::{self, Classified};
 use perjury_checker::linearizability::Watch;
 use perjury_checker::{Finding, Function, History, Key, Operation, Options, Value};
 use rand_chacha::ChaCha8Rng;
@@ -108,7 +109,12 @@ pub trait Workload: Send {
     }
 
     /// Checks the history, and returns one finding per property.
-    fn judge(&self, history: &History, options: &Options) -> Vec<Finding>;
+    fn check(&self, history: &History, options: &Options) -> Vec<Classified>;
+
+    /// The findings of [`Workload::check`], without their kinds.
+    fn judge(&self, history: &History, options: &Options) -> Vec<Finding> {
+        anomaly::unzip(self.check(history, options)).0
+    }
 
     /// A checker that runs while the history grows, so that a run can stop at the first violation; `None` if the properties
     /// can be checked only at the end.

@@ -85,7 +85,7 @@ fn check_conserved(history: &History) -> Finding {
         original.insert(one.id, operation);
         sums.operations.push(one);
     }
-    let mut finding = counter::check_bounds(&sums, 0);
+    let mut finding = counter::check_bounds(&sums, 0).finding;
     finding.property = "conservation".to_owned();
     finding.operations = history.operations.len() as u64;
     if finding.verdict == Verdict::Valid {

@@ -16,6 +16,7 @@ mod subsets;
 
 use std::collections::BTreeMap;
 
+use crate::anomaly::{AnomalyKind, Classified};
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::models::Unsupported;
 use crate::verdict::{Finding, Verdict, Witness};
@@ -26,15 +27,21 @@ const MAX_WITNESSES: usize = 10;
 
 /// Checks every read of every key's counter. All counters start at `initial`.
 pub fn check(history: &History, initial: i64) -> Finding {
+    classify(history, initial).finding
+}
+
+/// Like [`check`], with the kinds of the counterexamples.
+#[doc(hidden)]
+pub fn classify(history: &History, initial: i64) -> Classified {
     check_with(history, initial, true)
 }
 
 /// The same for increments that may be visible in part.
-pub(crate) fn check_bounds(history: &History, initial: i64) -> Finding {
+pub(crate) fn check_bounds(history: &History, initial: i64) -> Classified {
     check_with(history, initial, false)
 }
 
-fn check_with(history: &History, initial: i64, atomic: bool) -> Finding {
+fn check_with(history: &History, initial: i64, atomic: bool) -> Classified {
     let mut keys: BTreeMap<Option<&Key>, CounterHistory> = BTreeMap::new();
     let mut unknown = Vec::new();
     for operation in &history.operations {
@@ -60,17 +67,29 @@ fn check_with(history: &History, initial: i64, atomic: bool) -> Finding {
     // Those that it takes few operations to show: since a read there are fewer than since the beginning.
     violated.sort_by_key(|(_, _, read, bound)| (bound.since.is_none(), read.operation.returned()));
     violated.truncate(MAX_WITNESSES);
-    let mut witnesses: Vec<Witness> = violated
+    let mut witnesses: Vec<(AnomalyKind, Witness)> = violated
         .iter()
-        .map(|(key, counter, read, bound)| counter.explain(*key, read, bound, initial))
+        .map(|(key, counter, read, bound)| {
+            let kind = if read.value < bound.low {
+                AnomalyKind::LostWrite
+            } else {
+                AnomalyKind::Overcount
+            };
+            (kind, counter.explain(*key, read, bound, initial))
+        })
         .collect();
-    witnesses.sort_by_key(|witness| witness.operations.len());
+    witnesses.sort_by_key(|(_, witness)| witness.operations.len());
     if atomic && violations == 0 {
         for (key, counter) in &keys {
             let gaps = subsets::find_gaps(counter, initial);
             violations += gaps.reads.len();
             let first = gaps.reads.first().filter(|_| witnesses.len() < MAX_WITNESSES);
-            witnesses.extend(first.map(|read| subsets::explain(counter, *key, read, initial)));
+            witnesses.extend(first.map(|read| {
+                (
+                    AnomalyKind::WrongBalance,
+                    subsets::explain(counter, *key, read, initial),
+                )
+            }));
             unknown.extend(gaps.undecided.map(|read| {
                 format!(
                     "the increments that operation {} may have seen have too many possible sums",
@@ -79,6 +98,7 @@ fn check_with(history: &History, initial: i64, atomic: bool) -> Finding {
             }));
         }
     }
+    let (kinds, witnesses): (Vec<_>, Vec<Witness>) = witnesses.into_iter().unzip();
     if none_read && keys.values().any(|counter| !counter.increments.is_empty()) {
         unknown.push("no read succeeded".to_owned());
     }
@@ -104,8 +124,11 @@ fn check_with(history: &History, initial: i64, atomic: bool) -> Finding {
             )
         }
     };
-    Finding::new("counter", verdict, sentence, format!("bounds ({})", keys.len()))
-        .with_evidence(history.operations.len() as u64, witnesses)
+    let finding = Finding::new("counter", verdict, sentence, format!("bounds ({})", keys.len()));
+    Classified::new(
+        finding.with_evidence(history.operations.len() as u64, witnesses),
+        kinds,
+    )
 }
 
 struct Increment<'h> {

@@ -13,9 +13,10 @@ use super::options::{Method, Options};
 use super::partition::{map_in_parallel, partition_by_key};
 use super::problem::{IllegalityEvidence, MethodResult, NumberedModel, Op};
 use super::verification::verify_key;
+use crate::anomaly::{AnomalyKind, Classified};
 use crate::history::{History, Key, Operation};
 use crate::models::{Decision, Model, Refutation, Unsupported};
-use crate::verdict::{Finding, Witness};
+use crate::verdict::Witness;
 
 /// The time limit for explaining violations, whatever deciding took: the verdict waits for it.
 const EXPLANATION_TIME: Duration = Duration::from_millis(500);
@@ -23,7 +24,7 @@ const EXPLANATION_BYTES: u64 = 64 << 20;
 
 /// The result of checking all keys.
 pub(crate) struct KeyResults<'h> {
-    pub finding: Finding,
+    pub finding: Classified,
     /// The keys that are not linearizable, in the order of their names.
     pub invalid: Vec<Option<&'h Key>>,
     /// Whether some key was not decided.
@@ -256,7 +257,7 @@ impl<M: Model> KeyTask<'_, M> {
         }))
     }
 
-    fn explain(&self, evidence: IllegalityEvidence) -> Option<(Witness, Option<String>)> {
+    fn explain(&self, evidence: IllegalityEvidence) -> Option<(Witness, Option<Diagnosis>)> {
         if let Some(refutation) = evidence.own {
             return self.explain_own(refutation);
         }
@@ -275,21 +276,21 @@ impl<M: Model> KeyTask<'_, M> {
     }
 
     /// The witness that the model's own method gives: its core, in its words.
-    fn explain_own(&self, refutation: Refutation) -> Option<(Witness, Option<String>)> {
+    fn explain_own(&self, refutation: Refutation) -> Option<(Witness, Option<Diagnosis>)> {
         let in_core = |operation: &&Operation| refutation.core.contains(&operation.id);
         let core: Vec<&Operation> = self.part.operations.iter().copied().filter(in_core).collect();
         let (ops, _) = NumberedModel::compile_operations(self.model, core.iter().copied()).ok()?;
-        let lie = Diagnosis::new(refutation.what, refutation.sentence);
+        let lie = Diagnosis::new(AnomalyKind::NoLegalOrder, refutation.what, refutation.sentence);
         Some(WitnessBuilder::new(&core, &ops, self.model).build_from_all(self.part.key, lie))
     }
 
-    /// The witness, and its lie in a few words.
+    /// The counterexample, and its diagnosis.
     fn build_witness<S: Decide>(
         &self,
         ops: &[Op],
         spec: &mut S,
         evidence: IllegalityEvidence,
-    ) -> (Witness, Option<String>) {
+    ) -> (Witness, Option<Diagnosis>) {
         let teller = WitnessBuilder::new(&self.part.operations, ops, self.model);
         let sources = |kernel: &[usize]| teller.find_sources(kernel);
         let kernel = witness::minimise_evidence(ops, spec, evidence, &self.options.budget, sources);

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::decide::MethodOutcome;
+use super::explain::diagnosis::Diagnosis;
 use super::problem::{IllegalityEvidence, MethodResult};
+use crate::anomaly::{AnomalyKind, Classified};
 use crate::history::Key;
 use crate::models::Unsupported;
 use crate::verdict::{Finding, Linearization, Verdict, Witness};
@@ -65,8 +67,8 @@ impl<'k> MergedResults<'k> {
         self,
         model: &str,
         keys: usize,
-        mut witnesses: Vec<(Witness, Option<String>)>,
-    ) -> Finding {
+        mut witnesses: Vec<(Witness, Option<Diagnosis>)>,
+    ) -> Classified {
         let verdict = match (self.invalid.len(), self.unknown.len()) {
             (0, 0) => Verdict::Valid,
             (0, _) => Verdict::Unknown,
@@ -94,7 +96,7 @@ impl<'k> MergedResults<'k> {
                 };
                 // What went wrong comes first.
                 words::capitalize(&match witnesses.first() {
-                    Some((witness, Some(what))) => match &witness.key {
+                    Some((witness, Some(Diagnosis { what, .. }))) => match &witness.key {
                         Some(key) if count > 1 => format!("{what}, on key {key}: {scope}"),
                         _ => format!("{what}: {scope}"),
                     },
@@ -107,7 +109,15 @@ impl<'k> MergedResults<'k> {
             .iter()
             .map(|(method, keys)| format!("{method} ({keys})"))
             .collect::<Vec<_>>();
-        Finding {
+        let kinds: Vec<AnomalyKind> = witnesses
+            .iter()
+            .map(|(_, diagnosis)| {
+                diagnosis
+                    .as_ref()
+                    .map_or(AnomalyKind::NoLegalOrder, |one| one.kind)
+            })
+            .collect();
+        let finding = Finding {
             property: "linearizability".to_owned(),
             verdict,
             sentence,
@@ -121,6 +131,7 @@ impl<'k> MergedResults<'k> {
             } else {
                 Vec::new()
             },
-        }
+        };
+        Classified::new(finding, kinds)
     }
 }

@@ -123,6 +123,8 @@ pub use options::{Method, Options};
 pub use verification::{Flaw, verify};
 
 pub use crate::check::check;
+#[doc(hidden)]
+pub use crate::check::classify;
 pub use crate::verdict::Linearization;
 
 pub(crate) use keys::check_keys;

@@ -8,8 +8,9 @@ use super::{
     Cell, Counter, FencedLock, FifoQueue, MultiRegister, Mutex, NilRead, Nondeterministic, Stack,
     UnorderedQueue, VersionedRegister,
 };
+use crate::anomaly::Classified;
 use crate::history::{Completion, Function, History, Operation, Outcome, Value};
-use crate::linearizability::{Options, check};
+use crate::linearizability::{Options, classify};
 use crate::recorded::{finals, queues};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
@@ -163,6 +164,10 @@ impl ModelName {
 
     /// Checks a history against this model. An empty history is `unknown`.
     pub fn check(self, history: &History, model: &ModelOptions, options: &Options) -> Finding {
+        self.classify(history, model, options).finding
+    }
+
+    pub(crate) fn classify(self, history: &History, model: &ModelOptions, options: &Options) -> Classified {
         let finding = self.judge(history, model, options);
         if finding.verdict != Verdict::Valid || !history.operations.is_empty() {
             return finding;
@@ -170,18 +175,19 @@ impl ModelName {
         Finding {
             verdict: Verdict::Unknown,
             sentence: words::describe_undecided(&["the history has no operations".to_owned()]),
-            ..finding
+            ..finding.finding
         }
+        .into()
     }
 
-    fn judge(self, history: &History, model: &ModelOptions, options: &Options) -> Finding {
+    fn judge(self, history: &History, model: &ModelOptions, options: &Options) -> Classified {
         let cell = |cell: Cell| {
             let cell = cell.nil_read(model.nil_read);
             let cell = match &model.initial {
                 Some(initial) => cell.initial(initial.clone()),
                 None => cell,
             };
-            check(history, &cell, options)
+            classify(history, &cell, options)
         };
         let known = match self {
             ModelName::Set
@@ -201,7 +207,7 @@ impl ModelName {
                 let sentence = words::describe_undecided(&[format!(
                     "the initial value of a counter must be an integer, not {other}"
                 )]);
-                return Finding::new("counter", Verdict::Unknown, sentence, String::new());
+                return Finding::new("counter", Verdict::Unknown, sentence, String::new()).into();
             }
             _ => 0,
         };
@@ -212,24 +218,24 @@ impl ModelName {
             ModelName::KeyValue => cell(Cell::key_value()),
             ModelName::MultiRegister => {
                 let registers = MultiRegister::new(initial).nil_read(model.nil_read);
-                check(history, &registers, options)
+                classify(history, &registers, options)
             }
-            ModelName::VersionedRegister => check(history, &VersionedRegister::new(initial), options),
-            ModelName::Mutex => check(history, &Mutex, options),
-            ModelName::FencedLock => check(history, &FencedLock, options),
-            ModelName::Lease => crate::leases::check(history),
+            ModelName::VersionedRegister => classify(history, &VersionedRegister::new(initial), options),
+            ModelName::Mutex => classify(history, &Mutex, options),
+            ModelName::FencedLock => classify(history, &FencedLock, options),
+            ModelName::Lease => crate::leases::check(history).into(),
             ModelName::FifoQueue => {
-                queues::check_linearizable(history, true, |history| check(history, &FifoQueue, options))
+                queues::check_linearizable(history, true, |history| classify(history, &FifoQueue, options))
             }
             ModelName::UnorderedQueue => queues::check_linearizable(history, false, |history| {
-                check(history, &Nondeterministic(UnorderedQueue), options)
+                classify(history, &Nondeterministic(UnorderedQueue), options)
             }),
-            ModelName::Stack => check(history, &Stack, options),
-            ModelName::LinearizableSet => check(history, &super::Set, options),
-            ModelName::UniqueIds => crate::unique_ids::check(history),
+            ModelName::Stack => classify(history, &Stack, options),
+            ModelName::LinearizableSet => classify(history, &super::Set, options),
+            ModelName::UniqueIds => crate::unique_ids::check(history).into(),
             ModelName::Set => finals::check_set(history),
-            ModelName::Counter => crate::counter::check(history, sum),
-            ModelName::LinearizableCounter => check(history, &Counter::new(sum), options),
+            ModelName::Counter => crate::counter::classify(history, sum),
+            ModelName::LinearizableCounter => classify(history, &Counter::new(sum), options),
         }
     }
 }

@@ -31,8 +31,9 @@ mod wars;
 
 use serde::{Deserialize, Serialize};
 
+use crate::anomaly::{self, Classified};
 use crate::history::History;
-use crate::linearizability::Options;
+use crate::linearizability::{self, Options};
 use crate::models::Cell;
 use crate::verdict::Finding;
 
@@ -62,12 +63,18 @@ pub enum Promise {
 
 /// Checks registers against a guarantee. Also checks the quorums, if responses report them.
 pub fn judge(history: &History, promise: Promise, options: &Options) -> Vec<Finding> {
-    let mut findings = match promise {
-        Promise::Linearizable => vec![crate::check(history, &Cell::register(), options)],
-        Promise::Sequential => vec![sequential_consistency(history, options)],
-        Promise::Regular => vec![regularity(history)],
-        Promise::Eventual => vec![validity(history)],
-    };
-    findings.extend(evidence(history, promise));
+    anomaly::unzip(classify(history, promise, options)).0
+}
+
+/// Like [`judge`], with the kinds of the counterexamples.
+#[doc(hidden)]
+pub fn classify(history: &History, promise: Promise, options: &Options) -> Vec<Classified> {
+    let mut findings = vec![match promise {
+        Promise::Linearizable => linearizability::classify(history, &Cell::register(), options),
+        Promise::Sequential => sequential_consistency(history, options).into(),
+        Promise::Regular => regular::classify_regularity(history),
+        Promise::Eventual => regular::classify_validity(history),
+    }];
+    findings.extend(evidence(history, promise).map(Classified::from));
     findings
 }

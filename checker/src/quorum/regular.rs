@@ -5,6 +5,7 @@ use rustc_hash::FxHashMap;
 use super::MAX_WITNESSES;
 use super::keys::{group_by_key, is_read};
 use super::staleness::staleness;
+use crate::anomaly::{AnomalyKind, Classified};
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::models::Cell;
 use crate::verdict::{Finding, Verdict, Witness};
@@ -13,6 +14,10 @@ use crate::{levels, words};
 /// Checks that every read returned the last write completed before it, or a concurrent write (Lamport, 1986; for multiple
 /// writers, Shao et al., 2011). Takes O(n log n).
 pub fn regularity(history: &History) -> Finding {
+    classify_regularity(history).finding
+}
+
+pub(super) fn classify_regularity(history: &History) -> Classified {
     let mut found = Irregularities::new("regularity", history);
     for (key, operations) in group_by_key(history) {
         match levels::irregular_reads(&Cell::register(), &operations) {
@@ -31,6 +36,10 @@ pub fn regularity(history: &History) -> Finding {
 /// Checks that every read returned nil, or the value of a write that had been invoked and did not definitely fail. Staleness is
 /// measured but is not a violation.
 pub fn validity(history: &History) -> Finding {
+    classify_validity(history).finding
+}
+
+pub(super) fn classify_validity(history: &History) -> Classified {
     let mut found = Irregularities::new("validity", history);
     for (key, operations) in group_by_key(history) {
         let strange = |operation: &&Operation| operation.f != Function::Read && !is_write(operation);
@@ -72,7 +81,10 @@ fn is_write(operation: &Operation) -> bool {
 }
 
 /// The write that a read returned, if there is one, and the newest that was over when the read began.
-fn find_staleness<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec<&'h Operation>, String) {
+fn find_staleness<'h>(
+    read: &'h Operation,
+    operations: &[&'h Operation],
+) -> (AnomalyKind, Vec<&'h Operation>, String) {
     let value = &read.completion.value;
     let written = |write: &&&Operation| {
         let what = if write.f == Function::Delete {
@@ -103,15 +115,21 @@ fn find_staleness<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec
         .filter(|write| write.returned() < read.invoked.index)
         .max_by_key(|write| write.invoked.index)
         .copied();
-    let (mut core, why) = match (source.or(failed), newer) {
+    let (kind, mut core, why) = match (source.or(failed), newer) {
         (Some(source), _) if failed.is_some() => (
+            AnomalyKind::AbortedRead,
             vec![source],
             format!("{said}, although that write definitely failed."),
         ),
-        (None, _) if *value != Value::Nil => (vec![], format!("{said}, which had not been written by then.")),
+        (None, _) if *value != Value::Nil => (
+            AnomalyKind::PhantomValue,
+            vec![],
+            format!("{said}, which had not been written by then."),
+        ),
         (source, Some(newer)) => {
             let core = source.into_iter().chain([newer]).collect();
             (
+                AnomalyKind::StaleRead,
                 core,
                 format!(
                     "{said}, although {} completed before it began: a stale read.",
@@ -120,6 +138,7 @@ fn find_staleness<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec
             )
         }
         (source, None) => (
+            AnomalyKind::NoLegalOrder,
             source.into_iter().collect(),
             format!("{said}, which no order explains."),
         ),
@@ -127,7 +146,7 @@ fn find_staleness<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec
     core.push(read);
     core.sort_by_key(|operation| operation.id);
     core.dedup_by_key(|operation| operation.id);
-    (core, why)
+    (kind, core, why)
 }
 
 /// The irregular reads so far.
@@ -138,7 +157,7 @@ struct Irregularities {
     lies: u64,
     /// Whether some operation is not one of a register.
     unknown: bool,
-    witnesses: Vec<Witness>,
+    witnesses: Vec<(AnomalyKind, Witness)>,
 }
 
 impl Irregularities {
@@ -158,37 +177,41 @@ impl Irregularities {
         &mut self,
         key: Option<&Key>,
         lies: &[&'h Operation],
-        explain: impl Fn(&'h Operation) -> (Vec<&'h Operation>, String),
+        explain: impl Fn(&'h Operation) -> (AnomalyKind, Vec<&'h Operation>, String),
     ) {
         self.lies += lies.len() as u64;
         let Some(first) = lies.iter().min_by_key(|read| read.returned()) else {
             return;
         };
         if self.witnesses.len() < MAX_WITNESSES {
-            let (core, why) = explain(first);
+            let (kind, core, why) = explain(first);
             let mut story = words::describe_operations(core.iter().copied());
             story.push(words::capitalize(&why));
-            self.witnesses.push(Witness {
-                key: key.cloned(),
-                operations: core.into_iter().cloned().collect(),
-                culprit: Some(first.id),
-                story,
-                orders: Vec::new(),
-            });
+            self.witnesses.push((
+                kind,
+                Witness {
+                    key: key.cloned(),
+                    operations: core.into_iter().cloned().collect(),
+                    culprit: Some(first.id),
+                    story,
+                    orders: Vec::new(),
+                },
+            ));
         }
     }
 
-    fn finish(mut self, valid: impl FnOnce(u64) -> String, word: &str) -> Finding {
+    fn finish(mut self, valid: impl FnOnce(u64) -> String, word: &str) -> Classified {
         let reads = self.reads;
         // The sentence is that of the witness that is shown first.
-        self.witnesses.sort_by_key(|witness| witness.operations.len());
+        self.witnesses
+            .sort_by_key(|(_, witness)| witness.operations.len());
         match self.witnesses.first() {
             None if self.unknown => {
                 let why = "Not decided: the history has an operation that registers do not support.";
                 self.build_finding(Verdict::Unknown, why.to_owned())
             }
             None => self.build_finding(Verdict::Valid, valid(reads)),
-            Some(first) => {
+            Some((_, first)) => {
                 let why = first.story.last().cloned().unwrap_or_default();
                 let sentence = format!(
                     "Not {word}: {} of {} returned a value that the guarantee forbids. {why}",
@@ -200,8 +223,9 @@ impl Irregularities {
         }
     }
 
-    fn build_finding(self, verdict: Verdict, sentence: String) -> Finding {
-        Finding::new(self.property.to_owned(), verdict, sentence, "intervals of writes")
-            .with_evidence(self.operations, self.witnesses)
+    fn build_finding(self, verdict: Verdict, sentence: String) -> Classified {
+        let (kinds, witnesses): (Vec<_>, _) = self.witnesses.into_iter().unzip();
+        let finding = Finding::new(self.property.to_owned(), verdict, sentence, "intervals of writes");
+        Classified::new(finding.with_evidence(self.operations, witnesses), kinds)
     }
 }

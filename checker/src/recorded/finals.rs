@@ -10,8 +10,9 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{is_flagged, mark_unknown, restore_operations};
+use crate::anomaly::Classified;
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
-use crate::verdict::{Finding, Verdict};
+use crate::verdict::Verdict;
 use crate::{counter, sets};
 
 /// The shortest time without requests that counts as a wait for convergence. Maelstrom waits for 10 s.
@@ -85,10 +86,12 @@ fn allow_stale_reads(history: &History, or_last: bool) -> Cow<'_, History> {
 }
 
 /// [`sets::check`] with the final reads that the history marks.
-pub(crate) fn check_set(history: &History) -> Finding {
+pub(crate) fn check_set(history: &History) -> Classified {
     match allow_stale_reads(history, false) {
-        Cow::Borrowed(_) => sets::check(history),
-        Cow::Owned(relaxed) => restore_operations(sets::check(&relaxed), history, |id| id),
+        Cow::Borrowed(_) => sets::classify(history, false),
+        Cow::Owned(relaxed) => {
+            sets::classify(&relaxed, false).map(|finding| restore_operations(finding, history, |id| id))
+        }
     }
 }
 
@@ -104,7 +107,7 @@ pub fn remove_duplicates(history: &mut History) {
 }
 
 /// Checks Maelstrom's `g-set` and `broadcast`.
-pub fn check_eventual_set(history: &History) -> Finding {
+pub fn check_eventual_set(history: &History) -> Classified {
     let mut relaxed = allow_stale_reads(history, true).into_owned();
     remove_duplicates(&mut relaxed);
     for operation in &mut relaxed.operations {
@@ -112,16 +115,17 @@ pub fn check_eventual_set(history: &History) -> Finding {
             operation.f = Function::Add;
         }
     }
-    let finding = restore_operations(sets::check(&relaxed), history, |id| id);
+    let finding =
+        sets::classify(&relaxed, false).map(|finding| restore_operations(finding, history, |id| id));
     if finding.verdict == Verdict::Valid && relaxed.operations.iter().all(is_read) {
-        return mark_unknown(finding, "nothing was added");
+        return finding.map(|finding| mark_unknown(finding, "nothing was added"));
     }
     finding
 }
 
 /// Checks Maelstrom's `g-counter` and `pn-counter`: final reads count every acknowledged addition, and no read counts
 /// more than was added.
-pub fn check_eventual_counter(history: &History, initial: i64) -> Finding {
+pub fn check_eventual_counter(history: &History, initial: i64) -> Classified {
     let mut relaxed = allow_stale_reads(history, true).into_owned();
     let mut last = relaxed.clone();
     last.operations
@@ -129,13 +133,13 @@ pub fn check_eventual_counter(history: &History, initial: i64) -> Finding {
     for read in relaxed.operations.iter_mut().filter(|one| is_read(one)) {
         read.invoked.index = 0;
     }
-    let mut finding = counter::check(&last, initial);
+    let mut finding = counter::classify(&last, initial);
     let is_unread = |operations: Vec<&Operation>| {
         let succeeded = |one: &&Operation| is_read(one) && one.completion.outcome == Outcome::Ok;
         !operations.iter().any(succeeded)
     };
     if finding.verdict != Verdict::Invalid && (last.operations.is_empty() || by_key(&last).any(is_unread)) {
-        finding = mark_unknown(finding, "no final read succeeded");
+        finding = finding.map(|finding| mark_unknown(finding, "no final read succeeded"));
     }
     let bounds = counter::check_bounds(&relaxed, initial);
     if bounds.verdict > finding.verdict {
@@ -146,5 +150,5 @@ pub fn check_eventual_counter(history: &History, initial: i64) -> Finding {
                 .to_owned();
     }
     finding.operations = history.operations.len() as u64;
-    restore_operations(finding, history, |id| id)
+    finding.map(|finding| restore_operations(finding, history, |id| id))
 }

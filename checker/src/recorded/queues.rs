@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashSet;
 
 use super::{mark_unknown, restore_operations};
+use crate::anomaly::{AnomalyKind, Classified};
 use crate::history::{Completion, Function, History, Key, Operation, Outcome, Value};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words::{self, short_value};
@@ -320,8 +321,8 @@ fn undecided(history: &History, property: &str, reason: String) -> Finding {
 pub(crate) fn check_linearizable(
     history: &History,
     is_fifo: bool,
-    check: impl Fn(&History) -> Finding,
-) -> Finding {
+    check: impl Fn(&History) -> Classified,
+) -> Classified {
     const PROPERTY: &str = "linearizability";
     let may_be_batch =
         |one: &Operation| one.f.name() == "drain" || matches!(one.completion.value, Value::List(_));
@@ -330,18 +331,19 @@ pub(crate) fn check_linearizable(
     }
     let queues = match parse(history) {
         Ok(queues) => queues,
-        Err(reason) => return undecided(history, PROPERTY, reason),
+        Err(reason) => return undecided(history, PROPERTY, reason).into(),
     };
     let tally = count_all(&queues);
     if let Some(lost) = build_violation(history, PROPERTY, tally.lost) {
-        return lost;
+        return Classified::new(lost, [AnomalyKind::LostWrite]);
     }
     let mut split = History::default();
     for queue in &queues {
         queue.split_batches(&mut split.operations);
     }
     let ids = renumber(&mut split.operations);
-    let finding = restore_operations(check(&split), history, |id| ids.get(id).copied().unwrap_or(id));
+    let finding = check(&split)
+        .map(|finding| restore_operations(finding, history, |id| ids.get(id).copied().unwrap_or(id)));
     if finding.verdict == Verdict::Invalid {
         return finding;
     }
@@ -350,34 +352,40 @@ pub(crate) fn check_linearizable(
         .filter(|_| is_fifo)
         .filter_map(Queue::find_reordered_batch);
     match build_violation(history, PROPERTY, reordered.collect()) {
-        Some(reordered) => reordered,
+        Some(reordered) => Classified::new(reordered, [AnomalyKind::Reordering]),
         None if finding.verdict == Verdict::Valid && tally.may_be_drained => mark_unknown(
-            finding,
+            finding.finding,
             "acknowledged messages were never dequeued, but an indeterminate drain or batch may have \
              removed them",
-        ),
+        )
+        .into(),
         None => finding,
     }
 }
 
 /// Checks Jepsen's total queue: every acknowledged message is dequeued at least once, in any order, and every dequeued message
 /// was enqueued.
-pub fn check_total(history: &History) -> Finding {
+pub fn check_total(history: &History) -> Classified {
     const PROPERTY: &str = "total-queue";
     let mut tally = match parse(history) {
         Ok(queues) => count_all(&queues),
-        Err(reason) => return undecided(history, PROPERTY, reason),
+        Err(reason) => return undecided(history, PROPERTY, reason).into(),
+    };
+    let kind = if tally.lost.is_empty() {
+        AnomalyKind::PhantomValue
+    } else {
+        AnomalyKind::LostWrite
     };
     tally.lost.append(&mut tally.unexpected);
     if let Some(violation) = build_violation(history, PROPERTY, tally.lost) {
-        return violation;
+        return Classified::new(violation, [kind]);
     }
     let reason = match (tally.missing, tally.dequeued) {
         (0, 0) => "no message was dequeued".to_owned(),
         (0, dequeued) => {
             let dequeued = words::count(dequeued, "message");
             let sentence = format!("{dequeued} dequeued, with none lost and none that was not enqueued.");
-            return build_finding(history, PROPERTY, Verdict::Valid, sentence);
+            return build_finding(history, PROPERTY, Verdict::Valid, sentence).into();
         }
         (missing, _) => format!(
             "{} not dequeued. Either no drain succeeded afterwards, or indeterminate removals may account \
@@ -385,5 +393,5 @@ pub fn check_total(history: &History) -> Finding {
             words::count(missing, "acknowledged message")
         ),
     };
-    undecided(history, PROPERTY, reason)
+    undecided(history, PROPERTY, reason).into()
 }

@@ -19,22 +19,29 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::anomaly::Classified;
 use crate::history::{Function, History, Key, Operation, Outcome};
 use crate::verdict::{Finding, Verdict};
 
 pub use lists::check_durable_appends;
-pub use set::check_set;
+pub use set::{check_set, classify_set};
 
 /// Checks counters whose reads may be stale: no read counts more than was added, and the last final reads count every
 /// acknowledged increment. `convergence` is the time that replicas have to catch up.
 pub fn check_eventual_counter(history: &History, convergence: Duration) -> Finding {
+    classify_eventual_counter(history, convergence).finding
+}
+
+/// Like [`check_eventual_counter`], with the kinds of the counterexamples.
+#[doc(hidden)]
+pub fn classify_eventual_counter(history: &History, convergence: Duration) -> Classified {
     let keys = final_reads(history, convergence);
     let last = |only_awaited: bool| {
         let reads = keys.values().flat_map(|reads| reads.values());
         let ids = reads
             .filter(|last| last.awaited || !only_awaited)
             .map(|last| last.read.id);
-        crate::counter::check(&allow_stale_reads(history, &ids.collect::<Vec<_>>()), 0)
+        crate::counter::classify(&allow_stale_reads(history, &ids.collect::<Vec<_>>()), 0)
     };
     let mut finding = last(false);
     let unread = history

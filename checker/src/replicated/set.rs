@@ -6,6 +6,7 @@ use std::time::Duration;
 use rustc_hash::FxHashSet;
 
 use super::{LastReads, NOT_AWAITED, allow_stale_reads, describe_unread, final_reads};
+use crate::anomaly::{self, AnomalyKind, Classified};
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::quorum::Promise;
 use crate::sets::shown_elements;
@@ -19,15 +20,21 @@ pub(super) const MAX_WITNESSES: usize = 10;
 /// The property `set` covers lost, duplicated and phantom elements. `convergence` is reported if a replica did not catch up,
 /// and `freshness` if `promise` forbids stale reads.
 pub fn check_set(history: &History, promise: Promise, convergence: Duration) -> Vec<Finding> {
+    anomaly::unzip(classify_set(history, promise, convergence)).0
+}
+
+/// Like [`check_set`], with the kinds of the counterexamples.
+#[doc(hidden)]
+pub fn classify_set(history: &History, promise: Promise, convergence: Duration) -> Vec<Classified> {
     let mut found = Misses::of(history, promise, convergence);
     let finding = |property: &str, verdict, sentence, misses: &[Miss<'_>], fate: &str| {
         let witnesses = misses.iter().take(MAX_WITNESSES).map(|miss| miss.witness(fate));
-        Finding::new(property, verdict, sentence, String::new())
-            .with_evidence(history.operations.len() as u64, witnesses.collect())
+        let finding = Finding::new(property, verdict, sentence, String::new());
+        Classified::from(finding.with_evidence(history.operations.len() as u64, witnesses.collect()))
     };
     let forbids_stale = matches!(promise, Promise::Linearizable | Promise::Regular);
     let waited = words::duration(convergence.as_nanos() as u64);
-    let extras = crate::sets::check(&allow_stale_reads(history, &[]));
+    let extras = crate::sets::classify(&allow_stale_reads(history, &[]), false);
     let mut findings = Vec::new();
     if !found.lost.is_empty() {
         let sentence = format!(
@@ -35,7 +42,8 @@ pub fn check_set(history: &History, promise: Promise, convergence: Duration) -> 
             elements_are(found.lost.len())
         );
         let fate = "is missing from the final read: it is lost";
-        findings.push(finding("set", Verdict::Invalid, sentence, &found.lost, fate));
+        let lost = finding("set", Verdict::Invalid, sentence, &found.lost, fate);
+        findings.push(Classified::new(lost.finding, [AnomalyKind::LostWrite]));
     }
     if extras.verdict == Verdict::Invalid {
         findings.push(extras);

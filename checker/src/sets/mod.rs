@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use crate::anomaly::{AnomalyKind, Classified};
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::models::Unsupported;
 use crate::verdict::{Finding, Verdict, Witness};
@@ -33,15 +34,17 @@ const MAX_WITNESSES: usize = 10;
 /// Final reads must be complete. Without a successful final read, losses cannot be detected and the verdict is at best
 /// `unknown`. [`check_every_read`] also rejects stale reads.
 pub fn check(history: &History) -> Finding {
-    judge(history, false)
+    classify(history, false).finding
 }
 
 /// Like [`check`], but every read must contain all elements that were acknowledged before it began.
 pub fn check_every_read(history: &History) -> Finding {
-    judge(history, true)
+    classify(history, true).finding
 }
 
-fn judge(history: &History, every_read: bool) -> Finding {
+/// [`check`] or [`check_every_read`], with the kinds of the counterexamples.
+#[doc(hidden)]
+pub fn classify(history: &History, every_read: bool) -> Classified {
     let mut keys: BTreeMap<Option<&Key>, SetHistory> = BTreeMap::new();
     let mut strange = None;
     for operation in &history.operations {
@@ -69,7 +72,9 @@ fn judge(history: &History, every_read: bool) -> Finding {
             .unknown
             .push(Unsupported::function("set", operation).to_string());
     }
-    found.witnesses.sort_by_key(|witness| witness.operations.len());
+    found
+        .witnesses
+        .sort_by_key(|(_, witness)| witness.operations.len());
     let verdict = match (found.violations, found.unknown.is_empty()) {
         (0, true) => Verdict::Valid,
         (0, false) => Verdict::Unknown,
@@ -84,8 +89,12 @@ fn judge(history: &History, every_read: bool) -> Finding {
         Verdict::Invalid => found.sentence(),
     };
     found.witnesses.truncate(MAX_WITNESSES);
-    Finding::new("set", verdict, sentence, format!("bounds ({})", keys.len()))
-        .with_evidence(history.operations.len() as u64, found.witnesses)
+    let (kinds, witnesses): (Vec<_>, _) = found.witnesses.into_iter().unzip();
+    let finding = Finding::new("set", verdict, sentence, format!("bounds ({})", keys.len()));
+    Classified::new(
+        finding.with_evidence(history.operations.len() as u64, witnesses),
+        kinds,
+    )
 }
 
 #[derive(Default)]
@@ -96,7 +105,7 @@ struct SetAnomalies {
     made_up: u64,
     reads: u64,
     unknown: Vec<String>,
-    witnesses: Vec<Witness>,
+    witnesses: Vec<(AnomalyKind, Witness)>,
 }
 
 impl SetAnomalies {
@@ -168,11 +177,16 @@ impl<'h> SetHistory<'h> {
                 if possible == 0 && *count == 1 {
                     if reported.insert(element, ()).is_none() {
                         found.made_up += 1;
-                        found.report(key, made_up(element, adds, read));
+                        let (kind, explained) = made_up(element, adds, read);
+                        found.report(kind, key, explained);
                     }
                 } else if *count == possible.max(1) + 1 && reported.insert(element, ()).is_none() {
                     found.duplicates += 1;
-                    found.report(key, duplicate_witness(element, adds, read, possible));
+                    found.report(
+                        AnomalyKind::Duplicate,
+                        key,
+                        duplicate_witness(element, adds, read, possible),
+                    );
                 }
             }
             if !is_final && !every_read {
@@ -187,14 +201,18 @@ impl<'h> SetHistory<'h> {
                     && reported.insert(element, ()).is_none()
                 {
                     found.lost += 1;
-                    let fate = match &*in_the_end {
-                        _ if is_final => "is missing from the final read: it is lost",
-                        Some(last) if !last.contains(element) => {
-                            "is missing here and from the final read: it is lost"
-                        }
-                        _ => "is missing: a stale read",
+                    let (kind, fate) = match &*in_the_end {
+                        _ if is_final => (
+                            AnomalyKind::LostWrite,
+                            "is missing from the final read: it is lost",
+                        ),
+                        Some(last) if !last.contains(element) => (
+                            AnomalyKind::LostWrite,
+                            "is missing here and from the final read: it is lost",
+                        ),
+                        _ => (AnomalyKind::StaleRead, "is missing: a stale read"),
                     };
-                    found.report(key, explain_lost(element, proof, read, fate));
+                    found.report(kind, key, explain_lost(element, proof, read, fate));
                 }
             }
         }
@@ -253,7 +271,12 @@ impl<'h> SetHistory<'h> {
 }
 
 impl SetAnomalies {
-    fn report(&mut self, key: Option<&Key>, (operations, story): (Vec<&Operation>, Vec<String>)) {
+    fn report(
+        &mut self,
+        kind: AnomalyKind,
+        key: Option<&Key>,
+        (operations, story): (Vec<&Operation>, Vec<String>),
+    ) {
         self.violations += 1;
         let culprit = operations
             .iter()
@@ -262,13 +285,16 @@ impl SetAnomalies {
         let mut operations: Vec<Operation> = operations.into_iter().cloned().collect();
         operations.sort_by_key(|operation| operation.id);
         operations.dedup_by_key(|operation| operation.id);
-        self.witnesses.push(Witness {
-            key: key.cloned(),
-            operations,
-            culprit,
-            story,
-            orders: Vec::new(),
-        });
+        self.witnesses.push((
+            kind,
+            Witness {
+                key: key.cloned(),
+                operations,
+                culprit,
+                story,
+                orders: Vec::new(),
+            },
+        ));
     }
 }
 
@@ -288,22 +314,25 @@ fn may_show(add: &Operation, read: &Operation) -> bool {
 
 type Explained<'h> = (Vec<&'h Operation>, Vec<String>);
 
-fn made_up<'h>(element: &Value, adds: &[&'h Operation], read: &'h Operation) -> Explained<'h> {
+fn made_up<'h>(element: &Value, adds: &[&'h Operation], read: &'h Operation) -> (AnomalyKind, Explained<'h>) {
     let mut story = vec![words::describe_operation(read)];
-    if let Some(failed) = adds.iter().find(|add| add.completion.outcome == Outcome::Fail) {
+    let kind = if let Some(failed) = adds.iter().find(|add| add.completion.outcome == Outcome::Fail) {
         story = words::describe_operations([*failed, read]);
         story.push(format!(
             "The set contains {element}, but its add failed: a dirty read."
         ));
+        AnomalyKind::AbortedRead
     } else if let Some(later) = adds.first() {
         story = words::describe_operations([read, *later]);
         story.push(format!("The set contained {element} before its add was invoked."));
+        AnomalyKind::FutureRead
     } else {
         story.push(format!(
             "The set contains {element}, which was never added: a phantom value."
         ));
-    }
-    (vec![read], story)
+        AnomalyKind::PhantomValue
+    };
+    (kind, (vec![read], story))
 }
 
 fn duplicate_witness<'h>(

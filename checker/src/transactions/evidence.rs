@@ -41,15 +41,7 @@ impl Evidence {
 
     /// Returns the anomaly's common and technical names: `A write skew (G2-item)`.
     pub fn title(&self) -> String {
-        let phenomenon = self.phenomenon();
-        if phenomenon.is_lost_write() {
-            return "A lost write".to_owned();
-        }
-        format!(
-            "{} ({})",
-            words::capitalize(self.anomaly.plain()),
-            phenomenon.name()
-        )
+        self.phenomenon().title()
     }
 
     /// Explains the anomaly for readers who know SQL but not the literature.

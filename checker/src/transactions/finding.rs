@@ -1,5 +1,6 @@
 //! Turns an analysis into the finding for one level: its summary and counterexamples.
 
+use crate::anomaly::Classified;
 use crate::history::{Operation, Outcome};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
@@ -17,6 +18,12 @@ impl Analysis<'_> {
 
     /// Like [`Analysis::finding`], for any [`IsolationLevel`].
     pub fn finding_at(&self, level: IsolationLevel) -> Finding {
+        self.classify(level).finding
+    }
+
+    /// Like [`Analysis::finding_at`], with the kinds of the counterexamples.
+    #[doc(hidden)]
+    pub fn classify(&self, level: IsolationLevel) -> Classified {
         let frames = &self.transactions.frames;
         let (verdict, why_unknown) = if frames.iter().all(|frame| frame.outcome != Outcome::Ok) {
             (Verdict::Unknown, "no transaction committed".to_owned())
@@ -60,8 +67,11 @@ impl Analysis<'_> {
             .take(MAX_WITNESSES)
             .map(|evidence| self.build_witness(evidence))
             .collect();
-        Finding::new(level.name().to_owned(), verdict, sentence, "dependency graph")
-            .with_evidence(self.transactions.len() as u64, witnesses)
+        Classified {
+            finding: Finding::new(level.name().to_owned(), verdict, sentence, "dependency graph")
+                .with_evidence(self.transactions.len() as u64, witnesses),
+            kinds: evidence.iter().map(|one| one.phenomenon().kind()).collect(),
+        }
     }
 
     /// Names Adya's levels, and the others too if one of them was asked for.

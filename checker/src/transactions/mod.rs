@@ -46,6 +46,7 @@ mod exact;
 mod finding;
 mod graph;
 mod isolation;
+mod kinds;
 mod levels;
 pub mod long_fork;
 mod losses;

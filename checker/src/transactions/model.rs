@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::anomaly::Classified;
 use crate::budget::Budget;
 use crate::history::History;
 use crate::verdict::{Finding, Verdict};
@@ -63,23 +64,31 @@ impl TransactionModel {
 
     /// Like [`TransactionModel::check`], for any [`IsolationLevel`] and within a budget.
     pub fn check_within(self, history: &History, level: IsolationLevel, budget: &Budget) -> Finding {
+        self.classify(history, level, budget).finding
+    }
+
+    /// Like [`TransactionModel::check_within`], with the kinds of the counterexamples.
+    #[doc(hidden)]
+    pub fn classify(self, history: &History, level: IsolationLevel, budget: &Budget) -> Classified {
         if self == TransactionModel::Bank {
             return Bank {
                 total: None,
                 overdrafts: true,
             }
-            .check(history);
+            .check(history)
+            .into();
         }
         match Transactions::of(history) {
-            Ok(transactions) if self == TransactionModel::LongFork => long_fork::check(&transactions),
-            Ok(transactions) => analyse_within(&transactions, budget).finding_at(level),
+            Ok(transactions) if self == TransactionModel::LongFork => long_fork::check(&transactions).into(),
+            Ok(transactions) => analyse_within(&transactions, budget).classify(level),
             Err(problem) => Finding::new(
                 self.name().to_owned(),
                 Verdict::Unknown,
                 format!("Not decided: {problem}."),
                 String::new(),
             )
-            .with_evidence(history.operations.len() as u64, Vec::new()),
+            .with_evidence(history.operations.len() as u64, Vec::new())
+            .into(),
         }
     }
 

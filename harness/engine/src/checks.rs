@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::budget::Budget;
 use perjury_checker::quorum::{self, Promise};
-use perjury_checker::{Finding, History, Options as CheckOptions, Verdict};
+use perjury_checker::{History, Options as CheckOptions, Verdict};
 use perjury_results::TestRecord;
 use perjury_runner::Runner;
 use perjury_workloads::Workload;
@@ -37,25 +38,33 @@ pub fn judge(
     record: &TestRecord,
     history: &History,
     options: &CheckOptions,
-) -> Result<Vec<Finding>> {
+) -> Result<Vec<Classified>> {
     let workload = workload_of(environment, record)?;
     let mut findings = if record.expected.is_none() {
-        workload.judge(history, options)
+        workload.check(history, options)
     } else {
         // The replicas that responses name are checked against the system's own guarantee: expecting more adds no replicas.
         let mut seen = history.clone();
         for operation in &mut seen.operations {
             operation.completion.quorum = None;
         }
-        let mut findings = workload.judge(&seen, options);
-        findings.extend(quorum::evidence(history, environment.promise(record)));
+        let mut findings = workload.check(&seen, options);
+        findings.extend(quorum::evidence(history, environment.promise(record)).map(Classified::from));
         findings
     };
     if let Some(overload) = &record.overload {
-        overload::excuse_findings(overload, &mut findings);
+        for checked in &mut findings {
+            overload::excuse_findings(overload, std::slice::from_mut(&mut checked.finding));
+        }
     }
     if findings.iter().any(|finding| finding.verdict == Verdict::Invalid) {
-        findings.splice(..0, environment.explain(record, history));
+        findings.splice(
+            ..0,
+            environment
+                .explain(record, history)
+                .into_iter()
+                .map(Classified::from),
+        );
     }
     Ok(findings)
 }

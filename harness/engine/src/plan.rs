@@ -68,7 +68,8 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
     }
     let election_ms = timing::failover_of(&profile, nodes).map_or(0, |failover| failover.wait_limit_ms(true));
     record.recovery_limit_ms =
-        timing::recovery_limit_ms(spec, election_ms).max(profile.least_recovery_limit_ms);
+        timing::recovery_limit_ms(spec, election_ms.max(timing::redelivery_ms(&record)))
+            .max(profile.least_recovery_limit_ms);
     record.concurrency = spec.concurrency.total(nodes);
     record.time_limit_ms = time_limit_ms;
     (record.plan, record.waits) = (paced.plan, paced.waits);

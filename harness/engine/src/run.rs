@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use perjury_checker::anomaly;
 use perjury_checker::words::join_with_and;
 use perjury_results::{Evidence, RunFolder, RunStore, RunWriter, TestRecord, VerdictRecord};
 use perjury_runner::{HarnessError, HarnessErrorKind, Summary, exit};
@@ -88,13 +89,14 @@ pub fn execute(
     let checking = Instant::now();
     let check = checks::options_within(options.check_limit);
     // A simulated run may have a workload that its record does not describe in full.
-    let summary = if record.environment != "sim" || record.expected.is_some() || record.isolation.is_some() {
-        let mut findings = checks::judge(environment, &record, &ran.finished.history, &check)?;
-        findings.extend(ran.environment_findings);
-        ran.finished.sum_up(findings)
+    let checked = if record.environment != "sim" || record.expected.is_some() || record.isolation.is_some() {
+        checks::judge(environment, &record, &ran.finished.history, &check)?
     } else {
-        ran.finished.judge_with(&check, ran.environment_findings)
+        ran.finished.check(&check)
     };
+    let (mut findings, anomalies) = anomaly::unzip(checked);
+    findings.extend(ran.environment_findings);
+    let summary = ran.finished.sum_up(findings);
     let mut verdict = verdict::record(&record, &summary, ran.mutant, took, checking.elapsed());
     // A full disk may have taken its finding away.
     verdict.breach = ran.breach.filter(|breach| {
@@ -103,7 +105,7 @@ pub fn execute(
             .iter()
             .any(|finding| finding.property == breach.property)
     });
-    verdict.anomalies.extend(ran.anomalies);
+    verdict.set_anomalies(&[anomalies, ran.anomalies].concat());
     verdict.availability = ran.finished.availability.clone();
     if let Some(recovery) = &mut verdict.recovery {
         recovery.accepted_write = ran.finished.accepted_write;

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use perjury_checker::quorum::Promise;
 use perjury_nemesis::paced::{MIN_PACED_LIMIT_MS, Pace, PacedPlan, paced_plan};
 use perjury_nemesis::{Nemesis, NemesisError, Options, Plan, stream};
 use perjury_results::TestRecord;
@@ -19,8 +18,8 @@ const DEFAULT_RECOVERY_LIMIT_MS: u64 = 20_000;
 /// How long clients go on after the last step of a plan file.
 const AFTER_PLAN_MS: u64 = 5_000;
 
-/// How long a replica gets to catch up where a stale read is a violation anyway, and waiting only separates stale from lost.
-const STRICT_CONVERGENCE_MS: u64 = 15_000;
+/// The least default recovery limit for messaging. NATS and SQS redeliver a message after 30 s.
+const REDELIVERY_MS: u64 = 45_000;
 
 /// A test's faults and the length of its main phase.
 pub(crate) struct Timing {
@@ -84,18 +83,23 @@ impl Timing {
     }
 }
 
-/// The recovery limit that was given, or one that allows for an election of this length.
-pub(crate) fn recovery_limit_ms(spec: &TestSpec, election_ms: u64) -> u64 {
-    let default_ms = DEFAULT_RECOVERY_LIMIT_MS.max(election_ms);
+/// The recovery limit that was given, or one that allows for an election or a redelivery of this length.
+pub(crate) fn recovery_limit_ms(spec: &TestSpec, wait_ms: u64) -> u64 {
+    let default_ms = DEFAULT_RECOVERY_LIMIT_MS.max(wait_ms);
     spec.recovery_limit
         .map_or(default_ms, |limit| limit.as_millis() as u64)
 }
 
-/// How long the replicas of an external system have to converge.
+/// How long a run waits for late messages by default; 0 if its workload has none.
+pub(crate) fn redelivery_ms(record: &TestRecord) -> u64 {
+    match (&record.description, &*record.workload) {
+        (Some(_), "queue" | "kafka" | "kafka-txn" | "watch") => REDELIVERY_MS,
+        _ => 0,
+    }
+}
+
+/// How long an external system has to redeliver a message, or a replica to catch up.
 pub fn convergence(record: &TestRecord) -> Option<Duration> {
-    let limit_ms = match record.external_promise()? {
-        Promise::Linearizable | Promise::Regular => record.recovery_limit_ms.min(STRICT_CONVERGENCE_MS),
-        Promise::Sequential | Promise::Eventual => record.recovery_limit_ms,
-    };
-    Some(Duration::from_millis(limit_ms))
+    let limit = Duration::from_millis(record.recovery_limit_ms);
+    record.description.as_ref().map(|_| limit)
 }

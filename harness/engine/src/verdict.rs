@@ -123,7 +123,7 @@ pub fn record_findings(
     exit_code: u8,
     checked: Duration,
 ) -> VerdictRecord {
-    VerdictRecord {
+    let mut verdict = VerdictRecord {
         schema: SCHEMA,
         id: test.id.clone(),
         outcome: outcome_of(exit_code),
@@ -142,7 +142,9 @@ pub fn record_findings(
         predicted_visibility: Vec::new(),
         breach: None,
         elections: Vec::new(),
-    }
+    };
+    verdict.set_anomalies(&[]);
+    verdict
 }
 
 fn outcome_of(exit_code: u8) -> RunOutcome {

@@ -207,6 +207,11 @@ impl FinishedTest {
         self.judge_with(options, Vec::new())
     }
 
+    /// The workload's findings about the history, with their kinds.
+    pub fn check(&self, options: &perjury_checker::Options) -> Vec<perjury_checker::anomaly::Classified> {
+        self.workload.check(&self.history, options)
+    }
+
     /// Like [`FinishedTest::judge`], with additional findings that do not come from the client history.
     pub fn judge_with(&self, options: &perjury_checker::Options, more: Vec<Finding>) -> Summary {
         let mut findings = self.workload.judge(&self.history, options);

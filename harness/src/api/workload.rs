@@ -101,8 +101,12 @@ impl perjury_workloads::Workload for SharedWorkload {
         false
     }
 
-    fn judge(&self, history: &History, options: &Options) -> Vec<Finding> {
-        self.lock().check(history, options)
+    fn check(&self, history: &History, options: &Options) -> Vec<perjury_checker::anomaly::Classified> {
+        self.lock()
+            .check(history, options)
+            .into_iter()
+            .map(Into::into)
+            .collect()
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

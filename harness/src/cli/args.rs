@@ -124,6 +124,7 @@ pub struct TestArgs {
     pub request_timeout: Duration,
     /// Time limit for recovery after the last fault. Every node must serve requests again, and replicas must converge, within
     /// this time after all faults are healed. Default: 20s; for an external cluster 60s, or what its `failover` requires.
+    /// Queues, logs and watches wait this long for a late message, by default at least 45s.
     #[arg(long, env = "PERJURY_RECOVERY_LIMIT", value_parser = duration)]
     pub recovery_limit: Option<Duration>,
     /// Stop at the first linearizability violation. The history is checked as it grows, as are transactions; with other

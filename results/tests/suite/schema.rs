@@ -128,10 +128,16 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
     let leader = (Node(1), 1);
     verdict.elections.push(Election { at: 1, leader });
     verdict.troubles.push("a proxy died".to_owned());
-verdict.harness_error_kinds.push(HarnessErrorKind::Other);
-verdict.coverage.add_gaps([Gap::new(GapKind::NoFailover, "no failover")]);
-verdict.anomalies.push(Anomaly { property: "logs".to_owned(), kind: AnomalyKind::LogMatch, signature: Some("panicked".to_owned()) });
-verdict.availability = crate::summaries::availability();
+    verdict.harness_error_kinds.push(HarnessErrorKind::Other);
+    verdict
+        .coverage
+        .add_gaps([Gap::new(GapKind::NoFailover, "no failover")]);
+    verdict.anomalies.push(Anomaly {
+        property: "logs".to_owned(),
+        kind: AnomalyKind::LogMatch,
+        signature: Some("panicked".to_owned()),
+    });
+    verdict.availability = crate::summaries::availability();
     let orders = verdict
         .findings
         .iter_mut()
@@ -148,8 +154,8 @@ verdict.availability = crate::summaries::availability();
     }
     if let Some(recovery) = &mut verdict.recovery {
         recovery.nodes.insert(Node(9), None);
-recovery.evidence.insert(Node(1), RecoveryEvidence::Served);
-recovery.accepted_write = true;
+        recovery.evidence.insert(Node(1), RecoveryEvidence::Served);
+        recovery.accepted_write = true;
     }
     let mut plain = run(&Sample {
         operations: 300,

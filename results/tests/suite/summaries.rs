@@ -10,18 +10,36 @@ const SECOND: u64 = 1_000_000_000;
 
 pub fn availability() -> Availability {
     Availability {
-        longest_outage: Some(Outage { at: SECOND, lasted_ns: 41 * SECOND }),
-        failovers: vec![ObservedFailover { at: SECOND, from: Node(1), to: Node(2) }],
-        missed_failovers: vec![MissedFailover { fault: 77, waited_ns: 43 * SECOND }],
+        longest_outage: Some(Outage {
+            at: SECOND,
+            lasted_ns: 41 * SECOND,
+        }),
+        failovers: vec![ObservedFailover {
+            at: SECOND,
+            from: Node(1),
+            to: Node(2),
+        }],
+        missed_failovers: vec![MissedFailover {
+            fault: 77,
+            waited_ns: 43 * SECOND,
+        }],
     }
 }
 
 fn violation() -> Evidence {
-    run(&Sample { operations: 3_000, lie: true, ..Sample::default() })
+    run(&Sample {
+        operations: 3_000,
+        lie: true,
+        ..Sample::default()
+    })
 }
 
 fn outputs(evidence: &Evidence) -> [String; 3] {
-    [console::render_summary(evidence, None, false), junit::render(evidence), github::render_summary(evidence)]
+    [
+        console::render_summary(evidence, None, false),
+        junit::render(evidence),
+        github::render_summary(evidence),
+    ]
 }
 
 #[test]
@@ -33,10 +51,16 @@ fn a_fault_between_the_operations_of_a_counterexample_is_named() {
     let fault = &mut evidence.faults[0];
     "of the culprit".clone_into(&mut fault.description);
     // It is over before the last operation begins, or even before the first.
-    for (healed_at, label) in [(first + 1, "Fault during the counterexample"), (first - 1, "Last fault before the counterexample")] {
+    for (healed_at, label) in [
+        (first + 1, "Fault during the counterexample"),
+        (first - 1, "Last fault before the counterexample"),
+    ] {
         (evidence.faults[0].injected_at, evidence.faults[0].healed_at) = (Some(first - 2), Some(healed_at));
         for output in outputs(&evidence) {
-            assert!(output.contains(label) && output.contains("of the culprit"), "{output}");
+            assert!(
+                output.contains(label) && output.contains("of the culprit"),
+                "{output}"
+            );
         }
     }
 }
@@ -46,6 +70,9 @@ fn the_longest_outage_and_missed_failovers_are_stated() {
     let mut evidence = violation();
     evidence.verdict.as_mut().expect("a verdict").availability = availability();
     for output in outputs(&evidence) {
-        assert!(output.contains("connected was 41.0 s") && output.contains("failover within 43.0 s"), "{output}");
+        assert!(
+            output.contains("connected was 41.0 s") && output.contains("failover within 43.0 s"),
+            "{output}"
+        );
     }
 }

@@ -6,56 +6,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use perjury_checker::anomaly::{AnomalyKind, Classified};
 use perjury_checker::words::{duration, short_value};
 use perjury_checker::{Finding, History, Key, Operation, Outcome, Value, Verdict, Witness};
 
-use super::{
-    COMMIT, COMMITTED, COMPACTED, POLL, SEND, WATCH, polled_records, requested_offset, requested_offsets,
-};
+use super::terms::{KAFKA, Terms};
+use super::{COMMIT, COMMITTED, COMPACTED, WATCH, polled_records, requested_offset, requested_offsets};
 use crate::common::{self, end_time};
 use crate::counterexample::{count, witness};
 
-/// The operations of a log, and the words of its users.
-#[derive(Debug)]
-pub(super) struct Terms {
-    pub send: &'static str,
-    pub poll: &'static str,
-    property: &'static str,
-    polled: &'static str,
-    log: &'static str,
-    message: &'static str,
-    offset: &'static str,
-    /// The anomaly of a message that a poll passes over, and of one that no poll returns.
-    skipped: &'static str,
-    lost: &'static str,
-}
-
-pub(super) const KAFKA: Terms = Terms {
-    send: SEND,
-    poll: POLL,
-    property: "log",
-    polled: "Polled",
-    log: "log",
-    message: "message",
-    offset: "offset",
-    skipped: "Skipped message",
-    lost: "Lost write",
-};
-
-pub(super) const WATCHES: Terms = Terms {
-    send: "write",
-    poll: WATCH,
-    property: "watch",
-    polled: "Watched",
-    log: "key",
-    message: "value",
-    offset: "revision",
-    skipped: "Missed event",
-    lost: "Missed event",
-};
+/// Compaction may hide at most one in this many of a key's events from all watchers.
+const COMPACTED_ONE_IN: usize = 2;
 
 /// Checks the logs of Maelstrom nodes.
-pub fn check(history: &History, settle_ms: u64) -> Finding {
+pub fn check(history: &History, settle_ms: u64) -> Classified {
     check_logs(history, &KAFKA, settle_ms, false)
 }
 
@@ -65,14 +29,14 @@ pub(super) fn quiet_ns(history: &History, terms: &Terms) -> u64 {
     sends.map(end_time).fold(common::healed_ns(history), u64::max)
 }
 
-/// Checks all logs. The finding has the earliest counterexample of each kind of anomaly. With `must_converge`, every node has to
-/// return every message within `settle_ms` of the last write and fault.
+/// Checks all logs. The finding has the earliest counterexample of each kind of anomaly. With `must_converge`, final polls have to
+/// return every message, and no node may stay behind for `settle_ms`.
 pub(super) fn check_logs(
     history: &History,
     terms: &'static Terms,
     settle_ms: u64,
     must_converge: bool,
-) -> Finding {
+) -> Classified {
     let mut by_key: BTreeMap<&Key, Vec<&Operation>> = BTreeMap::new();
     for operation in &history.operations {
         let polled = requested_offsets(&operation.argument).map(|(key, _)| key);
@@ -82,7 +46,10 @@ pub(super) fn check_logs(
     }
     let healed_ns = common::healed_ns(history);
     let quiet_ns = quiet_ns(history, terms);
-    let mut anomalies = Anomalies::default();
+    let mut anomalies = Anomalies {
+        terms,
+        earliest: BTreeMap::new(),
+    };
     let (mut polled, mut withheld) = (0, None);
     for (key, operations) in &by_key {
         let log = ObservedLog::rebuild(key, operations, terms, &mut anomalies);
@@ -93,15 +60,19 @@ pub(super) fn check_logs(
         polled += log.polled.len();
         if must_converge {
             log.check_ends(quiet_ns, settle_ms, &mut anomalies);
-            withheld = withheld.or_else(|| log.find_unread());
+            withheld = withheld.or_else(|| log.find_unread(quiet_ns));
         } else {
             withheld = withheld.or_else(|| log.find_withheld(settle_ms));
         }
     }
-    let mut witnesses: Vec<_> = anomalies.0.into_values().collect();
-    witnesses.sort_by_key(|(proven_at, _)| *proven_at);
+    let mut witnesses: Vec<_> = anomalies.earliest.into_iter().collect();
+    witnesses.sort_by_key(|(kind, (proven_at, _))| (*proven_at, terms.title(*kind)));
+    let (kinds, witnesses): (Vec<_>, Vec<_>) = witnesses
+        .into_iter()
+        .map(|(kind, (_, witness))| (kind, witness))
+        .unzip();
     let (verdict, sentence) = match (witnesses.first(), withheld) {
-        (Some((_, first)), _) => (Verdict::Invalid, first.story.last().cloned().unwrap_or_default()),
+        (Some(first), _) => (Verdict::Invalid, first.story.last().cloned().unwrap_or_default()),
         (None, Some(sentence)) => (Verdict::Unknown, sentence),
         (None, None) if polled == 0 => (
             Verdict::Unknown,
@@ -118,32 +89,42 @@ pub(super) fn check_logs(
             ),
         ),
     };
-    Finding::new(terms.property, verdict, sentence, "logs rebuilt from offsets").with_evidence(
-        history.operations.len() as u64,
-        witnesses.into_iter().map(|(_, witness)| witness).collect(),
+    let finding = Finding::new(terms.property, verdict, sentence, "logs rebuilt from offsets");
+    Classified::new(
+        finding.with_evidence(history.operations.len() as u64, witnesses),
+        kinds,
     )
 }
 
-/// Kind → the earliest witness, with the position in the history at which it was complete.
-#[derive(Default)]
-struct Anomalies(BTreeMap<String, (u64, Witness)>);
+struct Anomalies {
+    terms: &'static Terms,
+    /// The earliest witness of each kind, with the position in the history at which it was complete.
+    earliest: BTreeMap<AnomalyKind, (u64, Witness)>,
+}
 
 impl Anomalies {
     /// Records an anomaly; the last of the operations is the one that is wrong.
-    fn record(&mut self, kind: &str, key: &Key, evidence: &[&Operation], reason: &str) {
+    fn record(&mut self, kind: AnomalyKind, key: &Key, evidence: &[&Operation], reason: &str) {
         let proven_at = evidence
             .iter()
             .map(|operation| operation.returned())
             .max()
             .unwrap_or(0);
-        if self.0.get(kind).is_some_and(|(known, _)| *known <= proven_at) {
+        if self
+            .earliest
+            .get(&kind)
+            .is_some_and(|(known, _)| *known <= proven_at)
+        {
             return;
         }
         let witness = Witness {
             key: Some(key.clone()),
-            ..witness(evidence, format!("{kind} in {key}: {reason}."))
+            ..witness(
+                evidence,
+                format!("{} in {key}: {reason}.", self.terms.title(kind)),
+            )
         };
-        self.0.insert(kind.to_owned(), (proven_at, witness));
+        self.earliest.insert(kind, (proven_at, witness));
     }
 }
 
@@ -195,7 +176,6 @@ impl<'h> ObservedLog<'h> {
         terms: &'static Terms,
         anomalies: &mut Anomalies,
     ) -> Self {
-        let Terms { message, offset, .. } = terms;
         let mut log = ObservedLog {
             key,
             operations,
@@ -217,27 +197,27 @@ impl<'h> ObservedLog<'h> {
             match send.filter(|send| send.invoked.index < record.source.returned()) {
                 None => {
                     let reason = format!("{record}, which was never sent to this {}", terms.log);
-                    anomalies.record(&format!("Phantom {message}"), key, &[record.source], &reason);
+                    anomalies.record(AnomalyKind::PhantomValue, key, &[record.source], &reason);
                 }
                 Some(send) if send.completion.outcome == Outcome::Fail => {
                     let reason = format!("{record}, although {} had rejected it", node(send));
-                    anomalies.record("Aborted read", key, &[send, record.source], &reason);
+                    anomalies.record(AnomalyKind::AbortedRead, key, &[send, record.source], &reason);
                 }
                 Some(_) => {}
             }
             for (kind, first) in [
                 (
-                    format!("Inconsistent {offset}"),
+                    AnomalyKind::InconsistentOffset,
                     *log.records.entry(record.offset).or_insert(record),
                 ),
                 (
-                    format!("Duplicate {message}"),
+                    AnomalyKind::Duplicate,
                     *by_message.entry(record.message).or_insert(record),
                 ),
             ] {
                 if (first.offset, first.message) != (record.offset, record.message) {
                     anomalies.record(
-                        &kind,
+                        kind,
                         key,
                         &[first.source, record.source],
                         &format!("{first}, and {record}"),
@@ -303,7 +283,7 @@ impl<'h> ObservedLog<'h> {
             {
                 let reason = format!("{earlier}, and then {record}, both to client {client}");
                 anomalies.record(
-                    &format!("Nonmonotonic {}", self.terms.send),
+                    AnomalyKind::NonmonotonicSend,
                     self.key,
                     &[earlier.source, record.source],
                     &reason,
@@ -328,7 +308,7 @@ impl<'h> ObservedLog<'h> {
                         format!(" after {offset} {previous}")
                     };
                     let reason = format!("in a {call} from {offset} {from}, {record}{after}");
-                    anomalies.record(&format!("Nonmonotonic {call}"), self.key, &[poll], &reason);
+                    anomalies.record(AnomalyKind::NonmonotonicPoll, self.key, &[poll], &reason);
                     // What seemed to be skipped may only be out of order.
                     skip = None;
                     break;
@@ -344,7 +324,7 @@ impl<'h> ObservedLog<'h> {
                 // The poll could not have returned a message that was not yet sent.
                 let reason = format!("{} returned {offset} {reached}, and later {later}", node(poll));
                 anomalies.record(
-                    &format!("Decreasing {offset}"),
+                    AnomalyKind::DecreasingOffset,
                     self.key,
                     &[poll, later.source],
                     &reason,
@@ -382,7 +362,12 @@ impl<'h> ObservedLog<'h> {
                     "{passed}, which no client had committed when {} listed offset {listed} as committed",
                     node(listing)
                 );
-                anomalies.record("Uncommitted offset", self.key, &[passed.source, listing], &reason);
+                anomalies.record(
+                    AnomalyKind::UncommittedOffset,
+                    self.key,
+                    &[passed.source, listing],
+                    &reason,
+                );
             }
         }
     }
@@ -418,16 +403,28 @@ impl<'h> ObservedLog<'h> {
                     node(commit),
                     commit.argument
                 );
-                anomalies.record("Lost commit", self.key, &[commit, listing], &reason);
+                anomalies.record(AnomalyKind::LostCommit, self.key, &[commit, listing], &reason);
             }
         }
     }
 
-    /// A node's last poll must not come back empty once the node has had time to catch up.
+    /// The offsets that polls returned after the last write and fault.
+    fn polled_finally(&self, quiet_ns: u64) -> BTreeSet<i64> {
+        let finals = self.polls().filter(|(poll, ..)| poll.invoked.time >= quiet_ns);
+        finals
+            .flat_map(|(.., records)| records)
+            .map(|record| record.offset)
+            .collect()
+    }
+
+    /// A node must not stay at an offset for `settle_ms` after the last write and fault, if the log goes on.
     fn check_ends(&self, quiet_ns: u64, settle_ms: u64, anomalies: &mut Anomalies) {
-        let last_polls: BTreeMap<_, _> = self.polls().map(|poll| (node(poll.0), poll)).collect();
-        for (poll, from, records) in last_polls.into_values() {
-            let waited_ns = poll.invoked.time.saturating_sub(quiet_ns);
+        let (mut last_polls, mut first_asked) = (BTreeMap::new(), BTreeMap::new());
+        for (poll, from, records) in self.polls().filter(|(poll, ..)| poll.invoked.time >= quiet_ns) {
+            let since_ns = *first_asked.entry((node(poll), from)).or_insert(poll.invoked.time);
+            last_polls.insert(node(poll), (poll, from, records, poll.invoked.time - since_ns));
+        }
+        for (poll, from, records, waited_ns) in last_polls.into_values() {
             if let Some((_, missing)) = self.records.range(from..).next()
                 && records.is_empty()
                 && waited_ns >= settle_ms.saturating_mul(1_000_000).max(1)
@@ -435,32 +432,90 @@ impl<'h> ObservedLog<'h> {
                 let Terms {
                     poll: call, offset, ..
                 } = self.terms;
+                let (kind, elsewhere) = match self.polled_finally(quiet_ns).contains(&missing.offset) {
+                    true => (AnomalyKind::Divergence, " and another node has it"),
+                    false => (self.terms.lost, ""),
+                };
                 let reason = format!(
-                    "{missing}, but {} after the last write and fault, a {call} from {offset} {from} still got nothing from {} ({} missing)",
+                    "{missing}{elsewhere}, but for {} after the last write and fault, a {call} from {offset} {from} got nothing from {} ({} missing)",
                     duration(waited_ns),
                     node(poll),
                     count(self.records.range(from..).count(), self.terms.message)
                 );
-                anomalies.record(self.terms.lost, self.key, &[missing.source, poll], &reason);
+                anomalies.record(kind, self.key, &[missing.source, poll], &reason);
             }
         }
     }
 
-    /// Describes an acknowledged message that no poll returned, unless it may have been compacted.
-    fn find_unread(&self) -> Option<String> {
-        let is_compacted = |poll: &&Operation| poll.completion.error.as_deref() == Some(COMPACTED);
-        let compacted = self
-            .invocations_of(self.terms.poll)
-            .filter(is_compacted)
-            .map(Operation::returned)
-            .max();
-        let mut unread = self
+    /// The polls that were rejected as compacted, each with the offset that it asked for.
+    fn rejections(&self) -> impl Iterator<Item = (&'h Operation, i64)> {
+        self.invocations_of(self.terms.poll)
+            .filter(|poll| poll.completion.error.as_deref() == Some(COMPACTED))
+            .filter_map(|poll| Some((poll, requested_offset(poll, self.key)?)))
+    }
+
+    /// Describes a rejection that no compaction explains: the offset did not exist yet, or the node still had it later.
+    fn find_false_rejection(&self) -> Option<String> {
+        let served = self.polls().filter(|(.., records)| !records.is_empty());
+        let served: Vec<_> = served.map(|(poll, from, _)| (poll, from)).collect();
+        self.rejections().find_map(|(rejected, from)| {
+            let is_later = |other: &Operation| other.invoked.index > rejected.returned();
+            let newest = self.records.range(..=from).next_back();
+            let fact = if newest.is_some_and(|(_, record)| {
+                record.source.f.name() == self.terms.send && is_later(record.source)
+            }) {
+                "before it existed"
+            } else if served
+                .iter()
+                .any(|(poll, start)| *start <= from && is_later(poll) && node(poll) == node(rejected))
+            {
+                "and served it later"
+            } else {
+                return None;
+            };
+            Some(format!(
+                "{} reported {} {from} as compacted {fact}",
+                node(rejected),
+                self.terms.offset
+            ))
+        })
+    }
+
+    /// Describes what the final polls have left open. Only a watch may be rejected as compacted instead.
+    fn find_unread(&self, quiet_ns: u64) -> Option<String> {
+        let (key, Terms { poll, .. }) = (self.key, self.terms);
+        let finals = self
+            .rejections()
+            .filter(|(rejected, _)| rejected.invoked.time >= quiet_ns);
+        let compacted_from = finals.map(|(_, from)| from).min();
+        let polled = self.polled_finally(quiet_ns);
+        let mut unseen = Vec::new();
+        for record in self
             .acknowledgements()
-            .filter(|record| !self.polled.contains(&record.offset));
-        let record = unread.find(|record| Some(record.source.invoked.index) > compacted)?;
+            .filter(|record| !polled.contains(&record.offset))
+        {
+            if compacted_from.is_none_or(|from| from > record.offset) {
+                return Some(format!(
+                    "In {key}, {record}, and the run ended before a final {poll} returned it."
+                ));
+            } else if *poll != WATCH {
+                return Some(format!(
+                    "In {key}, {record}, and a final {poll} was rejected as compacted: turn off retention."
+                ));
+            }
+            unseen.extend((!self.polled.contains(&record.offset)).then_some(record));
+        }
+        let (first, acknowledged) = (unseen.first()?, self.acknowledgements().count());
+        if unseen.len() > acknowledged / COMPACTED_ONE_IN {
+            return Some(format!(
+                "In {key}, no watch returned {} of {}, which were reported as compacted: too few were checked.",
+                unseen.len(),
+                count(acknowledged, "event")
+            ));
+        }
+        let rejection = self.find_false_rejection()?;
         Some(format!(
-            "In {}, {record}, and the run ended before a {} returned it.",
-            self.key, self.terms.poll
+            "In {key}, {first}, and no watch returned it. Compaction does not explain that: {rejection}."
         ))
     }
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use perjury_checker::anomaly::{AnomalyKind, Classified};
 use perjury_checker::words::{describe_operation, sanitize, short_value};
-use perjury_checker::{Finding, History, Key, Operation, Value, Verdict, Witness};
+use perjury_checker::{History, Key, Operation, Value, Verdict, Witness};
 
 use super::{POLL, SEND, polled_records};
 
@@ -12,13 +13,14 @@ type Reads<'h> = BTreeMap<usize, BTreeMap<usize, (&'h Key, &'h Value)>>;
 
 /// Makes the finding a violation if there is a cycle, unless it already is one. `steps` has the sends and polls of `history`,
 /// each with a key and the id of its transaction.
-pub(super) fn add_cycle(finding: &mut Finding, steps: &History, history: &History) {
+pub(super) fn add_cycle(finding: &mut Classified, steps: &History, history: &History) {
     if finding.verdict != Verdict::Invalid
-        && let Some(witness) = find_cycle(&without_acyclic(reads_of(steps)), history)
+        && let Some((kind, witness)) = find_cycle(&without_acyclic(reads_of(steps)), history)
     {
         finding.verdict = Verdict::Invalid;
         finding.sentence = witness.story.last().cloned().unwrap_or_default();
         finding.witnesses = vec![witness];
+        *finding = Classified::new(finding.finding.clone(), [kind]);
     }
 }
 
@@ -55,7 +57,7 @@ fn without_acyclic(mut reads: Reads<'_>) -> Reads<'_> {
     reads
 }
 
-fn find_cycle(reads: &Reads, history: &History) -> Option<Witness> {
+fn find_cycle(reads: &Reads, history: &History) -> Option<(AnomalyKind, Witness)> {
     let mut path = vec![*reads.keys().next()?];
     let start = loop {
         let next = *reads[path.last()?]
@@ -83,16 +85,25 @@ fn find_cycle(reads: &Reads, history: &History) -> Option<Witness> {
                 processes[writer]
             )
         });
-    let conclusion = match cycle.len() {
-        1 => "Read before commit: a transaction polled a message that it sent itself.".to_owned(),
-        count => format!("G1c: {count} transactions polled each other's messages in a cycle."),
+    let (kind, conclusion) = match cycle.len() {
+        1 => (
+            AnomalyKind::FutureRead,
+            "Read before commit: a transaction polled a message that it sent itself.".to_owned(),
+        ),
+        count => (
+            AnomalyKind::G1c,
+            format!("G1c: {count} transactions polled each other's messages in a cycle."),
+        ),
     };
     let story = operations.iter().map(describe_operation).chain(edges);
-    Some(Witness {
-        key: None,
-        story: story.chain([conclusion]).collect(),
-        operations,
-        culprit: None,
-        orders: Vec::new(),
-    })
+    Some((
+        kind,
+        Witness {
+            key: None,
+            story: story.chain([conclusion]).collect(),
+            operations,
+            culprit: None,
+            orders: Vec::new(),
+        },
+    ))
 }

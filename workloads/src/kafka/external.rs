@@ -7,10 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use perjury_checker::{Finding, History, Key, Operation, Value};
+use perjury_checker::anomaly::Classified;
+use perjury_checker::{History, Key, Operation, Value};
 use rand_chacha::ChaCha8Rng;
 
-use super::check::{KAFKA, Terms, WATCHES, check_logs};
+use super::check::check_logs;
+use super::terms::{KAFKA, Terms, WATCHES};
 use super::{polled_records, requested_offset};
 use crate::common::{self, ValueGenerator, chance_percent, is_ok};
 use crate::keys::RotatingKeys;
@@ -241,12 +243,12 @@ impl Workload for LogWorkload {
         false
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         vec![check_logs(history, self.terms, self.convergence_ms, true)]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
-        let reads = if self.is_watch() { 1 } else { 10 };
+        let reads = if self.is_watch() { 5 } else { 10 };
         common::minimum(&[(self.terms.send.into(), 10), (self.terms.poll.into(), reads)])
     }
 }
@@ -325,11 +327,56 @@ mod tests {
     fn the_last_event_is_missed_only_if_it_had_time_and_was_not_compacted() {
         let first = (1, 1, Some(&[10][..]));
         assert_eq!(verdict(&[first, (2, 11, Some(&[]))]), Verdict::Unknown);
-        assert_eq!(verdict(&[first, (16, 11, Some(&[]))]), Verdict::Invalid);
+        assert_eq!(verdict(&[first, (16, 11, Some(&[]))]), Verdict::Unknown);
+        assert_eq!(
+            verdict(&[first, (2, 11, Some(&[])), (17, 11, Some(&[]))]),
+            Verdict::Invalid
+        );
         assert_eq!(
             verdict(&[first, (16, 11, Some(&[])), (17, 11, Some(&[20]))]),
             Verdict::Valid
         );
         assert_eq!(verdict(&[first, (16, 11, None)]), Verdict::Valid);
+    }
+
+    #[test]
+    fn compaction_excuses_only_what_it_can_have_removed() {
+        let first = (1, 1, Some(&[10][..]));
+        // The event at 20 is before the revision that was rejected.
+        assert_eq!(verdict(&[first, (2, 21, None)]), Verdict::Unknown);
+        // The node still had what it called compacted.
+        assert_eq!(verdict(&[(0, 1, None), first, (2, 11, None)]), Verdict::Unknown);
+    }
+
+    #[test]
+    fn compaction_must_not_hide_most_events_or_reject_future_revisions() {
+        let verdict = |seen: i64, early_rejection: bool| {
+            let mut builder = HistoryBuilder::default();
+            let event = |revision| Value::from(vec![Value::Int(revision); 2]);
+            let rejection = (WATCH, 1, Outcome::Fail, Value::Nil);
+            let writes = (1..=10).map(|value| ("write", value, Outcome::Ok, Value::Int(value)));
+            let watch = (
+                WATCH,
+                1,
+                Outcome::Ok,
+                (1..=seen).map(event).collect::<Vec<_>>().into(),
+            );
+            let early = early_rejection.then_some((WATCH, 1, Outcome::Fail, Value::Nil));
+            for (time, (f, argument, outcome, result)) in
+                (0..).zip(early.into_iter().chain(writes).chain([watch, rejection]))
+            {
+                builder.invoke(0, time, f, "k", Value::Int(argument)).unwrap();
+                builder.complete(0, time, outcome, result).unwrap();
+            }
+            let mut history = builder.finish();
+            for rejected in history.operations.iter_mut().filter(|one| !is_ok(one)) {
+                rejected.completion.error = Some(COMPACTED.into());
+                rejected.completion.node = Some("n2".into());
+            }
+            check_logs(&history, &WATCHES, 15_000, true).verdict
+        };
+        assert_eq!(verdict(8, false), Verdict::Valid);
+        assert_eq!(verdict(1, false), Verdict::Unknown);
+        assert_eq!(verdict(8, true), Verdict::Unknown);
     }
 }

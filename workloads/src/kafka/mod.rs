@@ -14,13 +14,15 @@ mod check;
 mod cycle;
 mod external;
 mod recorded;
+mod terms;
 #[cfg(test)]
 mod tests;
 mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use perjury_checker::{Finding, History, Key, Operation, Outcome, Value};
+use perjury_checker::anomaly::Classified;
+use perjury_checker::{History, Key, Operation, Outcome, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -31,6 +33,7 @@ use crate::workload::{Call, MinimumCoverage, Workload};
 
 pub use external::{COMPACTED, LogWorkload, WATCH, WATCH_MS};
 pub(crate) use recorded::{FUNCTIONS, check_recorded, uses_log};
+pub use terms::anomaly_title;
 pub use transactions::{LOG_TXN, LogTransactions};
 
 /// The function that appends a message.
@@ -248,7 +251,7 @@ impl Workload for Kafka {
         self.settle_ms
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         vec![check::check(history, self.settle_ms)]
     }
 

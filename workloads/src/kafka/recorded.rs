@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::recorded::{is_flagged, mark_unknown, restore_operations};
 use perjury_checker::words::{sanitize, short_value};
 use perjury_checker::{Completion, Finding, History, Key, Operation, Outcome, Value, Verdict};
@@ -47,10 +48,12 @@ pub fn uses_log(operation: &Operation) -> bool {
 }
 
 /// Checks a history that any tool recorded.
-pub fn check_recorded(history: &History) -> Finding {
+pub fn check_recorded(history: &History) -> Classified {
     let undecided = |reason: String| {
         let finding = Finding::new("log", Verdict::Unknown, String::new(), "");
-        mark_unknown(finding, &reason).with_evidence(history.operations.len() as u64, Vec::new())
+        mark_unknown(finding, &reason)
+            .with_evidence(history.operations.len() as u64, Vec::new())
+            .into()
     };
     if history.operations.iter().any(|operation| operation.key.is_some()) {
         return match history.operations.iter().find(|one| !has_own_shape(one)) {
@@ -62,14 +65,15 @@ pub fn check_recorded(history: &History) -> Finding {
         Ok(log) => log,
         Err(reason) => return undecided(reason),
     };
-    let mut finding = restore_operations(check(&log.steps, SETTLE_MS), history, |id| id);
+    let mut finding =
+        check(&log.steps, SETTLE_MS).map(|finding| restore_operations(finding, history, |id| id));
     finding.operations = history.operations.len() as u64;
     add_cycle(&mut finding, &log.steps, history);
     if finding.verdict == Verdict::Invalid {
         return finding;
     }
     match log.describe_withheld() {
-        Some(reason) => mark_unknown(finding, &reason),
+        Some(reason) => mark_unknown(finding.finding, &reason).into(),
         None => finding,
     }
 }

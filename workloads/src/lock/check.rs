@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use perjury_checker::anomaly::{AnomalyKind, Classified};
 use perjury_checker::words::{duration, sanitize};
-use perjury_checker::{Finding, History, Operation, Value, Verdict};
+use perjury_checker::{History, Operation, Value, Verdict};
 
 use super::{ACQUIRE, HOLD_MS, RELEASE};
 use crate::common::{self, end_time, is_ok};
@@ -39,7 +40,7 @@ fn without_violation(handovers: usize, what: &str) -> (Verdict, String) {
 }
 
 /// No two clients may hold a lock at once. That is the same as a linearizable mutex whose `acquire` may fail for any reason.
-pub(super) fn mutual_exclusion(history: &History) -> Finding {
+pub(super) fn mutual_exclusion(history: &History) -> Classified {
     let (mut witnesses, mut handovers) = (Vec::new(), 0);
     for operations in common::by_key(history).values() {
         let mut releases = BTreeMap::new();
@@ -89,7 +90,10 @@ pub(super) fn mutual_exclusion(history: &History) -> Finding {
         }
     }
     witnesses.sort_by_key(|(proven_at, _)| *proven_at);
-    let witnesses = witnesses.into_iter().map(|(_, witness)| witness).collect();
+    let witnesses = witnesses
+        .into_iter()
+        .map(|(_, witness)| (AnomalyKind::TwoHolders, witness))
+        .collect();
     finding(
         history,
         "mutual exclusion",
@@ -99,7 +103,7 @@ pub(super) fn mutual_exclusion(history: &History) -> Finding {
 }
 
 /// Tokens must be unique, and higher than those of all acquires that had returned before.
-pub(super) fn fencing(history: &History) -> Finding {
+pub(super) fn fencing(history: &History) -> Classified {
     let (mut witnesses, mut handovers, mut lacks_token) = (Vec::new(), 0, false);
     for operations in common::by_key(history).values() {
         let mut seen = BTreeMap::new();
@@ -113,15 +117,13 @@ pub(super) fn fencing(history: &History) -> Finding {
             let earlier = highest[..highest.partition_point(|(at, ..)| *at < grant.invoked.index)].last();
             let lock = lock_of(grant);
             if let Some(first) = seen.insert(token, grant) {
-                witnesses.push(witness(
-                    &[first, grant],
-                    format!("Repeated fencing token: two holders of {lock} got token {token}."),
-                ));
+                let conclusion = format!("Repeated fencing token: two holders of {lock} got token {token}.");
+                witnesses.push((AnomalyKind::Duplicate, witness(&[first, grant], conclusion)));
             } else if let Some((_, higher, first)) = earlier.filter(|(_, higher, _)| *higher > token) {
                 let conclusion = format!(
                     "Stale fencing token: a holder of {lock} got token {token} after another had got {higher}."
                 );
-                witnesses.push(witness(&[first, grant], conclusion));
+                witnesses.push((AnomalyKind::StaleToken, witness(&[first, grant], conclusion)));
             }
             handovers += usize::from(!highest.is_empty());
             if highest.last().is_none_or(|(_, higher, _)| token > *higher) {
@@ -129,7 +131,7 @@ pub(super) fn fencing(history: &History) -> Finding {
             }
         }
     }
-    witnesses.sort_by_key(|witness| witness.culprit);
+    witnesses.sort_by_key(|(_, witness)| witness.culprit);
     let otherwise = match lacks_token {
         true => (
             Verdict::Unknown,

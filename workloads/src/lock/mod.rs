@@ -8,7 +8,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use perjury_checker::{Finding, History, Key, Operation, Outcome, Value};
+use perjury_checker::anomaly::Classified;
+use perjury_checker::{History, Key, Operation, Outcome, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -154,7 +155,7 @@ impl Workload for LockWorkload {
         false
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         let fencing = self.properties.has(Property::Fencing);
         let mutex =
             (self.properties.has(Property::Mutex) || !fencing).then(|| check::mutual_exclusion(history));
@@ -165,6 +166,7 @@ impl Workload for LockWorkload {
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
-        common::minimum(&[(ACQUIRE.into(), 10)])
+        // An acquire that is refused counts as a success, but only a grant is followed by a release.
+        common::minimum(&[(ACQUIRE.into(), 10), (RELEASE.into(), 10)])
     }
 }

@@ -1,6 +1,7 @@
 //! `g-counter` and `pn-counter`: additions on any node. Every node must eventually return their sum.
 
-use perjury_checker::{Finding, Function, History, Key, Value};
+use perjury_checker::anomaly::Classified;
+use perjury_checker::{Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -71,12 +72,12 @@ impl Workload for Counter {
     }
 
     /// Earlier reads may be of any moment, so that only the final ones are judged.
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         let changed = last_change(history);
         let mut last = without_unsettled_reads(history, self.settle_ms);
         last.operations
             .retain(|operation| operation.f != Function::Read || Some(operation.invoked) > changed);
-        vec![perjury_checker::counter::check(&last, 0)]
+        vec![perjury_checker::counter::classify(&last, 0)]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

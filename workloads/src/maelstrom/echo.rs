@@ -1,5 +1,6 @@
 //! `echo`: a node must return the value that it was sent.
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::words::{sanitize, short_value};
 use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, Verdict, Witness};
 use rand_chacha::ChaCha8Rng;
@@ -39,8 +40,8 @@ impl Workload for Echo {
         false
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![check(history)]
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
+        vec![check(history).into()]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -1,7 +1,8 @@
 //! `g-set` and `broadcast`: elements are added on any node, and every node must eventually have all of them.
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::recorded::finals::remove_duplicates;
-use perjury_checker::{Finding, Function, History, Key, Value, sets};
+use perjury_checker::{Function, History, Key, Value, sets};
 use rand_chacha::ChaCha8Rng;
 
 use super::without_unsettled_reads;
@@ -59,10 +60,10 @@ impl Workload for GrowOnly {
         self.settle_ms
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         let mut history = without_unsettled_reads(history, self.settle_ms);
         remove_duplicates(&mut history);
-        vec![sets::check(&history)]
+        vec![sets::classify(&history, false)]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -1,7 +1,8 @@
 //! `lin-kv`: the `cas` workload for Maelstrom nodes, which do not support a compare-and-set on a missing key.
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::Watch;
-use perjury_checker::{Finding, Function, History, Operation, Value};
+use perjury_checker::{Function, History, Operation, Value};
 use rand_chacha::ChaCha8Rng;
 
 use crate::cas::CasWorkload;
@@ -48,8 +49,8 @@ impl Workload for LinKv {
         false
     }
 
-    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
-        self.0.judge(history, options)
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        self.0.check(history, options)
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {

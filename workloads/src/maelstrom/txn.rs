@@ -1,13 +1,14 @@
 //! `txn-list-append` and `txn-rw-register`: the standard transaction workloads without retries, checked at the requested
 //! isolation level.
 
+use perjury_checker::History;
+use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::Watch;
 use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};
-use perjury_checker::{Finding, History};
 use rand_chacha::ChaCha8Rng;
 
 use crate::options::Options;
-use crate::transactions::TransactionsWorkload;
+use crate::transactions::{TransactionsWorkload, require_commits};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// Either workload.
@@ -58,8 +59,11 @@ impl Workload for Txn {
         true
     }
 
-    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![self.model.check_within(history, self.isolation, &options.budget)]
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        require_commits(
+            history,
+            vec![self.model.classify(history, self.isolation, &options.budget)],
+        )
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {

@@ -1,6 +1,7 @@
 //! `unique-ids`: nodes generate ids, which must be globally unique.
 
-use perjury_checker::{Finding, Function, History, Key, Value, unique_ids};
+use perjury_checker::anomaly::Classified;
+use perjury_checker::{Function, History, Key, Value, unique_ids};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common;
@@ -35,8 +36,8 @@ impl Workload for UniqueIds {
         false
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![unique_ids::check(history)]
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
+        vec![unique_ids::check(history).into()]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

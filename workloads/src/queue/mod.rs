@@ -4,12 +4,14 @@
 //! queue is read again while messages are missing.
 
 mod check;
+mod excuses;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use perjury_checker::{Finding, History, Key, Operation, Outcome, Value};
+use perjury_checker::anomaly::Classified;
+use perjury_checker::{History, Key, Operation, Value};
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
@@ -34,16 +36,9 @@ pub struct QueueWorkload {
     options: Options,
     keys: Vec<Key>,
     values: ValueGenerator,
-    backlogs: BTreeMap<Option<Key>, Backlog>,
+    /// The completed operations on each key, in the order of their invocation.
+    completed: BTreeMap<Option<Key>, Vec<Operation>>,
     drain_budget: u64,
-}
-
-#[derive(Clone, Debug, Default)]
-struct Backlog {
-    /// Acknowledged and not delivered.
-    missing: BTreeSet<Value>,
-    delivered: BTreeSet<Value>,
-    indeterminate_dequeues: u64,
 }
 
 impl QueueWorkload {
@@ -53,7 +48,7 @@ impl QueueWorkload {
             options: *options,
             keys: common::fixed_keys(options.keys.unwrap_or(1)),
             values: ValueGenerator::new(None),
-            backlogs: BTreeMap::new(),
+            completed: BTreeMap::new(),
             drain_budget: 0,
         }
     }
@@ -86,18 +81,9 @@ impl Workload for QueueWorkload {
     }
 
     fn on_completed(&mut self, operation: &Operation) {
-        let backlog = self.backlogs.entry(operation.key.clone()).or_default();
-        match (operation.f.name(), operation.completion.outcome) {
-            (ENQUEUE, Outcome::Ok) if !backlog.delivered.contains(&operation.argument) => {
-                backlog.missing.insert(operation.argument.clone());
-            }
-            (DEQUEUE, Outcome::Ok) => {
-                backlog.missing.remove(&operation.completion.value);
-                backlog.delivered.insert(operation.completion.value.clone());
-            }
-            (DEQUEUE, Outcome::Info) => backlog.indeterminate_dequeues += 1,
-            _ => {}
-        }
+        let operations = self.completed.entry(operation.key.clone()).or_default();
+        let position = operations.partition_point(|other| other.id < operation.id);
+        operations.insert(position, operation.clone());
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
@@ -105,13 +91,11 @@ impl Workload for QueueWorkload {
     }
 
     fn lag_of(&self, read: &Operation) -> u64 {
-        let backlog = self
-            .backlogs
+        let operations = self
+            .completed
             .get(&read.key)
             .filter(|_| read.completion.value == Value::Nil);
-        backlog.map_or(0, |backlog| {
-            (backlog.missing.len() as u64).saturating_sub(backlog.indeterminate_dequeues)
-        })
+        operations.map_or(0, |operations| check::count_awaited(operations) as u64)
     }
 
     fn next_final_call(&mut self, previous: &Operation) -> Option<Call> {
@@ -127,7 +111,7 @@ impl Workload for QueueWorkload {
         false
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         check::check(
             history,
             self.options.convergence.unwrap_or_default(),

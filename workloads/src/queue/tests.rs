@@ -1,10 +1,10 @@
 //! The queue checker against directed histories, simulated queues with and without a bug, and the linearizability search.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use perjury_checker::models::FifoQueue;
-use perjury_checker::{HistoryBuilder, Verdict};
+use perjury_checker::{HistoryBuilder, Outcome, Verdict};
 use rand::RngExt;
 use rand_chacha::rand_core::SeedableRng;
 
@@ -15,6 +15,15 @@ use Verdict::{Invalid, Unknown, Valid};
 
 /// One operation after another, each taking a second. A message of 0 is nil. Replicas get three seconds to converge.
 fn verdicts(steps: &[(&str, i64, Outcome)], properties: &[Property]) -> Vec<Verdict> {
+    let findings = check::check(
+        &history(steps),
+        Duration::from_secs(3),
+        properties.iter().copied().collect(),
+    );
+    findings.iter().map(|finding| finding.verdict).collect()
+}
+
+fn history(steps: &[(&str, i64, Outcome)]) -> History {
     let mut builder = HistoryBuilder::default();
     for (process, (f, message, outcome)) in (0..).zip(steps) {
         let message = if *message == 0 {
@@ -31,12 +40,7 @@ fn verdicts(steps: &[(&str, i64, Outcome)], properties: &[Property]) -> Vec<Verd
         builder.invoke(process, time, f, "q", argument).unwrap();
         builder.complete(process, time + 1, *outcome, result).unwrap();
     }
-    let findings = check::check(
-        &builder.finish(),
-        Duration::from_secs(3),
-        properties.iter().copied().collect(),
-    );
-    findings.iter().map(|finding| finding.verdict).collect()
+    builder.finish()
 }
 
 const EMPTY: (&str, i64, Outcome) = (DEQUEUE, 0, Ok);
@@ -52,6 +56,66 @@ fn a_missing_message_is_lost_only_after_the_drain_has_waited_for_it() {
     assert_eq!(after(&[(DEQUEUE, 0, Info)]), [Unknown]);
     assert_eq!(after(&[(DEQUEUE, 0, Info), EMPTY]), [Valid]);
     assert_eq!(after(&[(DEQUEUE, 0, Fail), EMPTY, EMPTY, EMPTY]), [Invalid]);
+}
+
+const TIMEOUT: (&str, i64, Outcome) = (DEQUEUE, 0, Info);
+const FIRST: [(&str, i64, Outcome); 2] = [(ENQUEUE, 1, Ok), (DEQUEUE, 1, Ok)];
+const MISSING: (&str, i64, Outcome) = (ENQUEUE, 2, Ok);
+
+/// The verdict after a drain that waits, and whether the workload asks for that wait.
+fn drained(steps: &[(&str, i64, Outcome)]) -> (Verdict, bool) {
+    let steps = [&FIRST, steps, &[EMPTY; 4]].concat();
+    let (mut workload, operations) = (
+        QueueWorkload::new(&Options::default()),
+        history(&steps).operations,
+    );
+    operations
+        .iter()
+        .for_each(|operation| workload.on_completed(operation));
+    (
+        verdicts(&steps, &[])[0],
+        workload.lag_of(operations.last().unwrap()) > 0,
+    )
+}
+
+#[test]
+fn a_timeout_excuses_only_a_message_that_was_due_while_it_was_pending() {
+    let (excused, doubtful) = ((Valid, false), (Unknown, true));
+    assert_eq!(drained(&[MISSING, TIMEOUT]), excused);
+    assert_eq!(drained(&[TIMEOUT, EMPTY, EMPTY, EMPTY, EMPTY, MISSING]), doubtful);
+    // The node serves nothing in between, so it may still have the request.
+    let down = (DEQUEUE, 0, Fail);
+    assert_eq!(drained(&[TIMEOUT, down, down, down, down, MISSING]), excused);
+    assert_eq!(drained(&[MISSING, EMPTY, TIMEOUT]), doubtful);
+    let newer = [(ENQUEUE, 3, Ok), (DEQUEUE, 3, Ok)];
+    assert_eq!(drained(&[MISSING, newer[0], newer[1], TIMEOUT]), doubtful);
+    // Message 3 shows that this queue can seem empty although it has messages.
+    assert_eq!(drained(&[newer[0], MISSING, EMPTY, TIMEOUT, newer[1]]), excused);
+    assert_eq!(drained(&[MISSING, newer[0], TIMEOUT]), (Invalid, true));
+    assert_eq!(drained(&[MISSING, newer[0], TIMEOUT, EMPTY, TIMEOUT]), doubtful);
+}
+
+#[test]
+fn timeouts_do_not_excuse_most_of_the_messages() {
+    let taken = |count| {
+        (0..count)
+            .flat_map(|message| [(ENQUEUE, 2 + message, Ok), TIMEOUT])
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(drained(&taken(5)), (Valid, false));
+    assert_eq!(drained(&taken(6)), (Unknown, true));
+}
+
+#[test]
+fn an_old_timeout_does_not_excuse_reordering() {
+    let steps = [
+        &[TIMEOUT][..],
+        &[EMPTY; 4],
+        &TWO,
+        &[(DEQUEUE, 2, Ok), (DEQUEUE, 1, Ok)],
+    ]
+    .concat();
+    assert_eq!(verdicts(&steps, &[Fifo]), [Valid, Unknown]);
 }
 
 #[test]
@@ -86,15 +150,20 @@ fn duplicates_and_reordering_fail_only_where_they_are_ruled_out() {
 fn a_correct_queue_passes_with_lost_responses_and_one_that_drops_messages_fails() {
     for (seed, drops) in (0..100).flat_map(|seed| [(seed, false), (seed, true)]) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let (mut queue, mut steps) = (VecDeque::new(), Vec::new());
+        let (mut queue, mut steps, mut consumed) = (VecDeque::new(), Vec::new(), 0);
         for message in 1..=60 {
-            let outcome = if !drops && rng.random_bool(0.2) { Info } else { Ok };
+            let outcome = if !drops && consumed < 5 && rng.random_bool(0.2) {
+                Info
+            } else {
+                Ok
+            };
             let is_applied = outcome == Ok || rng.random_bool(0.5);
             if rng.random_bool(0.6) || message == 30 {
                 queue.extend((is_applied && !(drops && message == 30)).then_some(message));
                 steps.push((ENQUEUE, message, outcome));
             } else {
                 let taken = is_applied.then(|| queue.pop_front()).flatten();
+                consumed += usize::from(outcome == Info && taken.is_some());
                 steps.push((DEQUEUE, taken.filter(|_| outcome == Ok).unwrap_or(0), outcome));
             }
         }

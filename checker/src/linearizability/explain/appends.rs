@@ -1,6 +1,7 @@
 //! Classifies anomalies of appends: lost, duplicated, reordered, stale or phantom elements.
 
 use super::diagnosis::{Diagnosis, WitnessContext, describe_gap};
+use crate::anomaly::AnomalyKind;
 use crate::history::{Function, Operation, Outcome, Value};
 use crate::linearizability::pieces::Decomposition;
 use crate::models::CellAction;
@@ -38,6 +39,7 @@ impl<'a> WitnessContext<'a> {
             && pieces.split_text(&text) == Decomposition::None
         {
             return Some(Diagnosis::new(
+                AnomalyKind::PhantomValue,
                 self.attribute_to_culprit("a phantom value read"),
                 format!(
                     "{} {}, which is not a concatenation of appended strings: a phantom value.",
@@ -68,6 +70,7 @@ impl<'a> WitnessContext<'a> {
             |operation: &&&Operation| self.action(operation) == Some(CellAction::Append(twice.clone()));
         (self.operations.iter().filter(appends).count() <= 1).then(|| {
             Diagnosis::new(
+                AnomalyKind::Duplicate,
                 self.attribute_to_culprit("a duplicated append read"),
                 format!(
                     "{} saw {} twice, but it was appended once: a duplicated append.",
@@ -93,6 +96,7 @@ impl<'a> WitnessContext<'a> {
                 };
                 return Some(match self.operations.iter().find(failed) {
                     Some(failed) => Diagnosis::new(
+                        AnomalyKind::AbortedRead,
                         self.attribute_to_culprit("a dirty read"),
                         format!(
                             "{brief} saw {text}, but {} had failed: a dirty read.",
@@ -100,6 +104,7 @@ impl<'a> WitnessContext<'a> {
                         ),
                     ),
                     None => Diagnosis::new(
+                        AnomalyKind::PhantomValue,
                         self.attribute_to_culprit("a phantom value read"),
                         format!("{brief} saw {text}, which was never appended: a phantom value."),
                     ),
@@ -107,6 +112,7 @@ impl<'a> WitnessContext<'a> {
             };
             if append.invoked.index > self.culprit.returned() {
                 return Some(Diagnosis::new(
+                    AnomalyKind::FutureRead,
                     self.attribute_to_culprit("a read from the future"),
                     format!("{brief} saw {text} before its append was invoked."),
                 ));
@@ -172,6 +178,7 @@ impl<'a> WitnessContext<'a> {
         }
         let element = words::short_value(&element);
         Some(Diagnosis::new(
+            AnomalyKind::LostWrite,
             format!(
                 "a lost write ({element} is missing for process {})",
                 culprit.process
@@ -202,14 +209,15 @@ impl<'a> WitnessContext<'a> {
                 })?;
         let shows = |operation: &&&Operation| self.shows_element(operation, &element) == Some(true);
         let mut seen = self.operations.iter().filter(shows).peekable();
-        let kind = if seen.peek().is_none() {
-            "a lost write"
+        let (anomaly, kind) = if seen.peek().is_none() {
+            (AnomalyKind::LostWrite, "a lost write")
         } else if seen.any(|operation| operation.returned() > culprit.invoked.index) {
-            "a stale read"
+            (AnomalyKind::StaleRead, "a stale read")
         } else {
-            "a stale read or a lost write"
+            (AnomalyKind::StaleRead, "a stale read or a lost write")
         };
         Some(Diagnosis::new(
+            anomaly,
             format!(
                 "{kind} ({} is missing for process {})",
                 words::short_value(&element),
@@ -237,6 +245,7 @@ impl<'a> WitnessContext<'a> {
         let (early, late) = (self.observed_elements(first)?, self.observed_elements(second)?);
         if early.iter().zip(late.iter()).any(|(one, other)| one != other) {
             return Some(Diagnosis::new(
+                AnomalyKind::IncompatibleOrder,
                 format!(
                     "processes {} and {} saw the appends in different orders",
                     first.process, second.process
@@ -265,6 +274,7 @@ impl<'a> WitnessContext<'a> {
         };
         let missing = early.len() - late.len();
         Some(Diagnosis::new(
+            AnomalyKind::StaleRead,
             format!("{kind} (process {})", second.process),
             format!(
                 "{} did not see the last {} seen by {}, which had completed{} before it began: {kind}.",
@@ -296,6 +306,7 @@ impl<'a> WitnessContext<'a> {
         let regressed = early.len() > late.len() && early.starts_with(&*late);
         (regressed && first.returned() < second.invoked.index).then(|| {
             Diagnosis::new(
+                AnomalyKind::StaleRead,
                 self.attribute_to_culprit("a stale read or a lost write seen"),
                 format!(
                     "{} had completed{} before {} began, but the later read returned only a prefix of the \
@@ -322,6 +333,7 @@ impl<'a> WitnessContext<'a> {
         };
         (one.returned() < other.invoked.index).then(|| {
             Diagnosis::new(
+                AnomalyKind::Reordering,
                 format!(
                     "reordered appends by processes {} and {}",
                     one.process, other.process

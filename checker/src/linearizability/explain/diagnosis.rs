@@ -1,5 +1,6 @@
 //! Classifies the violation in a cell's counterexample.
 
+use crate::anomaly::AnomalyKind;
 use crate::history::{Function, Operation, Outcome, Value};
 use crate::linearizability::pieces::Pieces;
 use crate::models::{Cell, CellAction, Model};
@@ -10,6 +11,7 @@ const SHOWN_APPENDS: usize = 8;
 
 /// The diagnosis of a violation.
 pub(crate) struct Diagnosis {
+    pub kind: AnomalyKind,
     /// In a few words: `a stale read by process 3`.
     pub what: String,
     /// In a sentence, which begins with a small letter.
@@ -17,8 +19,9 @@ pub(crate) struct Diagnosis {
 }
 
 impl Diagnosis {
-    pub(crate) fn new(what: impl Into<String>, sentence: impl Into<String>) -> Self {
+    pub(crate) fn new(kind: AnomalyKind, what: impl Into<String>, sentence: impl Into<String>) -> Self {
         Diagnosis {
+            kind,
             what: what.into(),
             sentence: sentence.into(),
         }
@@ -29,6 +32,7 @@ impl Diagnosis {
 pub(crate) fn general_diagnosis(culprit: &Operation) -> Diagnosis {
     let brief = words::name_operation(culprit);
     Diagnosis::new(
+        AnomalyKind::NoLegalOrder,
         format!("no legal order explains {brief}"),
         format!("no order of the operations that respects real time explains the result of {brief}."),
     )
@@ -142,6 +146,7 @@ impl<'a> WitnessContext<'a> {
         if let Some(CellAction::Contradiction(value)) = self.action(culprit) {
             let value = words::short_value(&value);
             return Diagnosis::new(
+                AnomalyKind::WrongResponse,
                 format!(
                     "a compare-and-set by process {} contradicts itself",
                     culprit.process
@@ -171,6 +176,7 @@ impl<'a> WitnessContext<'a> {
                 let found = self.describe_observation();
                 let text = words::short_value(&value);
                 Diagnosis::new(
+                    AnomalyKind::NoLegalOrder,
                     format!("no legal order explains {brief}"),
                     format!(
                         "{brief} {found}, but the value cannot have been {text} then in any order that \
@@ -219,6 +225,7 @@ impl<'a> WitnessContext<'a> {
         }
         let text = words::short_value(value);
         Some(Diagnosis::new(
+            AnomalyKind::NoLegalOrder,
             self.attribute_to_culprit("a contradiction of a failed compare-and-set, seen"),
             format!(
                 "{} failed because the value was not {text}, but {}, which began later, {}, and {text} \
@@ -238,6 +245,7 @@ impl<'a> WitnessContext<'a> {
             {
                 let from = words::short_value(&from);
                 Some(Diagnosis::new(
+                    AnomalyKind::LostUpdate,
                     format!("a lost update (processes {} and {})", one.process, other.process),
                     format!(
                         "two compare-and-sets from {from} succeeded, to {} and to {}, although the value \
@@ -266,6 +274,7 @@ impl<'a> WitnessContext<'a> {
             let in_time = |failed: &&Operation| failed.invoked.index < culprit.returned();
             return Some(match self.failed_writers(value).find(in_time) {
                 Some(failed) => Diagnosis::new(
+                    AnomalyKind::AbortedRead,
                     self.attribute_to_culprit("a dirty read"),
                     format!(
                         "{brief} {found}, but the only attempt to write that value, {}, failed: a dirty \
@@ -274,6 +283,7 @@ impl<'a> WitnessContext<'a> {
                     ),
                 ),
                 None => Diagnosis::new(
+                    AnomalyKind::PhantomValue,
                     self.attribute_to_culprit("a phantom value read"),
                     format!("{brief} {found}, which was never written: a phantom value."),
                 ),
@@ -285,6 +295,7 @@ impl<'a> WitnessContext<'a> {
                 .next()
                 .map(|writer| format!(" ({})", words::name_operation(writer)));
             return Some(Diagnosis::new(
+                AnomalyKind::FutureRead,
                 self.attribute_to_culprit("a read from the future"),
                 format!(
                     "{brief} {found} before any write of that value was invoked{}.",
@@ -340,6 +351,7 @@ impl<'a> WitnessContext<'a> {
                 ("a stale read or a lost write seen", lost)
             };
             return Some(Diagnosis::new(
+                AnomalyKind::StaleRead,
                 self.attribute_to_culprit(what),
                 format!(
                     "{brief} {found}, but {}, which replaced it, had completed{gap} before that {noun} began: {kind}.",
@@ -349,6 +361,7 @@ impl<'a> WitnessContext<'a> {
         }
         let seen = self.observed_value(newer).filter(|seen| seen != value)?;
         Some(Diagnosis::new(
+            AnomalyKind::StaleRead,
             self.attribute_to_culprit("a stale read"),
             format!(
                 "{brief} {found}, but {} had seen {}, which is newer, and had completed{gap} before that {noun} began: \

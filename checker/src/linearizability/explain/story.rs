@@ -3,6 +3,7 @@
 use super::diagnosis::{Diagnosis, WitnessContext, general_diagnosis};
 use super::orders;
 use super::witness::Kernel;
+use crate::anomaly::AnomalyKind;
 use crate::history::{Key, Operation, Outcome, Value};
 use crate::linearizability::problem::Op;
 use crate::models::Model;
@@ -122,7 +123,7 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
                 words::name_operation(culprit),
                 words::name_operation(earlier)
             );
-            (earlier, Diagnosis::new(what, sentence))
+            (earlier, Diagnosis::new(AnomalyKind::StaleToken, what, sentence))
         })
     }
 
@@ -160,8 +161,8 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
         }
     }
 
-    /// The witness that a kernel makes, and the lie in a few words.
-    pub(crate) fn explain_kernel(&self, kernel: &Kernel, key: Option<&Key>) -> (Witness, Option<String>) {
+    /// The counterexample for a kernel, and its diagnosis.
+    pub(crate) fn explain_kernel(&self, kernel: &Kernel, key: Option<&Key>) -> (Witness, Option<Diagnosis>) {
         let essential = self.essential_operations(&kernel.ops);
         let culprit = essential
             .iter()
@@ -183,7 +184,7 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
     }
 
     /// The witness that all operations make together, told with a lie that is known.
-    pub(crate) fn build_from_all(&self, key: Option<&Key>, lie: Diagnosis) -> (Witness, Option<String>) {
+    pub(crate) fn build_from_all(&self, key: Option<&Key>, lie: Diagnosis) -> (Witness, Option<Diagnosis>) {
         let shown = self.operations.to_vec();
         let culprit = shown
             .iter()
@@ -200,7 +201,7 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
         key: Option<&Key>,
         lie: Option<Diagnosis>,
         perhaps_idle: bool,
-    ) -> (Witness, Option<String>) {
+    ) -> (Witness, Option<Diagnosis>) {
         shown.sort_by_key(|operation| operation.id);
         shown.dedup_by_key(|operation| operation.id);
         let mut story = words::describe_operations(shown.iter().copied().take(SHOWN_OPERATIONS));
@@ -210,8 +211,7 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
                 words::count(shown.len() - SHOWN_OPERATIONS, "more operation")
             ));
         }
-        let (what, sentence) = lie.map(|Diagnosis { what, sentence }| (what, sentence)).unzip();
-        story.extend(sentence.map(|sentence| words::capitalize(&sentence)));
+        story.extend(lie.as_ref().map(|lie| words::capitalize(&lie.sentence)));
         if perhaps_idle {
             story.push("This counterexample may not be minimal: shrinking stopped at its limit.".to_owned());
         }
@@ -227,6 +227,6 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
             culprit: culprit.map(|operation| operation.id),
             story,
         };
-        (witness, what)
+        (witness, lie)
     }
 }

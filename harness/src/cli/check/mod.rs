@@ -12,9 +12,10 @@ use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use perjury_checker::anomaly::{self, Anomaly, Classified};
 use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Notes, ReadOptions, Reading};
-use perjury_checker::judging::{self, Judgement, Question, ReadAs};
+use perjury_checker::judging::{self, Question, ReadAs};
 use perjury_checker::recorded::{abridge_finding, mark_unknown};
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::words::{abridge, sanitize};
@@ -28,7 +29,7 @@ use super::{CommandError, Outcome, ci, environments, generals};
 use args::CheckArgs;
 use memory::MemoryMonitor;
 use model::Model;
-use source::{HistorySource, ReadError};
+use source::{CheckError, HistorySource};
 
 /// Why a run without a stored verdict cannot be valid.
 const UNFINISHED: &str = "The run has not finished, so its coverage and the health of its nodes are unknown.";
@@ -43,7 +44,7 @@ pub fn check(args: &CheckArgs) -> Outcome {
         ));
     }
     if let [file] = &args.files[..] {
-        return how.check(file).map_err(abridge_error);
+        return how.check(file);
     }
     let mut codes = Vec::new();
     for (place, file) in args.files.iter().enumerate() {
@@ -51,7 +52,7 @@ pub fn check(args: &CheckArgs) -> Outcome {
             let space = if place > 0 { "\n" } else { "" };
             writeln!(crate::cli::stdout::lock(), "{space}{}", printable(file))?;
         }
-        codes.push(match how.check(file).map_err(abridge_error) {
+        codes.push(match how.check(file) {
             Err(CommandError::Usage(why)) => {
                 say!("error: {why}");
                 exit::USAGE
@@ -66,17 +67,11 @@ pub fn check(args: &CheckArgs) -> Outcome {
     Ok(exit::worst(codes))
 }
 
-/// An error may quote the history or the name of a file. Only a hint begins a new line.
+/// An error may quote the history or the name of a file.
 fn abridge_error(error: CommandError) -> CommandError {
-    let tame = |text: &str| {
-        text.split("\nhint: ")
-            .map(abridge)
-            .collect::<Vec<_>>()
-            .join("\nhint: ")
-    };
     match error {
-        CommandError::Usage(why) => CommandError::Usage(tame(&why)),
-        CommandError::Harness(why) => CommandError::Harness(tame(&why)),
+        CommandError::Usage(why) => CommandError::Usage(abridge(&why)),
+        CommandError::Harness(why) => CommandError::Harness(abridge(&why)),
         other => other,
     }
 }
@@ -101,6 +96,7 @@ struct CheckSettings<'a> {
 #[derive(Default)]
 struct FileResult {
     findings: Vec<Finding>,
+    anomalies: Vec<Anomaly>,
     /// How a file was read, as far as that was a choice.
     read_as: ReadAs,
     /// The parts of a file that were not used.
@@ -139,15 +135,22 @@ impl<'a> CheckSettings<'a> {
     }
 
     fn check(&self, file: &Path) -> Outcome {
-        let source = match source::messaging_run_of(file).filter(|_| self.model.is_none()) {
-            Some(run) => HistorySource::Run(run),
-            None => HistorySource::at_path(file)?,
-        };
-        let mut judged = match self.judge(source) {
+        let judged = match self.judge(file) {
             Ok(judged) => judged,
-            Err(ReadError::Trouble(trouble)) => return Err(trouble),
-            Err(ReadError::TooLarge) => too_large(&self.memory),
+            Err(CheckError::Trouble(error)) => return Err(abridge_error(error)),
+            Err(CheckError::Hinted { problem, hint }) => {
+                return Err(CommandError::Usage(format!(
+                    "{}\nhint: {hint}",
+                    abridge(&problem)
+                )));
+            }
+            Err(CheckError::TooLarge) => too_large(&self.memory),
         };
+        self.report(file, judged).map_err(abridge_error)
+    }
+
+    /// Prints a result, stores it if that was asked for, and returns its exit code.
+    fn report(&self, file: &Path, mut judged: FileResult) -> Outcome {
         judged.findings.iter_mut().for_each(abridge_finding);
         if let Some(line) = judged.reading.torn {
             say!(
@@ -195,7 +198,11 @@ impl<'a> CheckSettings<'a> {
         judged
     }
 
-    fn judge(&self, source: HistorySource) -> Result<FileResult, ReadError> {
+    fn judge(&self, file: &Path) -> Result<FileResult, CheckError> {
+        let source = match source::messaging_run_of(file).filter(|_| self.model.is_none()) {
+            Some(run) => HistorySource::Run(run),
+            None => HistorySource::at_path(file)?,
+        };
         let files = match source {
             HistorySource::Run(run) => return self.judge_run(run),
             HistorySource::Files(files) => files,
@@ -216,7 +223,7 @@ impl<'a> CheckSettings<'a> {
     }
 
     /// Checks a file of transactions on lists or registers as it is read; none if that is not possible.
-    fn judge_streaming(&self, file: &PathBuf) -> Result<Option<FileResult>, ReadError> {
+    fn judge_streaming(&self, file: &PathBuf) -> Result<Option<FileResult>, CheckError> {
         use TransactionModel::{ListAppend, RwRegister};
         let began = Instant::now();
         let named = match self.model {
@@ -245,7 +252,7 @@ impl<'a> CheckSettings<'a> {
     }
 
     /// Checks a history against the model that was named, or else the one that its operations belong to.
-    fn judge_reading(&self, reading: Reading) -> Result<FileResult, CommandError> {
+    fn judge_reading(&self, reading: Reading) -> Result<FileResult, CheckError> {
         let began = Instant::now();
         if let Some(model) = self.model {
             model.reject_other_history(&reading.history)?;
@@ -263,7 +270,8 @@ impl<'a> CheckSettings<'a> {
             return Err(CommandError::Usage(format!(
                 "the model {} does not apply to a history without real time; use rw-register",
                 model.name()
-            )));
+            ))
+            .into());
         }
         Ok(match model {
             Model::Transactions(model) => {
@@ -279,8 +287,8 @@ impl<'a> CheckSettings<'a> {
                 let finding = self.judge_workload(workload, &reading)?;
                 self.file_result(model, finding, reading, began)
             }
-            Model::Object(_) => match judging::judge(&reading, &self.question, &self.build_options()) {
-                Ok(Judgement { finding, read_as }) => FileResult {
+            Model::Object(_) => match judging::classify(&reading, &self.question, &self.build_options()) {
+                Ok((finding, read_as)) => FileResult {
                     read_as,
                     ..self.file_result(model, finding, reading, began)
                 },
@@ -289,7 +297,7 @@ impl<'a> CheckSettings<'a> {
         })
     }
 
-    fn judge_workload(&self, model: WorkloadModel, reading: &Reading) -> Result<Finding, CommandError> {
+    fn judge_workload(&self, model: WorkloadModel, reading: &Reading) -> Result<Classified, CommandError> {
         let initial = match &self.question.initial {
             None => 0,
             Some(Value::Int(initial)) => *initial,
@@ -300,20 +308,21 @@ impl<'a> CheckSettings<'a> {
         };
         let mut finding = model.check(&reading.history, initial);
         if let Some(in_order) = &reading.in_order {
-            finding = judging::reconcile_orders(reading, finding, model.check(&in_order.history, initial));
+            let strict = model.check(&in_order.history, initial).finding;
+            finding = finding.map(|loose| judging::reconcile_orders(reading, loose, strict));
         }
         if finding.verdict == Verdict::Invalid && reading.blind > 0 {
             let reason = format!(
                 "indeterminate operations do not record what they would have added, which may explain this: {}",
                 finding.sentence.trim_end_matches('.')
             );
-            finding = mark_unknown(finding, &reason);
+            finding = mark_unknown(finding.finding, &reason).into();
         }
         Ok(finding)
     }
 
     /// Checks a stored run against its system's guarantees, unless the options ask for something else.
-    fn judge_run(&self, run: RunFolder) -> Result<FileResult, ReadError> {
+    fn judge_run(&self, run: RunFolder) -> Result<FileResult, CheckError> {
         let record = run.read_test().map_err(CommandError::from)?;
         let has_history = generals::find_protocol(&record.system).is_none();
         let is_as_promised =
@@ -329,7 +338,7 @@ impl<'a> CheckSettings<'a> {
             return Ok(FileResult { run, ..judged });
         }
         let began = Instant::now();
-        let mut findings = match has_history {
+        let (mut findings, mut anomalies) = anomaly::unzip(match has_history {
             true => checks::judge(
                 &*environments::of_record(&record),
                 &record,
@@ -337,9 +346,15 @@ impl<'a> CheckSettings<'a> {
                 &self.build_options(),
             )?,
             false => Vec::new(),
-        };
+        });
         let stored = run.verdict().map_err(CommandError::from)?;
-        let verdict = stored.map(|stored| verdict::recheck(stored, std::mem::take(&mut findings)));
+        let verdict = stored.map(|stored| {
+            let is_kept = |anomaly: &&Anomaly| findings.iter().all(|new| new.property != anomaly.property);
+            anomalies.extend(stored.anomalies.iter().filter(is_kept).cloned());
+            let mut rechecked = verdict::recheck(stored, std::mem::take(&mut findings));
+            rechecked.set_anomalies(&anomalies);
+            rechecked
+        });
         match &verdict {
             Some(rechecked) => findings.clone_from(&rechecked.findings),
             None => findings.push(Finding::new(
@@ -351,6 +366,7 @@ impl<'a> CheckSettings<'a> {
         }
         Ok(FileResult {
             findings,
+            anomalies,
             reading,
             run: Some(run),
             verdict,
@@ -389,9 +405,10 @@ impl<'a> CheckSettings<'a> {
         Err(CommandError::Usage(problem))
     }
 
-    fn file_result(&self, model: Model, finding: Finding, reading: Reading, began: Instant) -> FileResult {
+    fn file_result(&self, model: Model, finding: Classified, reading: Reading, began: Instant) -> FileResult {
         FileResult {
-            findings: vec![finding],
+            anomalies: finding.anomalies(),
+            findings: vec![finding.finding],
             read_as: ReadAs {
                 format: reading.format.map(FileFormat::name),
                 model: self.model.is_none().then(|| model.name()),

@@ -8,6 +8,7 @@ use perjury_checker::{Function, History};
 use perjury_workloads::recorded::WorkloadModel;
 
 use super::args::{CheckArgs, KeysArg};
+use super::source::CheckError;
 use crate::cli::CommandError;
 
 /// Anything that `--model` names.
@@ -127,7 +128,7 @@ impl Model {
     }
 
     /// Rejects `--model` if the model has none of the history's operations.
-    pub fn reject_other_history(self, history: &History) -> Result<(), CommandError> {
+    pub fn reject_other_history(self, history: &History) -> Result<(), CheckError> {
         let knows = |function: &Function| match self {
             Model::Object(model) => model.functions().contains(&function.name()),
             Model::Workload(model) => model.functions().contains(&function.name()),
@@ -136,11 +137,14 @@ impl Model {
         let fits = history.operations.iter().any(|operation| knows(&operation.f))
             || matches!(self, Model::Transactions(_)) && transactions_of(history).is_some();
         match history.operations.first() {
-            Some(first) if !fits => Err(CommandError::Usage(format!(
-                "--model {} supports none of this history's operations, such as `{}`\nhint: see `perjury list models`",
-                self.name(),
-                sanitize(first.f.name(), 40)
-            ))),
+            Some(first) if !fits => Err(CheckError::Hinted {
+                problem: format!(
+                    "--model {} supports none of this history's operations, such as `{}`",
+                    self.name(),
+                    sanitize(first.f.name(), 40)
+                ),
+                hint: "see `perjury list models`".to_owned(),
+            }),
             _ => Ok(()),
         }
     }

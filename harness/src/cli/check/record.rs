@@ -20,6 +20,7 @@ pub fn store_judgement(
 ) -> Result<(), CommandError> {
     let FileResult {
         findings,
+        anomalies,
         reading,
         run,
         verdict: rechecked,
@@ -39,13 +40,14 @@ pub fn store_judgement(
         }
         None => record(args, file),
     };
-    let verdict = match rechecked {
+    let mut verdict = match rechecked {
         Some(rechecked) => VerdictRecord {
             id: test.id.clone(),
             ..rechecked
         },
         None => verdict::record_findings(&test, findings, code, took),
     };
+    verdict.set_anomalies(&anomalies);
     let evidence = match &run {
         Some(run) => Evidence {
             test,

@@ -28,7 +28,7 @@ const PIECE_BYTES: usize = 1 << 16;
 
 impl HistorySource {
     /// Finds out what a path names, and says so where it is not the path itself.
-    pub fn at_path(path: &Path) -> Result<Self, CommandError> {
+    pub fn at_path(path: &Path) -> Result<Self, CheckError> {
         if let (false, Some(name)) = (path.exists() || path == Path::new("-"), path.to_str())
             && !name.contains('/')
             && let Ok(run) = RunStore::at(store::default_dir()).find(name)
@@ -57,12 +57,17 @@ impl HistorySource {
             );
             return Ok(HistorySource::Files(clients));
         }
-        let why = if path.join("test.jepsen").exists() {
-            "found only test.jepsen, which only Jepsen can read\nhint: have Jepsen write history.edn or history.txt"
-        } else {
-            "not a run directory: it has neither test.json nor history.edn"
-        };
-        Err(CommandError::Usage(format!("{}: {why}", path.display())))
+        if path.join("test.jepsen").exists() {
+            return Err(CheckError::Hinted {
+                problem: format!(
+                    "{}: found only test.jepsen, which only Jepsen can read",
+                    path.display()
+                ),
+                hint: "have Jepsen write history.edn or history.txt".to_owned(),
+            });
+        }
+        let why = "not a run directory: it has neither test.json nor history.edn";
+        Err(CommandError::Usage(format!("{}: {why}", path.display())).into())
     }
 }
 
@@ -105,22 +110,24 @@ pub fn read_options(args: &CheckArgs) -> Result<ReadOptions, CommandError> {
     Ok(options)
 }
 
-/// Why a history was not read.
-pub enum ReadError {
+/// Why a history was not checked.
+pub enum CheckError {
     /// It is wrong, or not there.
     Trouble(CommandError),
+    /// A usage error with a likely fix.
+    Hinted { problem: String, hint: String },
     /// It is too large.
     TooLarge,
 }
 
-impl From<CommandError> for ReadError {
+impl From<CommandError> for CheckError {
     fn from(trouble: CommandError) -> Self {
-        ReadError::Trouble(trouble)
+        CheckError::Trouble(trouble)
     }
 }
 
 /// Reads the history of a run, in which nothing has to be guessed, unless it is one from elsewhere.
-pub fn read_run(run: &RunFolder, memory: &MemoryMonitor) -> Result<Reading, ReadError> {
+pub fn read_run(run: &RunFolder, memory: &MemoryMonitor) -> Result<Reading, CheckError> {
     let file = run.history();
     if run.read_test().is_ok_and(|test| test.is_recorded()) {
         let reading = read(&[&file], memory, |input| {
@@ -145,7 +152,7 @@ pub fn read_files(
     files: &[PathBuf],
     options: &ReadOptions,
     memory: &MemoryMonitor,
-) -> Result<(Reading, Notes), ReadError> {
+) -> Result<(Reading, Notes), CheckError> {
     let own = |file: &PathBuf| {
         let folder = file.parent()?;
         let in_run = file.file_name()? == "history.jsonl" && folder.join("test.json").exists();
@@ -178,7 +185,7 @@ pub fn read<T>(
     files: &[&PathBuf],
     memory: &MemoryMonitor,
     reader: impl FnOnce(BufReader<MemoryLimitedInput<Box<dyn Read>>>) -> Result<T, FormatError>,
-) -> Result<T, ReadError> {
+) -> Result<T, CheckError> {
     let mut input: Box<dyn Read> = Box::new(io::empty());
     for file in files {
         let next = open_input(file)?;
@@ -194,13 +201,13 @@ pub fn read<T>(
     let read = reader(BufReader::with_capacity(PIECE_BYTES, watched));
     read.map_err(|error| {
         if memory.is_spent() {
-            return ReadError::TooLarge;
+            return CheckError::TooLarge;
         }
         let FormatError { line, problem, mend } = error;
         let file = files
             .first()
             .map(|file| file.display().to_string())
             .unwrap_or_default();
-        ReadError::Trouble(CommandError::Usage(format!("{file}:{line}: {problem} ({mend})")))
+        CheckError::Trouble(CommandError::Usage(format!("{file}:{line}: {problem} ({mend})")))
     })
 }

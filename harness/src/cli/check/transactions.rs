@@ -4,6 +4,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use perjury_checker::anomaly::Classified;
 use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Notes, ReadOptions, Reading};
 use perjury_checker::judging::reconcile_orders;
@@ -12,11 +13,11 @@ use perjury_checker::transactions::{
     self, Bank, Isolation, IsolationLevel, Level, Object, Order, Recognised, TransactionModel, Transactions,
     long_fork,
 };
-use perjury_checker::{Finding, History, Value, Verdict};
+use perjury_checker::{History, Value, Verdict};
 
 use super::args::CheckArgs;
 use super::memory::MemoryMonitor;
-use super::source::{ReadError, open_input, read};
+use super::source::{CheckError, open_input, read};
 use crate::cli::CommandError;
 
 /// The options of `check` for transactional histories.
@@ -56,14 +57,14 @@ pub struct TransactionOptions {
 /// The findings, and their model.
 pub struct TransactionResult {
     pub model: TransactionModel,
-    pub finding: Finding,
+    pub finding: Classified,
     /// A legal order, line by line, if it was asked for and there is one.
     pub order: Vec<String>,
 }
 
 impl TransactionResult {
-    fn new(model: TransactionModel, finding: Finding) -> Self {
-        let order = Vec::new();
+    fn new(model: TransactionModel, finding: impl Into<Classified>) -> Self {
+        let (finding, order) = (finding.into(), Vec::new());
         Self {
             model,
             finding,
@@ -78,7 +79,7 @@ pub fn read_streaming(
     file: &PathBuf,
     options: &ReadOptions,
     memory: &MemoryMonitor,
-) -> Result<Option<(Transactions, FileFormat, Notes)>, ReadError> {
+) -> Result<Option<(Transactions, FileFormat, Notes)>, CheckError> {
     if file == Path::new("-") || !file.is_file() {
         return Ok(None);
     }
@@ -133,11 +134,13 @@ impl TransactionOptions {
         model: TransactionModel,
         reading: &Reading,
         budget: &Budget,
-    ) -> Result<TransactionResult, CommandError> {
+    ) -> Result<TransactionResult, CheckError> {
         let mut found = self.judge_history(model, &reading.history, budget)?;
         if let Some(in_order) = &reading.in_order {
             let strict = self.judge_history(model, &in_order.history, budget)?;
-            found.finding = reconcile_orders(reading, found.finding, strict.finding);
+            found.finding = found
+                .finding
+                .map(|loose| reconcile_orders(reading, loose, strict.finding.finding));
             found.order = strict.order;
         }
         Ok(found)
@@ -148,7 +151,7 @@ impl TransactionOptions {
         model: TransactionModel,
         history: &History,
         budget: &Budget,
-    ) -> Result<TransactionResult, CommandError> {
+    ) -> Result<TransactionResult, CheckError> {
         if model == TransactionModel::Bank {
             let bank = Bank {
                 total: None,
@@ -170,7 +173,7 @@ impl TransactionOptions {
         };
         let mut found = self.judge(model, all, budget)?;
         if let Some(reason) = unchecked_operations(history, found.finding.verdict) {
-            found = TransactionResult::new(found.model, mark_unknown(found.finding, &reason));
+            found = TransactionResult::new(found.model, mark_unknown(found.finding.finding, &reason));
         }
         Ok(found)
     }
@@ -181,7 +184,7 @@ impl TransactionOptions {
         model: TransactionModel,
         mut all: Transactions,
         budget: &Budget,
-    ) -> Result<TransactionResult, CommandError> {
+    ) -> Result<TransactionResult, CheckError> {
         if let Some(initial) = &self.initial {
             let set = all.set_initial(initial);
             set.map_err(|why| CommandError::Usage(format!("--initial {initial} does not apply: {why}")))?;
@@ -202,20 +205,21 @@ impl TransactionOptions {
                 return Err(CommandError::Usage(format!(
                     "--model {model} does not apply: these transactions belong to the model {}",
                     model_of(all)
-                )));
+                ))
+                .into());
             }
             _ => self.judge_isolation(all, level, budget),
         };
         Ok(match vacuous {
             Some(reason) if found.finding.verdict == Verdict::Valid => {
-                TransactionResult::new(model, mark_unknown(found.finding, reason))
+                TransactionResult::new(model, mark_unknown(found.finding.finding, reason))
             }
             _ => found,
         })
     }
 
     /// The level that was asked for, or else the strongest that the history has the evidence for.
-    fn level_for(&self, all: &Transactions) -> Result<IsolationLevel, CommandError> {
+    fn level_for(&self, all: &Transactions) -> Result<IsolationLevel, CheckError> {
         if all.has_real_time() {
             return Ok(self.level.unwrap_or_default());
         }
@@ -224,16 +228,17 @@ impl TransactionOptions {
         let in_sessions = weaker
             .rfind(|other| other.order() != Order::Realtime)
             .unwrap_or(level);
-        let problem = if self.in_order {
-            "--in-order does not apply: this history has sessions and no real time".to_owned()
+        if self.in_order {
+            let problem = "--in-order does not apply: this history has sessions and no real time";
+            Err(CommandError::Usage(problem.to_owned()).into())
         } else if self.level.is_some() && level != in_sessions {
-            format!(
-                "--isolation {level} needs real time, which this history lacks\nhint: --isolation {in_sessions}"
-            )
+            Err(CheckError::Hinted {
+                problem: format!("--isolation {level} needs real time, which this history lacks"),
+                hint: format!("--isolation {in_sessions}"),
+            })
         } else {
-            return Ok(in_sessions);
-        };
-        Err(CommandError::Usage(problem))
+            Ok(in_sessions)
+        }
     }
 
     fn judge_isolation(
@@ -243,7 +248,7 @@ impl TransactionOptions {
         budget: &Budget,
     ) -> TransactionResult {
         let analysis = transactions::analyse_within(all, budget);
-        let finding = analysis.finding_at(level);
+        let finding = analysis.classify(level);
         let order = self.witness.then(|| analysis.serial_order()).flatten();
         TransactionResult {
             model: model_of(all),
@@ -276,7 +281,7 @@ impl TransactionOptions {
                 }
                 let reason = "there is no long fork, but the history is not strictly serializable; for a verdict, pass \
                  --isolation LEVEL or --model long-fork";
-                TransactionResult::new(forks.model, mark_unknown(forks.finding, reason))
+                TransactionResult::new(forks.model, mark_unknown(forks.finding.finding, reason))
             }
             _ => strict,
         }

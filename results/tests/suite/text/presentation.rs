@@ -1,8 +1,9 @@
 //! One-line headlines, checker internals, and the times in counterexamples.
 
+use perjury_checker::anomaly::{self, Classified};
 use perjury_checker::models::Cell;
 use perjury_checker::transactions::TransactionModel;
-use perjury_checker::{Finding, History, Options, formats};
+use perjury_checker::{History, Options, formats};
 use perjury_results::console::SummaryOptions;
 use perjury_results::{BreachRecord, Evidence, TestRecord, TracedStep, report};
 
@@ -13,7 +14,7 @@ use super::*;
 fn recorded(
     events: &[(u8, &str, &str, &str)],
     step_ns: Option<u64>,
-    check: fn(&History) -> Finding,
+    check: fn(&History) -> Classified,
 ) -> Evidence {
     let mut text = String::new();
     for (index, (process, kind, f, value)) in (0..).zip(events) {
@@ -27,7 +28,8 @@ fn recorded(
     evidence.faults.clear();
     evidence.notices.clear();
     evidence.logs.clear();
-    evidence.verdict.as_mut().unwrap().findings = vec![check(&evidence.history)];
+    let verdict = evidence.verdict.as_mut().unwrap();
+    (verdict.findings, verdict.anomalies) = anomaly::unzip(vec![check(&evidence.history)]);
     evidence.with_client_names()
 }
 
@@ -41,7 +43,7 @@ fn stale_read(step_ns: Option<u64>) -> Evidence {
         (1, "ok", "read", "1"),
     ];
     recorded(&events, step_ns, |history| {
-        perjury_checker::check(history, &Cell::register(), &Options::default())
+        perjury_checker::linearizability::classify(history, &Cell::register(), &Options::default())
     })
 }
 
@@ -55,7 +57,7 @@ fn many_anomalies_are_listed_below_a_one_line_headline() {
     ];
     let mut evidence = recorded(&events, None, |history| {
         let level = "serializable".parse().unwrap();
-        TransactionModel::ListAppend.check(history, level)
+        TransactionModel::ListAppend.classify(history, level, &Default::default())
     });
     let sentence = format!(
         "Not serializable: {}and more.",

@@ -5,19 +5,21 @@
 
 use std::collections::BTreeMap;
 
-use perjury_checker::recorded::restore_operations;
+use perjury_checker::anomaly::{AnomalyKind, Classified};
+use perjury_checker::recorded::{mark_unknown, restore_operations};
 use perjury_checker::words::{duration, short_value};
 use perjury_checker::{Finding, History, Key, Operation, Outcome, Value, Verdict};
 
-use super::super::check::{KAFKA, check_logs, quiet_ns};
+use super::super::check::{check_logs, quiet_ns};
 use super::super::cycle::add_cycle;
+use super::super::terms::KAFKA;
 use super::super::{POLL, SEND, polled_records, requested_offset};
 use super::steps_of;
 use crate::common::{self, end_time, is_ok};
 use crate::counterexample::{count, finding, witness};
 
 /// Returns one finding for the logs and one for atomicity.
-pub(super) fn check(history: &History, settle_ms: u64) -> Vec<Finding> {
+pub(super) fn check(history: &History, settle_ms: u64) -> Vec<Classified> {
     let steps = History {
         operations: history.operations.iter().flat_map(steps_of).collect(),
         faults: history.faults.clone(),
@@ -26,10 +28,16 @@ pub(super) fn check(history: &History, settle_ms: u64) -> Vec<Finding> {
         check_logs(&steps, &KAFKA, settle_ms, true),
         check_atomicity(&steps, settle_ms.saturating_mul(1_000_000)),
     ]
-    .map(|finding| Finding {
-        operations: history.operations.len() as u64,
-        ..restore_operations(finding, history, |id| id)
+    .map(|checked| {
+        checked.map(|finding| Finding {
+            operations: history.operations.len() as u64,
+            ..restore_operations(finding, history, |id| id)
+        })
     });
+    let [logs, atomicity] = &mut findings;
+    if (logs.verdict, atomicity.verdict) == (Verdict::Unknown, Verdict::Valid) {
+        atomicity.finding = mark_unknown(atomicity.finding.clone(), "the logs were not read in full");
+    }
     add_cycle(&mut findings[0], &steps, history);
     findings.into()
 }
@@ -69,7 +77,7 @@ impl<'h> Polled<'h> {
 }
 
 /// A committed transaction's messages have offsets, so the check of the logs finds those that are lost.
-fn check_atomicity(steps: &History, settle_ns: u64) -> Finding {
+fn check_atomicity(steps: &History, settle_ns: u64) -> Classified {
     let logs: BTreeMap<_, _> = common::by_key(steps)
         .into_iter()
         .filter_map(|(key, steps)| Some((key?, Polled::of(key?, &steps))))
@@ -111,7 +119,10 @@ fn check_atomicity(steps: &History, settle_ns: u64) -> Finding {
                 "Torn transaction: a poll returned its {seen}, but its {absent} is missing. That log was read to its end {} later.",
                 duration(end.invoked.time - end_time(poll))
             );
-            witnesses.push(witness(&[missing, poll, end], conclusion));
+            witnesses.push((
+                AnomalyKind::TornTransaction,
+                witness(&[missing, poll, end], conclusion),
+            ));
             break;
         }
     }

@@ -9,7 +9,8 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use perjury_checker::{Completion, Finding, History, Key, Operation, Outcome, Value};
+use perjury_checker::anomaly::Classified;
+use perjury_checker::{Completion, History, Key, Operation, Outcome, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -167,7 +168,7 @@ impl Workload for LogTransactions {
         false
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
         check::check(history, self.logs.convergence_ms)
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use perjury_checker::anomaly::AnomalyKind;
 use perjury_checker::{HistoryBuilder, Verdict};
 use rand_chacha::rand_core::SeedableRng;
 use serde_json::json;
@@ -84,7 +85,7 @@ impl Run {
 }
 
 /// The findings of a run. A final read that lacks messages is made `tries` times.
-fn findings(seed: u64, bug: Bug, tries: u32) -> Vec<Finding> {
+fn findings(seed: u64, bug: Bug, tries: u32) -> Vec<Classified> {
     let options = Options {
         convergence: Some(Duration::from_secs(10)),
         ops_per_key: Some(40),
@@ -114,7 +115,7 @@ fn findings(seed: u64, bug: Bug, tries: u32) -> Vec<Finding> {
         reads.extend((run.workload.lag_of(&read) > 0 && left > 1).then(|| (call, left - 1)));
         reads.extend(run.workload.next_final_call(&read).map(|next| (next, tries)));
     }
-    run.workload.judge(&run.history.finish(), &Default::default())
+    run.workload.check(&run.history.finish(), &Default::default())
 }
 
 #[test]
@@ -129,17 +130,12 @@ fn a_correct_broker_passes_and_each_bug_is_named() {
             );
         }
         for (bug, index, anomaly) in [
-            (Bug::KeepsAborted, 0, "Aborted read"),
-            (Bug::LosesCommitted, 0, "Lost write"),
-            (Bug::Tears, 1, "Torn transaction"),
+            (Bug::KeepsAborted, 0, AnomalyKind::AbortedRead),
+            (Bug::LosesCommitted, 0, AnomalyKind::LostWrite),
+            (Bug::Tears, 1, AnomalyKind::TornTransaction),
         ] {
             let finding = &findings(seed, bug, 110)[index];
-            assert_eq!(finding.verdict, Verdict::Invalid, "seed {seed}, {bug:?}");
-            assert!(
-                finding.sentence.starts_with(anomaly),
-                "seed {seed}: {}",
-                finding.sentence
-            );
+            assert_eq!(finding.kind(), Some(anomaly), "seed {seed}, {bug:?}");
             assert!(
                 finding.witnesses[0]
                     .operations
@@ -172,7 +168,7 @@ fn a_transaction_is_torn_only_if_the_other_log_was_read_to_its_end_after_the_wai
     };
     let seen = |seconds| (seconds, "a", 0, json!([[0, 1]]));
     let empty = |seconds, from| (seconds, "b", from, json!([]));
-    assert_eq!(atomicity(&[empty(20, 0)]), Verdict::Valid);
+    assert_eq!(atomicity(&[empty(20, 0)]), Verdict::Unknown);
     assert_eq!(atomicity(&[seen(1), empty(20, 0)]), Verdict::Invalid);
     assert_eq!(
         atomicity(&[seen(1), empty(20, 0), (21, "b", 0, json!([[0, 2]]))]),
