@@ -198,7 +198,7 @@ pub const CATALOGUE: &[NamedNemesis] = &[
     },
     NamedNemesis {
         name: "kill",
-        about: "kill and restart processes; unsynced writes are lost",
+        about: "kill and restart processes; only bundled systems lose unsynced writes",
         parts: &[FaultSort::Kill],
     },
     NamedNemesis {

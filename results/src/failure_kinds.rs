@@ -3,7 +3,7 @@
 use perjury_checker::{Finding, Verdict};
 use perjury_workloads::{Anomaly, AnomalyKind};
 
-use crate::verdict::VerdictRecord;
+use crate::verdict::{SystemFailure, SystemFailureKind, VerdictRecord};
 
 impl VerdictRecord {
     fn violations(&self) -> impl Iterator<Item = &Finding> {
@@ -51,10 +51,7 @@ impl VerdictRecord {
             .flat_map(|finding| self.anomalies_of(finding))
             .map(describe);
         let properties = self.violations().map(|finding| finding.property.clone());
-        let failures = self.system_failures.iter().map(|failure| match failure.node {
-            Some(_) => "node crashed".to_owned(),
-            None => "did not recover".to_owned(),
-        });
+        let failures = self.system_failures.iter().flat_map(describe_failure);
         let mut kinds = Vec::new();
         for kind in anomalies.chain(properties).chain(failures) {
             if !kinds.contains(&kind) {
@@ -63,6 +60,19 @@ impl VerdictRecord {
         }
         kinds
     }
+}
+
+/// The most specific kind first, and then the one that earlier versions recorded.
+fn describe_failure(failure: &SystemFailure) -> impl Iterator<Item = String> {
+    let (general, detail) = match (failure.node, failure.kind) {
+        (Some(_), _) => ("node crashed", failure.signature.as_deref()),
+        (_, Some(SystemFailureKind::Outage)) => ("outage", None),
+        (_, Some(SystemFailureKind::NoWriteAccepted)) => ("did not recover", Some("no write accepted")),
+        (_, Some(SystemFailureKind::FinalReadsFailed)) => ("did not recover", Some("final reads failed")),
+        _ => ("did not recover", None),
+    };
+    let specific = detail.map(|detail| format!("{general}: {detail}"));
+    specific.into_iter().chain([general.to_owned()])
 }
 
 /// `linearizability: stale read`, `strict-serializable: G-single (realtime)`.

@@ -57,7 +57,6 @@ pub use history::{ReadHistory, read_history};
 pub use jiff::Timestamp;
 pub use likelihood::{DecisiveRecord, LikelihoodRecord, MomentRecord};
 pub use messages::StoredMessages;
-pub use perjury_workloads::signature_of;
 pub use prune::{PrunePolicy, PrunedRun};
 pub use record::{DescriptionRecord, MachineRecord, SCHEMA, TestRecord, implied_promise, run_id};
 pub use run::RunWriter;

@@ -166,6 +166,9 @@ pub struct SystemFailure {
     /// The kind. Runs of earlier versions have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<SystemFailureKind>,
+    /// What separates a crash from others, such as the message of a panic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signature: Option<String>,
 }
 
 /// The kind of a [`SystemFailure`].

@@ -24,11 +24,17 @@ const MAX_CHARS: usize = 500;
 
 /// The signature of the crash report in an excerpt of a log, or else of the excerpt's last line.
 pub fn signature_of(text: &str) -> String {
-    let lines: Vec<&str> = text.trim_end().lines().collect();
+    crash_signature(text)
+        .unwrap_or_else(|| signature_of_report(&Vec::from_iter(text.trim_end().lines().last())))
+}
+
+/// The signature of the crash report in an excerpt of a log, if it has one.
+pub fn crash_signature(text: &str) -> Option<String> {
+    let lines: Vec<&str> = text.lines().collect();
     let start = CRASH_WORDS
         .iter()
-        .find_map(|word| lines.iter().position(|line| line.to_lowercase().contains(word)));
-    signature_of_report(&lines[start.unwrap_or(lines.len().saturating_sub(1))..])
+        .find_map(|word| lines.iter().position(|line| line.to_lowercase().contains(word)))?;
+    Some(signature_of_report(&lines[start..]))
 }
 
 /// The signature of the report that begins with the first line. Other lines count only if they continue that report.

@@ -1,7 +1,10 @@
 //! The result of running a test, in the same form for every environment.
 
+use std::collections::BTreeMap;
+
 use perjury_checker::Finding;
 use perjury_checker::quorum::Visibility;
+use perjury_nemesis::Node;
 use perjury_results::{BreachRecord, Election, GossipRecord, MutantSeen};
 use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind, Messages, Runner};
 use perjury_workloads::Anomaly;
@@ -16,6 +19,8 @@ pub struct ExecutedTest {
     pub environment_findings: Vec<Finding>,
     /// The kinds of those that are invalid.
     pub anomalies: Vec<Anomaly>,
+    /// The signatures of crashes, where the environment knows more than the failure quotes.
+    pub crash_signatures: BTreeMap<Node, String>,
     /// The trace that led to an invariant violation.
     pub breach: Option<BreachRecord>,
     /// Elections as the nodes recorded them.
@@ -41,6 +46,7 @@ impl ExecutedTest {
             finished,
             environment_findings: Vec::new(),
             anomalies: Vec::new(),
+            crash_signatures: BTreeMap::new(),
             breach: None,
             elections: Vec::new(),
             mutant: None,

@@ -106,6 +106,10 @@ pub fn execute(
             .any(|finding| finding.property == breach.property)
     });
     verdict.set_anomalies(&[anomalies, ran.anomalies].concat());
+    for failure in &mut verdict.system_failures {
+        let known = failure.node.and_then(|node| ran.crash_signatures.remove(&node));
+        failure.signature = known.or(failure.signature.take());
+    }
     verdict.availability = ran.finished.availability.clone();
     if let Some(recovery) = &mut verdict.recovery {
         recovery.accepted_write = ran.finished.accepted_write;

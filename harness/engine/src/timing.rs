@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use perjury_checker::quorum::Promise;
 use perjury_nemesis::paced::{MIN_PACED_LIMIT_MS, Pace, PacedPlan, paced_plan};
 use perjury_nemesis::{Nemesis, NemesisError, Options, Plan, stream};
 use perjury_results::TestRecord;
@@ -20,6 +21,9 @@ const AFTER_PLAN_MS: u64 = 5_000;
 
 /// The least default recovery limit for messaging. NATS and SQS redeliver a message after 30 s.
 const REDELIVERY_MS: u64 = 45_000;
+
+/// How long earlier versions waited at most, unless the guarantee allowed stale reads.
+const EARLIER_CONVERGENCE_MS: u64 = 15_000;
 
 /// A test's faults and the length of its main phase.
 pub(crate) struct Timing {
@@ -100,6 +104,12 @@ pub(crate) fn redelivery_ms(record: &TestRecord) -> u64 {
 
 /// How long an external system has to redeliver a message, or a replica to catch up.
 pub fn convergence(record: &TestRecord) -> Option<Duration> {
-    let limit = Duration::from_millis(record.recovery_limit_ms);
-    record.description.as_ref().map(|_| limit)
+    let limit_ms = match record.external_promise()? {
+        // A run without a spec is checked against the time that it waited.
+        Promise::Linearizable | Promise::Regular if record.spec.is_none() => {
+            record.recovery_limit_ms.min(EARLIER_CONVERGENCE_MS)
+        }
+        _ => record.recovery_limit_ms,
+    };
+    Some(Duration::from_millis(limit_ms))
 }

@@ -8,7 +8,7 @@ use perjury_results::{
     VerdictRecord,
 };
 use perjury_runner::{Availability, Failure, Summary, exit};
-use perjury_workloads::Coverage;
+use perjury_workloads::{Coverage, crash_signature};
 
 /// The record of a run's verdict.
 pub fn record(
@@ -172,5 +172,9 @@ fn record_failure(failure: &Failure) -> SystemFailure {
         node,
         reason: failure.to_string(),
         kind: Some(kind),
+        signature: match failure {
+            Failure::NodeDied { reason, .. } => crash_signature(reason),
+            _ => None,
+        },
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use perjury_engine::{RunOptions, execute};
+use perjury_engine::{RunOptions, TestSpec, execute};
 use perjury_external::foreign::credentials;
 use perjury_node::BundledSystem;
 use perjury_results::{Timestamp, run_id};
@@ -55,6 +55,9 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
         RunSource::Run(folder) => {
             let mut record = folder.read_test()?;
             credentials::restore(&mut record, &args.drawn.settings)?;
+            if let Some(spec) = TestSpec::of_record(&record).filter(|_| record.spec.is_none()) {
+                spec.store_in(&mut record);
+            }
             version_warning(&record.version);
             record.started_at = Timestamp::now();
             record.id = run_id(record.seed, record.started_at);

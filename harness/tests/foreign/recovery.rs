@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use libtest_mimic::{Failed, Trial};
+use perjury_results::RunFolder;
 use serde_json::Value;
 
 use super::own_faults::{prepare, with_driver};
@@ -32,6 +33,7 @@ pub fn trials() -> Vec<Trial> {
             hung_driver,
         ),
         Trial::test("recovery: a log line does not make a disk full", log_wording),
+        Trial::test("recovery: two different panics are two kinds of crash", panics),
         Trial::test("recovery: an own checker needs its final reads", cut_short),
         Trial::test("recovery: a fault after the time limit is a gap", late_fault),
     ]
@@ -183,6 +185,27 @@ fn log_wording() -> Result<(), Failed> {
         "[fault.own]\ndo = \"sh -c 'kill $(cat {{ data }}/pid)'\"",
     )?;
     expect(run(folder.path(), OWN, 500, &[])?, 1, "crash")
+}
+
+fn panics() -> Result<(), Failed> {
+    let kinds = |message: &str| -> Result<Vec<String>, Failed> {
+        // The stack trace is longer than the lines that a failure quotes.
+        let before = format!(
+            "trap 'echo panicked: {message}; seq 400; exit 101' TERM; echo $$ > $DATA/pid; \"$@\" & wait"
+        );
+        let folder = prepare(
+            &before,
+            "",
+            "[fault.own]\ndo = \"sh -c 'kill $(cat {{ data }}/pid)'\"",
+        )?;
+        expect(run(folder.path(), OWN, 100, &[])?, 1, "crash")?;
+        let verdict = RunFolder::at(folder.path().join("results/runs/latest")).verdict()?;
+        Ok(verdict.ok_or("no verdict")?.failure_kinds())
+    };
+    let first = kinds("no entry 7")?;
+    assert_eq!(kinds("no entry 12")?, first);
+    assert!(!kinds("the term went back")?.contains(&first[0]), "{first:?}");
+    Ok(())
 }
 
 fn cut_short() -> Result<(), Failed> {

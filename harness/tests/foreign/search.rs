@@ -63,7 +63,11 @@ fn found_and_shrunk() -> Result<(), Failed> {
     let folder = folder.path();
     std::fs::write(folder.join("perjury.toml"), "[test]\nrequest-timeout = '2s'")?;
     let found = hunt(folder, "--nemesis pause --runs 2")?;
-    expect(found, 1, &["linearizability: 2 runs", "rerun: ", "shrink: "])?;
+    expect(
+        found,
+        1,
+        &["linearizability: stale read: 2 runs", "rerun: ", "shrink: "],
+    )?;
     assert_eq!(stored_runs(folder)?, 1);
 
     // As an earlier build stored it.

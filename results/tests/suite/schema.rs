@@ -150,6 +150,7 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
             node,
             reason: "killed by SIGSEGV".to_owned(),
             kind: Some(perjury_results::SystemFailureKind::Crash),
+            signature: Some("panicked".to_owned()),
         });
     }
     if let Some(recovery) = &mut verdict.recovery {

@@ -88,6 +88,7 @@ fn a_ci_system_tells_a_violation_from_what_proves_nothing() {
     verdict.system_failures = vec![SystemFailure {
         at: 7,
         kind: None,
+        signature: None,
         node: None,
         reason: "\u{0}<died> ]]> \u{1b}".to_owned(),
     }];
@@ -204,6 +205,7 @@ fn a_headline_begins_with_a_capital_letter_unless_a_node_stands_there() {
         evidence.verdict.as_mut().expect("a verdict").system_failures = vec![SystemFailure {
             at: 7,
             kind: None,
+            signature: None,
             node: None,
             reason: reason.to_owned(),
         }];
@@ -370,6 +372,7 @@ fn the_log_of_a_dead_node_stands_below_the_headline_and_is_readable() {
     verdict.system_failures = vec![SystemFailure {
         at: 7,
         kind: None,
+        signature: None,
         node: None,
         reason: "n5 died\nits last lines:\nstarted\r\n\nout of memory".to_owned(),
     }];

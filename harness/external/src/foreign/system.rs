@@ -211,6 +211,7 @@ impl Environment for ExternalSystem {
                 .map(|finding| credentials::redact_finding(finding, &description))
                 .collect(),
             anomalies: inspection.anomalies.into_iter().chain(own_anomaly).collect(),
+            crash_signatures: inspection.crash_signatures,
             system_version,
             ..ExecutedTest::of(finished)
         })

@@ -69,20 +69,25 @@ impl Log {
         }
     }
 
-    /// The last lines of a program that has ended, indented.
-    pub fn last_lines(&self) -> String {
+    /// The end of the log of a program that has ended: at most `bytes`, and nothing before the offset `from`.
+    pub fn tail(&self, bytes: u64, from: u64) -> String {
         use std::io::{Read, Seek, SeekFrom};
 
         self.drain();
         let read = || -> io::Result<String> {
             let mut file = File::open(&self.path)?;
             let length = file.metadata()?.len();
-            file.seek(SeekFrom::Start(length.saturating_sub(LAST_BYTES)))?;
+            file.seek(SeekFrom::Start(length.saturating_sub(bytes).max(from)))?;
             let mut bytes = Vec::new();
             file.read_to_end(&mut bytes)?;
             Ok(String::from_utf8_lossy(&bytes).into_owned())
         };
-        let text = read().unwrap_or_default();
+        read().unwrap_or_default()
+    }
+
+    /// The last lines of a program that has ended, indented.
+    pub fn last_lines(&self) -> String {
+        let text = self.tail(LAST_BYTES, 0);
         let lines: Vec<&str> = text
             .lines()
             .map(str::trim_end)

@@ -18,7 +18,7 @@ mod run;
 mod setup;
 mod start;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -142,6 +142,7 @@ pub struct ForeignCluster {
     /// The pending attempts that went to another node than the runner chose, because of its role.
     rerouted: HashMap<u64, Node>,
     held: responses::HeldResponses,
+    crash_signatures: BTreeMap<Node, String>,
     leaders: Leaders,
     readiness: readiness::Readiness,
     /// The programs of which it was said that they are waited for.
@@ -318,6 +319,7 @@ impl ForeignCluster {
             next_question: 0,
             faults: ForeignFaults::default(),
             held: Default::default(),
+            crash_signatures: BTreeMap::new(),
             leaders: Leaders::default(),
             readiness: Default::default(),
             announced_waits: BTreeSet::new(),
@@ -359,9 +361,7 @@ impl ForeignCluster {
     }
 
     /// Where the nodes' ports are, as clients reach them.
-    pub fn client_addresses(
-        &self,
-    ) -> std::collections::BTreeMap<String, std::collections::BTreeMap<String, String>> {
+    pub fn client_addresses(&self) -> BTreeMap<String, BTreeMap<String, String>> {
         addresses(&self.layout, |address| address.direct.to_string())
     }
 
@@ -423,9 +423,8 @@ fn start_driver(
 fn addresses(
     layout: &Layout,
     show: impl Fn(&Address) -> String,
-) -> std::collections::BTreeMap<String, std::collections::BTreeMap<String, String>> {
-    let mut nodes: std::collections::BTreeMap<String, std::collections::BTreeMap<String, String>> =
-        std::collections::BTreeMap::new();
+) -> BTreeMap<String, BTreeMap<String, String>> {
+    let mut nodes: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
     for process in &layout.processes {
         let ports = process
             .ports

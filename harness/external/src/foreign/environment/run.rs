@@ -98,6 +98,9 @@ impl ForeignCluster {
             ));
             return Some(Input::NodeRetired(node));
         }
+        if let Some(signature) = program.crash_signature(report) {
+            self.crash_signatures.entry(node).or_insert(signature);
+        }
         let reason = if *name == node.to_string() {
             reason
         } else {

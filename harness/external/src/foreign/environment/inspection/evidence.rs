@@ -6,13 +6,20 @@ use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use perjury_inject::host::keeper::Report;
+use perjury_workloads::{crash_signature, signature_of};
+
 use super::ASSERTIONS_VARIABLE;
 use crate::foreign::description::ProcessGroup;
 use crate::foreign::environment::programs::Program;
+use crate::foreign::protocol::without_colours;
 
 /// Python otherwise keeps standard output in a buffer, which a kill discards. A terminal would have the same effect in more
 /// languages, but many loggers write another format to one, which the patterns would not match.
 const UNBUFFERED: &str = "PYTHONUNBUFFERED=1";
+
+/// How far before the end of a log a crash report may begin. Stack traces follow it.
+const CRASH_REPORT_BYTES: u64 = 16 << 10;
 
 /// A position in a program's assertions: the start, counted from 1, and the offset in its file.
 pub(super) type AssertionPosition = (usize, u64);
@@ -103,6 +110,18 @@ impl Evidence {
 }
 
 impl Program {
+    /// What separates its crash from other crashes: the report that it printed, or its last words if it chose to exit.
+    pub fn crash_signature(&self, report: &Report) -> Option<String> {
+        let start = self.evidence.log_starts.last().copied().unwrap_or(0);
+        let tail = self.log.tail(CRASH_REPORT_BYTES, start);
+        let tail = without_colours(&tail);
+        let last_words =
+            || matches!(report, Report::Ended { code: Some(_), .. }).then(|| signature_of(&tail));
+        crash_signature(&tail)
+            .or_else(last_words)
+            .filter(|signature| !signature.is_empty())
+    }
+
     /// From now on, it may exit and report errors.
     pub fn begin_excuse(&mut self) {
         if self.may_exit == 0 && !self.is_damaged {

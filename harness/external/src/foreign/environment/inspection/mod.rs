@@ -6,6 +6,7 @@ mod assertions;
 mod evidence;
 mod logs;
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
@@ -14,6 +15,7 @@ use std::time::Instant;
 use perjury_checker::words::join_with_and;
 use perjury_checker::{Finding, Verdict, Witness};
 use perjury_engine::event_loop::Inbox;
+use perjury_nemesis::Node;
 use perjury_workloads::{Anomaly, AnomalyKind, Gap};
 
 use super::ForeignCluster;
@@ -36,6 +38,8 @@ pub struct Inspection {
     pub gaps: Vec<Gap>,
     /// The kinds of the invalid findings.
     pub anomalies: Vec<Anomaly>,
+    /// The signature of each node that crashed unexpectedly and said why.
+    pub crash_signatures: BTreeMap<Node, String>,
     /// The responses that could not be interpreted.
     pub(crate) unreadable: crate::foreign::unreadable::UnreadableResponses,
 }
@@ -174,6 +178,7 @@ impl ForeignCluster {
         if !with_assertions.is_empty() {
             assertions::check(&with_assertions, &self.secrets, &mut inspection);
         }
+        inspection.crash_signatures = std::mem::take(&mut self.crash_signatures);
         inspection
     }
 }
