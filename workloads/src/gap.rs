@@ -43,6 +43,8 @@ pub enum GapKind {
     NoFailover,
     /// The run does not show whether a node or the cluster recovers.
     RecoveryNotShown,
+    /// An outage exceeded `max_outage`, but the clients may have caused that.
+    OutageNotProven,
     /// The driver stopped responding, so the system's availability is not known.
     DriverTimeout,
     /// The run ended before its final reads.

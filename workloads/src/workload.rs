@@ -24,12 +24,7 @@ pub struct Call {
 impl Call {
     /// Whether it writes. A read-only transaction does not.
     pub fn writes(&self) -> bool {
-        match (&self.f, &self.value) {
-            (Function::Txn, Value::List(steps)) => steps
-                .iter()
-                .any(|step| matches!(step, Value::List(words) if !words.first().is_some_and(is_read))),
-            (f, _) => !matches!(f.name(), "read" | "poll" | "watch"),
-        }
+        is_write(&self.f, &self.value)
     }
 
     /// The value of the completion, given the store's result: what was read, or a transaction with its reads filled in.
@@ -47,6 +42,16 @@ impl Call {
             }
             _ => Value::Nil,
         }
+    }
+}
+
+/// Whether an operation with this function and argument writes. A read-only transaction does not.
+pub fn is_write(f: &Function, argument: &Value) -> bool {
+    match (f, argument) {
+        (Function::Txn, Value::List(steps)) => steps
+            .iter()
+            .any(|step| matches!(step, Value::List(words) if !words.first().is_some_and(is_read))),
+        _ => !matches!(f.name(), "read" | "poll" | "watch"),
     }
 }
 

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use perjury_checker::{EventKind, Operation, Outcome};
+use perjury_checker::{EventKind, Outcome};
 use perjury_nemesis::{Link, Node, ResolvedFault};
-use perjury_workloads::{Call, Gap, GapKind};
+use perjury_workloads::{Gap, GapKind, is_write};
 use serde::{Deserialize, Serialize};
 
 use crate::options::MS;
-use crate::step::{DRIVER_TIMEOUT, Phase};
+use crate::step::{DRIVER_TIMEOUT, FaultRecord, Phase};
 use crate::summary::{Failure, FinishedTest};
 
-/// The availability of the cluster in the main phase. Times are nanoseconds since the start.
+/// The availability of the cluster during a run. Times are nanoseconds since the start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Availability {
     /// The longest time in which a majority was connected, writes were attempted, and none succeeded.
@@ -55,15 +55,32 @@ pub struct MissedFailover {
     pub waited_ns: u64,
 }
 
+/// An outage is proven only if its attempts follow each other at least this closely.
+const MAX_UNTRIED_NS: u64 = 1_000 * MS;
+
 /// What the measurement needs to know of the cluster.
 #[derive(Debug)]
 pub(crate) struct ClusterFacts {
+    pub nodes: u16,
     /// The nodes of each role. A majority of each is needed.
     pub roles: Vec<Vec<Node>>,
     pub damaged: BTreeSet<Node>,
+    pub failover_ms: u64,
     pub max_outage_ms: Option<u64>,
     pub has_unconfirmed_heal: bool,
+    /// When the writes that follow the final reads were failing.
+    pub failed_write_check: Option<Range<u64>>,
 }
+
+/// A write, from its invocation to its completion.
+struct Attempt {
+    during: Range<u64>,
+    succeeded: bool,
+    /// Whether its failure says something about the majority: the driver reported it, and no fault hit its nodes.
+    is_evidence: bool,
+}
+
+type FaultPeriod<'a> = (Range<u64>, &'a FaultRecord);
 
 impl FinishedTest {
     /// Finds the longest outage, and records a failure if the system guarantees a shorter one. Campaigns in the simulator
@@ -75,59 +92,57 @@ impl FinishedTest {
                 .find(|(phase, _)| *phase == wanted)
                 .map(|(_, at)| *at)
         };
-        let (Some(from), Some(until)) = (began(Phase::Main), began(Phase::Heal)) else {
+        let (Some(from), Some(until)) = (began(Phase::Main), began(Phase::Done)) else {
             return;
         };
-        let connected = connected_periods(&self.fault_periods(), &self.cluster.roles, from..until);
-        let writes: Vec<&Operation> = self
-            .history
-            .operations
-            .iter()
-            .filter(|one| is_write(one))
-            .collect();
-        let outages = periods_without_success(&writes);
-        let overlaps = outages.iter().flat_map(|outage| {
-            let clip = |period: &Range<u64>| outage.start.max(period.start)..outage.end.min(period.end);
-            connected.iter().map(clip).filter(|period| !period.is_empty())
+        let faults = self.fault_periods();
+        let connected = connected_periods(&faults, &self.cluster.roles, from..until);
+        let mut attempts = self.write_attempts(&faults);
+        let mut missed = self.availability.missed_failovers.clone();
+        // Other faults may have taken the majority away meanwhile.
+        missed.retain(|missed| {
+            let fault = faults.iter().filter(|(_, record)| record.id == missed.fault);
+            let periods: Vec<_> = fault.map(|(period, _)| period.clone()).collect();
+            longest_overlap(&periods, &connected)
+                .is_some_and(|time| time.lasted_ns >= self.cluster.failover_ms * MS)
         });
-        let Some(longest) = overlaps.max_by_key(|period| period.end - period.start) else {
+        let longest = longest_overlap(&periods_without_success(&attempts, u64::MAX), &connected);
+        (
+            self.availability.missed_failovers,
+            self.availability.longest_outage,
+        ) = (missed, longest);
+
+        let Some(limit_ms) = self.cluster.max_outage_ms else {
             return;
         };
-        let outage = Outage {
-            at: longest.start,
-            lasted_ns: longest.end - longest.start,
-        };
-        self.availability.longest_outage = Some(outage);
-        let Some(limit_ms) = self
-            .cluster
-            .max_outage_ms
-            .filter(|limit_ms| outage.lasted_ns > limit_ms * MS)
-        else {
+        let limit_ns = limit_ms.saturating_mul(MS);
+        let Some(outage) = longest.filter(|outage| outage.lasted_ns > limit_ns) else {
             return;
+        };
+        attempts.retain(|attempt| attempt.succeeded || attempt.is_evidence);
+        // A write that waited for a fault's node to come back shows nothing about the others.
+        for attempt in attempts.iter_mut().filter(|attempt| !attempt.is_evidence) {
+            attempt.during.start = attempt.during.end;
+        }
+        let proven = periods_without_success(&attempts, MAX_UNTRIED_NS.min(limit_ns / 2));
+        let proven = longest_overlap(&proven, &connected).filter(|outage| outage.lasted_ns > limit_ns);
+        let (kind, doubt) = match proven {
+            _ if self.cluster.has_unconfirmed_heal => {
+                (GapKind::FaultNotUndone, "a fault may not have been undone")
+            }
+            Some(outage) => return self.failures.push(Failure::Outage { outage, limit_ms }),
+            None => (
+                GapKind::OutageNotProven,
+                "for a part of that time no client got a response from a healthy node. Raise --concurrency, or lower --request-timeout",
+            ),
         };
         let failure = Failure::Outage { outage, limit_ms };
-        let was_unanswered = |write: &&Operation| {
-            write.completion.error.as_deref() == Some(DRIVER_TIMEOUT)
-                && write.invoked.time < longest.end
-                && ended(write) > longest.start
-        };
-        // Requests to a stopped node may go unanswered too, but then the driver reports on the others.
-        let was_answered = |write: &&Operation| longest.contains(&ended(write)) && !was_unanswered(write);
-        if writes.iter().any(was_unanswered) && !writes.iter().any(was_answered) {
-            let message = format!("{failure}, but the driver did not respond, so it may be the cause");
-            self.coverage
-                .add_gaps([Gap::new(GapKind::DriverTimeout, message)]);
-        } else if self.cluster.has_unconfirmed_heal {
-            let message = format!("{failure}, but a fault may not have been undone");
-            self.coverage
-                .add_gaps([Gap::new(GapKind::FaultNotUndone, message)]);
-        } else {
-            self.failures.push(failure);
-        }
+        self.coverage
+            .add_gaps([Gap::new(kind, format!("{failure}, but {doubt}"))]);
     }
 
     /// Each fault from the start of its injection, since a slow or failed one may act before it is reported.
-    fn fault_periods(&self) -> Vec<(Range<u64>, &ResolvedFault)> {
+    fn fault_periods(&self) -> Vec<FaultPeriod<'_>> {
         let events = self.history.faults.iter();
         let starts = events.filter(|event| event.kind == EventKind::Invoke && event.f.name() != "heal");
         let records = self.faults.iter().filter(|record| !record.fault.is_empty());
@@ -138,55 +153,118 @@ impl FinishedTest {
                     .nodes()
                     .is_some_and(|nodes| !nodes.is_disjoint(&self.cluster.damaged));
             let end = record.healed_at.filter(|_| !may_damage).unwrap_or(u64::MAX);
-            (start.time..end, &record.fault)
+            (start.time..end, record)
         });
         periods.collect()
     }
-}
 
-fn is_write(operation: &Operation) -> bool {
-    let call = Call {
-        f: operation.f.clone(),
-        key: "".into(),
-        value: operation.argument.clone(),
-    };
-    call.writes()
-}
-
-fn ended(operation: &Operation) -> u64 {
-    operation.completion.at.unwrap_or(operation.invoked).time
-}
-
-/// Between each two successes, the time from the first to the last moment at which a write was failing or pending. Time in
-/// which clients did not try is no outage.
-fn periods_without_success(writes: &[&Operation]) -> Vec<Range<u64>> {
-    let succeeded =
-        |write: &Operation| write.completion.outcome == Outcome::Ok || write.precondition_failed();
-    let mut writes = writes.to_vec();
-    writes.sort_by_key(|write| ended(write));
-    let (mut periods, mut last_success, mut failing) = (Vec::new(), 0, None::<Range<u64>>);
-    for write in writes {
-        let (start, end) = (write.invoked.time.max(last_success), ended(write));
-        let continued = |failing: &Range<u64>| failing.start.min(start)..end;
-        if !succeeded(write) {
-            failing = Some(failing.as_ref().map_or(start..end, continued));
-            continue;
+    /// The writes, in the order of their completion.
+    fn write_attempts(&self, faults: &[FaultPeriod<'_>]) -> Vec<Attempt> {
+        // Only a guarantee needs to know which attempts are evidence.
+        let faults = faults.iter().filter(|_| self.cluster.max_outage_ms.is_some());
+        let hit: Vec<_> = faults
+            .map(|(period, record)| (period, hit_nodes(&record.fault, self.cluster.nodes)))
+            .collect();
+        let writes = self
+            .history
+            .operations
+            .iter()
+            .filter(|one| is_write(&one.f, &one.argument));
+        let attempts = writes.map(|write| {
+            let completion = &write.completion;
+            let during = write.invoked.time..completion.at.unwrap_or(write.invoked).time;
+            let mut nodes = [&write.node, &completion.node]
+                .into_iter()
+                .flatten()
+                .filter_map(|name| name.parse::<Node>().ok());
+            let was_hit = |node| {
+                hit.iter().any(|(period, hit)| {
+                    period.start <= during.end && during.start <= period.end && hit.contains(&node)
+                })
+            };
+            Attempt {
+                succeeded: completion.outcome == Outcome::Ok || write.precondition_failed(),
+                is_evidence: completion.error.as_deref() != Some(DRIVER_TIMEOUT) && !nodes.any(was_hit),
+                during,
+            }
+        });
+        let mut attempts: Vec<Attempt> = attempts.collect();
+        attempts.sort_by_key(|attempt| attempt.during.end);
+        if let Some(during) = self.cluster.failed_write_check.clone() {
+            // Long final reads, in which nobody writes, do not connect two outages.
+            if let Some(end) = attempts
+                .last()
+                .map(|last| last.during.end)
+                .filter(|end| end + MAX_UNTRIED_NS < during.start)
+            {
+                attempts.push(Attempt {
+                    during: end..end,
+                    succeeded: true,
+                    is_evidence: false,
+                });
+            }
+            attempts.push(Attempt {
+                during,
+                succeeded: false,
+                is_evidence: true,
+            });
         }
-        periods.extend(failing.clone());
-        let overlapping = failing.take().filter(|failing| failing.end >= start);
-        periods.push(overlapping.as_ref().map_or(start..end, continued));
-        last_success = end;
+        attempts
+    }
+}
+
+/// The nodes that a fault impairs or separates from the majority.
+fn hit_nodes(fault: &ResolvedFault, nodes: u16) -> BTreeSet<Node> {
+    match fault {
+        ResolvedFault::Clock { .. } => BTreeSet::new(),
+        _ => fault
+            .nodes()
+            .cloned()
+            .unwrap_or_else(|| fault.isolated_nodes(nodes)),
+    }
+}
+
+fn longest_overlap(periods: &[Range<u64>], connected: &[Range<u64>]) -> Option<Outage> {
+    let overlaps = periods.iter().flat_map(|period| {
+        connected
+            .iter()
+            .map(|other| period.start.max(other.start)..period.end.min(other.end))
+    });
+    let outages = overlaps
+        .filter(|overlap| !overlap.is_empty())
+        .map(|overlap| Outage {
+            at: overlap.start,
+            lasted_ns: overlap.end - overlap.start,
+        });
+    outages.max_by_key(|outage| outage.lasted_ns)
+}
+
+/// Between each two successes, the time from the first to the last moment at which a write was failing or pending. A pause of
+/// more than `max_untried_ns` between two attempts ends such a period.
+fn periods_without_success(attempts: &[Attempt], max_untried_ns: u64) -> Vec<Range<u64>> {
+    let (mut periods, mut last_success, mut failing) = (Vec::new(), 0, None::<Range<u64>>);
+    for attempt in attempts {
+        let mut period = attempt.during.start.max(last_success)..attempt.during.end;
+        let bridged_ns = if attempt.succeeded { 0 } else { max_untried_ns };
+        match failing.take() {
+            Some(before) if period.start <= before.end.saturating_add(bridged_ns) => {
+                period.start = period.start.min(before.start)
+            }
+            before => periods.extend(before),
+        }
+        if attempt.succeeded {
+            last_success = period.end;
+            periods.push(period);
+        } else {
+            failing = Some(period);
+        }
     }
     periods.extend(failing);
     periods
 }
 
 /// The parts of `span` in which a majority was connected.
-fn connected_periods(
-    faults: &[(Range<u64>, &ResolvedFault)],
-    roles: &[Vec<Node>],
-    span: Range<u64>,
-) -> Vec<Range<u64>> {
+fn connected_periods(faults: &[FaultPeriod<'_>], roles: &[Vec<Node>], span: Range<u64>) -> Vec<Range<u64>> {
     let changes = faults.iter().flat_map(|(period, _)| [period.start, period.end]);
     let times: BTreeSet<u64> = changes
         .filter(|at| span.contains(at))
@@ -195,7 +273,10 @@ fn connected_periods(
     let mut periods: Vec<Range<u64>> = Vec::new();
     for (&start, &end) in times.iter().zip(times.iter().skip(1)) {
         let active = faults.iter().filter(|(period, _)| period.contains(&start));
-        if !has_majority(&active.map(|(_, fault)| *fault).collect::<Vec<_>>(), roles) {
+        if !has_majority(
+            &active.map(|(_, record)| &record.fault).collect::<Vec<_>>(),
+            roles,
+        ) {
             continue;
         }
         match periods.last_mut().filter(|last| last.end == start) {

@@ -126,7 +126,7 @@ impl Runner {
         }
         if open.purpose == Purpose::WriteCheck {
             self.idle.push_back(client);
-            return self.on_write_checked(end);
+            return self.on_write_checked(open.first_node, end);
         }
         let (error, is_final) = (end.error.clone(), open.purpose == Purpose::FinalRead);
         let operation = self.recorder.complete(self.now_ns, open.operation, end, out);
@@ -197,12 +197,10 @@ impl Runner {
         if self.faults.dead_nodes().contains(&node) {
             return;
         }
-        let with_write = self
-            .options
-            .external
-            .as_ref()
-            .is_some_and(|one| one.probes_with_writes);
-        if with_write && self.phase == Phase::Recover && self.probe_with_write(place, node, out) {
+        if self.probes_with_writes()
+            && self.phase == Phase::Recover
+            && self.probe_with_write(place, node, out)
+        {
             return;
         }
         let client = self.clients.len() + place;
@@ -226,7 +224,9 @@ impl Runner {
                 .set(self.now_ns + PAUSE_POLL_NS, Timer::Probe { node: place });
             return true;
         };
-        let Some(call) = self.choose_write(client) else {
+        // An enqueue that times out hides no loss, unlike a dequeue. But a full queue or a replica may accept none.
+        let plain = !self.probes.is_turn_of_other_call(node);
+        let Some(call) = self.choose_write(client, plain) else {
             return false;
         };
         self.idle.pop_front();

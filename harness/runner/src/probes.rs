@@ -45,7 +45,7 @@ fn shape_of(error: &str) -> String {
     let words = error.split_whitespace().take(3).map(|word| {
         match word.trim_matches(|c: char| !c.is_alphanumeric()).parse::<u16>() {
             Ok(code) => code.to_string(),
-            Err(_) => word.replace(char::is_numeric, ""),
+            Err(_) => word.replace(|c: char| !c.is_alphabetic(), ""),
         }
     });
     words.collect::<Vec<_>>().join(" ")
@@ -64,6 +64,7 @@ struct Probe {
     error: Option<Arc<str>>,
     /// If the error is a response: whether it is a definite failure.
     rejection: Option<bool>,
+    failures: u32,
 }
 
 /// One round of probing, until every node serves.
@@ -141,6 +142,12 @@ impl Probes {
             })
     }
 
+    /// Whether a node gets another kind of probe, as it does after every second failure.
+    pub(crate) fn is_turn_of_other_call(&self, node: Node) -> bool {
+        self.probe(node)
+            .is_some_and(|probe| probe.failures > 0 && probe.failures.is_multiple_of(2))
+    }
+
     pub(crate) fn mark_sent(&mut self, place: usize, attempt: u64, deadline_ns: u64) {
         if let Some(probe) = self.probes.get_mut(place) {
             (probe.attempt, probe.deadline_ns) = (Some(attempt), deadline_ns);
@@ -179,6 +186,7 @@ impl Probes {
         };
         probe.rejection =
             (now_ns < probe.deadline_ns && !NO_RESPONSE.contains(&&*error)).then_some(is_definite);
+        probe.failures += 1;
         (probe.error, probe.hint) = (Some(error), hint);
         true
     }

@@ -3,7 +3,8 @@
 //! A node has recovered when it is ready and has responded as a healthy node does. The cluster has recovered when it has
 //! accepted a write. A missed deadline is a failure of the system only if the harness cannot have caused it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use perjury_checker::history::PRECONDITION_FAILED;
@@ -14,7 +15,7 @@ use perjury_workloads::{Call, GapKind};
 use crate::clients::Purpose;
 use crate::final_reads::FinalReads;
 use crate::options::MS;
-use crate::probes::PROBE_KEY;
+use crate::probes::{PROBE_KEY, suggests_silence};
 use crate::record::OperationResult;
 use crate::runner::Runner;
 use crate::step::{Action, DRIVER_TIMEOUT, Notice, Phase};
@@ -24,13 +25,13 @@ use crate::timers::Timer;
 /// How long a damaged node gets to serve again. After that, the final reads go to the others.
 const DAMAGED_GRACE_MS: u64 = 5_000;
 
-const WRITE_RETRY_PAUSE_NS: u64 = 50 * MS;
+const WRITE_INTERVAL_NS: u64 = 50 * MS;
 
 /// How many of the workload's calls are generated to find a write.
 const WRITE_CANDIDATES: usize = 64;
 
-const DRIVER_HINT: &str = "the driver did not respond, so it may be the one that hangs. Let it report its own timeouts, or add \
-                           `ready` under [node]";
+const DRIVER_HINT: &str =
+    "the driver did not respond, so it may be the one that hangs. Let it report its own timeouts with `info`";
 
 /// The attempts to get one write accepted. They follow the final reads and are not part of the history, so they can neither
 /// overwrite a lost value nor repair a replica before it is read.
@@ -39,7 +40,10 @@ pub(crate) struct WriteCheck {
     pub(crate) began_ns: u64,
     next_ns: u64,
     attempts: usize,
-    last_failure: Option<(Outcome, Arc<str>)>,
+    /// The last result at each node.
+    failures: BTreeMap<Node, (Outcome, Arc<str>)>,
+    /// When the last write ended that the driver reported as unsuccessful.
+    failed_ns: Option<u64>,
     pub(crate) is_accepted: bool,
 }
 
@@ -50,12 +54,24 @@ impl WriteCheck {
             ..WriteCheck::default()
         }
     }
+
+    /// The time in which its writes did not succeed.
+    pub(crate) fn failing(&self) -> Option<Range<u64>> {
+        self.failed_ns.map(|until_ns| self.began_ns..until_ns)
+    }
 }
 
 impl Runner {
     /// Whether the followers of this system reject requests, as far as the run has shown.
     pub(crate) fn followers_reject(&self) -> bool {
         self.watch.as_ref().is_some_and(|watch| watch.followers_reject)
+    }
+
+    pub(crate) fn probes_with_writes(&self) -> bool {
+        self.options
+            .external
+            .as_ref()
+            .is_some_and(|one| one.probes_with_writes)
     }
 
     /// What shows that a node has recovered, if anything does.
@@ -205,6 +221,12 @@ impl Runner {
     pub(crate) fn report_unavailable(&mut self, failure: Failure, last_error: Option<&str>) {
         if last_error == Some(DRIVER_TIMEOUT) {
             self.add_gap(GapKind::DriverTimeout, format!("{failure}; {DRIVER_HINT}"));
+        } else if self.probes_with_writes()
+            && matches!(failure, Failure::FinalReadsFailed { .. })
+            && last_error.is_some_and(suggests_silence)
+        {
+            let hint = "if a dequeue waits for a message, shorten that wait or raise --request-timeout";
+            self.add_gap(GapKind::RecoveryNotShown, format!("{failure}; {hint}"));
         } else if let Some(problem) = &self.unconfirmed_heal {
             self.add_gap(
                 GapKind::FaultNotUndone,
@@ -215,16 +237,16 @@ impl Runner {
         }
     }
 
-    /// One of the workload's writes, of a function that has succeeded before. A plain write is preferred, because a conditional
-    /// one or a dequeue can complete without changing anything.
-    pub(crate) fn choose_write(&mut self, client: usize) -> Option<Call> {
+    /// One of the workload's writes, of a function that has succeeded before. If there is a choice, `plain` says whether it is
+    /// a plain write, or one that can complete without a change, such as a compare-and-set or a dequeue.
+    pub(crate) fn choose_write(&mut self, client: usize, plain: bool) -> Option<Call> {
         let mut fallback = None;
         for _ in 0..WRITE_CANDIDATES {
             let call = self.workload.next(client, &mut self.clients[client].workload_rng);
             if !call.writes() || !self.counter.has_succeeded(&call.f) {
                 continue;
             }
-            if call.f != Function::Cas && call.value != Value::Nil {
+            if plain == (call.f != Function::Cas && call.value != Value::Nil) {
                 return Some(call);
             }
             fallback.get_or_insert(call);
@@ -232,7 +254,8 @@ impl Runner {
         fallback
     }
 
-    /// Tries writes at one node after another, and ends the test when one is accepted or the time is up.
+    /// Tries writes at all nodes in turn, and ends the test when one is accepted or the time is up. They overlap, because
+    /// followers may let a write wait.
     pub(crate) fn check_writes(&mut self, out: &mut Vec<Action>) {
         let Some(check) = &self.write_check else { return };
         if check.is_accepted {
@@ -242,17 +265,22 @@ impl Runner {
             self.report_no_write();
             return self.finish_test(out);
         }
-        if self.is_busy() || self.now_ns < check.next_ns {
+        let (attempts, nodes) = (check.attempts, self.live_nodes());
+        let has_room = self.now_ns >= check.next_ns && self.clients.len() - self.idle.len() < nodes.len();
+        let Some(&client) = self.idle.front().filter(|_| has_room) else {
             return;
-        }
-        let (attempts, nodes, client) = (check.attempts, self.live_nodes(), self.idle[0]);
-        let Some(mut call) = self.choose_write(client).filter(|_| !nodes.is_empty()) else {
-            // The workload only reads, or its coverage has a gap because no write ever succeeded.
-            if attempts == 0 {
-                return self.finish_test(out);
-            }
-            return self.retry_write();
         };
+        let write = self.choose_write(client, true);
+        if write.is_none() && attempts == 0 {
+            // The workload only reads, or its coverage has a gap because no write ever succeeded.
+            return self.finish_test(out);
+        }
+        if let Some(check) = &mut self.write_check {
+            check.attempts += 1;
+            check.next_ns = self.now_ns + WRITE_INTERVAL_NS;
+            self.timers.set(check.next_ns, Timer::Final);
+        }
+        let Some(mut call) = write else { return };
         if call.f.name() == "acquire" {
             // An indeterminate acquire may hold one of the workload's locks forever.
             call.key = format!("{PROBE_KEY}{attempts}").into();
@@ -267,29 +295,33 @@ impl Runner {
         );
     }
 
-    pub(crate) fn on_write_checked(&mut self, end: OperationResult) {
+    pub(crate) fn on_write_checked(&mut self, node: Node, end: OperationResult) {
         let Some(check) = &mut self.write_check else {
             return;
         };
-        check.is_accepted |= end.outcome == Outcome::Ok || end.error.as_deref() == Some(PRECONDITION_FAILED);
-        check.last_failure = end.error.map(|error| (end.outcome, error));
-        self.retry_write();
-    }
-
-    fn retry_write(&mut self) {
-        if let Some(check) = &mut self.write_check {
-            check.attempts += 1;
-            check.next_ns = self.now_ns + WRITE_RETRY_PAUSE_NS;
-            self.timers.set(check.next_ns, Timer::Final);
+        if end.outcome == Outcome::Ok {
+            check.is_accepted = true;
+        } else if let Some(error) = end.error.filter(|_| !check.is_accepted) {
+            if ![DRIVER_TIMEOUT, PRECONDITION_FAILED].contains(&&*error) {
+                check.failed_ns = Some(self.now_ns);
+            }
+            check.failures.insert(node, (end.outcome, error));
         }
     }
 
     fn report_no_write(&mut self) {
-        let last = self
-            .write_check
-            .as_ref()
-            .and_then(|check| check.last_failure.clone());
-        let (outcome, error) = last.unwrap_or_else(|| (Outcome::Info, self.options.silence().into()));
+        let Some(check) = &self.write_check else { return };
+        let untried = self
+            .live_nodes()
+            .into_iter()
+            .find(|node| !check.failures.contains_key(node));
+        // Any node may be the leader, so a reason for doubt at one of them applies.
+        let is_doubtful = |error: &str| [DRIVER_TIMEOUT, PRECONDITION_FAILED].contains(&error);
+        let results = check.failures.values();
+        let result = results.max_by_key(|(outcome, error)| (is_doubtful(error), *outcome == Outcome::Fail));
+        let (outcome, error) = result
+            .cloned()
+            .unwrap_or_else(|| (Outcome::Info, self.options.silence().into()));
         let failure = Failure::NoWriteAccepted {
             limit_ms: self.options.recovery_limit_ms,
             error: error.to_string(),
@@ -299,16 +331,21 @@ impl Runner {
             .external
             .as_ref()
             .is_some_and(|one| one.has_own_operations);
-        if !self.damaged.is_empty() {
+        if let Some(node) = untried.filter(|_| &*error != DRIVER_TIMEOUT) {
+            self.add_gap(
+                GapKind::RecoveryNotShown,
+                format!("{failure}; the time was too short for an attempt at {node}"),
+            );
+        } else if !self.damaged.is_empty() {
             let nodes = list_nodes(&self.damaged);
             self.add_gap(
                 GapKind::RecoveryNotShown,
                 format!("{failure}; the damaged data of {nodes} may explain that"),
             );
-        } else if has_own_operations && outcome == Outcome::Fail {
+        } else if has_own_operations && outcome == Outcome::Fail || &*error == PRECONDITION_FAILED {
             self.add_gap(
                 GapKind::RecoveryNotShown,
-                format!("{failure}; only the workload's author knows if that is legal"),
+                format!("{failure}; that may be a legal response"),
             );
         } else {
             self.report_unavailable(failure, Some(&error));

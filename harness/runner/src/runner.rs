@@ -489,7 +489,10 @@ impl Runner {
                 roles if roles.is_empty() => vec![(1..=self.options.nodes).map(Node).collect()],
                 roles => roles,
             },
+            nodes: self.options.nodes,
             damaged: self.damaged,
+            failover_ms: external.failover.assumed_ms(),
+            failed_write_check: self.write_check.as_ref().and_then(WriteCheck::failing),
             max_outage_ms: external.max_outage_ms,
             has_unconfirmed_heal: self.unconfirmed_heal.is_some(),
         };

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::Outcome as Completion;
 use perjury_nemesis::{FaultSort, Nemesis, kinds};
-use perjury_workloads::{Call, Gap, GapKind};
+use perjury_workloads::{Gap, GapKind, is_write};
 
 use crate::run::Outcome;
 use crate::setup::Setup;
@@ -148,13 +148,6 @@ fn gap_of(setup: &Setup, outcome: &Outcome) -> Option<Gap> {
     let operations = outcome.finished.history.operations.iter();
     let has_write = operations
         .filter(|operation| operation.completion.outcome == Completion::Ok)
-        .any(|operation| {
-            let call = Call {
-                f: operation.f.clone(),
-                key: operation.key.clone().unwrap_or_default(),
-                value: operation.argument.clone(),
-            };
-            call.writes()
-        });
+        .any(|operation| is_write(&operation.f, &operation.argument));
     (!has_write).then(|| Gap::new(GapKind::TooFewOperations, "no write succeeded"))
 }

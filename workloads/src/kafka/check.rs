@@ -65,6 +65,9 @@ pub(super) fn check_logs(
             withheld = withheld.or_else(|| log.find_withheld(settle_ms));
         }
     }
+    if must_converge && terms.poll == WATCH {
+        withheld = withheld.or_else(|| find_no_watch(history, terms, healed_ns));
+    }
     let mut witnesses: Vec<_> = anomalies.earliest.into_iter().collect();
     witnesses.sort_by_key(|(kind, (proven_at, _))| (*proven_at, terms.title(*kind)));
     let (kinds, witnesses): (Vec<_>, Vec<_>) = witnesses
@@ -94,6 +97,16 @@ pub(super) fn check_logs(
         finding.with_evidence(history.operations.len() as u64, witnesses),
         kinds,
     )
+}
+
+/// Compaction removes old events. It does not explain why no watch succeeds any more, although there are new ones.
+fn find_no_watch(history: &History, terms: &Terms, healed_ns: u64) -> Option<String> {
+    let succeeds = |f: &str| {
+        let mut operations = history.operations.iter();
+        operations.any(|one| one.f.name() == f && one.invoked.time > healed_ns && common::is_ok(one))
+    };
+    (succeeds(terms.send) && !succeeds(terms.poll))
+        .then(|| "No watch succeeded after the last fault, although writes did.".to_owned())
 }
 
 struct Anomalies {

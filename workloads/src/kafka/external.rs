@@ -349,6 +349,38 @@ mod tests {
     }
 
     #[test]
+    fn some_watch_has_to_succeed_after_the_last_fault() {
+        let verdict = |last: Outcome| {
+            let mut builder = HistoryBuilder::default();
+            let events = |revisions: &[i64]| {
+                Value::from(Vec::from_iter(
+                    revisions.iter().map(|at| Value::from(vec![Value::Int(*at); 2])),
+                ))
+            };
+            let operations = [
+                (0, "write", 1, Outcome::Ok, Value::Int(1)),
+                (0, WATCH, 1, Outcome::Ok, events(&[1])),
+                (1, "write", 2, Outcome::Ok, Value::Int(2)),
+                (2, WATCH, 1, Outcome::Fail, Value::Nil),
+                (3, WATCH, 2, last, events(&[2])),
+            ];
+            for (time, f, argument, outcome, result) in operations {
+                builder.invoke(0, time, f, "k", Value::Int(argument)).unwrap();
+                builder.complete(0, time, outcome, result).unwrap();
+            }
+            let mut history = builder.finish();
+            for rejected in history.operations.iter_mut().filter(|one| !is_ok(one)) {
+                rejected.completion.error = Some(COMPACTED.into());
+            }
+            check_logs(&history, &WATCHES, 15_000, true).verdict
+        };
+        assert_eq!(
+            [Outcome::Ok, Outcome::Fail].map(verdict),
+            [Verdict::Valid, Verdict::Unknown]
+        );
+    }
+
+    #[test]
     fn compaction_must_not_hide_most_events_or_reject_future_revisions() {
         let verdict = |seen: i64, early_rejection: bool| {
             let mut builder = HistoryBuilder::default();

@@ -63,10 +63,10 @@ impl UnreadableResponses {
         std::mem::take(self)
     }
 
-    /// Turns them into gaps in the coverage: if there were many, and if they kept the final reads from succeeding.
+    /// Turns them into gaps in the coverage: if there were many, and if they kept the final reads or the last write from succeeding.
     pub fn add_gaps(&self, failures: &mut Vec<Failure>, coverage: &mut Coverage) {
         let is_explained = |failure: &mut Failure| {
-            matches!(failure, Failure::FinalReadsFailed { limit_ms, .. }
+            matches!(failure, Failure::FinalReadsFailed { limit_ms, .. } | Failure::NoWriteAccepted { limit_ms, .. }
                 if self.age_of_last.is_some_and(|age| age < Duration::from_millis(*limit_ms)))
         };
         let excused: Vec<Failure> = failures.extract_if(.., is_explained).collect();
@@ -134,6 +134,11 @@ mod tests {
         };
         let odd = [Unreadable::from(String::new())];
         assert_eq!(outcome(&odd, 1, failed()), (0, 1));
+        let no_write = Failure::NoWriteAccepted {
+            limit_ms: 10_000,
+            error: String::new(),
+        };
+        assert_eq!(outcome(&odd, 1, vec![no_write]), (0, 1));
         assert_eq!(outcome(&odd, 11, failed()), (1, 0));
         assert_eq!(outcome(&[], 0, failed()), (1, 0));
     }

@@ -1,8 +1,10 @@
 //! What counts as recovery and as an outage, for an external cluster of three nodes in virtual time. n2 is down from 1 s to 2 s.
 
+use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
+use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Outcome, Value};
 use perjury_nemesis::{Node, Plan};
 use perjury_runner::{
@@ -284,7 +286,7 @@ fn a_fault_that_may_remain_explains_unavailability() {
 }
 
 #[test]
-fn a_queue_is_probed_only_with_recorded_enqueues() {
+fn a_queue_is_probed_with_recorded_operations() {
     let mut scenario = Scenario {
         workload: "queue",
         ..Scenario::default()
@@ -307,7 +309,7 @@ fn a_queue_is_probed_only_with_recorded_enqueues() {
         .iter()
         .filter(|one| one.invoked.time > (END_MS + 500) * MS);
     let outcomes: Vec<_> = late
-        .filter(|one| one.f.name() == "enqueue")
+        .filter(|one| one.node.as_deref() == Some("n2"))
         .map(|one| one.completion.outcome)
         .collect();
     assert_eq!(
@@ -341,6 +343,70 @@ fn an_outage_counts_while_a_majority_is_connected_and_fails_only_a_guarantee() {
     assert_eq!(run(r#""n2""#, &[], Some(3_000)), (3_500, 1));
     assert_eq!(run(r#""n2", "n3""#, &[], Some(3_000)), (500, 0));
     assert_eq!(run(r#""n2""#, &[&[1, 3], &[2]], Some(3_000)), (500, 0));
+}
+
+#[test]
+fn an_outage_needs_attempts_at_healthy_nodes_and_may_outlast_the_main_phase() {
+    let guaranteed = || {
+        let mut scenario = Scenario {
+            heal_ms: 4_000,
+            ..Scenario::default()
+        };
+        scenario.external.max_outage_ms = Some(2_000);
+        scenario
+    };
+    let unanswered = guaranteed().run(|now_ms, attempt| {
+        let error = if attempt.node == Node(2) {
+            "timeout"
+        } else {
+            DRIVER_TIMEOUT
+        };
+        (1_000..4_000).contains(&now_ms).then(|| unknown(error))
+    });
+    assert_only_gap(&unanswered, GapKind::OutageNotProven);
+    let late = guaranteed().run(|now_ms, attempt| {
+        ((END_MS - 1_000..END_MS + 1_800).contains(&now_ms) && attempt.call.writes()).then(rejected)
+    });
+    assert!(matches!(late.failures[..], [Failure::Outage { .. }]), "{late:?}");
+}
+
+#[test]
+fn a_lock_that_is_never_granted_again_is_no_accepted_write() {
+    let held = || Answer::Failed {
+        error: PRECONDITION_FAILED.into(),
+        observed: None,
+        version: None,
+    };
+    let scenario = Scenario {
+        workload: "lock",
+        ..Scenario::default()
+    };
+    let finished =
+        scenario.run(|now_ms, attempt| (now_ms > 3_000 && attempt.call.f.name() == "acquire").then(held));
+    assert_only_gap(&finished, GapKind::RecoveryNotShown);
+}
+
+#[test]
+fn a_queue_may_be_full_or_wait_for_messages() {
+    let queue = || {
+        let mut scenario = Scenario {
+            workload: "queue",
+            ..Scenario::default()
+        };
+        scenario.external.probes_with_writes = true;
+        scenario
+    };
+    let is_full = Cell::new(true);
+    let full = queue().run(|now_ms, attempt| {
+        let is_enqueue = attempt.call.f.name() == "enqueue";
+        is_full.set(is_full.get() && (is_enqueue || now_ms <= END_MS + 10));
+        (now_ms > 3_000 && is_enqueue && is_full.get()).then(rejected)
+    });
+    assert!(full.failures.is_empty() && full.accepted_write, "{full:?}");
+    let waits = queue().run(|now_ms, attempt| {
+        (now_ms > END_MS && attempt.call.f.name() == "dequeue").then(|| unknown("timeout"))
+    });
+    assert_only_gap(&waits, GapKind::RecoveryNotShown);
 }
 
 #[test]

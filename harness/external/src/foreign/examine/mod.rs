@@ -22,6 +22,7 @@ use perjury_workloads::kafka::{COMPACTED, LOG_TXN};
 use serde_json::{Value as Json, json};
 
 use super::description::{DEFAULT_START_TIMEOUT, Description, OPERATIONS};
+use super::driver::meaning::history_result;
 use super::driver::message::{PRECONDITION, RawExchange};
 use super::environment::ForeignCluster;
 use super::protocol::{Exchange, abbreviate};
@@ -213,8 +214,13 @@ impl<'a, 'o> Examination<'a, 'o> {
         limit: Duration,
     ) -> Result<Answer> {
         let began = Instant::now();
+        let argument = arguments[0].clone();
         let response = self.cluster.run_operation(node, f, key, arguments, limit)?;
         let answer = match (response.ok, response.fail) {
+            // A test accepts other spellings of a value, such as "1".
+            (true, _) if matches!(f, "read" | "members" | "txn") && !self.is_own(f) => {
+                Answer::Ok(history_result(f, &argument, &response.value).unwrap_or(response.value))
+            }
             (true, _) => Answer::Ok(response.value),
             (false, Some(why)) => Answer::Failed(why),
             (false, None) => Answer::Unknown(response.info.unwrap_or_default()),

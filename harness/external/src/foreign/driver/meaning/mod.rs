@@ -237,7 +237,11 @@ impl<'a> Rules<'a> {
                 .and_then(|value| to_json(&value))
                 .map_err(|why| format!("`{f}`: {why}"))?,
             None => match kind {
-                Kind::Cas if reply.json == false => false.into(),
+                Kind::Cas
+                    if reply.json == false || is_http && ["0", "false"].contains(&&*text.to_lowercase()) =>
+                {
+                    false.into()
+                }
                 Kind::Write | Kind::Delete | Kind::Cas | Kind::Release | Kind::Setup => {
                     return Ok(Outcome::Ok(Json::Null));
                 }

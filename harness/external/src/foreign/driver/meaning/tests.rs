@@ -134,6 +134,8 @@ fn the_defaults_follow_the_table() {
             ("cas", 412, "", "precondition"),
             ("cas", 409, "", "info"),
             ("cas", 200, "false", "info"),
+            ("cas", 200, "False", "info"),
+            ("cas", 200, "0", "info"),
             ("cas json.succeeded", 200, r#"{"succeeded":true}"#, "null"),
             ("cas json.succeeded", 200, r#"{"responses":[]}"#, "precondition"),
             ("cas json.succeeded", 200, "", "unreadable"),
