@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use perjury_checker::{EventKind, Outcome};
+use perjury_checker::{EventKind, Operation, Outcome, Value};
 use perjury_nemesis::{Link, Node, ResolvedFault};
 use perjury_workloads::{Gap, GapKind, is_write};
 use serde::{Deserialize, Serialize};
@@ -73,9 +73,12 @@ pub(crate) struct ClusterFacts {
 }
 
 /// A write, from its invocation to its completion.
+#[derive(Clone)]
 struct Attempt {
     during: Range<u64>,
     succeeded: bool,
+    /// Whether a lock's holder explains its failure. Such a response neither ends an outage nor proves one.
+    met_holder: bool,
     /// Whether its failure says something about the majority: the driver reported it, and no fault hit its nodes.
     is_evidence: bool,
 }
@@ -106,7 +109,8 @@ impl FinishedTest {
             longest_overlap(&periods, &connected)
                 .is_some_and(|time| time.lasted_ns >= self.cluster.failover_ms * MS)
         });
-        let longest = longest_overlap(&periods_without_success(&attempts, u64::MAX), &connected);
+        let unexplained: Vec<_> = attempts.iter().filter(|one| !one.met_holder).cloned().collect();
+        let longest = longest_overlap(&periods_without_success(&unexplained, u64::MAX), &connected);
         (
             self.availability.missed_failovers,
             self.availability.longest_outage,
@@ -119,6 +123,9 @@ impl FinishedTest {
         let Some(outage) = longest.filter(|outage| outage.lasted_ns > limit_ns) else {
             return;
         };
+        for attempt in &mut attempts {
+            attempt.succeeded |= attempt.met_holder;
+        }
         attempts.retain(|attempt| attempt.succeeded || attempt.is_evidence);
         // A write that waited for a fault's node to come back shows nothing about the others.
         for attempt in attempts.iter_mut().filter(|attempt| !attempt.is_evidence) {
@@ -133,7 +140,8 @@ impl FinishedTest {
             Some(outage) => return self.failures.push(Failure::Outage { outage, limit_ms }),
             None => (
                 GapKind::OutageNotProven,
-                "for a part of that time no client got a response from a healthy node. Raise --concurrency, or lower --request-timeout",
+                "for a part of that time the locks were held, or no client got a response from a healthy node. Raise --concurrency, \
+                 or lower --request-timeout",
             ),
         };
         let failure = Failure::Outage { outage, limit_ms };
@@ -169,7 +177,7 @@ impl FinishedTest {
             .history
             .operations
             .iter()
-            .filter(|one| is_write(&one.f, &one.argument));
+            .filter(|one| is_write(&one.f, &one.argument) && !had_nothing_to_write(one));
         let attempts = writes.map(|write| {
             let completion = &write.completion;
             let during = write.invoked.time..completion.at.unwrap_or(write.invoked).time;
@@ -183,7 +191,8 @@ impl FinishedTest {
                 })
             };
             Attempt {
-                succeeded: completion.outcome == Outcome::Ok || write.precondition_failed(),
+                succeeded: completion.outcome == Outcome::Ok,
+                met_holder: write.precondition_failed(),
                 is_evidence: completion.error.as_deref() != Some(DRIVER_TIMEOUT) && !nodes.any(was_hit),
                 during,
             }
@@ -200,16 +209,28 @@ impl FinishedTest {
                 attempts.push(Attempt {
                     during: end..end,
                     succeeded: true,
+                    met_holder: false,
                     is_evidence: false,
                 });
             }
             attempts.push(Attempt {
                 during,
                 succeeded: false,
+                met_holder: false,
                 is_evidence: true,
             });
         }
         attempts
+    }
+}
+
+/// Whether an operation is a compare-and-set that did not match, or a dequeue from an empty queue. A read-only cluster serves both.
+fn had_nothing_to_write(operation: &Operation) -> bool {
+    let completion = &operation.completion;
+    match operation.f.name() {
+        "cas" => operation.precondition_failed(),
+        "dequeue" => completion.outcome == Outcome::Ok && completion.value == Value::Nil,
+        _ => false,
     }
 }
 

@@ -371,6 +371,35 @@ fn an_outage_needs_attempts_at_healthy_nodes_and_may_outlast_the_main_phase() {
 }
 
 #[test]
+fn a_response_that_wrote_nothing_ends_no_outage() {
+    let run = |workload| {
+        let mut scenario = Scenario {
+            workload,
+            ..Scenario::default()
+        };
+        scenario.external.max_outage_ms = Some(2_000);
+        scenario.run(|now_ms, attempt| match attempt.call.f.name() {
+            _ if !(2_100..5_500).contains(&now_ms) => None,
+            "read" | "dequeue" | "release" => None,
+            "cas" | "acquire" if attempt.id.is_multiple_of(2) => Some(Answer::Failed {
+                error: PRECONDITION_FAILED.into(),
+                observed: None,
+                version: None,
+            }),
+            _ => Some(rejected()),
+        })
+    };
+    for workload in ["cas", "queue"] {
+        let failures = run(workload).failures;
+        assert!(
+            matches!(failures[..], [Failure::Outage { .. }]),
+            "{workload}: {failures:?}"
+        );
+    }
+    assert_only_gap(&run("lock"), GapKind::OutageNotProven);
+}
+
+#[test]
 fn a_lock_that_is_never_granted_again_is_no_accepted_write() {
     let held = || Answer::Failed {
         error: PRECONDITION_FAILED.into(),
