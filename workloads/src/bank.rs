@@ -14,9 +14,10 @@ use perjury_checker::{Function, History, Key, Value, transactions};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use crate::Gap;
 use crate::common::{self, chance_percent};
 use crate::options::Options;
-use crate::transactions::{require_commits, step, transaction_call};
+use crate::transactions::{missing_commits, step, transaction_call};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const ACCOUNTS: usize = 6;
@@ -84,11 +85,15 @@ impl Workload for Bank {
     }
 
     fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
-        require_commits(history, vec![PROMISE.check(history).into()])
+        vec![PROMISE.check(history).into()]
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(PROMISE.watch()))
+    }
+
+    fn coverage_gap(&self, history: &History) -> Option<Gap> {
+        missing_commits(history)
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 use crate::common::elements_of;
-use crate::{Call, Options, Workload, build};
+use crate::{Call, GapKind, Options, Workload, build};
 
 const SECOND: u64 = 1_000_000_000;
 const MAIN_OPERATIONS: usize = 60;
@@ -230,6 +230,7 @@ fn a_replica_that_never_catches_up_has_diverged_and_lost_nothing() {
 fn transactions_are_not_valid_if_only_the_readers_commit() {
     for name in ["bank", "txn-register", "long-fork"] {
         let mut run = Run::of(name, 0);
+        assert_eq!(run.workload.coverage_gap(&run.history), None, "{name}");
         let main = std::mem::take(&mut run.history.operations);
         for operation in main {
             let call = Call {
@@ -243,6 +244,7 @@ fn transactions_are_not_valid_if_only_the_readers_commit() {
                 run.history.operations[id].completion.outcome = Outcome::Fail;
             }
         }
-        assert_eq!(run.verdict_after(usize::MAX), Some(Verdict::Unknown), "{name}");
+        let gap = run.workload.coverage_gap(&run.history).map(|gap| gap.kind);
+        assert_eq!(gap, Some(GapKind::TooFewOperations), "{name}");
     }
 }

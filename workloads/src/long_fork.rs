@@ -15,9 +15,10 @@ use perjury_checker::{Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use crate::Gap;
 use crate::common::{self, chance_percent};
 use crate::options::Options;
-use crate::transactions::{require_commits, step, transaction_call};
+use crate::transactions::{missing_commits, step, transaction_call};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS_PER_GROUP: usize = 3;
@@ -111,12 +112,17 @@ impl Workload for LongFork {
 
     fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
         let judged = [TransactionModel::LongFork, TransactionModel::RwRegister];
-        let findings = judged.map(|model| model.classify(history, self.isolation, &options.budget));
-        require_commits(history, findings.into())
+        judged
+            .map(|model| model.classify(history, self.isolation, &options.budget))
+            .into()
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(Online::at(self.isolation)))
+    }
+
+    fn coverage_gap(&self, history: &History) -> Option<Gap> {
+        missing_commits(history)
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

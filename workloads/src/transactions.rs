@@ -13,9 +13,8 @@ use std::time::Duration;
 
 use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::Watch;
-use perjury_checker::recorded::mark_unknown;
 use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};
-use perjury_checker::{Function, History, Key, Operation, Outcome, Value, Verdict, replicated};
+use perjury_checker::{Function, History, Key, Operation, Outcome, Value, replicated};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -23,6 +22,7 @@ use crate::common::{self, ValueGenerator, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::workload::{Call, MinimumCoverage, Workload};
+use crate::{Gap, GapKind};
 
 const KEYS: usize = 3;
 /// Steps on a key before a fresh one takes its place: lists stay short enough to be read.
@@ -104,8 +104,8 @@ fn steps_named<'a>(f: &'a str, transaction: &'a Value) -> impl Iterator<Item = (
         })
 }
 
-/// Withdraws a pass if too few readers or writers committed. Coverage counts both as `txn`, so either could make up for the other.
-pub(crate) fn require_commits(history: &History, mut findings: Vec<Classified>) -> Vec<Classified> {
+/// The gap if too few readers or writers committed. Both count as `txn`, so either alone could reach the minimum coverage.
+pub(crate) fn missing_commits(history: &History) -> Option<Gap> {
     let shortfall = |(verb, is_read): (&str, bool)| {
         let has_step = |transaction: &&Operation| {
             let reads = steps_named("r", &transaction.argument).count();
@@ -118,15 +118,12 @@ pub(crate) fn require_commits(history: &History, mut findings: Vec<Classified>) 
         let invoked = history.operations.iter().filter(has_step);
         let committed = invoked.clone().filter(|one| common::is_ok(one)).count();
         let invoked = invoked.count();
-        (committed < invoked.clamp(1, MIN_COMMITS))
-            .then(|| format!("only {committed} of {invoked} transactions that {verb} committed"))
+        (committed < invoked.clamp(1, MIN_COMMITS)).then(|| {
+            let message = format!("only {committed} of {invoked} transactions that {verb} committed");
+            Gap::new(GapKind::TooFewOperations, message)
+        })
     };
-    if let Some(reason) = [("write", false), ("read", true)].into_iter().find_map(shortfall) {
-        for passed in findings.iter_mut().filter(|one| one.verdict == Verdict::Valid) {
-            passed.finding = mark_unknown(passed.finding.clone(), &reason);
-        }
-    }
-    findings
+    [("write", false), ("read", true)].into_iter().find_map(shortfall)
 }
 
 /// Reads of all keys, in transactions of some each.
@@ -200,11 +197,15 @@ impl Workload for TransactionsWorkload {
                 replicated::check_durable_appends(history, self.isolation, convergence).map(Classified::from),
             );
         }
-        require_commits(history, findings)
+        findings
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(Online::at(self.isolation)))
+    }
+
+    fn coverage_gap(&self, history: &History) -> Option<Gap> {
+        missing_commits(history)
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

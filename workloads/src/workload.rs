@@ -129,6 +129,11 @@ pub trait Workload: Send {
 
     /// The number of successful operations that a valid verdict requires.
     fn minimum_coverage(&self) -> MinimumCoverage;
+
+    /// What else the history lacks for a valid verdict, if counts by function cannot express it.
+    fn coverage_gap(&self, _history: &History) -> Option<Gap> {
+        None
+    }
 }
 
 /// The coverage that a valid verdict requires.

@@ -472,6 +472,8 @@ impl Runner {
             .counter
             .finish(self.faults.records(), &asked, &minimum, self.options.nodes);
         coverage.add_gaps(self.gaps);
+        let history = self.recorder.into_history();
+        coverage.add_gaps(self.workload.coverage_gap(&history));
         let upgrades = self.faults.missing_upgrades();
         if upgrades > 0 && !self.stopping {
             let message = format!(
@@ -507,7 +509,7 @@ impl Runner {
             .map(|(end, begin)| end - begin);
         FinishedTest {
             realized: main_ns.and_then(|main_ns| self.pacing.into_realized(main_ns.div_ceil(MS))),
-            history: self.recorder.into_history(),
+            history,
             faults: self.faults.into_records(),
             coverage,
             failures: self.failures,

@@ -7,8 +7,9 @@ use perjury_checker::linearizability::Watch;
 use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};
 use rand_chacha::ChaCha8Rng;
 
+use crate::Gap;
 use crate::options::Options;
-use crate::transactions::{TransactionsWorkload, require_commits};
+use crate::transactions::{TransactionsWorkload, missing_commits};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// Either workload.
@@ -60,14 +61,15 @@ impl Workload for Txn {
     }
 
     fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
-        require_commits(
-            history,
-            vec![self.model.classify(history, self.isolation, &options.budget)],
-        )
+        vec![self.model.classify(history, self.isolation, &options.budget)]
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(Online::at(self.isolation)))
+    }
+
+    fn coverage_gap(&self, history: &History) -> Option<Gap> {
+        missing_commits(history)
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
