@@ -135,6 +135,14 @@ impl Secrets {
         // It may come from a TOML string with escapes.
         forms.extend(serde_json::from_str::<String>(&format!("\"{secret}\"")).ok());
         forms.extend((secret.len() >= 6).then(|| BASE64.encode(secret)));
+        if secret.contains('"') {
+            // Python's `repr` escapes single quotes if a string has both kinds.
+            forms.extend(
+                secret
+                    .contains('\'')
+                    .then(|| secret.replace('\\', "\\\\").replace('\'', "\\'")),
+            );
+        }
         // Logs are redacted line by line.
         forms.extend(secret.lines().filter(|line| line.len() >= 16).map(str::to_owned));
         for form in forms {
@@ -415,6 +423,13 @@ mod tests {
         let description =
             Description::parse("x.toml", Path::new("/"), &text, &BTreeMap::new()).expect("valid");
         assert_eq!(Secrets::of(&description, None).redact(statement), statement);
+    }
+
+    #[test]
+    fn a_password_with_quotes_is_found_in_a_python_string() {
+        let mut secrets = Secrets::default();
+        secrets.add(r#"hid'd"en"#);
+        assert_eq!(secrets.redact(r#"{'pw': 'hid\'d"en'}"#), "{'pw': 'REDACTED'}");
     }
 
     #[test]
