@@ -74,7 +74,7 @@ fn rejecting_followers() -> Result<(), Failed> {
             &store("last-leads", rule)?,
             &[],
             0,
-            &["n3 leads\n", "n3 responded within"],
+            &["n3 leads\n", "every node responded within"],
         )?;
         assert!(!output.contains("term"), "{output}");
     }

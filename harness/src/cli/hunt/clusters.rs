@@ -141,8 +141,10 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
             let lacked_time =
                 children.are_interrupted() || run.is_shortened && outcome == RunOutcome::Unknown;
             if lacked_time && !matches!(outcome, RunOutcome::Valid | RunOutcome::Invalid) {
+                let evidence = run.result.as_ref().ok().and_then(|one| one.evidence().ok());
+                let reason = evidence.map_or_else(String::new, |one| format!(". {}", one.headline()));
                 say!(
-                    "seed {}: not counted, because the hunt ended before the run was decided",
+                    "seed {}: not counted, because the hunt ended before the run was decided{reason}",
                     run.spec.seed
                 );
                 continue;

@@ -104,7 +104,7 @@ impl LiveStatistics {
             Notice::Recovered { node, .. } if node.0 > perjury_node::environment::MAX_NODES => None,
             Notice::Recovered { node, after } => {
                 self.now = self.now.max(self.phase_began + after);
-                Some(self.with_timestamp(&format!("{node} serves requests")))
+                Some(self.with_timestamp(&format!("{node} responds")))
             }
             Notice::NodeDied { node, reason, at } => {
                 self.now = self.now.max(*at);
