@@ -54,7 +54,7 @@ impl ResponseState {
                 self.placeholder = Some(result.clone());
             }
         } else if f == "read" {
-            // A text may include the key.
+            // A string may include the key.
             let matches =
                 |placeholder: &Json| *placeholder == result || placeholder.is_string() && result.is_string();
             self.reject_placeholder(matches)?;

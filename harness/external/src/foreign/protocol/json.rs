@@ -17,7 +17,7 @@ pub fn parse(text: &str) -> serde_json::Result<Json> {
     serde_json::from_str(&protect_integers(text.trim_start_matches('\u{feff}')))
 }
 
-/// Whether a text is the beginning of an object, a list or a string, without its end.
+/// Whether `text` is the beginning of an object, a list or a string, without its end.
 pub fn is_truncated(text: &str) -> bool {
     let mut documents = serde_json::Deserializer::from_str(text).into_iter::<serde::de::IgnoredAny>();
     text.trim_start().starts_with(['{', '[', '"'])

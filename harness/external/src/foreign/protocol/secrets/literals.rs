@@ -31,7 +31,7 @@ const SQL_TYPES: &str = "bigint bigserial char int integer serial text varchar";
 
 const QUOTES: [char; 2] = ['"', '\''];
 
-/// The credentials in a text, as slices of it. Each is a literal, or one `{{ … }}` block that renders a credential.
+/// The credentials in `text`, as slices of it. Each is a literal, or one `{{ … }}` block that renders a credential.
 pub(super) fn find(text: &str) -> Vec<&str> {
     let words = text
         .split(|letter| !is_key_letter(letter))
@@ -196,7 +196,7 @@ fn quoted_at(text: &str) -> Option<&str> {
     value_at(text, true).filter(|_| text.trim_start_matches([' ', '\\']).starts_with(QUOTES))
 }
 
-/// The value at the start of a text, unless it is a path, a variable or the next option. Without `is_shell_word`, it
+/// The value at the start of `text`, unless it is a path, a variable or the next option. Without `is_shell_word`, it
 /// also ends at the separators of a query or a connection string.
 fn value_at(text: &str, is_shell_word: bool) -> Option<&str> {
     let text = text.trim_start_matches([' ', '\t', '\\']);

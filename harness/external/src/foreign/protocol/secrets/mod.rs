@@ -323,7 +323,7 @@ fn follows_key(before: &str) -> bool {
     })
 }
 
-/// The passwords and tokens of the URLs in a text, which may be a template.
+/// The passwords and tokens of the URLs in `text`, which may be a template.
 fn url_passwords(text: &str) -> impl Iterator<Item = &str> {
     user_infos(text).filter_map(|(scheme, info)| match info.split_once(':') {
         Some((_, password)) => Some(password),
