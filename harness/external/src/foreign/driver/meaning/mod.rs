@@ -2,7 +2,7 @@
 //!
 //! It has two steps, because the built-in protocols run in a process of their own:
 //!
-//! 1. [`Rules::classify`] turns a server's response into an [`Outcome`]. A driver or a Rust client does this itself.
+//! 1. `Rules::classify` turns a server's response into an [`Outcome`]. A driver or a Rust client does this itself.
 //! 2. [`Outcome::of_response`] and [`history_result`] check what any of them reports, and give each result one form.
 
 mod offsets;
