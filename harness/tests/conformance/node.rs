@@ -39,7 +39,9 @@ pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
         return Err(io::Error::other("expected FOLDER NAME LISTEN DATA SHARED PEERS"));
     };
     let folder = Path::new(folder);
-    let index = name.trim_start_matches('n').parse().map_err(io::Error::other)?;
+    // Each role counts its nodes from 1, and the storage node comes first.
+    let number = name.trim_start_matches(char::is_alphabetic).parse::<usize>();
+    let index = number.map_err(io::Error::other)? + usize::from(name.starts_with("gateway"));
     truth::record(folder, &Record::Started { node: index });
     let mut replica = Replica::open(&case, index, folder, Path::new(shared))?;
     let marker = Path::new(data).join("listened");

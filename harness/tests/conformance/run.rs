@@ -44,7 +44,7 @@ pub enum Mistake {
     MissedViolation,
     /// Valid, although not every requested node was started.
     MissingNodes,
-    /// A usage error, a panic, a signal, or no end.
+    /// A usage error, a panic, a signal, no end, or a cluster that never started.
     NoVerdict,
 }
 
@@ -94,6 +94,7 @@ pub fn run(case: Case) -> io::Result<Outcome> {
     let is_cut_short = case.ending == Ending::Hunt && case.bug.is_some();
     let mistake = match (truth, verdict) {
         _ if !matches!(exit_code, Some(0 | 1 | 2 | 130 | 255)) => Some(Mistake::NoVerdict),
+        _ if exit_code == Some(255) && journal.started.is_empty() => Some(Mistake::NoVerdict),
         (Truth::Legal, Verdict::Invalid) => Some(Mistake::FalsePositive),
         (Truth::Violated, Verdict::Valid) => Some(Mistake::MissedViolation),
         (Truth::Unproven, Verdict::Valid) if is_cut_short => Some(Mistake::MissedViolation),
