@@ -6,6 +6,7 @@
 //! explain why they cannot be ordered.
 
 mod accesses;
+mod clocks;
 mod problem;
 mod proof;
 mod rules;

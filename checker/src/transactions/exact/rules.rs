@@ -12,9 +12,10 @@ use crate::history::Outcome;
 
 use super::super::graph::{EdgeKind, Order};
 use super::super::isolation::Rule;
-use super::super::record::NONE;
+use super::super::record::{NONE, Object};
 use super::Effort;
 use super::accesses::Source;
+use super::clocks::Clocks;
 use super::problem::{LocalRead, Problem};
 use super::sequence::Sequence;
 use super::solver::{Constraints, Literal};
@@ -28,6 +29,7 @@ pub(super) struct Rules<'a> {
     /// By node: the search that reached it last, the node that it came from, and whether that step needs the current order.
     reached: Vec<(u64, u32, bool)>,
     searches: u64,
+    clocks: Option<Clocks>,
 }
 
 /// By key: the reads that missed a writer, with their steps.
@@ -47,12 +49,15 @@ impl<'a> Rules<'a> {
                 }
             }
         }
+        let is_causal =
+            problem.level.rule == Rule::Causal && problem.input.transactions.object() == Object::Registers;
         Rules {
             problem,
             writers,
             initial_readers,
             reached: vec![(0, NONE, false); problem.forwards.nodes()],
             searches: 0,
+            clocks: is_causal.then(|| Clocks::of(problem, order)).flatten(),
         }
     }
 
@@ -99,7 +104,14 @@ impl<'a> Rules<'a> {
                 clause.extend(source.map(|source| (problem.commit(missed), problem.begin(source))));
                 return Some(clause);
             }
-            if problem.level.rule >= Rule::MonotonicAtomicView {
+            if let Some(clocks) = &self.clocks {
+                let [first, end] = [missed, reader].map(|node| self.writers_before(read.key, node, order));
+                let between = &self.writers[read.key as usize][first..end];
+                effort.spend(between.len());
+                if let Some(&visible) = between.iter().rfind(|&&writer| clocks.is_visible(writer, reader)) {
+                    return Some(Vec::from_iter(source.map(|source| (visible, source))));
+                }
+            } else if problem.level.rule >= Rule::MonotonicAtomicView {
                 stale.entry(read.key).or_default().push((read.index, source));
                 floor = floor.min(order.label(missed));
             }
