@@ -7,7 +7,9 @@ use std::ops::{Deref, DerefMut};
 
 use serde::{Deserialize, Serialize};
 
+use crate::history::History;
 use crate::verdict::{Finding, Verdict};
+use crate::words;
 
 /// What an invalid finding shows. Two runs failed in the same way if their anomalies are equal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -214,6 +216,14 @@ impl Classified {
     pub fn kind(&self) -> Option<AnomalyKind> {
         self.anomalies().first().map(|anomaly| anomaly.kind)
     }
+}
+
+/// The finding of a check that could not be made. `reason` follows "Not decided: ".
+pub(crate) fn undecided(history: &History, property: &str, reason: impl std::fmt::Display) -> Classified {
+    let sentence = words::describe_undecided(&[reason.to_string()]);
+    Finding::new(property, Verdict::Unknown, sentence, String::new())
+        .with_evidence(history.operations.len() as u64, Vec::new())
+        .into()
 }
 
 /// Separates findings from their anomalies, as they are stored.

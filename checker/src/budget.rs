@@ -4,6 +4,7 @@
 //! States and memory are charged per key, so the verdict does not depend on how keys are assigned to threads. The caller
 //! supplies the clock.
 
+use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -154,6 +155,32 @@ impl fmt::Display for Spent {
             Spent::States(limit) => write!(f, "the limit of {limit} search states was reached"),
             Spent::Bytes(limit) => write!(f, "the limit of {} MiB of memory was reached", limit >> 20),
             Spent::Time => f.write_str("the time limit was reached"),
+        }
+    }
+}
+
+/// Polls a budget's time and memory limits during a check that needs no search.
+pub(crate) struct Deadline<'a> {
+    budget: &'a Budget,
+    steps: Cell<u32>,
+}
+
+impl<'a> Deadline<'a> {
+    const STEPS_BETWEEN_POLLS: u32 = 4_096;
+
+    pub(crate) fn new(budget: &'a Budget) -> Self {
+        Deadline {
+            budget,
+            steps: Cell::new(0),
+        }
+    }
+
+    /// Counts one step of the check.
+    pub(crate) fn step(&self) -> Result<(), Spent> {
+        let steps = self.steps.replace(self.steps.get().wrapping_add(1));
+        match steps % Self::STEPS_BETWEEN_POLLS {
+            0 => self.budget.exhausted_limit().map_or(Ok(()), Err),
+            _ => Ok(()),
         }
     }
 }

@@ -20,19 +20,23 @@
 //! ```
 
 mod hints;
+mod other_models;
+#[doc(hidden)]
+pub mod results;
 
 use std::fmt;
 
 use serde::Serialize;
 
 use crate::anomaly::Classified;
-use crate::formats::{Keys, Reading};
+use crate::formats::{FileFormat, Keys, Reading};
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::linearizability::Options;
 use crate::models::{ModelName, ModelOptions, NilRead, Unrecognised, recognise};
-use crate::recorded::{finals, mark_unknown, queues};
+use crate::recorded::{finals, mark_unknown};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
+use results::{Interpreted, Results, Tokens};
 
 /// The user's choices for a check. Those left as `None` are inferred from the history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -119,18 +123,19 @@ impl fmt::Display for ReadAs {
 /// # Errors
 /// Fails if no model is given and none fits the operations.
 pub fn judge(reading: &Reading, question: &Question, options: &Options) -> Result<Judgement, Unrecognised> {
-    let (Classified { finding, .. }, read_as) = classify(reading, question, options)?;
+    let (Classified { finding, .. }, read_as) = classify(reading, question, None, options)?;
     Ok(Judgement { finding, read_as })
 }
 
-/// Like [`judge`], with the kinds of the counterexamples.
+/// Like [`judge`], with the kinds of the counterexamples and a choice for the results of updates.
 #[doc(hidden)]
 pub fn classify(
     reading: &Reading,
     question: &Question,
+    results: Option<Results>,
     options: &Options,
 ) -> Result<(Classified, ReadAs), Unrecognised> {
-    let (loose, read_as) = judge_by_keys(reading, question, options)?;
+    let (loose, read_as) = judge_by_keys(reading, question, results, options)?;
     let Some(in_order) = reading
         .in_order
         .as_ref()
@@ -138,7 +143,7 @@ pub fn classify(
     else {
         return Ok((loose, read_as));
     };
-    let (strict, _) = judge_by_keys(in_order, question, options)?;
+    let (strict, _) = judge_by_keys(in_order, question, results, options)?;
     Ok((
         reconcile_orders(reading, loose.finding, strict.finding).into(),
         read_as,
@@ -173,23 +178,38 @@ pub fn reconcile_orders(reading: &Reading, loose: Finding, strict: Finding) -> F
 fn judge_by_keys(
     reading: &Reading,
     question: &Question,
+    results: Option<Results>,
     options: &Options,
 ) -> Result<(Classified, ReadAs), Unrecognised> {
-    let whole = || Interpretation::new(reading, &reading.history, question, options);
+    let judge = |history, keys| {
+        let tokens = match question.model {
+            Some(ModelName::FencedLock | ModelName::Lease) => Tokens::Declared,
+            Some(_) => Tokens::Unchecked,
+            None => inferred_tokens(reading),
+        };
+        let interpreted = Interpreted::of(history, results, tokens);
+        let whole = Interpretation::new(reading, &interpreted.history, keys, question, options)?;
+        let (finding, read_as) = whole.judge();
+        let check = |history: &History| Interpretation { history, ..whole }.judge().0;
+        let meaning = whole.model_options(question.nil_read.or(reading.nil_read).unwrap_or(NilRead::Unknown));
+        Ok((
+            interpreted.weigh(finding, &check, Some((whole.model, &meaning, options))),
+            read_as,
+        ))
+    };
+    let whole = || judge(&reading.history, reading.keys);
     let Some(apart) = reading
         .apart
         .as_ref()
         .filter(|_| question.keys != Some(Keys::Field))
     else {
-        return Ok(whole()?.judge());
+        return whole();
     };
-    let mut by_key = Interpretation::new(reading, apart, question, options)?;
-    by_key.keys = Keys::Values;
-    let by_key = by_key.judge();
+    let by_key = judge(apart, Keys::Values)?;
     if question.keys == Some(Keys::Values) {
         return Ok(by_key);
     }
-    let ((mut whole, read_as), (by_key, _)) = (whole()?.judge(), by_key);
+    let ((mut whole, read_as), (by_key, _)) = (whole()?, by_key);
     if whole.verdict != by_key.verdict {
         whole.sentence = format!(
             "Not decided: the values are pairs that may start with a key. The history is {} if they are plain \
@@ -202,7 +222,18 @@ fn judge_by_keys(
     Ok((whole, read_as))
 }
 
+/// What the results of `acquire` are if no model is named.
+#[doc(hidden)]
+pub fn inferred_tokens(reading: &Reading) -> Tokens {
+    match reading.completions_only || matches!(reading.format, Some(FileFormat::Operations | FileFormat::Csv))
+    {
+        true => Tokens::InferredFromOneField,
+        false => Tokens::Inferred,
+    }
+}
+
 /// One way to take a history apart, judged by one model.
+#[derive(Clone, Copy)]
 struct Interpretation<'a> {
     reading: &'a Reading,
     history: &'a History,
@@ -216,6 +247,7 @@ impl<'a> Interpretation<'a> {
     fn new(
         reading: &'a Reading,
         history: &'a History,
+        keys: Keys,
         question: &'a Question,
         options: &'a Options,
     ) -> Result<Self, Unrecognised> {
@@ -230,7 +262,7 @@ impl<'a> Interpretation<'a> {
             question,
             options,
             model,
-            keys: reading.keys,
+            keys,
         })
     }
 
@@ -240,6 +272,19 @@ impl<'a> Interpretation<'a> {
             initial: initial.or_else(|| self.reading.initial.clone()),
             nil_read,
         }
+    }
+
+    fn initial_sum(&self) -> i64 {
+        match self.question.initial {
+            Some(Value::Int(initial)) => initial,
+            _ => 0,
+        }
+    }
+
+    fn why_vacuous(&self, nil_read: NilRead) -> Option<&'static str> {
+        let is_untouched = || finals::is_untouched(self.history, self.initial_sum());
+        why_vacuous(self.history, self.model, nil_read)
+            .or_else(|| is_untouched().then_some(finals::UNTOUCHED))
     }
 
     fn judge(&self) -> (Classified, ReadAs) {
@@ -253,9 +298,12 @@ impl<'a> Interpretation<'a> {
         let waives_reads = silent > 0 && self.question.nil_read == Some(NilRead::Unknown);
         if finding.verdict == Verdict::Valid
             && !waives_reads
-            && let Some(reason) = why_vacuous(self.history, self.model, nil_read.unwrap_or_default())
+            && let Some(reason) = self.why_vacuous(nil_read.unwrap_or_default())
         {
             finding = mark_unknown(finding.finding, reason).into();
+        }
+        if finding.verdict == Verdict::Valid {
+            finding.finding = self.find_blind_spot(finding.finding);
         }
         if finding.verdict == Verdict::Invalid
             && self.question.model.is_none()
@@ -304,48 +352,6 @@ impl<'a> Interpretation<'a> {
             completions_only: *completions_only,
         };
         (finding, read_as)
-    }
-
-    /// The finding to report instead of a violation of a detected model, where Jepsen or Maelstrom have a test with the
-    /// same operations that allows it.
-    fn find_weaker_model(&self, finding: &Finding) -> Option<Finding> {
-        let with_hint = |hint: &str| Finding {
-            sentence: format!("{} {hint}", finding.sentence),
-            ..finding.clone()
-        };
-        match self.model {
-            ModelName::FifoQueue if queues::check_total(self.history).verdict == Verdict::Valid => {
-                Some(with_hint(
-                    "No message is lost: if at-least-once delivery is enough, use --model total-queue.",
-                ))
-            }
-            ModelName::Counter => {
-                let initial = match self.question.initial {
-                    Some(Value::Int(initial)) => initial,
-                    _ => 0,
-                };
-                if finals::check_eventual_counter(self.history, initial).verdict != Verdict::Valid {
-                    return None;
-                }
-                let reason = "earlier reads are stale, but the final reads are correct. Pass --model counter, or \
-                 --model g-counter for eventual consistency";
-                Some(match finals::has_marked_reads(self.history) {
-                    true => mark_unknown(finding.clone(), reason),
-                    false => with_hint(
-                        "The final reads are correct: for eventual consistency, use --model g-counter.",
-                    ),
-                })
-            }
-            ModelName::Stack => {
-                let is_list = |value: &Value| matches!(value, Value::List(_));
-                let mut operations = self.history.operations.iter();
-                let is_batch = operations.clone().any(|one| is_list(&one.completion.value))
-                    && !operations.any(|one| is_list(&one.argument));
-                let reason = "a pop returned a list, but no list was pushed; record one pop for each value";
-                is_batch.then(|| mark_unknown(finding.clone(), reason))
-            }
-            _ => None,
-        }
     }
 
     /// Judges with both meanings of a read of `nil`; the meaning comes back if the verdict rests on one.

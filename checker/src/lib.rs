@@ -183,6 +183,8 @@ pub mod leases;
 pub mod levels;
 pub mod linearizability;
 pub mod mentions;
+#[doc(hidden)]
+pub mod messaging;
 pub mod models;
 pub mod quorum;
 #[doc(hidden)]

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use perjury_checker::Event;
-use perjury_checker::formats::write_event;
+use perjury_checker::formats::{add_header, write_event};
 use perjury_nemesis::Node;
 use perjury_runner::{FaultRecord, Messages, Notice};
 
@@ -21,6 +21,8 @@ use crate::verdict::VerdictRecord;
 pub struct RunWriter {
     folder: RunFolder,
     history: LineWriter,
+    /// The header that the next event carries.
+    header: Option<String>,
     cluster: LineWriter,
     faults: Vec<FaultRecord>,
     _lock: RunLock,
@@ -41,6 +43,7 @@ impl RunWriter {
         write_json(&dir.join(TEST), test)?;
         Ok(RunWriter {
             history: LineWriter::create(&dir.join(HISTORY))?,
+            header: None,
             cluster: LineWriter::create(&dir.join(CLUSTER))?,
             folder: RunFolder::at(dir),
             faults: Vec::new(),
@@ -66,12 +69,23 @@ impl RunWriter {
         write_json(&self.folder.path().join(TEST), test)
     }
 
+    /// Sets the JSON object that says how the history is checked. Call it before the first event.
+    pub fn set_header(&mut self, header: Option<String>) {
+        self.header = header;
+    }
+
     /// Appends an event to the history. It is buffered until the next [`RunWriter::flush`].
     ///
     /// # Errors
     /// If it cannot be written. The run must then stop, because its history would be incomplete.
     pub fn write_event(&mut self, event: &Event) -> Result<(), StoreError> {
-        self.history.push(|line| write_event(event, line))
+        self.history.push(|buffer| {
+            let start = buffer.len();
+            write_event(event, buffer);
+            if let Some(header) = self.header.take() {
+                add_header(buffer, start, &header);
+            }
+        })
     }
 
     /// Appends a notice: an event to the history, anything else to `cluster.jsonl`.

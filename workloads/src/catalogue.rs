@@ -185,7 +185,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
     NamedWorkload {
         name: "queue",
         about: "enqueues unique messages, dequeues them and drains the queue; detects lost and unexpected messages",
-        models: &[],
+        models: &["total-queue"],
         needs: Needs::Operations(&["enqueue", "dequeue"]),
         guarantees: Guarantees::MESSAGING,
         make: |options| Box::new(queue::QueueWorkload::new(options)),
@@ -193,7 +193,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
     NamedWorkload {
         name: "kafka-txn",
         about: "the sends and polls of kafka in transactions; also detects aborted reads, cycles and torn transactions",
-        models: &[],
+        models: &["kafka"],
         needs: Needs::Operations(&["log_txn", "poll"]),
         guarantees: Guarantees::MESSAGING,
         make: |options| Box::new(kafka::LogTransactions::new(options)),
@@ -201,7 +201,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
     NamedWorkload {
         name: "watch",
         about: "writes unique values while watchers follow the changes; detects missed, repeated and reordered events",
-        models: &[],
+        models: &["watch"],
         needs: Needs::Operations(&["write", "watch"]),
         guarantees: Guarantees::MESSAGING,
         make: |options| Box::new(kafka::LogWorkload::watch(options)),
@@ -209,7 +209,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
     NamedWorkload {
         name: "lock",
         about: "acquires and releases a few locks; checks mutual exclusion, or fencing tokens",
-        models: &[],
+        models: &["lock", "fencing"],
         needs: Needs::Operations(&["acquire", "release"]),
         guarantees: Guarantees::MESSAGING,
         make: |options| Box::new(lock::LockWorkload::new(options)),

@@ -1,15 +1,15 @@
 //! Helpers that the workloads share.
 
-use std::collections::BTreeMap;
-
 use perjury_checker::linearizability::{Online, Watch};
 use perjury_checker::models::Cell;
 use perjury_checker::quorum::Promise;
-use perjury_checker::{Function, History, Key, Operation, Outcome, Value};
+use perjury_checker::{Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::workload::{Call, MinimumCoverage};
+
+pub(crate) use perjury_checker::history::access::{elements_of, is_ok};
 
 /// How many operations must have succeeded while each kind of fault was active.
 const DURING_EACH_FAULT: u64 = 3;
@@ -53,14 +53,6 @@ pub(crate) fn read(key: Key) -> Call {
     }
 }
 
-/// The elements of a list; any other value has none.
-pub(crate) fn elements_of(list: &Value) -> &[Value] {
-    match list {
-        Value::List(elements) => elements,
-        _ => &[],
-    }
-}
-
 pub(crate) fn read_calls(keys: &[Key]) -> Vec<Call> {
     keys.iter().cloned().map(read).collect()
 }
@@ -99,27 +91,4 @@ pub(crate) fn fixed_keys(count: usize) -> Vec<Key> {
     (0..count.max(1))
         .map(|index| format!("k{index}").into())
         .collect()
-}
-
-pub(crate) fn is_ok(operation: &Operation) -> bool {
-    operation.completion.outcome == Outcome::Ok
-}
-
-/// When an operation ended, in nanoseconds; if that was not recorded, when it began.
-pub(crate) fn end_time(operation: &Operation) -> u64 {
-    operation.completion.at.unwrap_or(operation.invoked).time
-}
-
-/// When the last fault was healed, in nanoseconds.
-pub(crate) fn healed_ns(history: &History) -> u64 {
-    history.faults.iter().map(|event| event.time).max().unwrap_or(0)
-}
-
-/// The operations of each key.
-pub(crate) fn by_key(history: &History) -> BTreeMap<Option<&Key>, Vec<&Operation>> {
-    let mut keys: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for operation in &history.operations {
-        keys.entry(operation.key.as_ref()).or_default().push(operation);
-    }
-    keys
 }

@@ -107,10 +107,10 @@ impl Workload for CounterWorkload {
         true
     }
 
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
         vec![match self.convergence {
-            Some(convergence) => replicated::classify_eventual_counter(history, convergence),
-            None => perjury_checker::counter::classify(history, 0),
+            Some(convergence) => replicated::classify_eventual_counter(history, convergence, &options.budget),
+            None => perjury_checker::counter::classify(history, 0, &options.budget),
         }]
     }
 

@@ -6,7 +6,6 @@
 //! To add a workload, write one file that implements the trait, and add a row to [`CATALOGUE`].
 
 mod common;
-mod counterexample;
 #[cfg(test)]
 mod cut_short;
 mod guarantees;

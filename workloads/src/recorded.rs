@@ -1,11 +1,14 @@
-//! The workloads of Jepsen and Maelstrom that are not checked for linearizability or isolation, as models of `check`.
+//! The workloads that are not checked for linearizability or isolation, as models of `check`.
 
 use perjury_checker::anomaly::Classified;
+use perjury_checker::formats::Reading;
+use perjury_checker::judging::inferred_tokens;
+use perjury_checker::judging::results::{Interpreted, Results, Tokens};
+use perjury_checker::messaging::{locks, logs, queues};
 use perjury_checker::models::ModelName;
-use perjury_checker::recorded::{finals, is_flagged, queues};
-use perjury_checker::{Function, History, Operation, Value};
+use perjury_checker::recorded::{finals, is_flagged};
+use perjury_checker::{Function, History, Operation, Options, Value};
 
-use crate::kafka;
 use crate::maelstrom::echo;
 
 /// A model with the name of a workload.
@@ -15,6 +18,8 @@ pub enum WorkloadModel {
     Broadcast,
     /// An eventually consistent set.
     GSet,
+    /// A set whose last read must be complete.
+    SetFull,
     /// An eventually consistent counter that only grows.
     GCounter,
     /// An eventually consistent counter.
@@ -23,15 +28,25 @@ pub enum WorkloadModel {
     Kafka,
     /// A queue with at-least-once delivery.
     TotalQueue,
+    /// The changes of keys.
+    Watch,
+    /// A lock that only its holder releases.
+    Lock,
+    /// Fencing tokens.
+    Fencing,
     /// Responses that repeat the request.
     Echo,
 }
 
-use WorkloadModel::{Broadcast, Echo, GCounter, GSet, Kafka, PnCounter, TotalQueue};
+use WorkloadModel::{
+    Broadcast, Echo, Fencing, GCounter, GSet, Kafka, Lock, PnCounter, SetFull, TotalQueue, Watch,
+};
 
 impl WorkloadModel {
     /// Every model.
-    pub const ALL: [WorkloadModel; 7] = [Broadcast, GSet, GCounter, PnCounter, Kafka, TotalQueue, Echo];
+    pub const ALL: [WorkloadModel; 11] = [
+        Broadcast, GSet, SetFull, GCounter, PnCounter, Kafka, Watch, TotalQueue, Lock, Fencing, Echo,
+    ];
 
     /// The name on the command line.
     pub fn name(self) -> &'static str {
@@ -42,6 +57,10 @@ impl WorkloadModel {
             PnCounter => "pn-counter",
             Kafka => "kafka",
             TotalQueue => "total-queue",
+            SetFull => "set-full",
+            Watch => "watch",
+            Lock => "lock",
+            Fencing => "fencing",
             Echo => "echo",
         }
     }
@@ -63,6 +82,14 @@ impl WorkloadModel {
             TotalQueue => {
                 "enqueue, dequeue, drain: every acknowledged message is dequeued at least once, in any order"
             }
+            SetFull => "add, read: the last read has every element that was acknowledged or read before it",
+            Watch => "write, watch: events are in order, unique and without gaps",
+            Lock => {
+                "acquire, release: no two holders at once, each from its grant until it invokes its release"
+            }
+            Fencing => {
+                "acquire, release: each token is unique, and higher than those returned before its request"
+            }
             Echo => "echo: every response repeats its request",
         }
     }
@@ -72,7 +99,10 @@ impl WorkloadModel {
         match self {
             Broadcast | GSet => &["broadcast", "add", "read"],
             GCounter | PnCounter => ModelName::Counter.functions(),
-            Kafka => kafka::FUNCTIONS,
+            SetFull => ModelName::Set.functions(),
+            Kafka => logs::FUNCTIONS,
+            Watch => &["write", logs::WATCH],
+            Lock | Fencing => ModelName::Mutex.functions(),
             TotalQueue => ModelName::UnorderedQueue.functions(),
             Echo => &["echo"],
         }
@@ -93,22 +123,54 @@ impl WorkloadModel {
             .find_map(|operation| match operation.f.name() {
                 "broadcast" => Some(Broadcast),
                 "echo" => Some(Echo),
-                _ => kafka::uses_log(operation).then_some(Kafka),
+                logs::WATCH => Some(Watch),
+                _ => logs::uses_log(operation).then_some(Kafka),
             })
+            .or_else(|| locks::names_holders(history).then_some(Lock))
             .or_else(|| {
                 let is_counter = any(is_final_read) && any(is_addition) && any(reads_number);
                 is_counter.then(|| if any(decreases) { PnCounter } else { GCounter })
             })
     }
 
-    /// Checks a history. Counters begin with `initial`.
-    pub fn check(self, history: &History, initial: i64) -> Classified {
-        match self {
-            Broadcast | GSet => finals::check_eventual_set(history),
-            GCounter | PnCounter => finals::check_eventual_counter(history, initial),
-            Kafka => kafka::check_recorded(history),
-            TotalQueue => queues::check_total(history),
-            Echo => echo::check(history).into(),
-        }
+    /// Whether the model reads the results of updates by the common rules, which `--results` settles.
+    pub fn interprets_results(self) -> bool {
+        !matches!(self, Kafka | Watch | Echo)
     }
+
+    /// Checks a history.
+    pub fn check(self, reading: &Reading, choices: Choices, options: &Options) -> Classified {
+        let budget = &options.budget;
+        let check = |history: &History| match self {
+            Broadcast | GSet => finals::check_eventual_set(history, budget),
+            SetFull => finals::check_full_set(history, budget),
+            GCounter | PnCounter => finals::check_eventual_counter(history, choices.initial, budget),
+            Kafka => logs::check_recorded(history, &logs::KAFKA, budget),
+            Watch => logs::check_recorded(history, &logs::WATCHES, budget),
+            TotalQueue => queues::check_total(history, budget),
+            Lock if choices.is_named => locks::mutual_exclusion(history, budget),
+            Lock => locks::check_inferred(history, options),
+            Fencing => locks::fencing(history, budget),
+            Echo => echo::check(history).into(),
+        };
+        let tokens = match self {
+            _ if !self.interprets_results() => return check(&reading.history),
+            Fencing => Tokens::Declared,
+            _ if choices.is_named => Tokens::Unchecked,
+            _ => inferred_tokens(reading),
+        };
+        let interpreted = Interpreted::of(&reading.history, choices.results, tokens);
+        interpreted.weigh(check(&interpreted.history), &check, None)
+    }
+}
+
+/// The user's choices for a check.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Choices {
+    /// Whether the user named the model.
+    pub is_named: bool,
+    /// The value with which counters begin.
+    pub initial: i64,
+    /// What the results of updates mean.
+    pub results: Option<Results>,
 }

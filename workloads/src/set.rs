@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use perjury_checker::anomaly::Classified;
 use perjury_checker::quorum::Promise;
+use perjury_checker::sets::{self, Complete};
 use perjury_checker::{Function, History, Key, Operation, Outcome, Value, replicated};
 use rand_chacha::ChaCha8Rng;
 
@@ -95,10 +96,12 @@ impl Workload for SetWorkload {
         false
     }
 
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
         match self.convergence {
-            Some(convergence) => replicated::classify_set(history, self.promise, convergence),
-            None => vec![perjury_checker::sets::classify(history, true)],
+            Some(convergence) => {
+                replicated::classify_set(history, self.promise, convergence, &options.budget)
+            }
+            None => vec![sets::classify(history, Complete::EveryRead, &options.budget)],
         }
     }
 

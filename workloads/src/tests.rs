@@ -238,6 +238,9 @@ fn the_catalogue_is_what_it_says() {
         for model in entry.models {
             assert!(
                 ModelName::ALL.iter().any(|known| known.name() == *model)
+                    || crate::recorded::WorkloadModel::ALL
+                        .iter()
+                        .any(|known| known.name() == *model)
                     || model.parse::<TransactionModel>().is_ok(),
                 "{}: {model}",
                 entry.name

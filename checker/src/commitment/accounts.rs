@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{RowObservation, build_finding, observations, parse_parts};
+use crate::budget::Budget;
 use crate::counter;
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::verdict::{Finding, Verdict, Witness};
@@ -85,7 +86,7 @@ fn check_conserved(history: &History) -> Finding {
         original.insert(one.id, operation);
         sums.operations.push(one);
     }
-    let mut finding = counter::check_bounds(&sums, 0).finding;
+    let mut finding = counter::check_bounds(&sums, 0, &Budget::unlimited()).finding;
     finding.property = "conservation".to_owned();
     finding.operations = history.operations.len() as u64;
     if finding.verdict == Verdict::Valid {

@@ -16,7 +16,8 @@ mod subsets;
 
 use std::collections::BTreeMap;
 
-use crate::anomaly::{AnomalyKind, Classified};
+use crate::anomaly::{AnomalyKind, Classified, undecided};
+use crate::budget::{Budget, Deadline, Spent};
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::models::Unsupported;
 use crate::verdict::{Finding, Verdict, Witness};
@@ -27,21 +28,22 @@ const MAX_WITNESSES: usize = 10;
 
 /// Checks every read of every key's counter. All counters start at `initial`.
 pub fn check(history: &History, initial: i64) -> Finding {
-    classify(history, initial).finding
+    classify(history, initial, &Budget::unlimited()).finding
 }
 
 /// Like [`check`], with the kinds of the counterexamples.
 #[doc(hidden)]
-pub fn classify(history: &History, initial: i64) -> Classified {
-    check_with(history, initial, true)
+pub fn classify(history: &History, initial: i64, budget: &Budget) -> Classified {
+    check_with(history, initial, true, budget).unwrap_or_else(|spent| undecided(history, "counter", spent))
 }
 
 /// The same for increments that may be visible in part.
-pub(crate) fn check_bounds(history: &History, initial: i64) -> Classified {
-    check_with(history, initial, false)
+pub(crate) fn check_bounds(history: &History, initial: i64, budget: &Budget) -> Classified {
+    check_with(history, initial, false, budget).unwrap_or_else(|spent| undecided(history, "counter", spent))
 }
 
-fn check_with(history: &History, initial: i64, atomic: bool) -> Classified {
+fn check_with(history: &History, initial: i64, atomic: bool, budget: &Budget) -> Result<Classified, Spent> {
+    let deadline = Deadline::new(budget);
     let mut keys: BTreeMap<Option<&Key>, CounterHistory> = BTreeMap::new();
     let mut unknown = Vec::new();
     for operation in &history.operations {
@@ -59,6 +61,7 @@ fn check_with(history: &History, initial: i64, atomic: bool) -> Classified {
     let mut violated = Vec::new();
     for (key, counter) in &keys {
         for read in &counter.reads {
+            deadline.step()?;
             let bound = counter.violated_bound(read, initial);
             violated.extend(bound.map(|bound| (*key, counter, read, bound)));
         }
@@ -81,7 +84,7 @@ fn check_with(history: &History, initial: i64, atomic: bool) -> Classified {
     witnesses.sort_by_key(|(_, witness)| witness.operations.len());
     if atomic && violations == 0 {
         for (key, counter) in &keys {
-            let gaps = subsets::find_gaps(counter, initial);
+            let gaps = subsets::find_gaps(counter, initial, &deadline)?;
             violations += gaps.reads.len();
             let first = gaps.reads.first().filter(|_| witnesses.len() < MAX_WITNESSES);
             witnesses.extend(first.map(|read| {
@@ -125,10 +128,8 @@ fn check_with(history: &History, initial: i64, atomic: bool) -> Classified {
         }
     };
     let finding = Finding::new("counter", verdict, sentence, format!("bounds ({})", keys.len()));
-    Classified::new(
-        finding.with_evidence(history.operations.len() as u64, witnesses),
-        kinds,
-    )
+    let finding = finding.with_evidence(history.operations.len() as u64, witnesses);
+    Ok(Classified::new(finding, kinds))
 }
 
 struct Increment<'h> {

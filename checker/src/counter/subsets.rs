@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{CounterHistory, Read, sums_before};
+use crate::budget::{Deadline, Spent};
 use crate::history::{Key, Operation};
 use crate::verdict::Witness;
 use crate::words;
@@ -68,11 +69,15 @@ pub(super) struct Gaps<'c, 'h> {
 }
 
 /// Checks the reads of a counter whose bounds hold.
-pub(super) fn find_gaps<'c, 'h>(counter: &'c CounterHistory<'h>, initial: i64) -> Gaps<'c, 'h> {
+pub(super) fn find_gaps<'c, 'h>(
+    counter: &'c CounterHistory<'h>,
+    initial: i64,
+    deadline: &Deadline,
+) -> Result<Gaps<'c, 'h>, Spent> {
     let mut gaps = Gaps::default();
     let deltas = counter.increments.iter().map(|increment| increment.delta.abs());
     if deltas.clone().all(|delta| delta <= 1) {
-        return gaps;
+        return Ok(gaps);
     }
     // In units of the common divisor, equal increments form one range.
     let unit = deltas.fold(0, gcd);
@@ -80,6 +85,7 @@ pub(super) fn find_gaps<'c, 'h>(counter: &'c CounterHistory<'h>, initial: i64) -
     let (mut indeterminate, mut acknowledged) = (Sums::new(), BTreeMap::new());
     for &(returned, index) in &counter.finished {
         while let Some(increment) = increments.next_if(|next| next.operation.invoked.index < returned) {
+            deadline.step()?;
             match increment.operation.returned() {
                 u64::MAX => indeterminate.add(increment.delta / unit),
                 at => drop(acknowledged.insert((at, increment.operation.id), increment.delta / unit)),
@@ -88,6 +94,7 @@ pub(super) fn find_gaps<'c, 'h>(counter: &'c CounterHistory<'h>, initial: i64) -
         let read = &counter.reads[index];
         let mut concurrent = Sums::new();
         for (_, delta) in acknowledged.range((read.operation.invoked.index, 0)..) {
+            deadline.step()?;
             concurrent.add(*delta);
         }
         let rest = read.value - certain_sum(counter, read, initial);
@@ -100,7 +107,7 @@ pub(super) fn find_gaps<'c, 'h>(counter: &'c CounterHistory<'h>, initial: i64) -
             gaps.undecided.get_or_insert(read);
         }
     }
-    gaps
+    Ok(gaps)
 }
 
 /// The initial value plus the increments that were acknowledged before a read began.

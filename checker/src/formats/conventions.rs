@@ -31,6 +31,7 @@ const VERSIONS: [&str; 5] = [
     "mod_revision",
     "modRevision",
 ];
+const SUCCESSES: [&str; 5] = ["ok", "success", "succeeded", "acquired", "granted"];
 const FENCES: [&str; 4] = ["fence", "token", "fencing-token", "fencing_token"];
 
 /// Gives every operation the shape that models know. How many operations with unknown outcomes may have written nobody
@@ -185,7 +186,12 @@ fn interpret_records(operation: &mut Operation) {
         "acquire" | "release" | "renew" => {
             for value in [&mut operation.argument, &mut completion.value] {
                 if count_fields(value).is_some() {
-                    *value = find_any_field(value, &FENCES).cloned().unwrap_or_default();
+                    let refusal =
+                        find_any_field(value, &SUCCESSES).filter(|flag| **flag == Value::Bool(false));
+                    *value = refusal
+                        .or(find_any_field(value, &FENCES))
+                        .cloned()
+                        .unwrap_or_default();
                 }
             }
         }

@@ -22,6 +22,16 @@ pub fn mark_as_own(line: &mut Vec<u8>) {
     line.splice(at..at, mark.iter().copied());
 }
 
+/// Like [`mark_as_own`] for the line of JSON at `start`, with a header that readers return in [`Notes`](super::Notes). The header is
+/// a field of the first event, so that every line remains an event.
+#[doc(hidden)]
+pub fn add_header(buffer: &mut Vec<u8>, start: usize, header: &str) {
+    buffer.splice(
+        start + 1..start + 1,
+        format!("\"perjury\":{header},").into_bytes(),
+    );
+}
+
 /// Appends the event's line to `out`, newline included. The bytes are those that `serde_json` would write.
 pub fn write_event(event: &Event, out: &mut Vec<u8>) {
     out.extend_from_slice(b"{\"index\":");

@@ -62,6 +62,8 @@ use scan::{Notation, Scanner};
 use sessions::Sessions;
 use values::Values;
 
+#[doc(hidden)]
+pub use jsonl::add_header;
 pub use jsonl::{mark_as_own, write_event};
 pub use options::{Notes, ReadOptions};
 pub use order::Order;

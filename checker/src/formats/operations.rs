@@ -86,7 +86,14 @@ impl<'o> OperationReader<'o> {
             (Value::Nil, output.or(input))
         } else {
             let argument = input.unwrap_or_default();
-            let result = output.filter(|_| reads).unwrap_or_else(|| argument.clone());
+            // A revision, a count or a refusal.
+            let is_result = |output: &Value| {
+                matches!(output, Value::Int(_) | Value::Bool(_))
+                    && (argument != Value::Nil || f == Function::Delete)
+            };
+            let result = output
+                .filter(|output| reads || is_result(output))
+                .unwrap_or_else(|| argument.clone());
             (argument, Some(result))
         };
         let (version, ok) = (version(row), outcome == Outcome::Ok && !refused);

@@ -108,6 +108,10 @@ pub struct Notes {
     /// Named processes, each with its number in the history.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub processes: Vec<(String, u64)>,
+    /// The JSON object in which a run of Perjury says how its history is checked.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub header: Option<String>,
 }
 
 fn is_zero(count: &u64) -> bool {

@@ -56,6 +56,8 @@ pub(super) struct Record<'o> {
     pub processes: Processes,
     pub clock: TimeUnit,
     functions: FxHashMap<Box<[u8]>, Function>,
+    /// See [`Notes::header`](super::Notes::header).
+    pub header: Option<String>,
 }
 
 /// The fields that place an event in a history.
@@ -85,6 +87,20 @@ impl<'o> Record<'o> {
             processes: Processes::default(),
             clock: TimeUnit::default(),
             functions: FxHashMap::default(),
+            header: None,
+        }
+    }
+
+    /// Whether a row has the mark of Perjury's own files. Keeps the header that it may hold.
+    #[inline(always)]
+    pub(super) fn note_mark(&mut self, row: &Row) -> bool {
+        match row.get(Role::Mark) {
+            Datum::Nested(text @ [b'{', ..], _) => {
+                self.header
+                    .get_or_insert_with(|| String::from_utf8_lossy(text).into_owned());
+                true
+            }
+            mark => matches!(mark, Datum::Int(_)),
         }
     }
 
@@ -176,6 +192,7 @@ impl<'o> Record<'o> {
         let findings = self.fields.finish()?;
         let mut raw = order(&self.processes)?;
         raw.lost_key = findings.lost_key;
+        raw.notes.header = self.header;
         raw.notes.unused_fields = findings.unused;
         raw.notes.processes = self.processes.into_names();
         Ok(raw)
@@ -230,7 +247,7 @@ impl<'o> EventReader<'o> {
         if clock != record.clock {
             self.events.rescale_times(record.clock);
         }
-        self.own |= matches!(row.get(Role::Mark), Datum::Int(_));
+        self.own |= record.note_mark(row);
         let of_nemesis = header.process == Some(Process::Nemesis);
         let f = match row.get(Role::Function) {
             name if of_nemesis => record.values.name(name).map(|name| name.map(Function::from)),
@@ -264,7 +281,11 @@ impl<'o> EventReader<'o> {
         }
         let (named, f, version) = (f.is_some(), f.unwrap_or(Function::Read), version(row));
         let mut observed = record.observed(row).map_err(malformed)?;
-        if (row.has(Role::Flag) || !self.flagged.is_empty()) && take_flag(&mut self.flagged, row, &header, &f)
+        if row.get(Role::Flag).is_nested() && matches!(f.name(), "txn" | "poll" | "send") {
+            // `recorded::rebalanced_keys` looks for it here.
+            observed = Some(record.values.value(row.get(Role::Flag)).map_err(malformed)?);
+        } else if (row.has(Role::Flag) || !self.flagged.is_empty())
+            && take_flag(&mut self.flagged, row, &header, &f)
         {
             // `recorded::is_flagged` looks for it here.
             observed = observed.or(Some(Value::Bool(true)));

@@ -5,6 +5,7 @@
 //! completions, in which case its start times are unknown. The formats of Plume and dbcop are also supported.
 
 use std::io::BufRead;
+use std::ops::Range;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
@@ -17,7 +18,7 @@ use super::scan::{Datum, Notation, ScanError, Scanner};
 use super::values::Values;
 use super::{FileFormat, FormatError, Notes, ReadOptions, input};
 use crate::history::{EventKind, Function, Moment, Outcome, Process, Value};
-use crate::transactions::{Object, Transactions, possible_writes};
+use crate::transactions::{Object, Transactions, omitted_read, omitted_write, possible_writes};
 
 /// The contents of a file of transactions.
 #[derive(Clone, Debug, Default)]
@@ -78,6 +79,7 @@ pub fn read_with(
     let notes = Notes {
         unused_fields: findings.unused,
         processes: record.processes.into_names(),
+        header: record.header,
         ..Notes::default()
     };
     Ok((read, notes))
@@ -190,6 +192,7 @@ impl TransactionCollector {
     #[inline]
     fn add_event(&mut self, record: &mut Record, row: &mut Row, line: u64) -> Result<(), FormatError> {
         let header = record.header(row, line)?;
+        record.note_mark(row);
         let process = match header.process {
             Some(Process::Nemesis) => {
                 self.steps.transactions.note_fault();
@@ -251,13 +254,8 @@ impl TransactionCollector {
             _ if asked == own => self.steps.add(own, false),
             _ => self.steps.add_unconfirmed(asked, own),
         };
-        // Nor whether a completion that is shorter than its invocation leaves out a write.
-        let asked_steps = asked
-            .iter()
-            .filter(|byte| **byte == b'[')
-            .count()
-            .saturating_sub(1);
-        self.unusual |= outcome == Outcome::Ok && self.steps.transactions.last_step_count() < asked_steps;
+        // Nor what it means if a completion differs from its invocation.
+        self.unusual |= outcome == Outcome::Ok && added.is_ok() && !self.steps.has_completed(asked, own);
         self.spare.extend(pending.map(|pending| pending.value));
         added.map_err(|error| step_error(line, error))
     }
@@ -347,6 +345,8 @@ struct StepReader {
     notation: Notation,
     values: Values,
     lists: [RecentList; 32],
+    /// Where the results of reads are in the last text.
+    results: Vec<Range<usize>>,
 }
 
 impl StepReader {
@@ -356,11 +356,13 @@ impl StepReader {
             notation,
             values: Values::default(),
             lists: Default::default(),
+            results: Vec::new(),
         }
     }
 
     /// Adds the steps in a text, which may be empty. Reads count only if the transaction succeeded.
     fn add(&mut self, text: &[u8], succeeded: bool) -> Result<(), ScanError> {
+        self.results.clear();
         if text.is_empty() {
             return Ok(());
         }
@@ -382,7 +384,12 @@ impl StepReader {
                         self.transactions
                             .write(object, key, &self.values.value(scanner.datum()?)?)
                     }
-                    None => self.add_read(scanner, key, end)?,
+                    None => {
+                        scanner.peek()?;
+                        let from = scanner.at();
+                        self.add_read(scanner, key, end)?;
+                        self.results.push(from..scanner.at());
+                    }
                 }
             } else if scanner.peek()? != end {
                 scanner.datum()?;
@@ -425,13 +432,36 @@ impl StepReader {
         Ok(())
     }
 
-    /// Adds the writes of a transaction that did not succeed, and whose two events differ.
-    fn add_unconfirmed(&mut self, invoked: &[u8], completed: &[u8]) -> Result<(), ScanError> {
-        let mut parse = |text: &[u8]| match text {
+    fn parse(&mut self, text: &[u8]) -> Result<Value, ScanError> {
+        match text {
             [] => Ok(Value::Nil),
             text => self.values.value(Datum::Nested(text, self.notation)),
+        }
+    }
+
+    /// Whether the text that was just added has every step of its invocation.
+    fn has_completed(&mut self, invoked: &[u8], completed: &[u8]) -> bool {
+        // Most recorders write the same bytes, with results in place of null.
+        let (mut rest, mut from) = (Some(invoked), 0);
+        for result in &self.results {
+            rest = rest.and_then(|rest| {
+                let rest = rest.strip_prefix(&completed[from..result.start])?;
+                rest.strip_prefix(b"null").or(rest.strip_prefix(b"nil"))
+            });
+            from = result.end;
+        }
+        if invoked.is_empty() || rest == Some(&completed[from..]) {
+            return true;
+        }
+        let (Ok(invoked), Ok(completed)) = (self.parse(invoked), self.parse(completed)) else {
+            return false;
         };
-        let steps = possible_writes(&parse(invoked)?, &parse(completed)?);
+        omitted_write(&invoked, &completed).is_none() && !omitted_read(&invoked, &completed)
+    }
+
+    /// Adds the writes of a transaction that did not succeed, and whose two events differ.
+    fn add_unconfirmed(&mut self, invoked: &[u8], completed: &[u8]) -> Result<(), ScanError> {
+        let steps = possible_writes(&self.parse(invoked)?, &self.parse(completed)?);
         self.transactions.add_steps(&steps, false).map_err(|_| NOT_STEPS)
     }
 }

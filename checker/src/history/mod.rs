@@ -1,5 +1,7 @@
 //! Histories: recorded events, and the operations formed by pairing invocations with completions.
 
+#[doc(hidden)]
+pub mod access;
 mod builder;
 mod events;
 mod quorum;

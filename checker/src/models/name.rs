@@ -8,10 +8,11 @@ use super::{
     Cell, Counter, FencedLock, FifoQueue, MultiRegister, Mutex, NilRead, Nondeterministic, Stack,
     UnorderedQueue, VersionedRegister,
 };
-use crate::anomaly::Classified;
+use crate::anomaly::{Classified, undecided};
 use crate::history::{Completion, Function, History, Operation, Outcome, Value};
 use crate::linearizability::{Options, classify};
-use crate::recorded::{finals, queues};
+use crate::messaging::queues;
+use crate::recorded::finals;
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 
@@ -211,6 +212,12 @@ impl ModelName {
             }
             _ => 0,
         };
+        // These two only sort the operations.
+        if let (ModelName::Lease | ModelName::UniqueIds, Some(spent)) =
+            (self, options.budget.exhausted_limit())
+        {
+            return undecided(history, self.name(), spent);
+        }
         match self {
             ModelName::Register => cell(Cell::register()),
             ModelName::CasRegister => cell(Cell::cas_register()),
@@ -233,8 +240,8 @@ impl ModelName {
             ModelName::Stack => classify(history, &Stack, options),
             ModelName::LinearizableSet => classify(history, &super::Set, options),
             ModelName::UniqueIds => crate::unique_ids::check(history).into(),
-            ModelName::Set => finals::check_set(history),
-            ModelName::Counter => crate::counter::classify(history, sum),
+            ModelName::Set => finals::check_set(history, &options.budget),
+            ModelName::Counter => crate::counter::classify(history, sum, &options.budget),
             ModelName::LinearizableCounter => classify(history, &Counter::new(sum), options),
         }
     }

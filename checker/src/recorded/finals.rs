@@ -11,9 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{is_flagged, mark_unknown, restore_operations};
 use crate::anomaly::Classified;
-use crate::history::{Function, History, Key, Operation, Outcome, Value};
+use crate::budget::Budget;
+use crate::counter;
+use crate::history::access;
+use crate::history::{Function, History, Operation, Outcome, Value};
+use crate::sets::{self, Complete};
 use crate::verdict::Verdict;
-use crate::{counter, sets};
 
 /// The shortest time without requests that counts as a wait for convergence. Maelstrom waits for 10 s.
 const PAUSE_NS: u64 = 5_000_000_000;
@@ -27,11 +30,27 @@ fn is_acknowledged_change(operation: &Operation) -> bool {
 }
 
 fn by_key(history: &History) -> impl Iterator<Item = Vec<&Operation>> {
-    let mut keys: BTreeMap<Option<&Key>, Vec<&Operation>> = BTreeMap::new();
-    for operation in &history.operations {
-        keys.entry(operation.key.as_ref()).or_default().push(operation);
+    access::by_key(history).into_values()
+}
+
+/// Whether nothing was acknowledged and no read saw anything but the initial state, which any system would pass.
+pub fn is_untouched(history: &History, initial: i64) -> bool {
+    let mut successes = history.operations.iter().filter(|one| access::is_ok(one));
+    successes.all(|one| match &one.completion.value {
+        _ if !is_read(one) => false,
+        Value::List(elements) => elements.is_empty(),
+        value => *value == Value::Nil || *value == Value::Int(initial),
+    })
+}
+
+/// Why [`is_untouched`] leaves the verdict unknown.
+pub const UNTOUCHED: &str = "no update was acknowledged, and no read saw one";
+
+fn require_update(finding: Classified, history: &History, initial: i64) -> Classified {
+    match finding.verdict == Verdict::Valid && is_untouched(history, initial) {
+        true => mark_unknown(finding.finding, UNTOUCHED).into(),
+        false => finding,
     }
-    keys.into_values()
 }
 
 /// The ids of one key's final reads; none if neither a flag nor a pause marks them, unless `or_last`.
@@ -86,12 +105,11 @@ fn allow_stale_reads(history: &History, or_last: bool) -> Cow<'_, History> {
 }
 
 /// [`sets::check`] with the final reads that the history marks.
-pub(crate) fn check_set(history: &History) -> Classified {
+pub(crate) fn check_set(history: &History, budget: &Budget) -> Classified {
     match allow_stale_reads(history, false) {
-        Cow::Borrowed(_) => sets::classify(history, false),
-        Cow::Owned(relaxed) => {
-            sets::classify(&relaxed, false).map(|finding| restore_operations(finding, history, |id| id))
-        }
+        Cow::Borrowed(_) => sets::classify(history, Complete::FinalReads, budget),
+        Cow::Owned(relaxed) => sets::classify(&relaxed, Complete::FinalReads, budget)
+            .map(|finding| restore_operations(finding, history, |id| id)),
     }
 }
 
@@ -107,7 +125,7 @@ pub fn remove_duplicates(history: &mut History) {
 }
 
 /// Checks Maelstrom's `g-set` and `broadcast`.
-pub fn check_eventual_set(history: &History) -> Classified {
+pub fn check_eventual_set(history: &History, budget: &Budget) -> Classified {
     let mut relaxed = allow_stale_reads(history, true).into_owned();
     remove_duplicates(&mut relaxed);
     for operation in &mut relaxed.operations {
@@ -115,17 +133,19 @@ pub fn check_eventual_set(history: &History) -> Classified {
             operation.f = Function::Add;
         }
     }
-    let finding =
-        sets::classify(&relaxed, false).map(|finding| restore_operations(finding, history, |id| id));
-    if finding.verdict == Verdict::Valid && relaxed.operations.iter().all(is_read) {
-        return finding.map(|finding| mark_unknown(finding, "nothing was added"));
-    }
-    finding
+    let finding = sets::classify(&relaxed, Complete::FinalReads, budget)
+        .map(|finding| restore_operations(finding, history, |id| id));
+    require_update(finding, history, 0)
+}
+
+/// Checks a set as Jepsen's `set-full` does: an element is lost if the last read lacks it, and any earlier read may be stale.
+pub fn check_full_set(history: &History, budget: &Budget) -> Classified {
+    require_update(sets::classify(history, Complete::LastRead, budget), history, 0)
 }
 
 /// Checks Maelstrom's `g-counter` and `pn-counter`: final reads count every acknowledged addition, and no read counts
 /// more than was added.
-pub fn check_eventual_counter(history: &History, initial: i64) -> Classified {
+pub fn check_eventual_counter(history: &History, initial: i64, budget: &Budget) -> Classified {
     let mut relaxed = allow_stale_reads(history, true).into_owned();
     let mut last = relaxed.clone();
     last.operations
@@ -133,7 +153,7 @@ pub fn check_eventual_counter(history: &History, initial: i64) -> Classified {
     for read in relaxed.operations.iter_mut().filter(|one| is_read(one)) {
         read.invoked.index = 0;
     }
-    let mut finding = counter::classify(&last, initial);
+    let mut finding = counter::classify(&last, initial, budget);
     let is_unread = |operations: Vec<&Operation>| {
         let succeeded = |one: &&Operation| is_read(one) && one.completion.outcome == Outcome::Ok;
         !operations.iter().any(succeeded)
@@ -141,7 +161,7 @@ pub fn check_eventual_counter(history: &History, initial: i64) -> Classified {
     if finding.verdict != Verdict::Invalid && (last.operations.is_empty() || by_key(&last).any(is_unread)) {
         finding = finding.map(|finding| mark_unknown(finding, "no final read succeeded"));
     }
-    let bounds = counter::check_bounds(&relaxed, initial);
+    let bounds = counter::check_bounds(&relaxed, initial, budget);
     if bounds.verdict > finding.verdict {
         finding = bounds;
     } else if finding.verdict == Verdict::Valid {
@@ -150,5 +170,9 @@ pub fn check_eventual_counter(history: &History, initial: i64) -> Classified {
                 .to_owned();
     }
     finding.operations = history.operations.len() as u64;
-    finding.map(|finding| restore_operations(finding, history, |id| id))
+    require_update(
+        finding.map(|finding| restore_operations(finding, history, |id| id)),
+        history,
+        initial,
+    )
 }

@@ -1,10 +1,10 @@
 //! Support for `perjury check` on histories from other tools. Not part of the stable API.
 
 pub mod finals;
-pub mod queues;
 
+use crate::history::access::elements_of;
 use crate::history::{Function, History, Operation, Outcome, Value};
-use crate::transactions::step_names;
+use crate::transactions::{omitted_read, step_names};
 use crate::verdict::{Finding, StoryLine, Verdict};
 use crate::words;
 
@@ -32,7 +32,9 @@ pub fn unchecked_operations(history: &History, verdict: Verdict) -> Option<Strin
             (Outcome::Fail, ..) => false,
             (_, true, _) => {
                 let reads = || asked().is_some_and(|mut steps| steps.any(|step| step.starts_with('r')));
-                (verdict, outcome, result) == (Verdict::Valid, Outcome::Ok, &Value::Nil) && reads()
+                let lacks_read =
+                    *result == Value::Nil && reads() || omitted_read(&operation.argument, result);
+                (verdict, outcome) == (Verdict::Valid, Outcome::Ok) && lacks_read
             }
             (_, false, Function::Read) => (verdict, outcome) == (Verdict::Valid, Outcome::Ok),
             (_, false, _) => verdict != Verdict::Unknown,
@@ -53,6 +55,18 @@ pub fn unchecked_operations(history: &History, verdict: Verdict) -> Option<Strin
 /// Readers keep such a flag in `observed`, which otherwise only a compare-and-set has.
 pub fn is_flagged(operation: &Operation) -> bool {
     operation.f != Function::Cas && operation.completion.observed == Some(Value::Bool(true))
+}
+
+/// The keys in the `:rebalance-log` of an operation, which readers also keep in `observed`.
+pub(crate) fn rebalanced_keys(operation: &Operation) -> impl Iterator<Item = &Value> {
+    let events = operation.completion.observed.iter().flat_map(elements_of);
+    let keys = events
+        .flat_map(elements_of)
+        .filter_map(|field| match elements_of(field) {
+            [Value::Text(name), keys] if &**name == "keys" => Some(elements_of(keys)),
+            _ => None,
+        });
+    keys.flatten()
 }
 
 /// Replaces the operations in a finding on a translated history with the originals from `history`. `original` maps the ids.

@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::anomaly::Classified;
+use crate::budget::Budget;
 use crate::history::{Function, History, Key, Operation, Outcome};
 use crate::verdict::{Finding, Verdict};
 
@@ -29,19 +30,19 @@ pub use set::{check_set, classify_set};
 /// Checks counters whose reads may be stale: no read counts more than was added, and the last final reads count every
 /// acknowledged increment. `convergence` is the time that replicas have to catch up.
 pub fn check_eventual_counter(history: &History, convergence: Duration) -> Finding {
-    classify_eventual_counter(history, convergence).finding
+    classify_eventual_counter(history, convergence, &Budget::unlimited()).finding
 }
 
 /// Like [`check_eventual_counter`], with the kinds of the counterexamples.
 #[doc(hidden)]
-pub fn classify_eventual_counter(history: &History, convergence: Duration) -> Classified {
+pub fn classify_eventual_counter(history: &History, convergence: Duration, budget: &Budget) -> Classified {
     let keys = final_reads(history, convergence);
     let last = |only_awaited: bool| {
         let reads = keys.values().flat_map(|reads| reads.values());
         let ids = reads
             .filter(|last| last.awaited || !only_awaited)
             .map(|last| last.read.id);
-        crate::counter::classify(&allow_stale_reads(history, &ids.collect::<Vec<_>>()), 0)
+        crate::counter::classify(&allow_stale_reads(history, &ids.collect::<Vec<_>>()), 0, budget)
     };
     let mut finding = last(false);
     let unread = history

@@ -6,10 +6,11 @@ use std::time::Duration;
 use rustc_hash::FxHashSet;
 
 use super::{LastReads, NOT_AWAITED, allow_stale_reads, describe_unread, final_reads};
-use crate::anomaly::{self, AnomalyKind, Classified};
+use crate::anomaly::{self, AnomalyKind, Classified, undecided};
+use crate::budget::Budget;
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::quorum::Promise;
-use crate::sets::shown_elements;
+use crate::sets::{self, Complete, shown_elements};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
@@ -20,12 +21,24 @@ pub(super) const MAX_WITNESSES: usize = 10;
 /// The property `set` covers lost, duplicated and phantom elements. `convergence` is reported if a replica did not catch up,
 /// and `freshness` if `promise` forbids stale reads.
 pub fn check_set(history: &History, promise: Promise, convergence: Duration) -> Vec<Finding> {
-    anomaly::unzip(classify_set(history, promise, convergence)).0
+    anomaly::unzip(classify_set(history, promise, convergence, &Budget::unlimited())).0
 }
 
 /// Like [`check_set`], with the kinds of the counterexamples.
 #[doc(hidden)]
-pub fn classify_set(history: &History, promise: Promise, convergence: Duration) -> Vec<Classified> {
+pub fn classify_set(
+    history: &History,
+    promise: Promise,
+    convergence: Duration,
+    budget: &Budget,
+) -> Vec<Classified> {
+    let extras = sets::classify(&allow_stale_reads(history, &[]), Complete::FinalReads, budget);
+    if let Some(spent) = budget
+        .exhausted_limit()
+        .filter(|_| extras.verdict != Verdict::Invalid)
+    {
+        return vec![undecided(history, "set", spent)];
+    }
     let mut found = Misses::of(history, promise, convergence);
     let finding = |property: &str, verdict, sentence, misses: &[Miss<'_>], fate: &str| {
         let witnesses = misses.iter().take(MAX_WITNESSES).map(|miss| miss.witness(fate));
@@ -34,7 +47,6 @@ pub fn classify_set(history: &History, promise: Promise, convergence: Duration) 
     };
     let forbids_stale = matches!(promise, Promise::Linearizable | Promise::Regular);
     let waited = words::duration(convergence.as_nanos() as u64);
-    let extras = crate::sets::classify(&allow_stale_reads(history, &[]), false);
     let mut findings = Vec::new();
     if !found.lost.is_empty() {
         let sentence = format!(
@@ -117,7 +129,7 @@ impl Miss<'_> {
     }
 
     fn witness(&self, fate: &str) -> Witness {
-        let (operations, story) = crate::sets::explain_lost(self.element, self.proof, self.read, fate);
+        let (operations, story) = sets::explain_lost(self.element, self.proof, self.read, fate);
         Witness {
             key: self.read.key.clone(),
             operations: operations.into_iter().cloned().collect(),

@@ -21,6 +21,8 @@ use std::collections::BTreeMap;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::anomaly::{AnomalyKind, Classified};
+use crate::budget::{Budget, Deadline, Spent};
+use crate::history::access::is_ok;
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::models::Unsupported;
 use crate::verdict::{Finding, Verdict, Witness};
@@ -34,17 +36,29 @@ const MAX_WITNESSES: usize = 10;
 /// Final reads must be complete. Without a successful final read, losses cannot be detected and the verdict is at best
 /// `unknown`. [`check_every_read`] also rejects stale reads.
 pub fn check(history: &History) -> Finding {
-    classify(history, false).finding
+    classify(history, Complete::FinalReads, &Budget::unlimited()).finding
 }
 
 /// Like [`check`], but every read must contain all elements that were acknowledged before it began.
 pub fn check_every_read(history: &History) -> Finding {
-    classify(history, true).finding
+    classify(history, Complete::EveryRead, &Budget::unlimited()).finding
+}
+
+/// The reads that must contain every element that was acknowledged or read before they began.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Complete {
+    /// As in [`check`].
+    FinalReads,
+    /// As in [`check_every_read`].
+    EveryRead,
+    /// The last read of each key, as in Jepsen's `set-full`.
+    LastRead,
 }
 
 /// [`check`] or [`check_every_read`], with the kinds of the counterexamples.
 #[doc(hidden)]
-pub fn classify(history: &History, every_read: bool) -> Classified {
+pub fn classify(history: &History, complete: Complete, budget: &Budget) -> Classified {
     let mut keys: BTreeMap<Option<&Key>, SetHistory> = BTreeMap::new();
     let mut strange = None;
     for operation in &history.operations {
@@ -64,9 +78,13 @@ pub fn classify(history: &History, every_read: bool) -> Classified {
         set.reads.retain(|read| read.returned() <= until);
     }
     let mut found = SetAnomalies::default();
-    for (key, set) in &keys {
-        set.judge(*key, every_read, &mut found);
-    }
+    let deadline = Deadline::new(budget);
+    let checked = keys
+        .iter()
+        .try_for_each(|(key, set)| set.judge(*key, complete, &mut found, &deadline));
+    found
+        .unknown
+        .splice(..0, checked.err().map(|spent| spent.to_string()));
     if let Some(operation) = strange {
         found
             .unknown
@@ -81,6 +99,11 @@ pub fn classify(history: &History, every_read: bool) -> Classified {
         _ => Verdict::Invalid,
     };
     let sentence = match verdict {
+        Verdict::Valid if found.never_read > 0 => format!(
+            "No lost, duplicated or phantom elements in {}. No read began after {}.",
+            words::count(found.reads, "read"),
+            words::count(found.never_read, "acknowledged add")
+        ),
         Verdict::Valid => format!(
             "No lost, duplicated or phantom elements in {}.",
             words::count(found.reads, "read")
@@ -104,6 +127,7 @@ struct SetAnomalies {
     duplicates: u64,
     made_up: u64,
     reads: u64,
+    never_read: usize,
     unknown: Vec<String>,
     witnesses: Vec<(AnomalyKind, Witness)>,
 }
@@ -141,15 +165,36 @@ struct ElementHistory<'h> {
 }
 
 impl<'h> SetHistory<'h> {
-    fn judge(&self, key: Option<&Key>, every_read: bool, found: &mut SetAnomalies) {
+    fn judge(
+        &self,
+        key: Option<&Key>,
+        complete: Complete,
+        found: &mut SetAnomalies,
+        deadline: &Deadline,
+    ) -> Result<(), Spent> {
+        deadline.step()?;
         let (elements, order) = self.elements();
-        let settled = self
+        let acknowledged = self
             .adds
             .iter()
-            .map(|add| add.returned())
-            .filter(|&at| at != u64::MAX)
-            .max()
-            .unwrap_or(0);
+            .filter(|add| is_ok(add))
+            .map(|add| add.returned());
+        let mut settled = acknowledged.clone().max().unwrap_or(0);
+        let last_read = self.reads.iter().rfind(|read| is_ok(read));
+        if let (Complete::LastRead, Some(last)) = (complete, last_read)
+            && acknowledged.clone().any(|at| at < last.invoked.index)
+        {
+            settled = last.invoked.index.saturating_sub(1);
+            found.never_read += acknowledged.filter(|at| *at > settled).count();
+        }
+        let proofs = order
+            .iter()
+            .enumerate()
+            .filter_map(|(rank, element)| Some((elements[element].proof?, rank)));
+        let mut proofs: Vec<(&Operation, usize)> = proofs.collect();
+        proofs.sort_by_key(|(proof, _)| proof.returned());
+        // The elements that reads must contain by now, without those that one has missed.
+        let (mut upcoming, mut due) = (proofs.into_iter().peekable(), Vec::new());
         let mut reported: FxHashMap<&Value, ()> = FxHashMap::default();
         let mut final_reads = 0;
         let in_the_end = LazyCell::new(|| self.final_elements(settled));
@@ -166,14 +211,16 @@ impl<'h> SetHistory<'h> {
                 continue;
             };
             found.reads += 1;
-            let is_final = read.invoked.index > settled;
+            let is_last = last_read.is_some_and(|last| last.id == read.id);
+            let is_final = read.invoked.index > settled && (complete != Complete::LastRead || is_last);
             final_reads += u64::from(is_final);
             let mut copies: FxHashMap<&Value, usize> = FxHashMap::default();
             for element in shown {
+                deadline.step()?;
                 let count = copies.entry(element).or_default();
                 *count += 1;
                 let adds = elements.get(element).map_or(&[][..], |element| &element.adds);
-                let possible = adds.iter().filter(|add| may_show(add, read)).count();
+                let possible = adds.iter().filter(|add| may_show(add, read)).take(*count).count();
                 if possible == 0 && *count == 1 {
                     if reported.insert(element, ()).is_none() {
                         found.made_up += 1;
@@ -189,17 +236,20 @@ impl<'h> SetHistory<'h> {
                     );
                 }
             }
-            if !is_final && !every_read {
+            if !is_final && complete != Complete::EveryRead {
                 continue;
             }
-            for &element in &order {
-                let Some(proof) = elements.get(element).and_then(|element| element.proof) else {
-                    continue;
-                };
-                if proof.returned() < read.invoked.index
-                    && !copies.contains_key(element)
-                    && reported.insert(element, ()).is_none()
-                {
+            due.extend(std::iter::from_fn(|| {
+                upcoming.next_if(|(proof, _)| proof.returned() < read.invoked.index)
+            }));
+            let mut missed: Vec<_> = due
+                .extract_if(.., |(_, rank)| !copies.contains_key(order[*rank]))
+                .collect();
+            missed.sort_by_key(|(_, rank)| *rank);
+            for (proof, rank) in missed {
+                deadline.step()?;
+                let element = order[rank];
+                if reported.insert(element, ()).is_none() {
                     found.lost += 1;
                     let (kind, fate) = match &*in_the_end {
                         _ if is_final => (
@@ -222,6 +272,7 @@ impl<'h> SetHistory<'h> {
                 "no successful read{of} began after the last acknowledged add"
             ));
         }
+        Ok(())
     }
 
     /// The elements that the last successful read shows, if it began after this position.

@@ -70,6 +70,8 @@ pub struct Analysis<'a> {
     pub(super) decisions: Decisions,
     /// Why nothing can be said.
     pub(super) fault: Option<String>,
+    /// The one level that matters, if nobody asks for the strongest that holds.
+    pub(super) only: Option<IsolationLevel>,
 }
 
 /// The weakest of all levels: what follows from it is sure.
@@ -86,23 +88,36 @@ pub fn analyse(transactions: &Transactions) -> Analysis<'_> {
 
 /// Like [`analyse`], within a budget. Its time and memory limits apply to all levels together.
 pub fn analyse_within<'a>(transactions: &'a Transactions, budget: &Budget) -> Analysis<'a> {
-    build_analysis(transactions, None, true, budget)
+    build_analysis(transactions, None, true, None, budget)
+}
+
+/// Like [`analyse_within`], for a finding at one level only. If a large history satisfies that level, stronger ones are not
+/// analysed, since they would take most of the time.
+pub fn analyse_for<'a>(
+    transactions: &'a Transactions,
+    level: IsolationLevel,
+    budget: &Budget,
+) -> Analysis<'a> {
+    const LARGE_STEPS: usize = 20_000;
+    let only = (transactions.step_count() > LARGE_STEPS).then_some(level);
+    build_analysis(transactions, None, true, only, budget)
 }
 
 /// The same for a history that is still growing, where a missing element may yet appear.
 pub(super) fn analyse_unfinished(transactions: &Transactions) -> Analysis<'_> {
-    build_analysis(transactions, None, false, &Budget::default())
+    build_analysis(transactions, None, false, None, &Budget::default())
 }
 
 /// Like [`analyse`], with facts about the version order of registers that are assumed at every level.
 pub fn analyse_with(transactions: &Transactions, facts: Facts) -> Analysis<'_> {
-    build_analysis(transactions, Some(facts), true, &Budget::default())
+    build_analysis(transactions, Some(facts), true, None, &Budget::default())
 }
 
 fn build_analysis<'a>(
     transactions: &'a Transactions,
     facts: Option<Facts>,
     finished: bool,
+    only: Option<IsolationLevel>,
     budget: &Budget,
 ) -> Analysis<'a> {
     let writers = Writers::of(transactions);
@@ -118,6 +133,7 @@ fn build_analysis<'a>(
         circles: Vec::new(),
         known_order: Vec::new(),
         decisions: Decisions::default(),
+        only,
     };
     analysis.decisions.set_budget(budget);
     if analysis.fault.is_none() {
@@ -192,7 +208,10 @@ impl Analysis<'_> {
     /// Concludes what it can about the order of versions, for counterexamples that are plain cycles. The search does the rest.
     fn analyse_registers(&mut self, given: Option<Facts>, budget: &Budget) {
         self.look_at_reads(None);
-        if self.writers.doubled.is_some() || given.is_none() && self.is_quickly_valid(self.top_level()) {
+        let mut sufficient = self.only.into_iter().chain([self.top_level()]);
+        if self.writers.doubled.is_some()
+            || given.is_none() && sufficient.any(|level| self.is_quickly_valid(level))
+        {
             return;
         }
         let writers = self.writers.clone();

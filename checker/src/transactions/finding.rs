@@ -41,6 +41,9 @@ impl Analysis<'_> {
                  every read."
                     .to_owned()
             }
+            Verdict::Valid if self.only.is_some() => {
+                format!("The history is {level}. For the strongest level that holds, omit --isolation.")
+            }
             Verdict::Valid => format!(
                 "The history is {level}. Strongest level that holds: {}.",
                 self.describe_strongest(level)

@@ -60,6 +60,8 @@ mod serial;
 mod unconfirmed;
 mod versions;
 
+#[doc(hidden)]
+pub use analysis::analyse_for;
 pub use analysis::{Analysis, Phenomenon, analyse, analyse_with, analyse_within};
 pub use bank::Bank;
 pub use evidence::{Evidence, Leg, Member};
@@ -71,6 +73,6 @@ pub use online::Online;
 pub(crate) use record::step_names;
 pub use record::{Object, Transactions};
 pub use registers::Facts;
-pub(crate) use unconfirmed::possible_writes;
+pub(crate) use unconfirmed::{omitted_read, omitted_write, possible_writes};
 
 pub use crate::formats::transactions::{ReadTransactions, Recognised, read, read_with, recognise};

@@ -259,10 +259,8 @@ impl Transactions {
         words::Precision::of_times(moments.map(|moment| moment.time))
     }
 
-    pub(crate) fn last_step_count(&self) -> usize {
-        self.frames
-            .last()
-            .map_or(0, |last| self.steps.len() - last.steps as usize)
+    pub(super) fn step_count(&self) -> usize {
+        self.steps.len()
     }
 
     /// Adds a transaction, whose steps follow. `operation` is its place in the order of invocation.

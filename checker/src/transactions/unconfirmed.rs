@@ -3,6 +3,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::history::Value;
+use crate::history::access::elements_of;
 
 /// The key and the value of a step that writes.
 fn as_write(step: &Value) -> Option<(&Value, &Value)> {
@@ -13,18 +14,62 @@ fn as_write(step: &Value) -> Option<(&Value, &Value)> {
     }
 }
 
-/// A write of the invocation that a completion with fewer steps lacks. Nothing says whether it was executed.
-pub(super) fn omitted_write<'a>(invoked: &'a Value, completed: &Value) -> Option<&'a Value> {
+/// The key of a step that reads.
+fn as_read(step: &Value) -> Option<&Value> {
+    match elements_of(step) {
+        [Value::Text(f), key, ..] if matches!(&**f, "r" | "read") => Some(key),
+        _ => None,
+    }
+}
+
+/// Whether a step of a completion is the one that was invoked. Nil may be a placeholder for what depends on a read.
+fn completes(asked: &Value, done: &Value) -> bool {
+    let fits = |asked: &Value, done: &Value| *asked == Value::Nil || asked == done;
+    match (as_write(asked), as_write(done), as_read(asked)) {
+        (Some(asked), Some(done), _) => fits(asked.0, done.0) && fits(asked.1, done.1),
+        (None, _, Some(key)) => as_read(done).is_some_and(|done| fits(key, done)),
+        _ => false,
+    }
+}
+
+/// The steps of both events, unless each step of the invocation is completed in its position.
+fn differing_steps<'a>(invoked: &'a Value, completed: &'a Value) -> Option<(&'a [Value], &'a [Value])> {
     let (Value::List(asked), Value::List(done)) = (invoked, completed) else {
         return None;
     };
-    if done.len() >= asked.len() {
-        return None;
-    }
+    let is_aligned = asked.len() <= done.len()
+        && asked
+            .iter()
+            .zip(done.iter())
+            .all(|(asked, done)| completes(asked, done));
+    (!is_aligned).then_some((asked, done))
+}
+
+/// A write of the invocation that the completion lacks. Nothing says whether it was executed.
+pub(crate) fn omitted_write<'a>(invoked: &'a Value, completed: &'a Value) -> Option<&'a Value> {
+    let (asked, done) = differing_steps(invoked, completed)?;
     let done: FxHashSet<_> = done.iter().filter_map(as_write).collect();
-    // Nil may be a placeholder for a write that depends on a read.
     let is_omitted = |write: (&Value, &Value)| *write.1 != Value::Nil && !done.contains(&write);
     asked.iter().find(|step| as_write(step).is_some_and(is_omitted))
+}
+
+/// Whether the completion lacks the result of a read of the invocation.
+pub(crate) fn omitted_read(invoked: &Value, completed: &Value) -> bool {
+    let Some((asked, done)) = differing_steps(invoked, completed) else {
+        return false;
+    };
+    let mut results: FxHashMap<&Value, usize> = FxHashMap::default();
+    done.iter()
+        .filter_map(as_read)
+        .for_each(|key| *results.entry(key).or_default() += 1);
+    asked
+        .iter()
+        .filter_map(as_read)
+        .filter(|key| **key != Value::Nil)
+        .any(|key| {
+            let left = results.entry(key).or_default();
+            std::mem::replace(left, left.saturating_sub(1)) == 0
+        })
 }
 
 /// Steps with every write that the invocation or the completion names, each once.

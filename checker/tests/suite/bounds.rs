@@ -172,8 +172,8 @@ fn set_verdict(history: &History, every_read: bool) -> Verdict {
         .collect();
     let settled = adds
         .iter()
+        .filter(|add| add.completion.outcome == Outcome::Ok)
         .map(|add| add.returned())
-        .filter(|&at| at != u64::MAX)
         .max()
         .unwrap_or(0);
     let mut final_reads = 0;

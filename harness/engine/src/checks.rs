@@ -40,18 +40,8 @@ pub fn judge(
     options: &CheckOptions,
 ) -> Result<Vec<Classified>> {
     let workload = workload_of(environment, record)?;
-    let mut findings = if record.expected.is_none() {
-        workload.check(history, options)
-    } else {
-        // The replicas that responses name are checked against the system's own guarantee: expecting more adds no replicas.
-        let mut seen = history.clone();
-        for operation in &mut seen.operations {
-            operation.completion.quorum = None;
-        }
-        let mut findings = workload.check(&seen, options);
-        findings.extend(quorum::evidence(history, environment.promise(record)).map(Classified::from));
-        findings
-    };
+    let declared = record.expected.map(|_| environment.promise(record));
+    let mut findings = check_workload(&*workload, history, options, declared);
     if let Some(overload) = &record.overload {
         for checked in &mut findings {
             overload::excuse_findings(overload, std::slice::from_mut(&mut checked.finding));
@@ -69,6 +59,26 @@ pub fn judge(
     Ok(findings)
 }
 
+/// The findings of a workload. `declared` is the system's own guarantee, if the workload checks another.
+pub(crate) fn check_workload(
+    workload: &dyn Workload,
+    history: &History,
+    options: &CheckOptions,
+    declared: Option<Promise>,
+) -> Vec<Classified> {
+    let Some(declared) = declared else {
+        return workload.check(history, options);
+    };
+    // The replicas that responses name are checked against the system's own guarantee: expecting more adds no replicas.
+    let mut seen = history.clone();
+    for operation in &mut seen.operations {
+        operation.completion.quorum = None;
+    }
+    let mut findings = workload.check(&seen, options);
+    findings.extend(quorum::evidence(history, declared).map(Classified::from));
+    findings
+}
+
 /// The consistency model that a run's registers are checked against.
 pub fn promise_of(environment: &dyn Environment, record: &TestRecord) -> Promise {
     record
@@ -79,6 +89,13 @@ pub fn promise_of(environment: &dyn Environment, record: &TestRecord) -> Promise
 
 /// The run's workload, set up to check that guarantee.
 pub(crate) fn workload_of(environment: &dyn Environment, record: &TestRecord) -> Result<Box<dyn Workload>> {
+    environment.workload(record, workload_options(environment, record)?)
+}
+
+pub(crate) fn workload_options(
+    environment: &dyn Environment,
+    record: &TestRecord,
+) -> Result<perjury_workloads::Options> {
     let options = perjury_workloads::Options {
         keys: Some(record.keys).filter(|keys| *keys > 0),
         values: record
@@ -96,7 +113,7 @@ pub(crate) fn workload_of(environment: &dyn Environment, record: &TestRecord) ->
             .collect(),
         ..Default::default()
     };
-    environment.workload(record, options)
+    environment.adjust_workload(record, options)
 }
 
 /// A runner with the record's workload and plan.

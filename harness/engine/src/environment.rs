@@ -54,6 +54,18 @@ pub trait Environment {
         perjury_workloads::build(&record.workload, &options).map_err(Error::usage)
     }
 
+    /// The options of the record's workload, with those that the system's settings decide.
+    ///
+    /// # Errors
+    /// If a setting is invalid.
+    fn adjust_workload(
+        &self,
+        _record: &TestRecord,
+        options: perjury_workloads::Options,
+    ) -> Result<perjury_workloads::Options> {
+        Ok(options)
+    }
+
     /// A line that describes what will be checked, if that is not obvious.
     fn introduce(&self, record: &TestRecord) -> Option<String> {
         record::describe_claim(record)

@@ -13,6 +13,7 @@ use crate::environment::{Environment, RunContext};
 use crate::error::{Error, Result};
 use crate::events::{Event, Events};
 use crate::executed::ExecutedTest;
+use crate::header::Header;
 use crate::notices::NoticeWriter;
 use crate::overload::{self, LoadMonitor};
 use crate::plan::{never_planned, plan, stop_warning};
@@ -62,6 +63,7 @@ pub fn execute(
     environment.validate(planned)?;
     let mut record = environment.redact(planned);
     let mut writer = RunStore::at(&options.store).create(&record)?;
+    writer.set_header(Header::json_of(environment, planned));
     events.send(Event::Started(&record, environment.introduce(&record).as_deref()));
     if let Some(warning) = stop_warning(environment, planned) {
         events.note(warning);
@@ -196,9 +198,11 @@ pub fn store_history(
     store: &Path,
     test: &TestRecord,
     verdict: &VerdictRecord,
+    header: Option<String>,
     events: &[perjury_checker::Event],
 ) -> Result<(RunFolder, Evidence)> {
     let mut writer = RunStore::at(store).create(test)?;
+    writer.set_header(header);
     for event in events {
         writer.write_event(event)?;
     }

@@ -177,8 +177,8 @@ impl Recorder {
         };
         let verdict = verdict::record_findings(&test, vec![finding], exit_code, began.elapsed());
         let store = self.store.clone().unwrap_or_else(cargo_test::store);
-        let (folder, evidence) =
-            perjury_engine::store_history(&store, &test, &verdict, &events).map_err(Error::of_engine)?;
+        let (folder, evidence) = perjury_engine::store_history(&store, &test, &verdict, None, &events)
+            .map_err(Error::of_engine)?;
         Ok(Report {
             folder,
             evidence,

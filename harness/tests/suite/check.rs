@@ -1,6 +1,7 @@
 //! `perjury check` as a user meets it: files, folders, several at once, reports, limits.
 
 mod fields;
+mod messaging;
 mod models;
 mod shared;
 mod text;

@@ -6,27 +6,23 @@
 //! | `watch` | `write` | the revision | `watch` from a revision | `[[revision, value], …]` |
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use perjury_checker::anomaly::Classified;
+use perjury_checker::messaging::logs::{
+    self, Delivery, KAFKA, Terms, WATCHES, polled_records, requested_offset,
+};
 use perjury_checker::{History, Key, Operation, Value};
 use rand_chacha::ChaCha8Rng;
 
-use super::check::check_logs;
-use super::terms::{KAFKA, Terms, WATCHES};
-use super::{polled_records, requested_offset};
+use super::{COMPACTED, WATCH};
 use crate::common::{self, ValueGenerator, chance_percent, is_ok};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
-/// The function that listens for the changes of a key.
-pub const WATCH: &str = "watch";
-
-/// How long it listens.
+/// How long a watch listens.
 pub const WATCH_MS: u64 = 2_000;
-
-/// The error of a watch from a revision that the system no longer has.
-pub const COMPACTED: &str = "compacted";
 
 const LOGS: usize = 3;
 const WATCHED_KEYS: usize = 2;
@@ -45,7 +41,7 @@ pub struct LogWorkload {
     terms: &'static Terms,
     keys: RotatingKeys,
     values: ValueGenerator,
-    pub(super) convergence_ms: u64,
+    pub(super) convergence: Duration,
     /// The client of each operation of the main phase, by the operation's id.
     clients: Vec<usize>,
     /// Key and client → where it reads next.
@@ -78,7 +74,7 @@ impl LogWorkload {
             terms,
             keys,
             values: ValueGenerator::new(None),
-            convergence_ms: options.convergence.unwrap_or_default().as_millis() as u64,
+            convergence: options.convergence.unwrap_or_default(),
             clients: Vec::new(),
             positions: BTreeMap::new(),
             known: BTreeMap::new(),
@@ -243,8 +239,13 @@ impl Workload for LogWorkload {
         false
     }
 
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
-        vec![check_logs(history, self.terms, self.convergence_ms, true)]
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        vec![logs::check(
+            history,
+            self.terms,
+            Delivery::Everywhere(self.convergence),
+            &options.budget,
+        )]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
@@ -258,6 +259,11 @@ mod tests {
     use perjury_checker::{HistoryBuilder, Outcome, Verdict};
 
     use super::*;
+
+    fn check_watches(history: &History) -> Classified {
+        let delivery = Delivery::Everywhere(Duration::from_secs(15));
+        logs::check(history, &WATCHES, delivery, &Default::default())
+    }
 
     /// The verdict on writes of the values 1 and 2 at the revisions 10 and 20, and on watches after them. Each watch has its time
     /// in seconds, its first revision and the revisions that it returned, or `None` if it was rejected as compacted.
@@ -291,7 +297,7 @@ mod tests {
         for rejected in history.operations.iter_mut().filter(|one| !is_ok(one)) {
             rejected.completion.error = Some(COMPACTED.into());
         }
-        check_logs(&history, &WATCHES, 15_000, true).verdict
+        check_watches(&history).verdict
     }
 
     #[test]
@@ -318,7 +324,7 @@ mod tests {
             builder.invoke(0, 0, f, "k", Value::Int(argument)).unwrap();
             builder.complete(0, 0, Outcome::Ok, result).unwrap();
         }
-        let finding = check_logs(&builder.finish(), &WATCHES, 15_000, true);
+        let finding = check_watches(&builder.finish());
         assert_eq!(finding.verdict, Verdict::Invalid);
         assert!(finding.witnesses.iter().all(|witness| witness.culprit == Some(2)));
     }
@@ -372,7 +378,7 @@ mod tests {
             for rejected in history.operations.iter_mut().filter(|one| !is_ok(one)) {
                 rejected.completion.error = Some(COMPACTED.into());
             }
-            check_logs(&history, &WATCHES, 15_000, true).verdict
+            check_watches(&history).verdict
         };
         assert_eq!(
             [Outcome::Ok, Outcome::Fail].map(verdict),
@@ -405,7 +411,7 @@ mod tests {
                 rejected.completion.error = Some(COMPACTED.into());
                 rejected.completion.node = Some("n2".into());
             }
-            check_logs(&history, &WATCHES, 15_000, true).verdict
+            check_watches(&history).verdict
         };
         assert_eq!(verdict(8, false), Verdict::Valid);
         assert_eq!(verdict(1, false), Verdict::Unknown);

@@ -10,18 +10,16 @@
 //! A system file has a simpler form of these, which `watch` shares ([`LogWorkload`]), and transactions of them
 //! ([`LogTransactions`]).
 
-mod check;
-mod cycle;
 mod external;
-mod recorded;
-mod terms;
 #[cfg(test)]
 mod tests;
 mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use perjury_checker::anomaly::Classified;
+use perjury_checker::messaging::logs::{self, Delivery, KAFKA, polled_records};
 use perjury_checker::{History, Key, Operation, Outcome, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -31,19 +29,11 @@ use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
-pub use external::{COMPACTED, LogWorkload, WATCH, WATCH_MS};
-pub(crate) use recorded::{FUNCTIONS, check_recorded, uses_log};
-pub use terms::anomaly_title;
-pub use transactions::{LOG_TXN, LogTransactions};
-
-/// The function that appends a message.
-pub const SEND: &str = "send";
-/// The function that reads messages.
-pub const POLL: &str = "poll";
-/// The function that commits an offset.
-pub const COMMIT: &str = "commit";
-/// The function that reads the committed offset.
-pub const COMMITTED: &str = "committed";
+pub use external::{LogWorkload, WATCH_MS};
+pub use perjury_checker::messaging::logs::{
+    COMMIT, COMMITTED, COMPACTED, LOG_TXN, POLL, SEND, WATCH, anomaly_title, requested_offsets,
+};
+pub use transactions::LogTransactions;
 
 const KEYS: usize = 3;
 const OPS_PER_KEY: u64 = 100;
@@ -103,50 +93,6 @@ fn poll(offsets: &[(Key, i64)]) -> Call {
         },
         value: offsets.iter().map(pair).collect::<Vec<_>>().into(),
     }
-}
-
-fn pairs(value: &Value) -> impl Iterator<Item = (&Value, &Value)> {
-    let items = match value {
-        Value::List(items) => &items[..],
-        _ => &[],
-    };
-    items.iter().filter_map(|item| match item {
-        Value::List(pair) if pair.len() == 2 => Some((&pair[0], &pair[1])),
-        _ => None,
-    })
-}
-
-/// The keys in a poll's argument, each with the first offset requested.
-pub fn requested_offsets(argument: &Value) -> impl Iterator<Item = (&Key, i64)> {
-    pairs(argument).filter_map(|pair| match pair {
-        (Value::Text(key), Value::Int(offset)) => Some((key, *offset)),
-        _ => None,
-    })
-}
-
-/// The first offset that a poll requested of one key. A poll whose argument is only an offset is about its own key.
-fn requested_offset(poll: &Operation, key: &Key) -> Option<i64> {
-    match poll.argument {
-        Value::Int(offset) => Some(offset),
-        _ => requested_offsets(&poll.argument)
-            .find(|(name, _)| *name == key)
-            .map(|(_, offset)| offset),
-    }
-}
-
-/// The offsets and messages that a poll returned of one key.
-fn polled_records<'a>(poll: &'a Operation, key: &Key) -> Vec<(i64, &'a Value)> {
-    let result = &poll.completion.value;
-    let named = pairs(result).filter(|(name, _)| matches!(name, Value::Text(name) if name == key));
-    let own = matches!(poll.argument, Value::Int(_)).then_some(result);
-    own.into_iter()
-        .chain(named.map(|(_, records)| records))
-        .flat_map(pairs)
-        .filter_map(|record| match record {
-            (Value::Int(offset), message) => Some((*offset, message)),
-            _ => None,
-        })
-        .collect()
 }
 
 impl Workload for Kafka {
@@ -251,8 +197,9 @@ impl Workload for Kafka {
         self.settle_ms
     }
 
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
-        vec![check::check(history, self.settle_ms)]
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        let delivery = Delivery::Sampled(Duration::from_millis(self.settle_ms));
+        vec![logs::check(history, &KAFKA, delivery, &options.budget)]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

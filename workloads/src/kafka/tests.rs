@@ -3,8 +3,12 @@
 use perjury_checker::{Completion, Moment, Verdict};
 use rand_chacha::rand_core::SeedableRng;
 
-use super::check::check;
 use super::*;
+
+fn check(history: &History, settle_ms: u64) -> Classified {
+    let delivery = Delivery::Sampled(Duration::from_millis(settle_ms));
+    logs::check(history, &KAFKA, delivery, &Default::default())
+}
 
 const OFFSETS: usize = 4;
 const MESSAGES: i64 = 3;
@@ -97,13 +101,17 @@ fn explains(log: &[i64], steps: &[Step]) -> bool {
     steps.iter().enumerate().all(|(id, step)| {
         let begun = || steps.iter().take(id + 2);
         match step {
-            Step::Send { client, message, outcome: Outcome::Ok, offset } => {
+            Step::Send { client, message, outcome, offset } => {
+                let stored = log.iter().position(|stored| stored == message);
                 let overtakes = |earlier: &Step| {
-                    matches!(earlier, Step::Send { client: c, outcome: Outcome::Ok, offset: o, .. } if c == client && o > offset)
+                    matches!(earlier, Step::Send { client: c, outcome: Outcome::Ok, offset: o, .. } if c == client && Some(*o) > stored)
                 };
-                log[*offset] == *message && !steps[..id].iter().any(overtakes)
+                match (outcome, stored) {
+                    (Outcome::Ok, _) if stored != Some(*offset) => false,
+                    (_, None) => true,
+                    _ => *outcome != Outcome::Fail && !steps[..id].iter().any(overtakes),
+                }
             }
-            Step::Send { message, outcome, .. } => *outcome == Outcome::Info || !log.contains(message),
             Step::Poll { from, records } => {
                 let sent = |polled| begun().any(|step| matches!(step, Step::Send { message, .. } if *message == polled));
                 suffix(log, *from).starts_with(records) && records.iter().all(|record| sent(record.1))

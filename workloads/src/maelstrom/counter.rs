@@ -72,12 +72,12 @@ impl Workload for Counter {
     }
 
     /// Earlier reads may be of any moment, so that only the final ones are judged.
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
         let changed = last_change(history);
         let mut last = without_unsettled_reads(history, self.settle_ms);
         last.operations
             .retain(|operation| operation.f != Function::Read || Some(operation.invoked) > changed);
-        vec![perjury_checker::counter::classify(&last, 0)]
+        vec![perjury_checker::counter::classify(&last, 0, &options.budget)]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

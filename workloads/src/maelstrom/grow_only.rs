@@ -60,10 +60,14 @@ impl Workload for GrowOnly {
         self.settle_ms
     }
 
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
         let mut history = without_unsettled_reads(history, self.settle_ms);
         remove_duplicates(&mut history);
-        vec![sets::classify(&history, false)]
+        vec![sets::classify(
+            &history,
+            sets::Complete::FinalReads,
+            &options.budget,
+        )]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

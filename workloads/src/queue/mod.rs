@@ -3,26 +3,23 @@
 //! After all faults are healed, every node is drained. A message that a lost connection holds may come back late, so an empty
 //! queue is read again while messages are missing.
 
-mod check;
-mod excuses;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
 use perjury_checker::anomaly::Classified;
+use perjury_checker::messaging::queues::{self, Rules};
 use perjury_checker::{History, Key, Operation, Value};
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, ValueGenerator, chance_percent};
+use crate::guarantees::Property;
 use crate::options::Options;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
-/// The function that adds a message.
-pub const ENQUEUE: &str = "enqueue";
-/// The function that removes one.
-pub const DEQUEUE: &str = "dequeue";
+pub use perjury_checker::messaging::queues::{DEQUEUE, ENQUEUE};
 
 /// More than half, so that faults meet messages that have been stored for a while.
 const ENQUEUES_PERCENT: u32 = 55;
@@ -95,7 +92,7 @@ impl Workload for QueueWorkload {
             .completed
             .get(&read.key)
             .filter(|_| read.completion.value == Value::Nil);
-        operations.map_or(0, |operations| check::count_awaited(operations) as u64)
+        operations.map_or(0, |operations| queues::count_awaited(operations) as u64)
     }
 
     fn next_final_call(&mut self, previous: &Operation) -> Option<Call> {
@@ -111,12 +108,14 @@ impl Workload for QueueWorkload {
         false
     }
 
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
-        check::check(
-            history,
-            self.options.convergence.unwrap_or_default(),
-            self.options.properties,
-        )
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        let rules = Rules {
+            property: "queue",
+            redelivery: Some(self.options.convergence.unwrap_or_default()),
+            exactly_once: self.options.properties.has(Property::ExactlyOnce),
+            fifo: self.options.properties.has(Property::Fifo),
+        };
+        queues::check(history, rules, &options.budget)
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -9,13 +9,23 @@ use rand::RngExt;
 use rand_chacha::rand_core::SeedableRng;
 
 use super::*;
+use crate::guarantees::Properties;
 use crate::guarantees::Property::{self, ExactlyOnce, Fifo};
 use Outcome::{Fail, Info, Ok};
 use Verdict::{Invalid, Unknown, Valid};
 
+fn check(history: &History, convergence: Duration, properties: Properties) -> Vec<Classified> {
+    let options = Options {
+        convergence: Some(convergence),
+        properties,
+        ..Options::default()
+    };
+    QueueWorkload::new(&options).check(history, &Default::default())
+}
+
 /// One operation after another, each taking a second. A message of 0 is nil. Replicas get three seconds to converge.
 fn verdicts(steps: &[(&str, i64, Outcome)], properties: &[Property]) -> Vec<Verdict> {
-    let findings = check::check(
+    let findings = check(
         &history(steps),
         Duration::from_secs(3),
         properties.iter().copied().collect(),
@@ -231,7 +241,7 @@ fn fifo_with_exactly_once_agrees_with_the_linearizability_search() {
     let mut outcomes = BTreeSet::new();
     for (seed, has_unknown) in (0..1_000).flat_map(|seed| [(seed, false), (seed, true)]) {
         let history = random_history(&mut ChaCha8Rng::seed_from_u64(seed), has_unknown);
-        let findings = check::check(
+        let findings = check(
             &history,
             Duration::ZERO,
             [ExactlyOnce, Fifo].into_iter().collect(),

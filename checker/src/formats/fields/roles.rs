@@ -22,7 +22,7 @@ pub(in crate::formats) enum Role {
     Observed,
     Version,
     Quorum,
-    /// Jepsen's `:final?` on a read, or `:seek-to-beginning?` on an `assign`.
+    /// Jepsen's `:final?` on a read, `:seek-to-beginning?` on an `assign`, or `:rebalance-log` on a poll.
     Flag,
     /// The mark of Perjury's own files.
     Mark,
@@ -117,6 +117,7 @@ impl Layout {
             Some(Role::Output | Role::Expected) => None,
             Some(role) => self.has(role).then_some((role, Rank::Usual)),
             None if matches!(&*name, "final" | "seek-to-beginning?") => Some((Role::Flag, Rank::Usual)),
+            None if matches!(&*name, "rebalance-log" | "rebalance_log") => Some((Role::Flag, Rank::Fallback)),
             // Maelstrom's name for the steps of a transaction.
             None if name == "txn" => Some((Role::Value, Rank::Fallback)),
             None => (operation_role(&name) == Some(Role::Process)).then_some((Role::Process, Rank::Fallback)),

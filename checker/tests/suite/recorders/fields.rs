@@ -186,7 +186,7 @@ fn a_field_that_cannot_change_the_verdict_is_only_listed() {
         ),
         (
             "process type f value retry? exception zork / 0 invoke read null - - - / 0 ok read null true - - \
-             / 0 invoke write 1 - - - / 0 info write - - boom 7",
+             / 0 invoke write 2 - - - / 0 ok write 2 - - - / 0 invoke write 1 - - - / 0 info write - - boom 7",
             "retry? exception zork",
         ),
         (

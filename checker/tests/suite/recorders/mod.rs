@@ -477,7 +477,7 @@ fn fences_in_maps_are_tokens() {
     expect(
         &file,
         Verdict::Invalid,
-        &["model fenced-lock", "token 4", "had received 5"],
+        &["model fenced-lock", "token 4", "the earlier token 5"],
     );
     expect(&file.replace(":fence 4", ":fence 6"), Verdict::Valid, &[]);
 }

@@ -10,7 +10,6 @@ use perjury_engine::{
 };
 use perjury_nemesis::{Nemesis, TargetClass, kinds};
 use perjury_results::TestRecord;
-use perjury_workloads::Workload;
 use perjury_workloads::maelstrom::CATALOGUE;
 
 use super::dialect::Dialect;
@@ -104,16 +103,16 @@ impl Environment for MaelstromNodes {
         })
     }
 
-    fn workload(
+    fn adjust_workload(
         &self,
         record: &TestRecord,
         mut options: perjury_workloads::Options,
-    ) -> Result<Box<dyn Workload>> {
+    ) -> Result<perjury_workloads::Options> {
         let (_, settings) = parse_settings(&record.workload, &record.settings)?;
         options.agrees_within_ms = settings.settle.as_millis() as u64;
         options.isolation = record.isolation_level().unwrap_or(settings.isolation);
         options.writes_per_key = settings.writes_per_key;
-        perjury_workloads::build(&record.workload, &options).map_err(Error::usage)
+        Ok(options)
     }
 
     fn introduce(&self, record: &TestRecord) -> Option<String> {

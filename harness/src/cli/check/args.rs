@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use perjury_checker::formats::Keys;
+use perjury_checker::judging::results::Results;
 use perjury_checker::models::NilRead;
 
 use super::memory;
@@ -40,6 +41,10 @@ pub struct CheckArgs {
     /// Meaning of a read that returned null. By default both meanings are tried, unless the file settles it.
     #[arg(long, env = "PERJURY_NIL_READ", value_enum)]
     pub nil_read: Option<NilReadArg>,
+    /// Meaning of the results of updates, such as false, 0, a sum or a token. By default, a verdict that depends on a guess about
+    /// them is unknown.
+    #[arg(long, env = "PERJURY_RESULTS", value_enum)]
+    pub results: Option<ResultsArg>,
     /// Where the history stores its keys. Detected by default.
     #[arg(long, env = "PERJURY_KEYS_IN", value_enum)]
     pub keys: Option<KeysArg>,
@@ -81,6 +86,24 @@ impl From<NilReadArg> for NilRead {
         match meaning {
             NilReadArg::Absent => NilRead::Absent,
             NilReadArg::Unknown => NilRead::Unknown,
+        }
+    }
+}
+
+/// The meaning of the results of updates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ResultsArg {
+    /// They report refusals, tokens, sums, and whether a deleted key existed.
+    Use,
+    /// They mean nothing.
+    Ignore,
+}
+
+impl From<ResultsArg> for Results {
+    fn from(meaning: ResultsArg) -> Self {
+        match meaning {
+            ResultsArg::Use => Results::Use,
+            ResultsArg::Ignore => Results::Ignore,
         }
     }
 }

@@ -15,15 +15,16 @@ use std::time::{Duration, Instant};
 use perjury_checker::anomaly::{self, Anomaly, Classified};
 use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Notes, ReadOptions, Reading};
+use perjury_checker::judging::results::Results;
 use perjury_checker::judging::{self, Question, ReadAs};
-use perjury_checker::recorded::{abridge_finding, mark_unknown};
+use perjury_checker::recorded::{abridge_finding, finals, mark_unknown};
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::words::{abridge, sanitize};
 use perjury_checker::{Finding, Options, Value, Verdict};
 use perjury_engine::{checks, verdict};
 use perjury_results::{RunFolder, TestRecord, VerdictRecord};
 use perjury_runner::exit;
-use perjury_workloads::recorded::WorkloadModel;
+use perjury_workloads::recorded::{Choices, WorkloadModel};
 
 use super::{CommandError, Outcome, ci, environments, generals};
 use args::CheckArgs;
@@ -99,6 +100,8 @@ struct FileResult {
     anomalies: Vec<Anomaly>,
     /// How a file was read, as far as that was a choice.
     read_as: ReadAs,
+    /// The workload whose checks applied, if a header named one.
+    workload: Option<&'static str>,
     /// The parts of a file that were not used.
     notes: Notes,
     reading: Reading,
@@ -216,9 +219,48 @@ impl<'a> CheckSettings<'a> {
         if let Some(in_order) = reading.in_order.take_if(|_| self.args.in_order) {
             reading = *in_order;
         }
+        self.judge_file(reading, notes)
+    }
+
+    /// The header of a history that a run wrote, unless an option asks for another check.
+    fn header<'n>(&self, notes: &'n Notes) -> Option<&'n str> {
+        let is_overridden = self.model.is_some() || model::model_options(self.args).next().is_some();
+        notes.header.as_deref().filter(|_| !is_overridden)
+    }
+
+    fn judge_file(&self, reading: Reading, notes: Notes) -> Result<FileResult, CheckError> {
+        let Some(header) = self.header(&notes) else {
+            return Ok(FileResult {
+                notes,
+                ..self.judge_reading(reading)?
+            });
+        };
+        let began = Instant::now();
+        let checked = perjury_engine::check_by_header(header, &reading.history, &self.build_options());
+        let (workload, mut findings) = checked.map_err(|why| CheckError::Hinted {
+            problem: format!(
+                "the history's header, the field \"perjury\" of its first event, is invalid: {why}"
+            ),
+            hint: "if a later version of Perjury wrote it, upgrade; or pass --model".to_owned(),
+        })?;
+        if finals::is_untouched(&reading.history, 0) {
+            for passed in findings.iter_mut().filter(|one| one.verdict == Verdict::Valid) {
+                passed.finding = mark_unknown(passed.finding.clone(), finals::UNTOUCHED);
+            }
+        }
+        let (findings, anomalies) = anomaly::unzip(findings);
         Ok(FileResult {
+            findings,
+            anomalies,
+            read_as: ReadAs {
+                format: reading.format.map(FileFormat::name),
+                ..ReadAs::default()
+            },
+            workload: Some(workload),
             notes,
-            ..self.judge_reading(reading)?
+            reading,
+            took: began.elapsed(),
+            ..FileResult::default()
         })
     }
 
@@ -236,6 +278,9 @@ impl<'a> CheckSettings<'a> {
         else {
             return Ok(None);
         };
+        if self.header(&notes).is_some() {
+            return Ok(None);
+        }
         let model = named.unwrap_or_else(|| transactions::model_of(&all));
         Model::Transactions(model).reject_unused_options(self.args)?;
         let found = self.transactions.judge(model, all, &self.build_budget())?;
@@ -287,13 +332,15 @@ impl<'a> CheckSettings<'a> {
                 let finding = self.judge_workload(workload, &reading)?;
                 self.file_result(model, finding, reading, began)
             }
-            Model::Object(_) => match judging::classify(&reading, &self.question, &self.build_options()) {
-                Ok((finding, read_as)) => FileResult {
-                    read_as,
-                    ..self.file_result(model, finding, reading, began)
-                },
-                Err(why) => undecided(reading, &why.to_string()),
-            },
+            Model::Object(_) => {
+                match judging::classify(&reading, &self.question, self.results(), &self.build_options()) {
+                    Ok((finding, read_as)) => FileResult {
+                        read_as,
+                        ..self.file_result(model, finding, reading, began)
+                    },
+                    Err(why) => undecided(reading, &why.to_string()),
+                }
+            }
         })
     }
 
@@ -306,9 +353,15 @@ impl<'a> CheckSettings<'a> {
                 return Err(CommandError::Usage(problem));
             }
         };
-        let mut finding = model.check(&reading.history, initial);
+        let choices = Choices {
+            is_named: self.model.is_some(),
+            initial,
+            results: self.results(),
+        };
+        let options = self.build_options();
+        let mut finding = model.check(reading, choices, &options);
         if let Some(in_order) = &reading.in_order {
-            let strict = model.check(&in_order.history, initial).finding;
+            let strict = model.check(in_order, choices, &options).finding;
             finding = finding.map(|loose| judging::reconcile_orders(reading, loose, strict));
         }
         if finding.verdict == Verdict::Invalid && reading.blind > 0 {
@@ -328,12 +381,12 @@ impl<'a> CheckSettings<'a> {
         let is_as_promised =
             !record.is_recorded() && self.model.is_none() && self.args.transactions.isolation.is_none();
         self.reject_options_of_files(&record, is_as_promised, has_history)?;
-        let reading = match has_history {
+        let (reading, notes) = match has_history {
             true => source::read_run(&run, &self.memory)?,
-            false => Reading::default(),
+            false => Default::default(),
         };
         if !is_as_promised {
-            let judged = self.judge_reading(reading)?;
+            let judged = self.judge_file(reading, notes)?;
             let run = Some(run);
             return Ok(FileResult { run, ..judged });
         }
@@ -367,6 +420,7 @@ impl<'a> CheckSettings<'a> {
         Ok(FileResult {
             findings,
             anomalies,
+            notes,
             reading,
             run: Some(run),
             verdict,
@@ -421,6 +475,10 @@ impl<'a> CheckSettings<'a> {
             took: began.elapsed(),
             ..FileResult::default()
         }
+    }
+
+    fn results(&self) -> Option<Results> {
+        self.args.results.map(Into::into)
     }
 
     fn build_options(&self) -> Options {

@@ -18,7 +18,7 @@ pub enum Model {
     Object(ModelName),
     /// Transactions over several keys.
     Transactions(TransactionModel),
-    /// A workload of Jepsen or Maelstrom with a checker of its own.
+    /// A workload with a checker of its own.
     Workload(WorkloadModel),
 }
 
@@ -59,7 +59,10 @@ impl Model {
 
     /// The model that the operations belong to. With `--isolation`, transactions get a model that has isolation levels.
     pub fn detect(history: &History, args: &CheckArgs) -> Result<Model, Unrecognised> {
-        if let Some(model) = WorkloadModel::detect(history) {
+        // With --keys, the model has to be one that takes it.
+        if let Some(model) = WorkloadModel::detect(history)
+            .filter(|model| *model != WorkloadModel::Lock || args.keys.is_none())
+        {
             return Ok(Model::Workload(model));
         }
         let model = match transactions_of(history) {
@@ -107,6 +110,11 @@ impl Model {
                 ) || has_value
             }
             "--nil-read" => has_value || matches!(self, Model::Object(Set | LinearizableSet)),
+            "--results" => match self {
+                Model::Object(model) => !matches!(model, MultiRegister | UniqueIds),
+                Model::Workload(model) => model.interprets_results(),
+                Model::Transactions(_) => false,
+            },
             "--keys" => matches!(self, Model::Object(_)),
             _ => self == Model::Transactions(Bank),
         }
@@ -156,6 +164,7 @@ pub fn model_options(args: &CheckArgs) -> impl Iterator<Item = &'static str> {
         ("--isolation", args.transactions.isolation.is_some()),
         ("--initial", args.initial.is_some()),
         ("--nil-read", args.nil_read.is_some()),
+        ("--results", args.results.is_some()),
         ("--keys", args.keys.is_some()),
         ("--overdrafts", args.transactions.overdrafts),
         ("--total", args.transactions.total.is_some()),

@@ -19,7 +19,14 @@ pub fn print_judgement(
     judged: &FileResult,
     args: &CheckArgs,
 ) -> Result<(), CommandError> {
-    let mut read_as = vec![judged.read_as.to_string(), judged.notes.to_string()];
+    let workload = judged
+        .workload
+        .map(|name| format!("workload {name}, from the header"));
+    let mut read_as = vec![
+        judged.read_as.to_string(),
+        workload.unwrap_or_default(),
+        judged.notes.to_string(),
+    ];
     read_as.retain(|part| !part.is_empty());
     for (place, finding) in judged.findings.iter().enumerate() {
         if args.output.json {
@@ -110,6 +117,7 @@ fn render_json(
     let mut notes = serde_json::to_value(&judged.notes).map_err(encode)?;
     if let (Some(read_as), Some(notes)) = (read_as.as_object_mut(), notes.as_object_mut()) {
         read_as.append(notes);
+        read_as.extend(judged.workload.map(|name| ("workload".to_owned(), name.into())));
     }
     if let Some(fields) = json.as_object_mut() {
         if judged.run.is_none() {

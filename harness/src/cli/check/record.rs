@@ -22,6 +22,7 @@ pub fn store_judgement(
         findings,
         anomalies,
         reading,
+        notes,
         run,
         verdict: rechecked,
         took,
@@ -77,8 +78,13 @@ pub fn store_judgement(
         say!("report: {}", printable(path));
     }
     if let Some(store) = &args.store {
-        let (folder, _) =
-            perjury_engine::store_history(store, &evidence.test, &verdict, &evidence.history.into_events())?;
+        let (folder, _) = perjury_engine::store_history(
+            store,
+            &evidence.test,
+            &verdict,
+            notes.header,
+            &evidence.history.into_events(),
+        )?;
         say!("saved in {}", printable(folder.path()));
     }
     Ok(())
@@ -119,6 +125,10 @@ fn rerun_command(args: &CheckArgs, file: &Path) -> String {
     add(
         "nil-read",
         args.nil_read.map(|meaning| format!("{meaning:?}").to_lowercase()),
+    );
+    add(
+        "results",
+        args.results.map(|meaning| format!("{meaning:?}").to_lowercase()),
     );
     add("keys", args.keys.map(|keys| format!("{keys:?}").to_lowercase()));
     if args.check_limit != Duration::from_secs(60) {

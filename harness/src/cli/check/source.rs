@@ -23,6 +23,9 @@ pub enum HistorySource {
 /// What a run of Jepsen has its history in, the best first.
 const OF_JEPSEN: [&str; 3] = ["history.edn", "history.txt", "jepsen.log"];
 
+/// How a history with a header begins.
+const HEADER_START: &[u8; 12] = b"{\"perjury\":{";
+
 /// How much of a file is read at a time, in bytes.
 const PIECE_BYTES: usize = 1 << 16;
 
@@ -127,24 +130,34 @@ impl From<CommandError> for CheckError {
 }
 
 /// Reads the history of a run, in which nothing has to be guessed, unless it is one from elsewhere.
-pub fn read_run(run: &RunFolder, memory: &MemoryMonitor) -> Result<Reading, CheckError> {
+pub fn read_run(run: &RunFolder, memory: &MemoryMonitor) -> Result<(Reading, Notes), CheckError> {
     let file = run.history();
-    if run.read_test().is_ok_and(|test| test.is_recorded()) {
-        let reading = read(&[&file], memory, |input| {
-            formats::open(input, Some(FileFormat::Jsonl))
-        })?;
-        return Ok(Reading {
-            nil_read: None,
-            ..reading
-        });
+    let is_recorded = run.read_test().is_ok_and(|test| test.is_recorded());
+    let mut start = [0; HEADER_START.len()];
+    let has_header = open_input(&file)?.read_exact(&mut start).is_ok() && start == *HEADER_START;
+    if is_recorded || has_header {
+        let options = ReadOptions::new(Some(FileFormat::Jsonl));
+        let (reading, notes) = read(&[&file], memory, |input| formats::open_with(input, &options))?;
+        let reading = match has_header {
+            true => Reading {
+                format: None,
+                ..reading
+            },
+            false => Reading {
+                nil_read: None,
+                ..reading
+            },
+        };
+        return Ok((reading, notes));
     }
     let parsed = read(&[&file], memory, |input| {
         formats::read_as(input, Some(FileFormat::Jsonl))
     })?;
-    Ok(Reading {
+    let reading = Reading {
         torn: parsed.torn,
         ..Reading::of(parsed.history)
-    })
+    };
+    Ok((reading, Notes::default()))
 }
 
 /// Reads a history that anything recorded.
@@ -163,7 +176,7 @@ pub fn read_files(
         && !options.names_fields()
         && options.format.is_none_or(|format| format == FileFormat::Jsonl)
     {
-        return Ok((read_run(&run, memory)?, Notes::default()));
+        return read_run(&run, memory);
     }
     let files: Vec<&PathBuf> = files.iter().collect();
     read(&files, memory, |input| formats::open_with(input, options))

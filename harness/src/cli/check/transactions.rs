@@ -247,7 +247,10 @@ impl TransactionOptions {
         level: IsolationLevel,
         budget: &Budget,
     ) -> TransactionResult {
-        let analysis = transactions::analyse_within(all, budget);
+        let analysis = match self.level {
+            Some(_) if !self.witness => transactions::analyse_for(all, level, budget),
+            _ => transactions::analyse_within(all, budget),
+        };
         let finding = analysis.classify(level);
         let order = self.witness.then(|| analysis.serial_order()).flatten();
         TransactionResult {

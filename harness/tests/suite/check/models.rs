@@ -32,7 +32,7 @@ pub fn history(operations: &str) -> String {
 
 /// Checks each history with its options, and expects the exit code and a part of the output. The code must be the same
 /// with a job summary, with a report and a store, and from standard input.
-fn expect(cases: &[(&str, &str, i32, &str)]) {
+pub fn expect(cases: &[(&str, &str, i32, &str)]) {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let file = folder.path().join("history.edn");
     let mut failures = Vec::new();
@@ -258,7 +258,12 @@ fn drains_and_batches_account_for_every_message() {
             2,
             "may have removed",
         ),
-        (&after("1 drain nil > [1]; 2 drain nil > [2]"), "", 0, "valid"),
+        (
+            &after("1 drain nil > [1]; 2 drain nil > [2]"),
+            "",
+            2,
+            "left one behind",
+        ),
         (&after("1 dequeue nil ? nil; 2 drain nil > [2]"), "", 0, "valid"),
         (
             &after("1 dequeue nil ? nil; 2 drain nil > []"),
@@ -476,7 +481,7 @@ fn kafka_histories_of_jepsen_and_maelstrom_are_checked() {
             "valid",
         ),
         (&log(&["1 subscribe [\"k\"]", &all, &first]), "", 0, "valid"),
-        (&log(&[&first]), "", 0, "valid"),
+        (&log(&[&first]), "", 2, "no poll returned 2"),
         (&log(&[&first, &poll("")]), "", 2, "no poll returned 2"),
         (
             &log(&[&poll("[0 7] [1 8] [3 9] [4 2]")]),

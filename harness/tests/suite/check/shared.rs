@@ -7,8 +7,18 @@ use super::{perjury, told};
 #[test]
 #[ignore = "needs PERJURY_HISTORIES; .ci/run runs it where that folder exists"]
 fn every_case_has_its_exit_code() {
+    check_cases("verdicts");
+}
+
+#[test]
+#[ignore = "needs PERJURY_HISTORIES; .ci/run runs it where that folder exists"]
+fn every_messaging_case_has_its_exit_code() {
+    check_cases("messaging");
+}
+
+fn check_cases(name: &str) {
     let root = std::env::var_os("PERJURY_HISTORIES").expect("PERJURY_HISTORIES is set");
-    let folder = PathBuf::from(root).join("verdicts");
+    let folder = PathBuf::from(root).join(name);
     let table = std::fs::read_to_string(folder.join("cases.tsv")).expect("cases.tsv");
     let rows: Vec<&str> = table.lines().skip(1).filter(|row| !row.is_empty()).collect();
     assert!(!rows.is_empty());

@@ -3,24 +3,21 @@
 //! The argument of `log_txn` is a list of steps, `["send", key, message]` and `["poll", key, offset]`. Its result has an offset
 //! or a list of `[offset, message]` for each step. Polls also occur by themselves.
 
-mod check;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 
 use perjury_checker::anomaly::Classified;
+use perjury_checker::messaging::logs::{check_transactions, polled_records};
 use perjury_checker::{Completion, History, Key, Operation, Outcome, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::{LogWorkload, POLL, SEND, polled_records};
+use super::{LOG_TXN, LogWorkload, POLL, SEND};
 use crate::common::{self, elements_of, is_ok};
 use crate::options::Options;
 use crate::workload::{Call, MinimumCoverage, Workload};
-
-/// The function that runs sends and polls in one transaction.
-pub const LOG_TXN: &str = "log_txn";
 
 /// At least two, since the built-in protocols return a single result without a list around it.
 const STEPS: std::ops::RangeInclusive<usize> = 2..=4;
@@ -168,8 +165,8 @@ impl Workload for LogTransactions {
         false
     }
 
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
-        check::check(history, self.logs.convergence_ms)
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        check_transactions(history, self.logs.convergence, &options.budget).into()
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

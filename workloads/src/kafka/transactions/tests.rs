@@ -164,7 +164,7 @@ fn a_transaction_is_torn_only_if_the_other_log_was_read_to_its_end_after_the_wai
                 .complete(1, time, Outcome::Ok, value(records.clone()))
                 .unwrap();
         }
-        check::check(&builder.finish(), 10_000)[1].verdict
+        check_transactions(&builder.finish(), Duration::from_secs(10), &Default::default())[1].verdict
     };
     let seen = |seconds| (seconds, "a", 0, json!([[0, 1]]));
     let empty = |seconds, from| (seconds, "b", from, json!([]));
@@ -213,7 +213,9 @@ fn a_cycle_is_reported_exactly_if_a_transaction_depends_on_itself() {
         for (via, from, to) in (0..125).map(|index| (index / 25, index / 5 % 5, index % 5)) {
             reads[from][to] |= reads[from][via] && reads[via][to];
         }
-        let is_invalid = check::check(&builder.finish(), 0)[0].verdict == Verdict::Invalid;
+        let is_invalid = check_transactions(&builder.finish(), Duration::ZERO, &Default::default())[0]
+            .verdict
+            == Verdict::Invalid;
         assert_eq!(is_invalid, (0..5).any(|one| reads[one][one]), "seed {seed}");
         verdicts.insert(is_invalid);
     }

@@ -1,26 +1,29 @@
 //! The words in which `kafka` and `watch` name their operations and anomalies.
 
-use perjury_checker::anomaly::AnomalyKind::{self, *};
-use perjury_checker::words::capitalize;
+use crate::anomaly::AnomalyKind::{self, *};
+use crate::words::capitalize;
 
 use super::{POLL, SEND, WATCH};
 
 /// The operations of a log, and the words of its users.
 #[derive(Debug)]
-pub(super) struct Terms {
+pub struct Terms {
+    /// The function that appends.
     pub send: &'static str,
+    /// The function that reads.
     pub poll: &'static str,
-    pub property: &'static str,
-    pub polled: &'static str,
-    pub log: &'static str,
-    pub message: &'static str,
-    pub offset: &'static str,
+    pub(super) property: &'static str,
+    pub(super) polled: &'static str,
+    pub(super) log: &'static str,
+    pub(super) message: &'static str,
+    pub(super) offset: &'static str,
     /// The anomaly of a message that a poll passes over, and of one that no poll returns.
-    pub skipped: AnomalyKind,
-    pub lost: AnomalyKind,
+    pub(super) skipped: AnomalyKind,
+    pub(super) lost: AnomalyKind,
 }
 
-pub(super) const KAFKA: Terms = Terms {
+/// Logs of messages.
+pub const KAFKA: Terms = Terms {
     send: SEND,
     poll: POLL,
     property: "log",
@@ -32,7 +35,8 @@ pub(super) const KAFKA: Terms = Terms {
     lost: LostWrite,
 };
 
-pub(super) const WATCHES: Terms = Terms {
+/// The changes of keys.
+pub const WATCHES: Terms = Terms {
     send: "write",
     poll: WATCH,
     property: "watch",

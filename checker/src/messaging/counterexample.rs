@@ -1,23 +1,23 @@
 //! Builds the findings of checkers that need no search.
 
-use perjury_checker::anomaly::{AnomalyKind, Classified};
-use perjury_checker::words::describe_operation;
-use perjury_checker::{Finding, History, Operation, Verdict, Witness};
+use crate::anomaly::{AnomalyKind, Classified};
+use crate::history::{History, Operation};
+use crate::verdict::{Finding, Verdict, Witness};
+use crate::words::describe_operations;
 
 /// The most counterexamples that a finding has.
-pub(crate) const MAX_WITNESSES: usize = 10;
+pub(super) const MAX_WITNESSES: usize = 10;
 
 /// A counterexample whose last operation is the one that is wrong.
-pub(crate) fn witness(evidence: &[&Operation], conclusion: String) -> Witness {
+pub(super) fn witness(evidence: &[&Operation], conclusion: String) -> Witness {
     let mut operations: Vec<Operation> = evidence.iter().copied().cloned().collect();
     operations.sort_by_key(|operation| operation.id);
     operations.dedup_by_key(|operation| operation.id);
     Witness {
         key: operations.first().and_then(|operation| operation.key.clone()),
         culprit: evidence.last().map(|operation| operation.id),
-        story: operations
-            .iter()
-            .map(describe_operation)
+        story: describe_operations(&operations)
+            .into_iter()
             .chain([conclusion])
             .collect(),
         operations,
@@ -26,7 +26,7 @@ pub(crate) fn witness(evidence: &[&Operation], conclusion: String) -> Witness {
 }
 
 /// A violation, with the first counterexample's conclusion as its sentence; `otherwise` if there is none.
-pub(crate) fn finding(
+pub(super) fn finding(
     history: &History,
     property: &str,
     mut witnesses: Vec<(AnomalyKind, Witness)>,
@@ -43,9 +43,4 @@ pub(crate) fn finding(
         finding.with_evidence(history.operations.len() as u64, witnesses),
         kinds,
     )
-}
-
-/// `1 message`, `2 messages`.
-pub(crate) fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }

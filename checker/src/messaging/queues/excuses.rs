@@ -6,9 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use perjury_checker::Operation;
-
-use crate::common::{end_time, is_ok};
+use crate::history::Operation;
+use crate::messaging::{end_time, is_ok};
 
 /// A span of time, in nanoseconds.
 pub(super) type Window = RangeInclusive<u64>;

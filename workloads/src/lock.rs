@@ -2,13 +2,10 @@
 //!
 //! The runner pauses a holder together with its node. That is how a lease can expire while its holder still relies on it.
 
-mod check;
-#[cfg(test)]
-mod tests;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::anomaly::Classified;
+use perjury_checker::messaging::locks;
 use perjury_checker::{History, Key, Operation, Outcome, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -18,10 +15,7 @@ use crate::guarantees::{Properties, Property};
 use crate::options::Options;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
-/// The function that takes a lock. It may return a fencing token.
-pub const ACQUIRE: &str = "acquire";
-/// The function that gives it back.
-pub const RELEASE: &str = "release";
+pub use perjury_checker::messaging::locks::{ACQUIRE, RELEASE};
 
 const LOCKS: usize = 5;
 
@@ -155,13 +149,13 @@ impl Workload for LockWorkload {
         false
     }
 
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
         let fencing = self.properties.has(Property::Fencing);
-        let mutex =
-            (self.properties.has(Property::Mutex) || !fencing).then(|| check::mutual_exclusion(history));
+        let mutex = (self.properties.has(Property::Mutex) || !fencing)
+            .then(|| locks::mutual_exclusion(history, &options.budget));
         mutex
             .into_iter()
-            .chain(fencing.then(|| check::fencing(history)))
+            .chain(fencing.then(|| locks::fencing(history, &options.budget)))
             .collect()
     }
 

@@ -1,0 +1,27 @@
+//! Shorthands that the checkers and the workloads share. Not part of the stable API.
+
+use std::collections::BTreeMap;
+
+use super::{History, Key, Operation, Outcome, Value};
+
+/// Whether an operation succeeded.
+pub fn is_ok(operation: &Operation) -> bool {
+    operation.completion.outcome == Outcome::Ok
+}
+
+/// The elements of a list; any other value has none.
+pub fn elements_of(list: &Value) -> &[Value] {
+    match list {
+        Value::List(elements) => elements,
+        _ => &[],
+    }
+}
+
+/// The operations of each key, in the order of their invocation.
+pub(crate) fn by_key(history: &History) -> BTreeMap<Option<&Key>, Vec<&Operation>> {
+    let mut keys: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for operation in &history.operations {
+        keys.entry(operation.key.as_ref()).or_default().push(operation);
+    }
+    keys
+}

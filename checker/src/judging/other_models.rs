@@ -1,0 +1,129 @@
+//! Qualifies a finding if another model with the same operations would disagree.
+
+use super::Interpretation;
+use crate::history::access::{elements_of, is_ok};
+use crate::history::{Operation, Value};
+use crate::messaging::{locks, queues};
+use crate::models::{ModelName, ModelOptions};
+use crate::recorded::{finals, mark_unknown};
+use crate::verdict::{Finding, Verdict};
+use crate::words;
+
+/// Whether an operation grants no lease that lasts beyond its response.
+fn is_over_at_once(operation: &Operation) -> bool {
+    let ((Value::Int(duration), _) | (_, Value::Int(duration))) =
+        (&operation.completion.value, &operation.argument)
+    else {
+        return true;
+    };
+    let until = operation.invoked.time.saturating_add_signed(*duration);
+    operation.f.name() == locks::RELEASE
+        || !is_ok(operation)
+        || operation.completion.at.is_none_or(|at| until <= at.time)
+}
+
+impl Interpretation<'_> {
+    /// Qualifies a valid finding if the model cannot see a violation that its users usually look for.
+    pub(super) fn find_blind_spot(&self, mut finding: Finding) -> Finding {
+        match self.model {
+            ModelName::FifoQueue | ModelName::UnorderedQueue => {
+                let leftovers = queues::leftovers(self.history);
+                if let Some(enqueue) = leftovers.unreachable {
+                    let reason = format!(
+                        "{} was acknowledged and never dequeued, and the last dequeue did not succeed. If it found the \
+                         queue empty, record it as ok with null",
+                        words::short_value(&enqueue.argument)
+                    );
+                    return mark_unknown(finding, &reason);
+                }
+                if leftovers.count > 0 {
+                    let messages = words::count(leftovers.count, "acknowledged message");
+                    finding.sentence += &format!(" No dequeue returned {messages}.");
+                }
+                finding
+            }
+            ModelName::Lease if self.history.operations.iter().all(is_over_at_once) => mark_unknown(
+                finding,
+                "no lease outlasted its request, so nothing was checked. The result of `acquire` and `renew`, or else their \
+                 argument, is the duration in nanoseconds",
+            ),
+            ModelName::Mutex if self.question.model.is_none() => {
+                let holders = locks::mutual_exclusion(self.history, &self.options.budget);
+                let reason = format!(
+                    "the history is valid if anyone may release the lock. Pass --model mutex or --model lock. If only its \
+                     holder may, this is a violation: {}",
+                    holders.sentence.trim_end_matches('.')
+                );
+                if holders.verdict == Verdict::Invalid {
+                    mark_unknown(finding, &reason)
+                } else {
+                    finding
+                }
+            }
+            _ => finding,
+        }
+    }
+
+    /// Whether the queue is linearizable if a drain may leave messages behind.
+    fn is_valid_with_partial_drains(&self) -> bool {
+        let mut batches = self.history.clone();
+        let is_drain = |one: &Operation| one.f.name() == "drain";
+        batches
+            .operations
+            .retain(|one| !is_drain(one) || !elements_of(&one.completion.value).is_empty());
+        batches
+            .operations
+            .iter_mut()
+            .filter(|one| is_drain(one))
+            .for_each(|drain| drain.f = queues::DEQUEUE.into());
+        self.history.operations.iter().any(is_drain)
+            && ModelName::UnorderedQueue
+                .check(&batches, &ModelOptions::default(), self.options)
+                .verdict
+                == Verdict::Valid
+    }
+
+    /// The finding to report instead of a violation of a detected model, where Jepsen or Maelstrom have a test with the
+    /// same operations that allows it.
+    pub(super) fn find_weaker_model(&self, finding: &Finding) -> Option<Finding> {
+        let with_hint = |hint: &str| Finding {
+            sentence: format!("{} {hint}", finding.sentence),
+            ..finding.clone()
+        };
+        let budget = &self.options.budget;
+        match self.model {
+            ModelName::FifoQueue if queues::check_total(self.history, budget).verdict == Verdict::Valid => {
+                let reason = "no message is lost, but a drain left one behind. Pass --model total-queue or --model fifo-queue";
+                Some(match self.is_valid_with_partial_drains() {
+                    true => mark_unknown(finding.clone(), reason),
+                    false => with_hint(
+                        "No message is lost: if at-least-once delivery is enough, use --model total-queue.",
+                    ),
+                })
+            }
+            ModelName::Counter => {
+                let initial = self.initial_sum();
+                if finals::check_eventual_counter(self.history, initial, budget).verdict != Verdict::Valid {
+                    return None;
+                }
+                let reason = "earlier reads are stale, but the final reads are correct. Pass --model counter, or \
+                 --model g-counter for eventual consistency";
+                Some(match finals::has_marked_reads(self.history) {
+                    true => mark_unknown(finding.clone(), reason),
+                    false => with_hint(
+                        "The final reads are correct: for eventual consistency, use --model g-counter.",
+                    ),
+                })
+            }
+            ModelName::Stack => {
+                let is_list = |value: &Value| matches!(value, Value::List(_));
+                let mut operations = self.history.operations.iter();
+                let is_batch = operations.clone().any(|one| is_list(&one.completion.value))
+                    && !operations.any(|one| is_list(&one.argument));
+                let reason = "a pop returned a list, but no list was pushed; record one pop for each value";
+                is_batch.then(|| mark_unknown(finding.clone(), reason))
+            }
+            _ => None,
+        }
+    }
+}

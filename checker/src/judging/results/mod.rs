@@ -1,0 +1,371 @@
+//! Interprets what updates return. Recorders report a refusal as `false` or 0, and a sum, a token or a revision in the same field.
+//!
+//! | result | of | meaning | could also be |
+//! |---|---|---|---|
+//! | `false` | `cas`, `acquire` | refused | |
+//! | `false` | another update | refused | an acknowledgement |
+//! | 0 | `cas`, `release`, `acquire` | refused | a status code, a value or a token |
+//! | 0, null, -1 | other updates, `acquire` | an acknowledgement | refused |
+//! | an integer, also in a string | `acquire` | a fencing token | a status code, or the holder |
+//! | a boolean, 0 or 1 | `delete` | whether the key existed | an acknowledgement |
+//! | an integer | `increment` | the sum before or after it | a revision |
+//!
+//! A verdict that depends on the choice between the last two columns is unknown, unless [`Results`] settles it.
+
+mod models;
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use crate::anomaly::Classified;
+use crate::history::access::{elements_of, is_ok};
+use crate::history::{Function, History, Operation, Outcome, PRECONDITION_FAILED, Value};
+use crate::linearizability::Options;
+use crate::messaging::locks::{self, ACQUIRE, RELEASE};
+use crate::models::{ModelName, ModelOptions};
+use crate::recorded::mark_unknown;
+use crate::verdict::Verdict;
+use crate::words::join_with_and;
+
+/// The user's choice for the results of updates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Results {
+    /// They have their usual meaning.
+    Use,
+    /// They mean nothing.
+    Ignore,
+}
+
+/// What is known about the integers that `acquire` returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tokens {
+    /// The user's model says that they are tokens.
+    Declared,
+    /// The user's model does not check them.
+    Unchecked,
+    /// They are checked as tokens unless they repeat the arguments.
+    Inferred,
+    /// The same, for a file that has one field for the argument and the result.
+    InferredFromOneField,
+}
+
+/// A history with its results interpreted.
+pub struct Interpreted<'h> {
+    recorded: &'h History,
+    /// The history in which refused updates have failed.
+    pub history: Cow<'h, History>,
+    choice: Option<Results>,
+    tokens: Tokens,
+    /// The positions of the operations that may or may not have been refused.
+    doubtful: Vec<usize>,
+    /// The positions of the compare-and-sets that were refused.
+    refused_swaps: Vec<usize>,
+    /// Whether results of `acquire` were dropped because they repeat the arguments.
+    has_echoed_holders: bool,
+}
+
+fn is_update(operation: &Operation) -> bool {
+    match &operation.f {
+        Function::Read | Function::Txn => false,
+        Function::Other(name) => {
+            matches!(
+                &**name,
+                "enqueue" | "push" | "remove" | "broadcast" | "renew" | ACQUIRE | RELEASE
+            )
+        }
+        _ => true,
+    }
+}
+
+fn is_false(value: &Value) -> bool {
+    *value == Value::Bool(false) || matches!(value, Value::Text(text) if text.eq_ignore_ascii_case("false"))
+}
+
+/// Whether a result may stand for an empty queue.
+fn is_nothing(value: &Value) -> bool {
+    is_false(value) || matches!(value, Value::Text(text) if text.is_empty())
+}
+
+/// Whether an update succeeded with a result that says more than that.
+fn has_result(operation: &Operation) -> bool {
+    let result = &operation.completion.value;
+    is_update(operation)
+        && is_ok(operation)
+        && *result != operation.argument
+        && match (result, &operation.argument) {
+            (Value::Nil, _) => false,
+            (Value::Bool(true), _) => operation.f == Function::Delete,
+            (Value::Text(text), _) => !["ok", "true"].iter().any(|word| text.eq_ignore_ascii_case(word)),
+            // A decrement repeats its amount without the sign.
+            (Value::Int(result), Value::Int(amount @ ..0)) => {
+                operation.f != Function::Increment || amount.checked_neg() != Some(*result)
+            }
+            _ => true,
+        }
+}
+
+fn is_grant(operation: &Operation) -> bool {
+    operation.f.name() == ACQUIRE && is_ok(operation)
+}
+
+impl<'h> Interpreted<'h> {
+    /// Interprets the results of a history.
+    pub fn of(recorded: &'h History, choice: Option<Results>, tokens: Tokens) -> Self {
+        let mut this = Interpreted {
+            recorded,
+            history: Cow::Borrowed(recorded),
+            choice,
+            tokens,
+            doubtful: Vec::new(),
+            refused_swaps: Vec::new(),
+            has_echoed_holders: false,
+        };
+        let matters = |one: &Operation| has_result(one) || is_grant(one) || is_nothing(&one.completion.value);
+        if choice == Some(Results::Ignore) {
+            this.drop_tokens_if(|_| tokens != Tokens::Declared);
+        } else if recorded.operations.iter().any(matters) {
+            this.find_refusals();
+            this.has_echoed_holders = tokens != Tokens::Declared
+                && this.drop_tokens_if(|grant| grant.completion.value == grant.argument);
+        }
+        this
+    }
+
+    /// Removes the results of all grants, if there are any and all pass the test.
+    fn drop_tokens_if(&mut self, test: impl Fn(&Operation) -> bool) -> bool {
+        let grants = self.history.operations.iter().filter(|one| is_grant(one));
+        let mut with_results = grants
+            .filter(|grant| grant.completion.value != Value::Nil)
+            .peekable();
+        let applies = with_results.peek().is_some() && with_results.all(test);
+        if applies {
+            drop_tokens(self.history.to_mut());
+        }
+        applies
+    }
+
+    fn find_refusals(&mut self) {
+        let operations = &self.recorded.operations;
+        let mut results: BTreeMap<&str, (&Value, bool)> = BTreeMap::new();
+        let mut written = FxHashSet::default();
+        // The grants that are followed by a release of their process.
+        let (mut released, mut last_grants) = (FxHashSet::default(), FxHashMap::default());
+        for operation in operations.iter().filter(|one| is_update(one)) {
+            let result = &operation.completion.value;
+            if is_ok(operation) {
+                let (first, varies) = results.entry(operation.f.name()).or_insert((result, false));
+                *varies |= *first != result;
+            }
+            let client = (operation.process, &operation.key);
+            match operation.f.name() {
+                "cas" => written.extend(elements_of(&operation.argument).last()),
+                ACQUIRE => _ = last_grants.insert(client, operation.id),
+                RELEASE => released.extend(last_grants.remove(&client)),
+                _ => _ = written.insert(&operation.argument),
+            }
+        }
+        for (position, operation) in operations.iter().enumerate().filter(|(_, one)| is_ok(one)) {
+            let (f, result) = (operation.f.name(), &operation.completion.value);
+            let is_zero = *result == Value::Int(0) || *result == Value::from("0");
+            let varies = || results.get(f).is_some_and(|(_, varies)| *varies);
+            let is_operand = || elements_of(&operation.argument).contains(result);
+            let (is_refused, is_doubtful) = match f {
+                "dequeue" | "pop" if is_nothing(result) && !written.contains(result) => {
+                    self.history.to_mut().operations[position].completion.value = Value::Nil;
+                    continue;
+                }
+                ACQUIRE if *result == Value::Nil => (false, varies() && !released.contains(&operation.id)),
+                _ if !has_result(operation) => continue,
+                ACQUIRE => (
+                    is_false(result) || is_zero && !released.contains(&operation.id),
+                    is_zero && released.contains(&operation.id) || matches!(result, Value::Int(..0)),
+                ),
+                "cas" if is_false(result) => (!is_operand(), is_operand()),
+                "cas" | RELEASE if is_zero => (varies() && !is_operand(), true),
+                // Some systems return the value that they found.
+                "cas" => (
+                    false,
+                    *result != Value::Int(1) && !is_operand() && written.contains(result),
+                ),
+                // The element may have been there already, or the key absent.
+                "add" | "remove" | "broadcast" | "delete" => (false, is_false(result)),
+                _ => (is_false(result), is_false(result) || is_zero && varies()),
+            };
+            self.doubtful.extend(is_doubtful.then_some(position));
+            self.refused_swaps
+                .extend((is_refused && f == "cas").then_some(position));
+            if is_refused {
+                let completion = &mut self.history.to_mut().operations[position].completion;
+                (completion.outcome, completion.error) =
+                    (Outcome::Fail, Some(format!("it returned {result}").into()));
+            } else if let (ACQUIRE, Value::Text(text)) = (f, result)
+                && let Ok(token) = text.trim().parse()
+            {
+                self.history.to_mut().operations[position].completion.value = Value::Int(token);
+            }
+        }
+    }
+
+    /// Completes `finding`, which `check` returned for [`Self::history`]. `model` is given if it is a named one.
+    pub fn weigh(
+        &self,
+        finding: Classified,
+        check: &dyn Fn(&History) -> Classified,
+        model: Option<(ModelName, &ModelOptions, &Options)>,
+    ) -> Classified {
+        match (finding.verdict, self.choice) {
+            (Verdict::Invalid, None) => self.look_for_excuse(finding, check),
+            (Verdict::Valid, None | Some(Results::Use)) => self.check_results(finding, check, model),
+            _ => finding,
+        }
+    }
+
+    fn look_for_excuse(&self, finding: Classified, check: &dyn Fn(&History) -> Classified) -> Classified {
+        let operations = &self.history.operations;
+        let tokens: Vec<&Operation> = operations
+            .iter()
+            .filter(|one| is_grant(one) && has_result(one))
+            .collect();
+        let first = tokens.first().map(|grant| &grant.completion.value);
+        let may_be_no_tokens = self.tokens != Tokens::Declared
+            && first.is_some()
+            && (tokens.iter().all(|grant| Some(&grant.completion.value) == first)
+                || tokens
+                    .iter()
+                    .all(|grant| grant.completion.value == Value::Int(grant.process as i64)));
+        let mut unsure = self.history.clone();
+        for &position in &self.doubtful {
+            unsure.to_mut().operations[position].completion.outcome = Outcome::Info;
+        }
+        if may_be_no_tokens {
+            drop_tokens(unsure.to_mut());
+        }
+        let mut as_completed = Cow::Borrowed(&*self.history);
+        let takes_value = |one: &Operation| match one.f.name() {
+            "cas" => elements_of(&one.completion.value).len() == 2,
+            f => matches!(f, "write" | "append" | "add" | "enqueue" | "push" | "broadcast"),
+        };
+        let mismatched = operations
+            .iter()
+            .enumerate()
+            .filter(|(_, one)| has_result(one) && takes_value(one));
+        for (position, operation) in mismatched.clone() {
+            as_completed.to_mut().operations[position].argument = operation.completion.value.clone();
+        }
+        let doubtful = self.doubtful.iter().map(|position| &operations[*position]);
+        let doubtful = doubtful
+            .chain(tokens.first().copied().filter(|_| may_be_no_tokens))
+            .next();
+        let reason = if let Some(one) = doubtful.filter(|_| check(&unsure).verdict != Verdict::Invalid) {
+            format!(
+                "the verdict depends on what results such as {} of `{}` mean. Pass --results use or --results ignore",
+                crate::words::short_value(&one.completion.value),
+                one.f
+            )
+        } else if let Some((_, one)) = mismatched.clone().next()
+            && check(&as_completed).verdict != Verdict::Invalid
+        {
+            format!(
+                "operation {} and its completion have different values, and the verdict depends on which was written. If the \
+                 invocation is right, pass --results ignore",
+                one.id
+            )
+        } else {
+            return finding;
+        };
+        let reason = format!(
+            "{reason}. The possible violation: {}",
+            finding.sentence.trim_end_matches('.')
+        );
+        mark_unknown(finding.finding, &reason).into()
+    }
+
+    fn check_results(
+        &self,
+        mut finding: Classified,
+        check: &dyn Fn(&History) -> Classified,
+        model: Option<(ModelName, &ModelOptions, &Options)>,
+    ) -> Classified {
+        let is_declared_sum = |one: &Operation| {
+            let is_sum = one.f == Function::Increment && matches!(one.completion.value, Value::Int(_));
+            self.choice == Some(Results::Use) && is_sum && is_ok(one)
+        };
+        let reported = self
+            .history
+            .operations
+            .iter()
+            .filter(|one| has_result(one) || is_declared_sum(one));
+        let is_used = |one: &&Operation| match (one.f.name(), &one.completion.value) {
+            (ACQUIRE | "renew", Value::Int(_)) => self.tokens != Tokens::Unchecked,
+            ("cas" | RELEASE, result) => *result == Value::Int(1),
+            _ => false,
+        };
+        let mut unused: BTreeSet<&str> = reported
+            .filter(|one| !is_used(one))
+            .map(|one| one.f.name())
+            .collect();
+        let mut stricter = Vec::new();
+        if !self.refused_swaps.is_empty() {
+            let mut compared = self.history.clone().into_owned();
+            for &position in &self.refused_swaps {
+                compared.operations[position].completion.error = Some(PRECONDITION_FAILED.into());
+            }
+            stricter.push((
+                "a compare-and-set is refused only if the value differs",
+                check(&compared),
+            ));
+        }
+        if self.has_echoed_holders && self.tokens == Tokens::InferredFromOneField {
+            let tokens = locks::fencing(self.recorded, &crate::budget::Budget::unlimited());
+            stricter.extend(
+                (tokens.verdict == Verdict::Invalid)
+                    .then_some(("the value of an acquire is its token", tokens)),
+            );
+        }
+        if let Some((model, meaning, options)) = model {
+            let is_requested = self.choice.is_some();
+            let checked = models::check(&self.history, &unused, model, meaning, options, is_requested);
+            if let Some((functions, meaning, checked)) =
+                checked.filter(|(.., one)| is_requested || one.verdict != Verdict::Unknown)
+            {
+                unused.retain(|f| !functions.contains(f));
+                stricter.push((meaning, checked));
+            }
+        }
+        match stricter
+            .into_iter()
+            .filter(|(_, one)| one.verdict != Verdict::Valid)
+            .max_by_key(|(_, one)| one.verdict)
+        {
+            Some((meaning, strict)) if self.choice.is_none() && strict.verdict == Verdict::Invalid => {
+                let reason = format!(
+                    "the history is valid without the results of updates. Pass --results use or --results ignore. If {meaning}, \
+                     this is a violation: {}",
+                    strict.sentence.trim_end_matches('.')
+                );
+                mark_unknown(finding.finding, &reason).into()
+            }
+            Some((_, strict)) => strict,
+            None => {
+                if !unused.is_empty() {
+                    let names: Vec<String> = unused.iter().map(|f| format!("`{f}`")).collect();
+                    finding.sentence +=
+                        &format!(" The results of {} were not checked.", join_with_and(&names));
+                }
+                if self.has_echoed_holders && self.tokens != Tokens::Unchecked {
+                    finding.sentence +=
+                        " The results of `acquire` repeat its arguments, so they were not checked as tokens.";
+                }
+                finding
+            }
+        }
+    }
+}
+
+fn drop_tokens(history: &mut History) {
+    for grant in history.operations.iter_mut().filter(|one| is_grant(one)) {
+        grant.completion.value = Value::Nil;
+    }
+}

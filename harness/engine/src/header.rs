@@ -1,0 +1,91 @@
+//! The header of a run's history. It says how the history is checked, so that a copy gets the same findings anywhere.
+
+use std::time::Duration;
+
+use perjury_checker::anomaly::Classified;
+use perjury_checker::quorum::Promise;
+use perjury_checker::{History, Options as CheckOptions};
+use perjury_results::TestRecord;
+use perjury_workloads::{NamedWorkload, Options, Property};
+use serde::{Deserialize, Serialize};
+
+use crate::checks;
+use crate::environment::Environment;
+
+/// The workload, and the options that its checks depend on.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Header {
+    workload: String,
+    /// The consistency model of single keys.
+    consistency: Promise,
+    /// The system's own consistency model, if another was expected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    declared: Option<Promise>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    isolation: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    properties: Vec<Property>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    convergence_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    settle_ms: Option<u64>,
+}
+
+impl Header {
+    /// The header for a run, as JSON; none if only the system's own program can check its workload.
+    pub(crate) fn json_of(environment: &dyn Environment, record: &TestRecord) -> Option<String> {
+        let workload = perjury_workloads::find(&record.workload)?;
+        let options = checks::workload_options(environment, record).ok()?;
+        let properties = Property::ALL
+            .into_iter()
+            .filter(|one| options.properties.has(*one));
+        let header = Header {
+            workload: workload.name.to_owned(),
+            consistency: options.promise,
+            declared: record.expected.map(|_| environment.promise(record)),
+            isolation: workload
+                .guarantees
+                .transactional
+                .then(|| options.isolation.name().to_owned()),
+            properties: properties.filter(|one| one.workload() == workload.name).collect(),
+            convergence_ms: options.convergence.map(|time| time.as_millis() as u64),
+            settle_ms: Some(options.agrees_within_ms).filter(|time| *time > 0),
+        };
+        serde_json::to_string(&header).ok()
+    }
+
+    fn resolve(&self) -> Result<(&'static NamedWorkload, Options), String> {
+        let workload = perjury_workloads::find(&self.workload);
+        let workload = workload.ok_or_else(|| format!("unknown workload {:?}", self.workload))?;
+        let isolation = self.isolation.as_deref().map(str::parse).transpose();
+        let options = Options {
+            promise: self.consistency,
+            isolation: isolation.map_err(|error| format!("{error}"))?.unwrap_or_default(),
+            properties: self.properties.iter().copied().collect(),
+            convergence: self
+                .convergence_ms
+                .map(|ms| Duration::from_millis(ms.min(MAX_MS))),
+            agrees_within_ms: self.settle_ms.unwrap_or(0).min(MAX_MS),
+            ..Options::default()
+        };
+        Ok((workload, options))
+    }
+}
+
+/// Checks a history as its header says. Returns the name of the workload too.
+///
+/// # Errors
+/// If the header is malformed, or names something that this version does not know.
+pub fn check_by_header(
+    json: &str,
+    history: &History,
+    options: &CheckOptions,
+) -> Result<(&'static str, Vec<Classified>), String> {
+    let header: Header = serde_json::from_str(json).map_err(|error| error.to_string())?;
+    let (workload, settings) = header.resolve()?;
+    let findings = checks::check_workload(&*workload.make(&settings), history, options, header.declared);
+    Ok((workload.name, findings))
+}
+
+/// Longer than any run, and short enough for arithmetic in nanoseconds.
+const MAX_MS: u64 = 1 << 40;
