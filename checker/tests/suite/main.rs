@@ -10,6 +10,7 @@ mod evidence;
 mod generate;
 mod holders;
 mod levels;
+mod messaging;
 mod mutations;
 mod named_models;
 mod objects;
