@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn some_watch_has_to_succeed_after_the_last_fault() {
+    fn some_watch_has_to_succeed_after_the_last_write() {
         let verdict = |last: Outcome| {
             let mut builder = HistoryBuilder::default();
             let events = |revisions: &[i64]| {
@@ -365,7 +365,7 @@ mod tests {
             };
             let operations = [
                 (0, "write", 1, Outcome::Ok, Value::Int(1)),
-                (0, WATCH, 1, Outcome::Ok, events(&[1])),
+                (1, WATCH, 1, Outcome::Ok, events(&[1])),
                 (1, "write", 2, Outcome::Ok, Value::Int(2)),
                 (2, WATCH, 1, Outcome::Fail, Value::Nil),
                 (3, WATCH, 2, last, events(&[2])),

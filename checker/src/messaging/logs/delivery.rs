@@ -41,13 +41,15 @@ impl Open {
 
 /// Compaction removes old events. It does not explain why no watch succeeds any more, although there are new ones.
 fn find_no_watch(analysis: &Analysis) -> Option<String> {
-    let succeeds = |f: &str| {
+    let last_success = |f: &str| {
         let mut operations = analysis.history.operations.iter();
-        operations.any(|one| one.f.name() == f && one.invoked.time > analysis.healed_ns && is_ok(one))
+        let last = operations.rfind(|one| one.f.name() == f && is_ok(one));
+        last.map(|one| one.invoked)
+            .filter(|at| at.time > analysis.healed_ns)
     };
     let Terms { send, poll, .. } = analysis.terms;
-    (*poll == WATCH && analysis.delivery != Delivery::Once && succeeds(send) && !succeeds(poll))
-        .then(|| "No watch succeeded after the last fault, although writes did.".to_owned())
+    (*poll == WATCH && analysis.delivery != Delivery::Once && last_success(send) > last_success(poll))
+        .then(|| "No watch succeeded after the last write, which came after the last fault.".to_owned())
 }
 
 impl<'h> ObservedLog<'h> {

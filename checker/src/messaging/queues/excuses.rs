@@ -12,8 +12,10 @@ use crate::messaging::{end_time, is_ok};
 /// A span of time, in nanoseconds.
 pub(super) type Window = RangeInclusive<u64>;
 
-/// How long a node may go on with old requests after it has served a newer one.
-const BACKLOG_NS: u64 = 2_000_000_000;
+/// How long a node may go on with old requests after it has served a newer one: twice as long as it was stalled, within these
+/// bounds.
+const MIN_BACKLOG_NS: u64 = 500_000_000;
+const MAX_BACKLOG_NS: u64 = 2_000_000_000;
 
 fn node(operation: &Operation) -> Option<&str> {
     operation.completion.node.as_deref().or(operation.node.as_deref())
@@ -34,7 +36,9 @@ pub(super) fn pending_windows(dequeues: &[&Operation], operations: &[&Operation]
         };
         let at_node = by_node.get(&node(dequeue)).and_then(served);
         let resumed = at_node.or_else(|| served(&successes)).unwrap_or(u64::MAX);
-        dequeue.invoked.time..=resumed.saturating_add(BACKLOG_NS)
+        let stalled_ns = resumed.saturating_sub(dequeue.invoked.time);
+        let backlog_ns = stalled_ns.saturating_mul(2).clamp(MIN_BACKLOG_NS, MAX_BACKLOG_NS);
+        dequeue.invoked.time..=resumed.saturating_add(backlog_ns)
     };
     dequeues.iter().map(window).collect()
 }
@@ -64,6 +68,7 @@ mod tests {
     use rand_chacha::rand_core::SeedableRng;
 
     use super::*;
+    use crate::history::{HistoryBuilder, Outcome, Value};
 
     fn most_pairs(items: &[Window], pending: &[Window]) -> usize {
         let Some((item, rest)) = items.split_first() else {
@@ -76,6 +81,22 @@ mod tests {
             .filter(overlaps)
             .map(paired)
             .fold(most_pairs(rest, pending), usize::max)
+    }
+
+    #[test]
+    fn a_node_that_serves_again_at_once_has_a_short_backlog() {
+        const MS: u64 = 1_000_000;
+        let pending_ms = |served_ms: u64| {
+            let mut builder = HistoryBuilder::default();
+            for (process, outcome, time) in [(0, Outcome::Info, 0), (1, Outcome::Ok, served_ms * MS)] {
+                builder.invoke(process, time, "dequeue", "q", Value::Nil).unwrap();
+                builder.complete(process, time, outcome, Value::Nil).unwrap();
+            }
+            let history = builder.finish();
+            let operations: Vec<&Operation> = history.operations.iter().collect();
+            pending_windows(&operations[..1], &operations)[0].end() / MS
+        };
+        assert_eq!([60, 400, 5_000].map(pending_ms), [560, 1_200, 7_000]);
     }
 
     #[test]

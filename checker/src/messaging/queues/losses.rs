@@ -101,7 +101,7 @@ impl<'h> Queue<'h> {
             .collect()
     }
 
-    /// Whether so many messages are missing that the others show too little, whatever took them.
+    /// Whether too many messages are missing for the others to be evidence, whatever took them.
     fn misses_too_many(&self) -> bool {
         self.missing.len() > EXCUSED_ANYWAY.max(self.acknowledged().count() / EXCUSED_ONE_IN)
     }

@@ -1,5 +1,5 @@
 //! Simulated logs, queues, locks, sets and counters, and clients that record their histories. A system is correct except in the
-//! operations for which it is told to misbehave.
+//! operations that `Bugs` selects.
 
 use std::collections::{BTreeMap, VecDeque};
 
