@@ -1,6 +1,8 @@
 //! A linearizable counter with `increment` and `read`.
 
-use super::{Model, Unsupported};
+use super::sums::{self, Access};
+use super::{Decision, Model, Unsupported};
+use crate::budget::Budget;
 use crate::history::{Function, Operation, Outcome, Value};
 
 /// A counter, initially 0 by default. `increment` (or `add`) adds an integer, which may be negative and defaults to 1. It
@@ -94,5 +96,16 @@ impl Model for Counter {
 
     fn pure(&self, action: &CounterAction) -> bool {
         matches!(action, CounterAction::Read(_) | CounterAction::Increment(0))
+    }
+
+    fn decide(&self, operations: &[&Operation], budget: &Budget) -> Option<Decision> {
+        let mut accesses = Vec::new();
+        for &operation in operations {
+            accesses.extend(self.action(operation).ok()?.map(|action| match action {
+                CounterAction::Increment(amount) => Access::new(operation, None, amount),
+                CounterAction::Read(sum) => Access::new(operation, Some(sum.into()), 0),
+            }));
+        }
+        sums::decide(self.init(), &accesses, budget)
     }
 }

@@ -29,6 +29,7 @@ mod nondeterministic;
 mod queues;
 mod recognise;
 mod set;
+pub(crate) mod sums;
 mod versioned_register;
 
 use std::fmt;

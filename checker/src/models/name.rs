@@ -8,7 +8,7 @@ use super::{
     Cell, Counter, FencedLock, FifoQueue, MultiRegister, Mutex, NilRead, Nondeterministic, Stack,
     UnorderedQueue, VersionedRegister,
 };
-use crate::anomaly::{Classified, undecided};
+use crate::anomaly::Classified;
 use crate::history::{Completion, Function, History, Operation, Outcome, Value};
 use crate::linearizability::{Options, classify};
 use crate::messaging::queues;
@@ -212,12 +212,6 @@ impl ModelName {
             }
             _ => 0,
         };
-        // These two only sort the operations.
-        if let (ModelName::Lease | ModelName::UniqueIds, Some(spent)) =
-            (self, options.budget.exhausted_limit())
-        {
-            return undecided(history, self.name(), spent);
-        }
         match self {
             ModelName::Register => cell(Cell::register()),
             ModelName::CasRegister => cell(Cell::cas_register()),
@@ -230,7 +224,7 @@ impl ModelName {
             ModelName::VersionedRegister => classify(history, &VersionedRegister::new(initial), options),
             ModelName::Mutex => classify(history, &Mutex, options),
             ModelName::FencedLock => classify(history, &FencedLock, options),
-            ModelName::Lease => crate::leases::check(history).into(),
+            ModelName::Lease => crate::leases::check_within(history, &options.budget),
             ModelName::FifoQueue => {
                 queues::check_linearizable(history, true, |history| classify(history, &FifoQueue, options))
             }
@@ -239,7 +233,7 @@ impl ModelName {
             }),
             ModelName::Stack => classify(history, &Stack, options),
             ModelName::LinearizableSet => classify(history, &super::Set, options),
-            ModelName::UniqueIds => crate::unique_ids::check(history).into(),
+            ModelName::UniqueIds => crate::unique_ids::check_within(history, &options.budget),
             ModelName::Set => finals::check_set(history, &options.budget),
             ModelName::Counter => crate::counter::classify(history, sum, &options.budget),
             ModelName::LinearizableCounter => classify(history, &Counter::new(sum), options),

@@ -3,11 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use rustc_hash::FxHashSet;
+
 use crate::anomaly::Classified;
+use crate::budget::Budget;
 use crate::history::access::is_ok;
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::linearizability::{Options, classify};
-use crate::models::{Cell, CellAction, Model, ModelName, ModelOptions, Unsupported};
+use crate::models::sums::{self, Access};
+use crate::models::{Cell, CellAction, Decision, Model, ModelName, ModelOptions, Unsupported};
 use crate::verdict::Verdict;
 
 /// What the search may cost unless the user asked for it.
@@ -61,7 +65,7 @@ pub(super) fn check(
             Some((
                 &["delete"],
                 "a delete returns whether the key existed",
-                classify(history, &Deletes(cell), options),
+                classify(history, &Deletes::new(cell, history), options),
             ))
         }
         _ => None,
@@ -129,9 +133,42 @@ impl Model for Sums {
     fn pure(&self, (_, amount): &Self::Action) -> bool {
         *amount == 0
     }
+
+    fn decide(&self, operations: &[&Operation], budget: &Budget) -> Option<Decision> {
+        let mut accesses = Vec::new();
+        for &operation in operations {
+            let action = self.action(operation).ok()?;
+            accesses.extend(action.map(|(found, amount)| Access::new(operation, found, amount)));
+        }
+        sums::decide(self.init(), &accesses, budget)
+    }
 }
 
-struct Deletes(Cell);
+struct Deletes {
+    cell: Cell,
+    /// The values that some operation read or expected; none if an append makes every value matter.
+    observed: Option<FxHashSet<Value>>,
+}
+
+/// Replaces the values of indeterminate writes that nobody observed, so that the search treats these writes as interchangeable.
+const UNOBSERVED: &str = "a value that was never read";
+
+impl Deletes {
+    fn new(cell: Cell, history: &History) -> Self {
+        let (mut observed, mut has_append) = (FxHashSet::from_iter([Value::Nil]), false);
+        for action in history.operations.iter().filter_map(|one| cell.action(one).ok()?) {
+            match action {
+                CellAction::Read(value) | CellAction::Cas(value, _) | CellAction::Differs(value) => {
+                    observed.insert(value);
+                }
+                CellAction::Append(_) => has_append = true,
+                CellAction::Write(_) | CellAction::Contradiction(_) => {}
+            }
+        }
+        let observed = Some(observed).filter(|all| !has_append && !all.contains(&UNOBSERVED.into()));
+        Deletes { cell, observed }
+    }
+}
 
 impl Model for Deletes {
     type State = Value;
@@ -143,7 +180,7 @@ impl Model for Deletes {
     }
 
     fn init(&self) -> Value {
-        self.0.init()
+        self.cell.init()
     }
 
     fn action(&self, operation: &Operation) -> Result<Option<Self::Action>, Unsupported> {
@@ -154,12 +191,18 @@ impl Model for Deletes {
             Value::Nil => None,
             _ => return Err(Unsupported::value(operation)),
         };
-        Ok(self.0.action(operation)?.map(|action| (existed, action)))
+        let is_unobserved = |value: &Value| self.observed.as_ref().is_some_and(|all| !all.contains(value));
+        Ok(self.cell.action(operation)?.map(|action| match &action {
+            CellAction::Write(value) if !is_ok(operation) && is_unobserved(value) => {
+                (None, CellAction::Write(UNOBSERVED.into()))
+            }
+            _ => (existed, action),
+        }))
     }
 
     fn step(&self, value: &Value, (existed, action): &Self::Action) -> Option<Value> {
         let fits = existed.is_none_or(|existed| existed == (*value != Value::Nil));
-        self.0.step(value, action).filter(|_| fits)
+        self.cell.step(value, action).filter(|_| fits)
     }
 
     fn describe(&self, value: &Value) -> Value {
@@ -167,20 +210,24 @@ impl Model for Deletes {
     }
 
     fn explain(&self, value: &Value, (_, action): &Self::Action) -> String {
-        self.0.explain(value, action)
+        self.cell.explain(value, action)
     }
 
     fn precondition(&self, (existed, action): &Self::Action) -> Option<Value> {
-        self.0
+        self.cell
             .precondition(action)
             .or((*existed == Some(false)).then_some(Value::Nil))
     }
 
     fn pure(&self, (existed, action): &Self::Action) -> bool {
-        *existed == Some(false) || self.0.pure(action)
+        *existed == Some(false) || self.cell.pure(action)
+    }
+
+    fn blind(&self, (existed, action): &Self::Action) -> bool {
+        existed.is_none() && self.cell.blind(action)
     }
 
     fn bytes(&self, value: &Value) -> usize {
-        self.0.bytes(value)
+        self.cell.bytes(value)
     }
 }

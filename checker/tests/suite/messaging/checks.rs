@@ -6,7 +6,7 @@ use perjury_checker::formats::Reading;
 use perjury_checker::judging::results::Results;
 use perjury_checker::judging::{Question, classify};
 use perjury_checker::messaging::{locks, logs, queues};
-use perjury_checker::models::{ModelName, ModelOptions};
+use perjury_checker::models::{ModelName, ModelOptions, NilRead};
 use perjury_checker::recorded::finals;
 use perjury_checker::{Finding, History, Options};
 
@@ -28,9 +28,10 @@ fn exactly_once(history: &History, options: &Options) -> Finding {
         .unwrap()
 }
 
-fn counter_with_results(history: &History, options: &Options) -> Finding {
+fn with_results(model: ModelName, history: &History, options: &Options) -> Finding {
     let question = Question {
-        model: Some(ModelName::LinearizableCounter),
+        model: Some(model),
+        nil_read: Some(NilRead::Absent),
         ..Question::default()
     };
     let checked = classify(
@@ -42,7 +43,7 @@ fn counter_with_results(history: &History, options: &Options) -> Finding {
     checked.unwrap().0.finding
 }
 
-pub const CHECKS: [(&str, Kind, Check); 12] = [
+pub const CHECKS: [(&str, Kind, Check); 16] = [
     ("logs", Kind::Log, |history, options| {
         logs::check_recorded(history, &logs::KAFKA, &options.budget).finding
     }),
@@ -56,6 +57,12 @@ pub const CHECKS: [(&str, Kind, Check); 12] = [
         queues::check_total(history, &options.budget).finding
     }),
     ("exactly-once", Kind::Queue, exactly_once),
+    ("fifo-queue", Kind::Queue, |history, options| {
+        ModelName::FifoQueue.check(history, &ModelOptions::default(), options)
+    }),
+    ("unordered-queue", Kind::Queue, |history, options| {
+        ModelName::UnorderedQueue.check(history, &ModelOptions::default(), options)
+    }),
     ("lock", Kind::Lock, |history, options| {
         locks::mutual_exclusion(history, &options.budget).finding
     }),
@@ -74,5 +81,13 @@ pub const CHECKS: [(&str, Kind, Check); 12] = [
     ("counter", Kind::Counter, |history, options| {
         ModelName::Counter.check(history, &ModelOptions::default(), options)
     }),
-    ("counter with results", Kind::Counter, counter_with_results),
+    ("linearizable-counter", Kind::Counter, |history, options| {
+        ModelName::LinearizableCounter.check(history, &ModelOptions::default(), options)
+    }),
+    ("counter with results", Kind::Counter, |history, options| {
+        with_results(ModelName::LinearizableCounter, history, options)
+    }),
+    ("deletes with results", Kind::KeyValue, |history, options| {
+        with_results(ModelName::KeyValue, history, options)
+    }),
 ];

@@ -10,8 +10,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use perjury_checker::budget::Budget;
+use perjury_checker::models::{ModelName, ModelOptions};
+use perjury_checker::transactions::TransactionModel;
 use perjury_checker::words::describe_operation;
-use perjury_checker::{History, Options, Verdict};
+use perjury_checker::{History, HistoryBuilder, Options, Outcome, Value, Verdict};
 
 use checks::CHECKS;
 use systems::{Bugs, Kind, Load};
@@ -20,6 +22,9 @@ fn is_legal(name: &str, history: &History) -> bool {
     match name {
         "logs" | "consumers" | "watch" => oracles::logs(history),
         "total-queue" | "exactly-once" => oracles::queue(history, name == "exactly-once"),
+        "fifo-queue" | "unordered-queue" => oracles::linearizable_queue(history, name == "fifo-queue"),
+        "linearizable-counter" => oracles::linearizable_counter(history),
+        "deletes with results" => oracles::deletes(history),
         "lock" => oracles::lock(history),
         "fencing" => oracles::fencing(history),
         "fenced-lock" => oracles::fenced_lock(history),
@@ -125,6 +130,46 @@ fn a_long_history_is_invalid_only_with_a_planted_anomaly() {
             "{name}, seed {seed}: {}",
             faulty.sentence
         );
+    }
+}
+
+#[test]
+fn checks_that_need_no_search_stop_when_their_time_is_up() {
+    let options = || {
+        let polls = AtomicU32::new(0);
+        Options {
+            budget: Budget::default().until(move || polls.fetch_add(1, Ordering::Relaxed) > 0),
+            ..Options::default()
+        }
+    };
+    let history = |f: &str, result: &dyn Fn(i64) -> Value| {
+        let mut history = HistoryBuilder::default();
+        for index in 0..10_000 {
+            history.invoke(0, 2 * index, f, "", Value::Nil).unwrap();
+            history
+                .complete(0, 2 * index + 1, Outcome::Ok, result(index as i64))
+                .unwrap();
+        }
+        history.finish()
+    };
+    let balances = history("read", &|index| {
+        vec![Value::Int(index), Value::Int(-index)].into()
+    });
+    for finding in [
+        ModelName::Lease.check(
+            &history("acquire", &Value::Int),
+            &ModelOptions::default(),
+            &options(),
+        ),
+        ModelName::UniqueIds.check(
+            &history("generate", &Value::Int),
+            &ModelOptions::default(),
+            &options(),
+        ),
+        TransactionModel::Bank.check_within(&balances, Default::default(), &options().budget),
+    ] {
+        assert!(finding.sentence.contains("time limit"), "{}", finding.sentence);
+        assert_eq!(finding.verdict, Verdict::Unknown);
     }
 }
 

@@ -107,6 +107,68 @@ pub fn fenced_lock(history: &History) -> bool {
     each_key(history, |operations| has_order(operations, (None, -100), &step))
 }
 
+pub fn linearizable_counter(history: &History) -> bool {
+    let step = |sum: &i64, one: &Operation| match (int(&one.argument), outcome(one)) {
+        (_, Outcome::Fail) => None,
+        (Some(amount), _) => Some(sum + amount),
+        (None, _) => (one.completion.value == Value::Int(*sum)).then_some(*sum),
+    };
+    each_key(history, |operations| has_order(operations, 0, &step))
+}
+
+/// A delete returns whether the key had a value.
+pub fn deletes(history: &History) -> bool {
+    let step = |value: &Value, one: &Operation| match (one.f.name(), outcome(one)) {
+        (_, Outcome::Fail) => None,
+        ("write", _) => Some(one.argument.clone()),
+        ("delete", Outcome::Info) => Some(Value::Nil),
+        ("delete", _) => (one.completion.value == Value::Bool(*value != Value::Nil)).then_some(Value::Nil),
+        _ => (one.completion.value == *value).then(|| value.clone()),
+    };
+    each_key(history, |operations| has_order(operations, Value::Nil, &step))
+}
+
+/// The final drain dequeues one message after the other until it finds none. The state is the set of possible queues.
+pub fn linearizable_queue(history: &History, is_fifo: bool) -> bool {
+    let step = |queues: &BTreeSet<Vec<Value>>, one: &Operation| {
+        let mut next = BTreeSet::new();
+        for queue in queues.iter().filter(|_| outcome(one) != Outcome::Fail) {
+            let result = &one.completion.value;
+            if one.f.name() == "enqueue" {
+                next.insert([&queue[..], std::slice::from_ref(&one.argument)].concat());
+                continue;
+            }
+            next.extend((queue.is_empty() && *result == Value::Nil).then(Vec::new));
+            for (index, message) in queue
+                .iter()
+                .enumerate()
+                .take(if is_fifo { 1 } else { usize::MAX })
+            {
+                let fits = outcome(one) == Outcome::Info || message == result;
+                next.extend(fits.then(|| [&queue[..index], &queue[index + 1..]].concat()));
+            }
+        }
+        (!next.is_empty()).then_some(next)
+    };
+    each_key(history, |operations| {
+        let (drain, others) = operations.split_last().unwrap();
+        let results = items(&drain.completion.value).iter().chain([&Value::Nil]);
+        let dequeues: Vec<Operation> = (0..)
+            .zip(results)
+            .map(|(position, result)| {
+                let mut dequeue = (*drain).clone();
+                dequeue.id += position as usize;
+                dequeue.invoked.index += 2 * position;
+                dequeue.completion.at.as_mut().unwrap().index += 2 * position;
+                dequeue.completion.value = result.clone();
+                dequeue
+            })
+            .collect();
+        let all: Vec<&Operation> = others.iter().copied().chain(&dequeues).collect();
+        has_order(&all, BTreeSet::from([Vec::new()]), &step)
+    })
+}
+
 /// All increments return the sum after them, or all the sum before.
 pub fn counter_with_results(history: &History) -> bool {
     [0, 1].into_iter().any(|is_after| {

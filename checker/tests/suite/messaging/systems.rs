@@ -24,6 +24,8 @@ pub enum Kind {
     Set,
     /// Increments return the new sum.
     Counter,
+    /// Deletes return whether the key existed.
+    KeyValue,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -253,7 +255,7 @@ impl World {
                     }
                 }
                 Kind::Queue => _ = self.perform("drain", key, Value::Nil),
-                Kind::Set | Kind::Counter => _ = self.perform("read", key, Value::Nil),
+                Kind::Set | Kind::Counter | Kind::KeyValue => _ = self.perform("read", key, Value::Nil),
                 Kind::Lock | Kind::FencedLock => {}
             }
         }
@@ -322,7 +324,9 @@ impl World {
             }
             Kind::Set => ("add", self.value()),
             Kind::Counter if writes => ("increment", self.rng.random_range(1..3).into()),
-            Kind::Counter => ("read", Value::Nil),
+            Kind::KeyValue if writes => ("write", self.value()),
+            Kind::KeyValue if self.rng.random_bool(0.5) => ("delete", Value::Nil),
+            Kind::Counter | Kind::KeyValue => ("read", Value::Nil),
         };
         Call { f, key, argument }
     }
@@ -445,6 +449,20 @@ impl World {
             "poll" if self.load.kind == Kind::Consumers => {
                 self.run_transaction(client, items(argument), outcome)
             }
+            "write" if self.load.kind == Kind::KeyValue => {
+                self.keys[key].entries = vec![Some(int(argument))];
+                Value::Nil
+            }
+            "delete" => Value::Bool(self.keys[key].entries.pop().is_some() != self.slips()),
+            "read" if self.load.kind == Kind::KeyValue => match self.misbehaves(outcome) {
+                true => Value::Int(101),
+                false => self.keys[key]
+                    .entries
+                    .first()
+                    .copied()
+                    .flatten()
+                    .map_or(Value::Nil, Value::Int),
+            },
             "send" | "write" => self.append(key, argument, outcome).into(),
             "poll" | "watch" => self.fetch(key, int(argument), self.keys[key].entries.len()).0,
             "assign" | "subscribe" => {
