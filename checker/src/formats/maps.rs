@@ -81,16 +81,18 @@ pub(super) fn for_each_map(
         let read = input.by_ref().take(wanted as u64).read_to_end(&mut buffer);
         let at_end = read.map_err(|error| FormatError::input(line, &error))? < wanted;
         let mut scanner = Scanner::new(&buffer, syntax.notation());
-        // Everything before `done` is taken, and the lines before `counted` are counted.
-        let (mut done, mut counted) = (0, 0);
+        // Everything before `done` is taken.
+        let mut done = 0;
+        let mut breaks = memchr::memchr_iter(b'\n', &buffer).peekable();
+        let mut breaks_before =
+            |end: usize| std::iter::from_fn(|| breaks.next_if(|at| *at < end)).count() as u64;
         let error = loop {
             let first = match scanner.peek() {
                 Ok(first) => first,
                 Err(error) => break error,
             };
             done = scanner.at();
-            line += count_lines(scanner.since(counted));
-            counted = done;
+            line += breaks_before(done);
             match first {
                 b'{' => match take(&mut scanner, line) {
                     Ok(()) => {}
@@ -110,7 +112,7 @@ pub(super) fn for_each_map(
             }
             done = scanner.at();
         };
-        line += count_lines(&buffer[counted..done]);
+        line += breaks_before(done);
         let rest = &buffer[done..];
         let in_last_line = || !rest.contains(&b'\n');
         match error {

@@ -25,31 +25,37 @@ fn parse_line(line: &[u8]) -> Option<(Step, u64, Option<u64>)> {
     let [name @ (b'r' | b'w' | b'R' | b'W'), b'(', inside @ .., b')'] = line.trim_ascii() else {
         return None;
     };
-    let mut parts = inside.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
-    let (key, value, session) = (
-        natural(parts.next()?)?,
-        natural(parts.next()?)?,
-        natural(parts.next()?)?,
-    );
-    let transaction = match parts.next()? {
+    let mut rest = inside;
+    let mut field = || {
+        let number = take_natural(&mut rest)?;
+        rest = rest.strip_prefix(b",")?;
+        Some(number)
+    };
+    let (key, value, session) = (field()?, field()?, field()?);
+    let transaction = match rest.trim_ascii() {
         b"-1" => None,
-        digits => Some(natural(digits)?),
+        _ => Some(take_natural(&mut rest).filter(|_| rest.is_empty())?),
     };
     let step = Step {
         write: name.eq_ignore_ascii_case(&b'w'),
         key: number(key),
         value: if value == 0 { Value::Nil } else { number(value) },
     };
-    parts.next().is_none().then_some((step, session, transaction))
+    Some((step, session, transaction))
 }
 
-fn natural(digits: &[u8]) -> Option<u64> {
-    digits.first()?;
-    digits.iter().try_fold(0u64, |number, digit| {
-        number
-            .checked_mul(10)?
-            .checked_add(char::from(*digit).to_digit(10)?.into())
-    })
+/// Takes a number and the space around it.
+#[inline(always)]
+fn take_natural(text: &mut &[u8]) -> Option<u64> {
+    let mut rest = text.trim_ascii_start();
+    rest.first().filter(|first| first.is_ascii_digit())?;
+    let mut number = 0u64;
+    while let [digit @ b'0'..=b'9', tail @ ..] = rest {
+        number = number.checked_mul(10)?.checked_add(u64::from(digit - b'0'))?;
+        rest = tail;
+    }
+    *text = rest.trim_ascii_start();
+    Some(number)
 }
 
 /// # Errors
@@ -75,11 +81,13 @@ pub(super) fn read(input: impl BufRead) -> Result<Sessions, FormatError> {
         let next = transactions.len();
         let position = id.map_or(next, |id| *positions.entry(id).or_insert(next));
         if position == next {
+            // Transactions tend to have the same length.
+            let expected_steps = transactions.last().map_or(0, |last| last.steps.len());
             transactions.push(Transaction {
                 session,
                 committed: id.is_some(),
                 line,
-                steps: Vec::new(),
+                steps: Vec::with_capacity(expected_steps),
             });
         }
         let transaction = &mut transactions[position];

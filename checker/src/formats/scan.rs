@@ -247,13 +247,13 @@ impl<'a> Scanner<'a> {
 
     /// Takes a number that has only digits and fits into 63 bits.
     #[inline(always)]
-    fn natural(&mut self) -> Option<i64> {
+    pub(super) fn natural(&mut self) -> Option<i64> {
         let mut number = 0u64;
         for (length, &byte) in self.rest().iter().enumerate() {
             let digit = byte.wrapping_sub(b'0');
             if digit > 9 {
                 let number = i64::try_from(number).ok();
-                let number = number.filter(|_| length < 20 && self.ends_word(byte))?;
+                let number = number.filter(|_| (1..20).contains(&length) && self.ends_word(byte))?;
                 self.at += length;
                 return Some(number);
             }
@@ -293,22 +293,27 @@ impl<'a> Scanner<'a> {
 
     #[inline(always)]
     fn string(&mut self) -> Result<Datum<'a>, ScanError> {
-        const ONES: u64 = u64::MAX / 255;
-        let inside = &self.text[self.at + 1..];
-        // Most strings are shorter than a word, in which the first quotation mark or backslash is found without a loop.
-        if let Some(word) = inside.first_chunk() {
-            let word = u64::from_le_bytes(*word);
-            let find = |byte: u8| {
-                let others = word ^ (ONES * u64::from(byte));
-                others.wrapping_sub(ONES) & !others & (ONES << 7)
-            };
-            let length = (find(b'"') | find(b'\\')).trailing_zeros() as usize / 8;
-            if length < 8 && inside[length] == b'"' {
-                self.at += length + 2;
-                return Ok(Datum::Text(&inside[..length]));
-            }
+        match self.short_string() {
+            Some(text) => Ok(Datum::Text(text)),
+            None => self.long_string(&self.text[self.at + 1..]),
         }
-        self.long_string(inside)
+    }
+
+    /// Takes a string without escapes that is shorter than a word, as most are. Its end is found without a loop.
+    #[inline(always)]
+    pub(super) fn short_string(&mut self) -> Option<&'a [u8]> {
+        const ONES: u64 = u64::MAX / 255;
+        let inside = self.rest().strip_prefix(b"\"")?;
+        let word = u64::from_le_bytes(*inside.first_chunk()?);
+        let find = |byte: u8| {
+            let others = word ^ (ONES * u64::from(byte));
+            others.wrapping_sub(ONES) & !others & (ONES << 7)
+        };
+        let length = (find(b'"') | find(b'\\')).trailing_zeros() as usize / 8;
+        (length < 8 && inside[length] == b'"').then(|| {
+            self.at += length + 2;
+            &inside[..length]
+        })
     }
 
     fn long_string(&mut self, inside: &'a [u8]) -> Result<Datum<'a>, ScanError> {

@@ -146,6 +146,8 @@ pub struct Transactions {
     mixed: bool,
     /// The value of every register before its first write.
     initial: Value,
+    /// Whether some step writes null. Most histories have none, which saves looking up the value of each write.
+    writes_nil: bool,
     /// Whether the history records a fault.
     has_faults: bool,
     /// Whether only the order within each session is known.
@@ -229,8 +231,10 @@ impl Transactions {
     /// The version of a register after a write, numbered as in [`MicroOp::Read`]. Writing the initial value, as a delete does,
     /// restores version 0.
     pub(super) fn version_of(&self, key: u32, value: u32) -> u32 {
-        let resets =
-            self.object() == Object::Registers && *self.keys[key as usize].values.get(value) == self.initial;
+        let may_reset = self.writes_nil || self.initial != Value::Nil;
+        let resets = may_reset
+            && self.object() == Object::Registers
+            && *self.keys[key as usize].values.get(value) == self.initial;
         if resets { 0 } else { value + 1 }
     }
 
@@ -312,6 +316,7 @@ impl Transactions {
     /// The last transaction wrote a value.
     pub(crate) fn write(&mut self, object: Object, key: u32, value: &Value) {
         self.mixed |= *self.object.get_or_insert(object) != object;
+        self.writes_nil |= *value == Value::Nil;
         let value = self.keys[key as usize].values.value(value);
         self.steps.push(MicroOp::Write { key, value });
     }

@@ -207,7 +207,14 @@ impl<'o> Fields<'o> {
                 }
                 field = self.scan_name(scanner, from, field)?;
             }
-            self.set(row, field, scanner.field_datum()?);
+            // The common kinds of data are stored directly: copying them out of a `Result` stalls the processor.
+            if let Some(text) = scanner.short_string() {
+                self.set(row, field, Datum::Text(text));
+            } else if let Some(number) = scanner.natural() {
+                self.set(row, field, Datum::Int(number));
+            } else {
+                self.set(row, field, scanner.field_datum()?);
+            }
         }
     }
 

@@ -245,11 +245,13 @@ impl<'a> Problem<'a> {
 
     /// Whether a read has to return the last version before its transaction.
     pub(super) fn must_read_latest(&self, member: u32, read: &LocalRead) -> bool {
-        let number = self.members[member as usize];
-        let accesses = self.input.accesses;
-        let key = accesses.reads(number)[read.index as usize].key;
+        let is_overwritten = || {
+            let (number, accesses) = (self.members[member as usize], self.input.accesses);
+            let key = accesses.reads(number)[read.index as usize].key;
+            accesses.write_of(number, key).is_some()
+        };
         self.level.rule >= Rule::RepeatableRead
-            || self.level.rule == Rule::CursorStability && accesses.write_of(number, key).is_some()
+            || self.level.rule == Rule::CursorStability && is_overwritten()
     }
 
     /// A topological order that is close to the order in which the transactions probably took effect; none if there is a cycle.

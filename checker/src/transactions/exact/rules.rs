@@ -5,8 +5,7 @@
 //! (Biswas and Enea, "On the Complexity of Checking Transactional Consistency", 2019).
 
 use std::collections::VecDeque;
-
-use rustc_hash::FxHashMap;
+use std::ops::Range;
 
 use crate::history::Outcome;
 
@@ -30,10 +29,43 @@ pub(super) struct Rules<'a> {
     reached: Vec<(u64, u32, bool)>,
     searches: u64,
     clocks: Option<Clocks>,
+    stale: StaleReads,
 }
 
-/// By key: the reads that missed a writer, with their steps.
-type Stale = FxHashMap<u32, Vec<(u32, Option<u32>)>>;
+/// The most writers of a key that are searched linearly.
+const MAX_SCANNED: usize = 64;
+
+/// The reads of one transaction that missed a writer. Its memory is reused for the next transaction.
+struct StaleReads {
+    /// By key: the positions from its first to its last read.
+    spans: Vec<Range<usize>>,
+    reads: Vec<StaleRead>,
+}
+
+struct StaleRead {
+    key: u32,
+    step: u32,
+    source: Option<u32>,
+}
+
+impl StaleReads {
+    fn clear(&mut self) {
+        for read in self.reads.drain(..) {
+            self.spans[read.key as usize] = 0..0;
+        }
+    }
+
+    fn add(&mut self, key: u32, step: u32, source: Option<u32>) {
+        let (span, position) = (&mut self.spans[key as usize], self.reads.len());
+        *span = if span.end == 0 { position } else { span.start }..position + 1;
+        self.reads.push(StaleRead { key, step, source });
+    }
+
+    fn of(&self, key: u32) -> impl Iterator<Item = &StaleRead> {
+        let span = &self.reads[self.spans[key as usize].clone()];
+        span.iter().filter(move |read| read.key == key)
+    }
+}
 
 impl<'a> Rules<'a> {
     pub(super) fn new(problem: &'a Problem<'a>, order: &Sequence) -> Self {
@@ -53,6 +85,10 @@ impl<'a> Rules<'a> {
             problem.level.rule == Rule::Causal && problem.input.transactions.object() == Object::Registers;
         Rules {
             problem,
+            stale: StaleReads {
+                spans: vec![0..0; writers.len()],
+                reads: Vec::new(),
+            },
             writers,
             initial_readers,
             reached: vec![(0, NONE, false); problem.forwards.nodes()],
@@ -72,19 +108,23 @@ impl<'a> Rules<'a> {
         Some(self.writers[key as usize][last])
     }
 
-    /// The writer that replaced a version, if it commits before the reader begins.
-    fn first_missed(&self, reader: u32, key: u32, source: Option<u32>, order: &Sequence) -> Option<u32> {
-        let problem = self.problem;
-        let next = source.map_or(0, |writer| {
-            self.writers_before(key, problem.commit(writer), order) + 1
+    /// The writers that follow a version of a key, in commit order.
+    fn writers_after(&self, key: u32, source: Option<u32>, order: &Sequence) -> &[u32] {
+        let writers = &self.writers[key as usize];
+        let next = source.map_or(0, |source| {
+            // A short list is scanned faster than the labels of a binary search are fetched.
+            let found = (writers.len() <= MAX_SCANNED).then(|| writers.iter().position(|&one| one == source));
+            1 + found
+                .flatten()
+                .unwrap_or_else(|| self.writers_before(key, self.problem.commit(source), order))
         });
-        let missed = self.writers[key as usize].get(next).copied();
-        missed.filter(|&missed| order.precedes(problem.commit(missed), problem.begin(reader)))
+        writers.get(next..).unwrap_or_default()
     }
 
     fn check_reads(&mut self, reader: u32, order: &Sequence, effort: &mut Effort) -> Option<Vec<Literal>> {
         let problem = self.problem;
-        let (mut stale, mut floor) = (Stale::default(), u64::MAX);
+        let mut floor = u64::MAX;
+        self.stale.clear();
         for read in problem.reads.get(reader) {
             effort.spend(1);
             let source = match read.source {
@@ -96,7 +136,9 @@ impl<'a> Rules<'a> {
                 Source::Initial => None,
                 Source::Writer(writer) => Some(writer),
             };
-            let Some(missed) = self.first_missed(reader, read.key, source, order) else {
+            let later = self.writers_after(read.key, source, order);
+            let is_missed = |writer: &&u32| order.precedes(problem.commit(**writer), problem.begin(reader));
+            let Some(&missed) = later.first().filter(is_missed) else {
                 continue;
             };
             if problem.must_read_latest(reader, read) {
@@ -105,21 +147,20 @@ impl<'a> Rules<'a> {
                 return Some(clause);
             }
             if let Some(clocks) = &self.clocks {
-                let [first, end] = [missed, reader].map(|node| self.writers_before(read.key, node, order));
-                let between = &self.writers[read.key as usize][first..end];
+                let between = &later[..later.iter().take_while(is_missed).count()];
                 effort.spend(between.len());
                 if let Some(&visible) = between.iter().rfind(|&&writer| clocks.is_visible(writer, reader)) {
                     return Some(Vec::from_iter(source.map(|source| (visible, source))));
                 }
             } else if problem.level.rule >= Rule::MonotonicAtomicView {
-                stale.entry(read.key).or_default().push((read.index, source));
+                self.stale.add(read.key, read.index, source);
                 floor = floor.min(order.label(missed));
             }
         }
-        if stale.is_empty() {
+        if self.stale.reads.is_empty() {
             return None;
         }
-        self.find_visible(reader, &stale, floor, order, effort)
+        self.find_visible(reader, floor, order, effort)
     }
 
     /// A read of a value that several transactions wrote needs one of them as the last writer before it, or at the weaker
@@ -170,7 +211,6 @@ impl<'a> Rules<'a> {
     fn find_visible(
         &mut self,
         reader: u32,
-        stale: &Stale,
         floor: u64,
         order: &Sequence,
         effort: &mut Effort,
@@ -186,11 +226,11 @@ impl<'a> Rules<'a> {
             let member = problem.member_at(node);
             let written = member.map_or(&[][..], |member| problem.written.get(member));
             effort.spend(1 + written.len());
-            for key in written.iter().filter(|_| node != reader) {
-                let missed = stale.get(key).into_iter().flatten().find(|(step, source)| {
-                    *step >= from_step && source.is_none_or(|source| order.precedes(source, node))
+            for &key in written.iter().filter(|_| node != reader) {
+                let missed = self.stale.of(key).find(|read| {
+                    read.step >= from_step && read.source.is_none_or(|source| order.precedes(source, node))
                 });
-                if let Some((_, source)) = missed {
+                if let Some(StaleRead { source, .. }) = missed {
                     let mut clause = Vec::from_iter(source.map(|source| (node, source)));
                     clause.extend(self.reverse_choices_from(node));
                     return Some(clause);
