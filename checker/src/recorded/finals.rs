@@ -46,7 +46,8 @@ pub fn is_untouched(history: &History, initial: i64) -> bool {
 /// Why [`is_untouched`] leaves the verdict unknown.
 pub const UNTOUCHED: &str = "no update was acknowledged, and no read saw one";
 
-fn require_update(finding: Classified, history: &History, initial: i64) -> Classified {
+/// Makes a valid finding unknown if the history [`is_untouched`].
+pub fn require_update(finding: Classified, history: &History, initial: i64) -> Classified {
     match finding.verdict == Verdict::Valid && is_untouched(history, initial) {
         true => mark_unknown(finding.finding, UNTOUCHED).into(),
         false => finding,
@@ -146,10 +147,23 @@ pub fn check_full_set(history: &History, budget: &Budget) -> Classified {
 /// Checks Maelstrom's `g-counter` and `pn-counter`: final reads count every acknowledged addition, and no read counts
 /// more than was added.
 pub fn check_eventual_counter(history: &History, initial: i64, budget: &Budget) -> Classified {
-    let mut relaxed = allow_stale_reads(history, true).into_owned();
-    let mut last = relaxed.clone();
-    last.operations
-        .retain(|operation| !is_read(operation) || operation.invoked.index > 0);
+    let relaxed = allow_stale_reads(history, true);
+    let finals = relaxed.operations.iter().filter(|one| one.invoked.index > 0);
+    let finals: BTreeSet<usize> = finals.map(|one| one.id).collect();
+    let is_final = |read: &Operation| finals.contains(&read.id);
+    check_final_sums(history, &is_final, initial, budget)
+}
+
+/// The same, for a caller that knows which reads are final.
+#[doc(hidden)]
+pub fn check_final_sums(
+    history: &History,
+    is_final: &dyn Fn(&Operation) -> bool,
+    initial: i64,
+    budget: &Budget,
+) -> Classified {
+    let (mut last, mut relaxed) = (history.clone(), history.clone());
+    last.operations.retain(|one| !is_read(one) || is_final(one));
     for read in relaxed.operations.iter_mut().filter(|one| is_read(one)) {
         read.invoked.index = 0;
     }

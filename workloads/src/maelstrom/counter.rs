@@ -1,6 +1,9 @@
 //! `g-counter` and `pn-counter`: additions on any node. Every node must eventually return their sum.
 
+use std::collections::BTreeSet;
+
 use perjury_checker::anomaly::Classified;
+use perjury_checker::recorded::finals::check_final_sums;
 use perjury_checker::{Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -71,16 +74,48 @@ impl Workload for Counter {
         self.settle_ms
     }
 
-    /// Earlier reads may be of any moment, so that only the final ones are judged.
     fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
-        let changed = last_change(history);
-        let mut last = without_unsettled_reads(history, self.settle_ms);
-        last.operations
-            .retain(|operation| operation.f != Function::Read || Some(operation.invoked) > changed);
-        vec![perjury_checker::counter::classify(&last, 0, &options.budget)]
+        let (changed, settled) = (
+            last_change(history),
+            without_unsettled_reads(history, self.settle_ms),
+        );
+        let finals = settled
+            .operations
+            .iter()
+            .filter(|one| Some(one.invoked) > changed);
+        let finals: BTreeSet<usize> = finals.map(|one| one.id).collect();
+        vec![check_final_sums(
+            history,
+            &|read| finals.contains(&read.id),
+            0,
+            &options.budget,
+        )]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Increment, 10), (Function::Read, 1)])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use perjury_checker::{HistoryBuilder, Outcome, Verdict};
+
+    use super::*;
+
+    #[test]
+    fn an_early_read_may_be_stale_but_not_count_more_than_was_added() {
+        for (early, expected) in [(0, Verdict::Valid), (9, Verdict::Invalid)] {
+            let mut history = HistoryBuilder::default();
+            let steps = [("increment", 1), ("read", early), ("increment", 1), ("read", 2)];
+            for (time, (f, value)) in (0..).step_by(60_000_000_000).zip(steps) {
+                let argument = if f == "read" { Value::Nil } else { value.into() };
+                history.invoke(0, time, f, "counter", argument).unwrap();
+                history.complete(0, time + 1, Outcome::Ok, value).unwrap();
+            }
+            let findings =
+                Counter::grow_only(&Options::default()).check(&history.finish(), &Default::default());
+            assert_eq!(findings[0].verdict, expected, "{}", findings[0].sentence);
+        }
     }
 }

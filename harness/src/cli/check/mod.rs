@@ -237,18 +237,16 @@ impl<'a> CheckSettings<'a> {
         };
         let began = Instant::now();
         let checked = perjury_engine::check_by_header(header, &reading.history, &self.build_options());
-        let (workload, mut findings) = checked.map_err(|why| CheckError::Hinted {
+        let (workload, findings) = checked.map_err(|why| CheckError::Hinted {
             problem: format!(
                 "the history's header, the field \"perjury\" of its first event, is invalid: {why}"
             ),
             hint: "if a later version of Perjury wrote it, upgrade; or pass --model".to_owned(),
         })?;
-        if finals::is_untouched(&reading.history, 0) {
-            for passed in findings.iter_mut().filter(|one| one.verdict == Verdict::Valid) {
-                passed.finding = mark_unknown(passed.finding.clone(), finals::UNTOUCHED);
-            }
-        }
-        let (findings, anomalies) = anomaly::unzip(findings);
+        let findings = findings
+            .into_iter()
+            .map(|one| finals::require_update(one, &reading.history, 0));
+        let (findings, anomalies) = anomaly::unzip(findings.collect());
         Ok(FileResult {
             findings,
             anomalies,
