@@ -19,6 +19,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::anomaly::{Classified, undecided};
+use crate::budget::{Budget, Deadline};
 use crate::history::{History, Key, Operation, Outcome, Value};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
@@ -28,9 +30,17 @@ const MAX_WITNESSES: usize = 10;
 
 /// Checks the lease of every key.
 pub fn check(history: &History) -> Finding {
+    check_within(history, &Budget::unlimited()).finding
+}
+
+pub(crate) fn check_within(history: &History, budget: &Budget) -> Classified {
+    let deadline = Deadline::new(budget);
     let mut keys: BTreeMap<Option<&Key>, Lease> = BTreeMap::new();
     let mut unknown = Vec::new();
     for operation in &history.operations {
+        if let Err(spent) = deadline.step() {
+            return undecided(history, "lease", spent);
+        }
         let lease = keys.entry(operation.key.as_ref()).or_default();
         if let Err(reason) = lease.add(operation) {
             unknown.push(reason);
@@ -78,6 +88,7 @@ pub fn check(history: &History) -> Finding {
     };
     Finding::new("lease", verdict, sentence, format!("intervals ({})", keys.len()))
         .with_evidence(history.operations.len() as u64, witnesses)
+        .into()
 }
 
 /// A stretch of time, in nanoseconds, in which a process holds a lease for certain.

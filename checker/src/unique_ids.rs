@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::anomaly::{Classified, undecided};
+use crate::budget::{Budget, Deadline};
 use crate::history::{History, Operation, Outcome, Value};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
@@ -11,9 +13,18 @@ const MAX_WITNESSES: usize = 10;
 
 /// Checks all generated ids for duplicates.
 pub fn check(history: &History) -> Finding {
+    check_within(history, &Budget::unlimited()).finding
+}
+
+#[doc(hidden)]
+pub fn check_within(history: &History, budget: &Budget) -> Classified {
+    let deadline = Deadline::new(budget);
     let mut ids: BTreeMap<&Value, Vec<&Operation>> = BTreeMap::new();
     let mut unknown = None;
     for operation in &history.operations {
+        if let Err(spent) = deadline.step() {
+            return undecided(history, "unique ids", spent);
+        }
         if operation.f.name() != "generate" {
             let reason = format!(
                 "operation {} is `{}`, which is not `generate`",
@@ -77,8 +88,10 @@ pub fn check(history: &History) -> Finding {
             orders: Vec::new(),
         }
     };
-    Finding::new("unique ids", verdict, sentence, "all of them").with_evidence(
-        history.operations.len() as u64,
-        doubled.iter().take(MAX_WITNESSES).map(explain).collect(),
-    )
+    Finding::new("unique ids", verdict, sentence, "all of them")
+        .with_evidence(
+            history.operations.len() as u64,
+            doubled.iter().take(MAX_WITNESSES).map(explain).collect(),
+        )
+        .into()
 }

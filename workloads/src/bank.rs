@@ -84,8 +84,8 @@ impl Workload for Bank {
         true
     }
 
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
-        vec![PROMISE.check(history).into()]
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        vec![PROMISE.check_within(history, &options.budget).into()]
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {

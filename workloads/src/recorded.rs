@@ -151,7 +151,7 @@ impl WorkloadModel {
             Lock if choices.is_named => locks::mutual_exclusion(history, budget),
             Lock => locks::check_inferred(history, options),
             Fencing => locks::fencing(history, budget),
-            Echo => echo::check(history).into(),
+            Echo => echo::check(history, budget).into(),
         };
         let tokens = match self {
             _ if !self.interprets_results() => return check(&reading.history),

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use crate::anomaly::undecided;
+use crate::budget::{Budget, Deadline, Spent};
 use crate::history::{Event, EventKind, Function, History, Key, Moment, Operation, Outcome, Value};
 use crate::linearizability::{Proven, Watch};
 use crate::verdict::{Finding, Verdict, Witness};
@@ -183,20 +185,41 @@ impl Bank {
     /// transaction of reads. Balances may be decimals, and an account missing from a read counts as 0. Each key is a separate
     /// bank.
     pub fn check(&self, history: &History) -> Finding {
-        self.check_total(history, self.total.map(Amount::whole))
+        self.check_within(history, &Budget::unlimited())
+    }
+
+    #[doc(hidden)]
+    pub fn check_within(&self, history: &History, budget: &Budget) -> Finding {
+        self.check_total(history, self.total.map(Amount::whole), budget)
     }
 
     /// Like [`Bank::check`], with the total given as a decimal string. Returns `None` if it is not a number.
     #[doc(hidden)]
     pub fn check_decimal_total(&self, history: &History, total: &str) -> Option<Finding> {
-        Some(self.check_total(history, Some(Amount::parse(total)?)))
+        self.check_decimal_total_within(history, total, &Budget::unlimited())
     }
 
-    fn check_total(self, history: &History, total: Option<Amount>) -> Finding {
+    #[doc(hidden)]
+    pub fn check_decimal_total_within(
+        &self,
+        history: &History,
+        total: &str,
+        budget: &Budget,
+    ) -> Option<Finding> {
+        Some(self.check_total(history, Some(Amount::parse(total)?), budget))
+    }
+
+    fn check_total(self, history: &History, total: Option<Amount>, budget: &Budget) -> Finding {
+        self.audit(history, total, &Deadline::new(budget))
+            .unwrap_or_else(|spent| undecided(history, "bank", spent).finding)
+    }
+
+    fn audit(self, history: &History, total: Option<Amount>, deadline: &Deadline) -> Result<Finding, Spent> {
         let mut audit = Audit::default();
         let mut banks: BTreeMap<Option<&Key>, Vec<(&Operation, Balances)>> = BTreeMap::new();
         let mut known_until = u64::MAX;
         for operation in &history.operations {
+            deadline.step()?;
             let (id, completion) = (operation.id, &operation.completion);
             let problem = match (role_of(operation), completion.outcome) {
                 (_, Outcome::Fail) | (Role::Read, Outcome::Info) => continue,
@@ -250,8 +273,8 @@ impl Bank {
                 )
             }
         };
-        Finding::new("bank", verdict, sentence, "sums")
-            .with_evidence(history.operations.len() as u64, audit.witnesses)
+        Ok(Finding::new("bank", verdict, sentence, "sums")
+            .with_evidence(history.operations.len() as u64, audit.witnesses))
     }
 
     /// Checks the reads of one bank.

@@ -75,7 +75,7 @@ impl TransactionModel {
                 total: None,
                 overdrafts: true,
             }
-            .check(history)
+            .check_within(history, budget)
             .into();
         }
         match Transactions::of(history) {

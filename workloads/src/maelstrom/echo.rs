@@ -1,6 +1,7 @@
 //! `echo`: a node must return the value that it was sent.
 
 use perjury_checker::anomaly::Classified;
+use perjury_checker::budget::{Budget, Spent};
 use perjury_checker::words::{sanitize, short_value};
 use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, Verdict, Witness};
 use rand_chacha::ChaCha8Rng;
@@ -40,8 +41,8 @@ impl Workload for Echo {
         false
     }
 
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
-        vec![check(history).into()]
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        vec![check(history, &options.budget).into()]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
@@ -57,7 +58,7 @@ fn is_echoed(operation: &Operation) -> bool {
 }
 
 /// Checks every response.
-pub(crate) fn check(history: &History) -> Finding {
+pub(crate) fn check(history: &History, budget: &Budget) -> Finding {
     let (echoes, others): (Vec<&Operation>, Vec<&Operation>) = history
         .operations
         .iter()
@@ -75,6 +76,7 @@ pub(crate) fn check(history: &History) -> Finding {
             let sentence = format!("Client {} sent {request} and received {response}.", wrong.process);
             (Verdict::Invalid, sentence)
         }
+        _ if budget.expired() => (Verdict::Unknown, format!("Not decided: {}.", Spent::Time)),
         (None, Some(other)) => {
             let (id, name) = (other.id, sanitize(other.f.name(), 40));
             (

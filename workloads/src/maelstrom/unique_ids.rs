@@ -36,8 +36,8 @@ impl Workload for UniqueIds {
         false
     }
 
-    fn check(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Classified> {
-        vec![unique_ids::check(history).into()]
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        vec![unique_ids::check_within(history, &options.budget)]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -158,12 +158,14 @@ impl TransactionOptions {
                 overdrafts: self.overdrafts,
             };
             let finding = match &self.total {
-                None => bank.check(history),
-                Some(total) => bank.check_decimal_total(history, total).ok_or_else(|| {
-                    CommandError::Usage(format!(
-                        "--total {total}: expected a number, such as 100 or 99.50"
-                    ))
-                })?,
+                None => bank.check_within(history, budget),
+                Some(total) => bank
+                    .check_decimal_total_within(history, total, budget)
+                    .ok_or_else(|| {
+                        CommandError::Usage(format!(
+                            "--total {total}: expected a number, such as 100 or 99.50"
+                        ))
+                    })?,
             };
             return Ok(TransactionResult::new(model, finding));
         }
