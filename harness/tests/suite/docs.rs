@@ -216,6 +216,6 @@ fn the_code_in_the_simulation_guide_is_the_tested_code() {
         .skip(1)
         .filter_map(|block| block.split("```").next())
         .collect();
-    let source = include_str!("../../../sim/tests/primary_backup.rs");
+    let source = include_str!("../../simulator/api/tests/primary_backup.rs");
     assert_eq!(source.split_once("\n\n").expect("a header").1, blocks.join("\n"));
 }

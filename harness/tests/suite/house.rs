@@ -27,9 +27,9 @@ const STANDS_ON: [(&str, &str); 15] = [
     ("systems/generals", "nemesis systems"),
     ("systems/mining", ""),
     ("harness/simulator", "checker nemesis runner systems workloads"),
-    ("sim", "checker engine nemesis results runner simulator systems"),
+    ("harness/simulator/api", "checker engine nemesis results runner simulator systems"),
     (
-        "systems/node",
+        "harness/bundled",
         "checker engine inject nemesis results runner sim simulator systems workloads",
     ),
     (
@@ -179,7 +179,7 @@ fn every_crate_but_the_public_ones_says_that_it_is_internal() {
         let page = std::fs::read_to_string(root().join(folder).join("src/lib.rs")).expect("a library");
         assert_eq!(
             page.contains("This crate is internal"),
-            !["checker", "harness", "sim"].contains(&folder),
+            !["checker", "harness", "harness/simulator/api"].contains(&folder),
             "{folder}"
         );
     }
@@ -218,7 +218,7 @@ fn modules_import_each_other_in_no_circle() {
         ("results/src", "crate::", ""),
         ("harness/simulator/src", "crate::", ""),
         ("harness/engine/src", "crate::", ""),
-        ("systems/node/src", "crate::", ""),
+        ("harness/bundled/src", "crate::", ""),
         ("harness/src/api", "crate::api::", ""),
         ("harness/src/cli", "crate::cli::", ""),
     ] {
@@ -269,7 +269,7 @@ fn commands_print_through_the_handle_that_cannot_fail() {
 #[test]
 fn the_engine_and_its_environments_leave_printing_to_their_callers() {
     let mut files = Vec::new();
-    for folder in ["harness/engine", "harness/external", "systems/node/src/testing"] {
+    for folder in ["harness/engine", "harness/external", "harness/bundled/src/testing"] {
         sources(&root().join(folder), &mut files);
     }
     // The built-in driver is a process of its own, whose output is its protocol.
