@@ -24,13 +24,13 @@ pub fn classify<M: Model>(history: &History, model: &M, options: &Options) -> Cl
     let mut keys = partition_by_key(history, model.partitioned());
     keys.retain(|(key, _)| checked.invalid.binary_search(key).is_ok());
     let budget = levels::side_budget(&options.budget);
-    let judged = map_in_parallel(options.threads.get(), keys.len(), |place| {
+    let by_key = map_in_parallel(options.threads.get(), keys.len(), |place| {
         let (key, operations) = &keys[place];
         let name = key.map(|key| format!("{key}: ")).unwrap_or_default();
-        (name, levels::judge_key(operations, model, &budget))
+        (name, levels::check_key(operations, model, &budget))
     });
     checked.finding.map(|finding| Finding {
-        levels: levels::merge(&judged, checked.undecided),
+        levels: levels::merge(&by_key, checked.undecided),
         ..finding
     })
 }

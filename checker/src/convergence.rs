@@ -44,12 +44,12 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
             keys.entry(key).or_default().1.push(operation);
         }
     }
-    let (mut judged, mut witnesses, mut broken) = (0, Vec::new(), 0_u64);
+    let (mut checked, mut witnesses, mut broken) = (0, Vec::new(), 0_u64);
     for (key, (writes, last)) in keys {
         if last.is_empty() {
             continue;
         }
-        judged += last.len() as u64;
+        checked += last.len() as u64;
         if let Some((operations, why)) = find_violation(&writes, &last) {
             broken += 1;
             if witnesses.len() < MAX_WITNESSES {
@@ -76,19 +76,19 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
                 words::count(broken, "key")
             ),
         ),
-        None if judged == 0 => {
+        None if checked == 0 => {
             let why = "Not decided: no read began long enough after the last write.";
             (Verdict::Unknown, why.to_owned())
         }
         None => {
             let sentence = format!(
                 "Replicas converged, and no acknowledged write is missing from {}.",
-                words::count(judged, "final read")
+                words::count(checked, "final read")
             );
             (Verdict::Valid, sentence)
         }
     };
-    Finding::new("convergence", verdict, sentence, "last reads").with_evidence(judged, witnesses)
+    Finding::new("convergence", verdict, sentence, "last reads").with_evidence(checked, witnesses)
 }
 
 /// The violation in the final reads of a key.

@@ -135,7 +135,7 @@ pub fn classify(
     results: Option<Results>,
     options: &Options,
 ) -> Result<(Classified, ReadAs), Unrecognised> {
-    let (loose, read_as) = judge_by_keys(reading, question, results, options)?;
+    let (loose, read_as) = check_by_keys(reading, question, results, options)?;
     let Some(in_order) = reading
         .in_order
         .as_ref()
@@ -143,7 +143,7 @@ pub fn classify(
     else {
         return Ok((loose, read_as));
     };
-    let (strict, _) = judge_by_keys(in_order, question, results, options)?;
+    let (strict, _) = check_by_keys(in_order, question, results, options)?;
     Ok((
         reconcile_orders(reading, loose.finding, strict.finding).into(),
         read_as,
@@ -175,7 +175,7 @@ pub fn reconcile_orders(reading: &Reading, loose: Finding, strict: Finding) -> F
 }
 
 /// Judges a history whose values may begin with keys.
-fn judge_by_keys(
+fn check_by_keys(
     reading: &Reading,
     question: &Question,
     results: Option<Results>,
@@ -291,9 +291,9 @@ impl<'a> Interpretation<'a> {
         let silent = self.history.operations.iter().filter(|one| saw_nil(one)).count();
         let known = self.question.nil_read.or(self.reading.nil_read);
         let (mut finding, nil_read) = match known {
-            Some(meaning) => (self.judge_by_model(meaning), Some(meaning)),
-            None if silent == 0 => (self.judge_by_model(NilRead::Absent), None),
-            None => self.judge_both_meanings(silent),
+            Some(meaning) => (self.check_by_model(meaning), Some(meaning)),
+            None if silent == 0 => (self.check_by_model(NilRead::Absent), None),
+            None => self.check_both_meanings(silent),
         };
         let waives_reads = silent > 0 && self.question.nil_read == Some(NilRead::Unknown);
         if finding.verdict == Verdict::Valid
@@ -355,12 +355,12 @@ impl<'a> Interpretation<'a> {
     }
 
     /// Judges with both meanings of a read of `nil`; the meaning comes back if the verdict rests on one.
-    fn judge_both_meanings(&self, silent: usize) -> (Classified, Option<NilRead>) {
-        let strict = self.judge_by_model(NilRead::Absent);
+    fn check_both_meanings(&self, silent: usize) -> (Classified, Option<NilRead>) {
+        let strict = self.check_by_model(NilRead::Absent);
         if strict.verdict == Verdict::Valid {
             return (strict, None);
         }
-        let lax = self.judge_by_model(NilRead::Unknown);
+        let lax = self.check_by_model(NilRead::Unknown);
         if lax.verdict != Verdict::Valid {
             // Whatever is violated although reads of nil say nothing is violated.
             return (lax, Some(NilRead::Unknown));
@@ -385,7 +385,7 @@ impl<'a> Interpretation<'a> {
     }
 
     /// Judges by the model, or by what may have been promised instead if nobody said.
-    fn judge_by_model(&self, nil_read: NilRead) -> Classified {
+    fn check_by_model(&self, nil_read: NilRead) -> Classified {
         let meaning = self.model_options(nil_read);
         let finding = self.model.classify(self.history, &meaning, self.options);
         let weaker = match self.model {

@@ -207,7 +207,7 @@ fn record(case: &Case, options: &Options) -> TestRecord {
         isolation: None,
         waits: Vec::new(),
         overload: None,
-        description: None,
+        system_file: None,
         maelstrom: false,
         plan: Plan::default(),
         traitors: Default::default(),

@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use nix::sys::resource::{UsageWho, getrusage};
-use perjury_external::foreign::description::Description;
-use perjury_external::foreign::environment::{ForeignCluster, ForeignConfig};
-use perjury_external::foreign::systems;
+use perjury_external::system_file::environment::{ExternalCluster, ExternalConfig};
+use perjury_external::system_file::schema::SystemFile;
+use perjury_external::system_file::systems;
 use perjury_inject::host::processes;
 use perjury_inject::net::{self, NetworkKind};
 // Linking it lets this program start its own helper processes.
@@ -50,7 +50,7 @@ fn main() -> ExitCode {
     println!("|---|---|---|---|---|---|");
     let none = BTreeMap::new();
     let memory =
-        Description::parse("memory.toml", Path::new("/"), &description(), &none).expect("a good description");
+        SystemFile::parse("memory.toml", Path::new("/"), &system_file(), &none).expect("a good description");
     let etcd = systems::open("etcd", &none, true).expect("a good description");
     for described in [memory, etcd] {
         if !described.missing_programs().is_empty() {
@@ -81,7 +81,7 @@ struct Seen {
     clients: Duration,
 }
 
-fn measure(described: &Description, net: Box<dyn net::Net>, kind: NetworkKind, time_limit_ms: u64) {
+fn measure(described: &SystemFile, net: Box<dyn net::Net>, kind: NetworkKind, time_limit_ms: u64) {
     let folder = tempfile::tempdir().expect("a directory");
     let options = Options {
         nodes: NODES,
@@ -95,9 +95,9 @@ fn measure(described: &Description, net: Box<dyn net::Net>, kind: NetworkKind, t
     let workload =
         perjury_workloads::build("register", &perjury_workloads::Options::default()).expect("a workload");
     let mut runner = Runner::new(options, workload, Plan::default()).expect("a runner");
-    let config = ForeignConfig::new(described.clone(), NODES, folder.path().to_owned());
+    let config = ExternalConfig::new(described.clone(), NODES, folder.path().to_owned());
     let before = (used(UsageWho::RUSAGE_SELF), used(UsageWho::RUSAGE_CHILDREN));
-    let cluster = ForeignCluster::start(config, net).expect("the cluster starts");
+    let cluster = ExternalCluster::start(config, net).expect("the cluster starts");
     let mut seen = Seen {
         began: 0,
         ended: 0,
@@ -177,7 +177,7 @@ fn clients() -> Duration {
     Duration::from_millis(ticks.sum::<u64>() * 10)
 }
 
-fn description() -> String {
+fn system_file() -> String {
     let program = std::env::current_exe().expect("this program");
     let program = program.display();
     format!(

@@ -187,7 +187,7 @@ fn simulated(system: &System, nodes: u16, rate: f64) -> Vec<(Function, f64, Cost
     let wanted = RunOptions {
         messages: true,
         notices: true,
-        judge: false,
+        checker: false,
         ..RunOptions::default()
     };
     let outcome = run(&setup, &wanted).expect("it can be run");

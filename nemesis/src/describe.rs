@@ -40,8 +40,8 @@ pub fn describe(fault: &ResolvedFault, leader: Option<Node>, nodes: u16) -> Stri
             crash: Crash::TornWrite,
         } => format!("kill {} and tear the last write", name(nodes)),
         ResolvedFault::Pause { nodes } => format!("pause {}", name(nodes)),
-        ResolvedFault::Clock { nodes, bend } => {
-            format!("clock of {}: {}", name(nodes), describe_clock_fault(bend))
+        ResolvedFault::Clock { nodes, skew } => {
+            format!("clock of {}: {}", name(nodes), describe_clock_fault(skew))
         }
         ResolvedFault::Packets { links, packets } => {
             format!(
@@ -76,8 +76,8 @@ fn describe_group(set: &BTreeSet<Node>) -> String {
     )
 }
 
-fn describe_clock_fault(bend: &ClockFault) -> String {
-    match bend {
+fn describe_clock_fault(skew: &ClockFault) -> String {
+    match skew {
         ClockFault::Jump { offset_ms } => format!("wall clock jumps by {offset_ms:+} ms"),
         ClockFault::Drift { rate_ppm } => format!("runs {:+.1} % off", *rate_ppm as f64 / 10_000.0),
         ClockFault::Strobe { offset_ms, every_ms } => {
@@ -337,7 +337,7 @@ mod tests {
             (
                 ResolvedFault::Clock {
                     nodes: set(&[1]),
-                    bend: ClockFault::Drift { rate_ppm: -250_000 },
+                    skew: ClockFault::Drift { rate_ppm: -250_000 },
                 },
                 "clock of n1: runs -25.0 % off",
             ),

@@ -9,7 +9,7 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
 use crate::catalogue::FaultSort;
-use crate::external::{ExternalFault, FaultName, SystemFile};
+use crate::external::{ExternalFault, FaultName, FileOptions};
 use crate::fault::{ClockFault, Crash, DiskFault, Fault, Node, Packets, Shape, Target};
 use crate::selection::NemesisError;
 use crate::shapes;
@@ -75,7 +75,7 @@ pub(crate) struct FaultGenerator<'a> {
     /// Empty: a mix that suits the fault.
     pub(crate) classes: &'a BTreeSet<TargetClass>,
     pub(crate) drift_limit_ppm: u32,
-    pub(crate) file: Option<&'a SystemFile>,
+    pub(crate) file: Option<&'a FileOptions>,
     /// The nodes to choose targets from.
     pub(crate) pool: Vec<Node>,
 }
@@ -98,7 +98,7 @@ const CRASHED: &[(TargetClass, u32)] = &[
     (TargetClass::All, 20),
 ];
 /// Clocks matter as they differ from each other, and so does how fast disks are.
-const BENT: &[(TargetClass, u32)] = &[
+const UNEQUAL: &[(TargetClass, u32)] = &[
     (TargetClass::One, 30),
     (TargetClass::Leader, 30),
     (TargetClass::Minority, 20),
@@ -171,7 +171,7 @@ impl FaultGenerator<'_> {
                 crash: Crash::TornWrite,
             },
             FaultSort::DiskSlow => Fault::Disk {
-                target: self.draw_target(BENT),
+                target: self.draw_target(UNEQUAL),
                 defect: DiskFault::Slow {
                     fsync_ms: [10, 50, 200, 500][self.rng.random_range(0..4)],
                 },
@@ -187,8 +187,8 @@ impl FaultGenerator<'_> {
                 target: self.draw_target(STOPPED),
             },
             FaultSort::ClockJump | FaultSort::ClockDrift | FaultSort::ClockStrobe => Fault::Clock {
-                target: self.draw_target(BENT),
-                bend: self.draw_clock_fault(part),
+                target: self.draw_target(UNEQUAL),
+                skew: self.draw_clock_fault(part),
             },
             FaultSort::PacketsDelay
             | FaultSort::PacketsLoss

@@ -176,7 +176,7 @@ pub struct DefinedFault {
 
 /// What a system file adds to the options of a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SystemFile {
+pub struct FileOptions {
     /// The faults that it defines.
     pub defined: Vec<DefinedFault>,
     /// The nodes of the role that `--target` names; empty for all nodes.
@@ -191,7 +191,7 @@ pub struct SystemFile {
     pub releases: Vec<(Node, u16)>,
 }
 
-impl SystemFile {
+impl FileOptions {
     /// The steps of a rolling upgrade. All nodes get a release before any gets the next.
     pub(crate) fn upgrades(&self, rng: &mut ChaCha8Rng) -> Vec<Fault> {
         let mut order = self.releases.clone();
@@ -228,7 +228,7 @@ mod tests {
             class: None,
             nodes: Vec::new(),
         };
-        let file = SystemFile {
+        let file = FileOptions {
             victims: wipe.nodes.clone(),
             defined: vec![wipe, compact],
             role: role.iter().copied().map(Node).collect(),

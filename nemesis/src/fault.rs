@@ -129,7 +129,11 @@ pub enum Fault {
         target: Target,
     },
     /// Clocks are skewed; healing resets them.
-    Clock { target: Target, bend: ClockFault },
+    Clock {
+        target: Target,
+        #[serde(rename = "bend")]
+        skew: ClockFault,
+    },
     /// Packets to and from the target are delayed, lost, duplicated or reordered.
     Packets {
         /// The nodes whose links are affected.
@@ -368,7 +372,11 @@ pub enum ResolvedFault {
         nodes: BTreeSet<Node>,
     },
     /// Skew these nodes' clocks.
-    Clock { nodes: BTreeSet<Node>, bend: ClockFault },
+    Clock {
+        nodes: BTreeSet<Node>,
+        #[serde(rename = "bend")]
+        skew: ClockFault,
+    },
     /// Delay, drop, duplicate or reorder packets on these links.
     Packets { links: BTreeSet<Link>, packets: Packets },
     /// Inject a fault into these nodes' disks.

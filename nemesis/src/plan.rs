@@ -219,9 +219,9 @@ fn check(fault: &Fault, nodes: u16) -> Result<(), String> {
                 _ => Ok(()),
             }
         }
-        Fault::Clock { target, bend } => {
+        Fault::Clock { target, skew } => {
             check_target(target, nodes)?;
-            match bend {
+            match skew {
                 ClockFault::Drift { rate_ppm } if *rate_ppm <= -1_000_000 => Err(format!(
                     "\"rate_ppm\" is {rate_ppm}, which stops or reverses the clock; it must be greater than -1000000"
                 )),

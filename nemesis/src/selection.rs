@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::catalogue::{ALL_PARTS, CATALOGUE, CORRUPTIONS, FaultSort, NamedNemesis, SWARM, TRAITORS};
-use crate::external::SystemFile;
+use crate::external::FileOptions;
 
 /// The value of `--nemesis`: one or more comma-separated names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,7 +93,7 @@ impl Nemesis {
     ///
     /// # Errors
     /// If a name is neither in the [`CATALOGUE`] nor in the file, or `none` or `swarm` is combined with another name.
-    pub fn parse(text: &str, file: Option<&SystemFile>) -> Result<Self, NemesisError> {
+    pub fn parse(text: &str, file: Option<&FileOptions>) -> Result<Self, NemesisError> {
         let (mut known, mut optional) = (CATALOGUE.to_vec(), Vec::new());
         if let Some(file) = file {
             optional.extend(CORRUPTIONS.iter().chain(&[FaultSort::Upgrade]));

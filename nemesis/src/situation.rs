@@ -101,12 +101,12 @@ impl Situation {
             Fault::Pause { target } => ResolvedFault::Pause {
                 nodes: self.pick_nodes(target, &self.stopped_nodes()),
             },
-            Fault::Clock { target, bend } => {
+            Fault::Clock { target, skew } => {
                 let mut taken = self.stopped_nodes();
                 taken.extend(self.affected_nodes(|active| matches!(active, ResolvedFault::Clock { .. })));
                 ResolvedFault::Clock {
                     nodes: self.pick_nodes(target, &taken),
-                    bend: *bend,
+                    skew: *skew,
                 }
             }
             Fault::Disk { target, defect } => {
@@ -299,12 +299,12 @@ mod tests {
     #[test]
     fn a_bent_clock_is_not_bent_again() {
         let mut situation = led_by(None);
-        let bend = ClockFault::Jump { offset_ms: 5 };
+        let skew = ClockFault::Jump { offset_ms: 5 };
         situation.inject(
             1,
             ResolvedFault::Clock {
                 nodes: set(&[1]),
-                bend,
+                skew,
             },
         );
         assert_eq!(
@@ -312,7 +312,7 @@ mod tests {
                 &situation,
                 &Fault::Clock {
                     target: Target::Nodes(set(&[1, 2])),
-                    bend
+                    skew
                 }
             ),
             set(&[2])

@@ -4,10 +4,10 @@ use std::fmt::Write;
 
 use crate::evidence::Evidence;
 use crate::github::escape_markdown;
-use crate::{teller, words};
+use crate::{counterexample, words};
 
 const MAX_LINE_CHARS: usize = 500;
-const MAX_STORY_LINES: usize = 10;
+const MAX_COUNTEREXAMPLE_LINES: usize = 10;
 
 /// Renders the version, the steps, the expected and the observed behaviour. `command` reads `plan` from `plan.json`.
 pub fn render(evidence: &Evidence, plan: &str, command: &str, rate: &str) -> String {
@@ -39,7 +39,7 @@ pub fn fault_steps(evidence: &Evidence) -> Vec<String> {
 fn write(out: &mut String, evidence: &Evidence, plan: &str, command: &str, rate: &str) -> std::fmt::Result {
     let test = &evidence.test;
     let text = |text: &str| escape_markdown(&words::sanitize(text, MAX_LINE_CHARS));
-    let file = test.description.as_ref();
+    let file = test.system_file.as_ref();
     let system = text(file.map_or(test.system.as_str(), |file| file.name()));
     writeln!(out, "## {system}: {}\n", text(&evidence.headline()))?;
     let version = match file.map(|file| file.version.as_deref()) {
@@ -87,9 +87,9 @@ fn write(out: &mut String, evidence: &Evidence, plan: &str, command: &str, rate:
         text(&violation.map_or_else(|| evidence.headline(), |finding| finding.sentence.clone()))
     )?;
     let story = violation
-        .map(|finding| teller::story_lines(finding, test))
+        .map(|finding| counterexample::counterexample_lines(finding, test))
         .unwrap_or_default();
-    for line in story.iter().take(MAX_STORY_LINES) {
+    for line in story.iter().take(MAX_COUNTEREXAMPLE_LINES) {
         writeln!(out, "- {}", text(line))?;
     }
     // Indented, so that nothing in them can end the blocks.

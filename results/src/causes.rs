@@ -3,7 +3,7 @@
 use perjury_runner::FaultRecord;
 
 use crate::evidence::Evidence;
-use crate::witness::{breach_of, distance_from_cause, time_span};
+use crate::witness::{distance_from_cause, time_span, violation_of};
 use crate::words;
 
 const MAX_FAULTS: usize = 5;
@@ -15,7 +15,7 @@ pub(crate) fn describe(evidence: &Evidence) -> Option<String> {
     let verdict = evidence.verdict.as_ref()?;
     let witness = verdict.violation().and_then(|finding| finding.witnesses.first());
     let witness = witness
-        .filter(|witness| !witness.operations.is_empty() || breach_of(witness, Some(verdict)).is_some());
+        .filter(|witness| !witness.operations.is_empty() || violation_of(witness, Some(verdict)).is_some());
     let (what, (from, to)) = match (witness, verdict.system_failures.first()) {
         (Some(witness), _) => ("counterexample", time_span(witness, Some(verdict))),
         (None, Some(failure)) if failure.at > 0 => ("failure", (failure.at, failure.at)),

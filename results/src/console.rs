@@ -10,7 +10,7 @@ use crate::folder::RunFolder;
 use crate::headline::{self, Badge, Headline};
 use crate::record::TestRecord;
 use crate::verdict::{RunOutcome, VerdictRecord};
-use crate::{availability, causes, teller, words};
+use crate::{availability, causes, counterexample, words};
 
 /// Options of [`render_summary_with`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -107,14 +107,19 @@ fn write_summary(
         writeln!(out, "  {detail}")?;
     }
     if let Some(verdict) = &evidence.verdict {
-        for (index, trouble) in verdict.troubles.iter().enumerate() {
+        for (index, harness_error) in verdict.harness_errors.iter().enumerate() {
             if index > 0 || verdict.outcome != RunOutcome::HarnessFailed {
-                writeln!(out, "  {} {}", paint.bold("harness:"), words::first_line(trouble))?;
-            } else if !headline::is_summed_up(trouble) {
+                writeln!(
+                    out,
+                    "  {} {}",
+                    paint.bold("harness:"),
+                    words::first_line(harness_error)
+                )?;
+            } else if !headline::is_summed_up(harness_error) {
                 // The headline has all of it.
                 continue;
             }
-            write_quoted_log(out, trouble)?;
+            write_quoted_log(out, harness_error)?;
         }
         for finding in &verdict.findings {
             write_finding(
@@ -237,7 +242,12 @@ fn write_finding(
     if finding.verdict == Verdict::Invalid
         && let Some(witness) = finding.witnesses.first()
     {
-        write_story(out, &teller::story_lines(finding, test), witness, paint)?;
+        write_counterexample(
+            out,
+            &counterexample::counterexample_lines(finding, test),
+            witness,
+            paint,
+        )?;
         if let Some(more) = headline::more_witnesses(finding) {
             writeln!(out, "      {}", paint.dim(&format!("… {more}")))?;
         }
@@ -245,7 +255,12 @@ fn write_finding(
     Ok(())
 }
 
-fn write_story(out: &mut String, story: &[String], witness: &Witness, paint: Styler) -> std::fmt::Result {
+fn write_counterexample(
+    out: &mut String,
+    story: &[String],
+    witness: &Witness,
+    paint: Styler,
+) -> std::fmt::Result {
     for sentence in story.iter().take(20) {
         writeln!(out, "      {}", words::sanitize(sentence, 1_000))?;
     }

@@ -205,7 +205,7 @@ fn notice_time(notice: &Notice) -> Option<u64> {
         Notice::Phase { at, .. }
         | Notice::View { at, .. }
         | Notice::NodeDied { at, .. }
-        | Notice::Trouble { at, .. } => Some(*at),
+        | Notice::HarnessError { at, .. } => Some(*at),
         Notice::Event(event) => Some(event.time),
         Notice::Fault(_) | Notice::Recovered { .. } => None,
     }

@@ -171,7 +171,7 @@ impl RunFolder {
         if let Some(verdict) = &verdict {
             crate::elections::backdate_leaders(&mut notices, &verdict.elections);
         }
-        if test.description.is_some() {
+        if test.system_file.is_some() {
             crate::migration::forget_terms(&mut notices);
         }
         let faults = match read_json(&self.path.join(FAULTS)) {

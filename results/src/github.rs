@@ -6,7 +6,7 @@ use perjury_checker::Verdict;
 
 use crate::evidence::Evidence;
 use crate::headline::{self, Badge, Headline};
-use crate::{causes, teller, words};
+use crate::{causes, counterexample, words};
 
 /// GitHub cuts a step's summary at a mebibyte; this stays far below, whatever a history holds.
 const MAX_SUMMARY_LENGTH: usize = 500;
@@ -33,8 +33,8 @@ pub fn render_annotations(evidence: &Evidence) -> String {
     match &evidence.verdict {
         None => told.push(("error", "no verdict".to_owned(), Headline::of(evidence).line)),
         Some(verdict) => {
-            for trouble in &verdict.troubles {
-                told.push(("error", "harness error".to_owned(), trouble.clone()));
+            for harness_error in &verdict.harness_errors {
+                told.push(("error", "harness error".to_owned(), harness_error.clone()));
             }
             for finding in &verdict.findings {
                 let level = match finding.verdict {
@@ -106,7 +106,7 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
     }
     if let Some(verdict) = &evidence.verdict {
         writeln!(out, "| check | result | details |\n|---|---|---|")?;
-        for row in crate::report::judgement_rows(evidence) {
+        for row in crate::report::verdict_rows(evidence) {
             let [name, word, sentence] = [&row.name, &row.word, &row.sentence]
                 .map(|text| escape_markdown(&words::sanitize(text, MAX_SUMMARY_LENGTH)));
             writeln!(out, "| {name} | {} {word} | {sentence} |", row.mark)?;
@@ -114,7 +114,7 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
         writeln!(out)?;
         let told: Vec<_> = verdict
             .violation()
-            .map(|finding| teller::story_lines(finding, &evidence.test))
+            .map(|finding| counterexample::counterexample_lines(finding, &evidence.test))
             .unwrap_or_default();
         if !told.is_empty() {
             writeln!(out, "<details><summary>Counterexample</summary>\n")?;

@@ -7,7 +7,7 @@ use perjury_workloads::kafka;
 use crate::evidence::Evidence;
 use crate::loss::Loss;
 use crate::verdict::{RunOutcome, SystemFailure, VerdictRecord};
-use crate::witness::{breach_of, culprit};
+use crate::witness::{culprit, violation_of};
 use crate::words;
 
 /// The name of the property that checks whether responses follow the protocol.
@@ -194,11 +194,11 @@ fn describe_outcome(evidence: &Evidence) -> String {
             .violation()
             .map_or_else(|| describe_system_failure(verdict), describe_accusation),
         RunOutcome::Unknown => describe_undecided(verdict),
-        RunOutcome::HarnessFailed => verdict.troubles.first().map_or_else(
+        RunOutcome::HarnessFailed => verdict.harness_errors.first().map_or_else(
             || "The harness failed.".to_owned(),
-            |trouble| match is_summed_up(trouble) {
-                true => words::first_line(trouble),
-                false => words::join_lines(trouble, MAX_HEADLINE_CHARS),
+            |harness_error| match is_summed_up(harness_error) {
+                true => words::first_line(harness_error),
+                false => words::join_lines(harness_error, MAX_HEADLINE_CHARS),
             },
         ),
         RunOutcome::Interrupted => "The run was interrupted before it reached a verdict.".to_owned(),
@@ -218,11 +218,11 @@ fn describe_valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
     if let Some(agreement) = &evidence.agreement {
         return format!("All loyal generals agreed in {}.", agreement.tried.describe());
     }
-    let bit: u64 = verdict
+    let took_effect: u64 = verdict
         .coverage
         .faults
         .values()
-        .map(|fault_counts| fault_counts.bit)
+        .map(|fault_counts| fault_counts.took_effect)
         .sum();
     let conditions = if verdict.is_check_only() {
         String::new()
@@ -230,12 +230,12 @@ fn describe_valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
         let byzantine = words::plural(evidence.test.traitors.len() as u64, "Byzantine node");
         format!(
             " with {byzantine}; {} took effect",
-            words::plural(bit, "other fault")
+            words::plural(took_effect, "other fault")
         )
     } else if evidence.faults.is_empty() {
         "; no faults were injected".to_owned()
     } else {
-        format!("; {} took effect", words::plural(bit, "fault"))
+        format!("; {} took effect", words::plural(took_effect, "fault"))
     };
     let operations = words::plural(evidence.history.operations.len() as u64, "operation");
     format!("No violations found in {operations}{conditions}.")
@@ -380,7 +380,7 @@ fn with_full_stop(mut sentence: String) -> String {
 
 /// The same for a witness that accuses no operation, but says when: who led, and what was broken.
 fn describe_surroundings(evidence: &Evidence, witness: &Witness) -> Option<String> {
-    let at = breach_of(witness, evidence.verdict.as_ref())?.at;
+    let at = violation_of(witness, evidence.verdict.as_ref())?.at;
     let led = match evidence.leader_at(at) {
         Some((leader, term)) => format!(
             "{leader} was the leader{} at that time",

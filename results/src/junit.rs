@@ -15,7 +15,7 @@ use crate::headline::Headline;
 use crate::record::TestRecord;
 use crate::verdict::{RunOutcome, VerdictRecord};
 use crate::{availability, causes};
-use crate::{headline, teller, words};
+use crate::{counterexample, headline, words};
 
 /// Characters of a description at most.
 const MAX_DESCRIPTION_CHARS: usize = 8_000;
@@ -57,7 +57,7 @@ pub fn render(evidence: &Evidence) -> String {
             suite.set_time(Duration::from_nanos(verdict.ran_ns + verdict.checked_ns));
             for finding in &verdict.findings {
                 let name = words::sanitize(&finding.property, 100);
-                suite.add_test_case(cases.build_case(&name, trouble_of(finding, &evidence.test)));
+                suite.add_test_case(cases.build_case(&name, harness_error_of(finding, &evidence.test)));
             }
             if verdict.findings.is_empty() {
                 suite.add_test_case(cases.skipped_case("properties", "no property was checked"));
@@ -74,13 +74,13 @@ pub fn render(evidence: &Evidence) -> String {
             }
         }
         None => {
-            let trouble = CaseFailure {
+            let harness_error = CaseFailure {
                 kind: NonSuccessKind::Error,
                 what: "harness",
                 message: "the control node died before it reached a verdict".to_owned(),
                 details: String::new(),
             };
-            suite.add_test_case(cases.build_case("harness", Some(trouble)));
+            suite.add_test_case(cases.build_case("harness", Some(harness_error)));
         }
     }
     let mut report = Report::new("perjury");
@@ -120,13 +120,13 @@ impl CaseBuilder {
 
     /// A case that succeeded if nothing is wrong. Some systems show nothing but the text inside a failure: so it begins with
     /// the headline and ends with the command that repeats the run.
-    fn build_case(&self, name: &str, trouble: Option<CaseFailure>) -> TestCase {
+    fn build_case(&self, name: &str, harness_error: Option<CaseFailure>) -> TestCase {
         let Some(CaseFailure {
             kind,
             what,
             message,
             details,
-        }) = trouble
+        }) = harness_error
         else {
             return self.named_case(name, TestCaseStatus::success());
         };
@@ -147,7 +147,7 @@ impl CaseBuilder {
     }
 }
 
-fn trouble_of(finding: &Finding, test: &TestRecord) -> Option<CaseFailure> {
+fn harness_error_of(finding: &Finding, test: &TestRecord) -> Option<CaseFailure> {
     let (kind, what) = match finding.verdict {
         Verdict::Valid => return None,
         Verdict::Unknown => (NonSuccessKind::Error, "unknown"),
@@ -157,7 +157,7 @@ fn trouble_of(finding: &Finding, test: &TestRecord) -> Option<CaseFailure> {
         kind,
         what,
         message: finding.sentence.clone(),
-        details: teller::story_lines(finding, test).join("\n"),
+        details: counterexample::counterexample_lines(finding, test).join("\n"),
     })
 }
 
@@ -195,7 +195,7 @@ fn harness_failure(verdict: &VerdictRecord) -> Option<CaseFailure> {
         );
     }
     let errors: Vec<String> = verdict
-        .troubles
+        .harness_errors
         .iter()
         .map(|error| words::join_lines(error, 1_000))
         .collect();

@@ -5,12 +5,12 @@ use perjury_checker::transactions::Phenomenon;
 use perjury_workloads::AnomalyKind::{self, *};
 use perjury_workloads::{Anomaly, kafka};
 
-use crate::breach::{BreachRecord, TracedStep};
+use crate::invariant_violation::{TracedStep, ViolationRecord};
 use crate::verdict::VerdictRecord;
 
 /// Adds what earlier versions stored only as sentences.
 pub(crate) fn migrate_verdict(verdict: VerdictRecord) -> VerdictRecord {
-    let mut verdict = add_breach(verdict);
+    let mut verdict = add_violation(verdict);
     if verdict.anomalies.is_empty() {
         let anomalies: Vec<Anomaly> = verdict.findings.iter().filter_map(parse_anomaly).collect();
         verdict.set_anomalies(&anomalies);
@@ -122,7 +122,7 @@ fn parse_anomaly(finding: &Finding) -> Option<Anomaly> {
 }
 
 /// The first release stored a breach only as sentences: `3.210 s  n2: …` for a step, `At 3.214 s …` for the breach.
-fn add_breach(mut verdict: VerdictRecord) -> VerdictRecord {
+fn add_violation(mut verdict: VerdictRecord) -> VerdictRecord {
     let recovered = || {
         verdict.findings.iter().find_map(|finding| {
             let witness = finding
@@ -131,14 +131,14 @@ fn add_breach(mut verdict: VerdictRecord) -> VerdictRecord {
                 .filter(|witness| witness.operations.is_empty())?;
             let steps: Vec<TracedStep> = witness.story.iter().filter_map(|line| parse_step(line)).collect();
             let stated = || parse_seconds(finding.sentence.strip_prefix("At ")?.split_once(" s")?.0);
-            Some(BreachRecord {
+            Some(ViolationRecord {
                 property: finding.property.clone(),
                 at: stated().or(steps.last().map(|step| step.at))?,
                 steps,
             })
         })
     };
-    verdict.breach = verdict.breach.take().or_else(recovered);
+    verdict.invariant_violation = verdict.invariant_violation.take().or_else(recovered);
     verdict
 }
 

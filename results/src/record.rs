@@ -72,7 +72,8 @@ pub struct TestRecord {
     pub expected_by: Option<String>,
     /// The system file, for an external system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub description: Option<DescriptionRecord>,
+    #[serde(rename = "description")]
+    pub system_file: Option<SystemFileRecord>,
     /// Whether the system is a program that speaks Maelstrom's protocol.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub maelstrom: bool,
@@ -103,7 +104,7 @@ pub struct TestRecord {
 
 /// A snapshot of an external system's system file at the time of the test.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DescriptionRecord {
+pub struct SystemFileRecord {
     /// The file's path, as it was given.
     pub file: String,
     /// The folder that relative paths in the file are resolved against.
@@ -141,7 +142,7 @@ impl TestRecord {
 
     /// The isolation level that was asked for or that the system file states, if any.
     pub fn isolation_level(&self) -> Option<IsolationLevel> {
-        let stated = self.description.as_ref().filter(|_| self.expected.is_none());
+        let stated = self.system_file.as_ref().filter(|_| self.expected.is_none());
         self.isolation
             .as_ref()
             .or(stated.and_then(|file| file.isolation.as_ref()))?
@@ -151,7 +152,7 @@ impl TestRecord {
 
     /// What an external system's operations on single keys are checked against.
     pub fn external_promise(&self) -> Option<Promise> {
-        let stated = self.description.as_ref()?.promise;
+        let stated = self.system_file.as_ref()?.promise;
         Some(
             self.expected
                 .or(stated)
@@ -168,9 +169,9 @@ impl TestRecord {
             "SERIALIZABLE",
         ];
         let text = self
-            .description
+            .system_file
             .as_ref()
-            .filter(|_| self.judges_isolation() && self.isolation_level().is_none())?
+            .filter(|_| self.checks_isolation() && self.isolation_level().is_none())?
             .text
             .to_uppercase();
         if let Some(level) = self.settings.get("isolation") {
@@ -183,7 +184,7 @@ impl TestRecord {
             .map(str::to_owned)
     }
 
-    fn judges_isolation(&self) -> bool {
+    fn checks_isolation(&self) -> bool {
         perjury_workloads::guarantees_of(&self.workload).transactional && self.workload != "bank"
     }
 
@@ -202,7 +203,7 @@ impl TestRecord {
         if self.expected_by.is_some()
             && self.expected.is_none()
             && self.isolation.is_none()
-            && let Some(property) = self.description.as_ref().and_then(|file| file.properties.first())
+            && let Some(property) = self.system_file.as_ref().and_then(|file| file.properties.first())
         {
             return Some(format!(
                 "the {} checks pass, including {} ({})",
@@ -213,14 +214,14 @@ impl TestRecord {
         }
         if self.workload == "bank" {
             return self
-                .description
+                .system_file
                 .as_ref()
                 .map(|_| "the total balance never changes (required of every system)".to_owned());
         }
-        if let Some(level) = self.isolation_level().filter(|_| self.judges_isolation()) {
-            return Some(match (&self.isolation, &self.description) {
-                (None, Some(description)) => {
-                    format!("transactions satisfy {level} (declared in {})", description.file)
+        if let Some(level) = self.isolation_level().filter(|_| self.checks_isolation()) {
+            return Some(match (&self.isolation, &self.system_file) {
+                (None, Some(system_file)) => {
+                    format!("transactions satisfy {level} (declared in {})", system_file.file)
                 }
                 _ => format!(
                     "transactions satisfy {level} ({})",
@@ -228,14 +229,14 @@ impl TestRecord {
                 ),
             });
         }
-        if self.judges_isolation() {
-            return self.description.as_ref().map(|_| match self.sql_isolation() {
+        if self.checks_isolation() {
+            return self.system_file.as_ref().map(|_| match self.sql_isolation() {
                 Some(level) => format!("transactions at {level} are strictly serializable"),
                 None => "transactions are strictly serializable (the default of `promises` and --isolation)"
                     .to_owned(),
             });
         }
-        let (promise, who) = match (self.expected, &self.description) {
+        let (promise, who) = match (self.expected, &self.system_file) {
             (Some(promise), _) => (promise, requested("with --expect")),
             (None, Some(file)) if file.promise.is_some() || file.isolation.is_some() => {
                 (self.external_promise()?, format!("declared in {}", file.file))
@@ -278,7 +279,7 @@ pub fn implied_promise(isolation: Option<IsolationLevel>) -> Promise {
     }
 }
 
-impl DescriptionRecord {
+impl SystemFileRecord {
     /// The system's name: the file name without its folder and extension.
     pub fn name(&self) -> &str {
         let file = self.file.rsplit('/').next().unwrap_or(&self.file);

@@ -9,8 +9,8 @@ use perjury_runner::{Availability, HarnessErrorKind, RecoveryEvidence};
 use perjury_workloads::{Anomaly, Coverage};
 use serde::{Deserialize, Serialize};
 
-use crate::breach::BreachRecord;
 use crate::elections::Election;
+use crate::invariant_violation::ViolationRecord;
 
 /// The overall outcome of a run. [`VerdictRecord`] has separate results for the history, coverage and the harness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -68,7 +68,8 @@ pub struct VerdictRecord {
     /// Failures of the system other than consistency violations, such as node crashes that no fault caused.
     pub system_failures: Vec<SystemFailure>,
     /// Harness errors.
-    pub troubles: Vec<String>,
+    #[serde(rename = "troubles")]
+    pub harness_errors: Vec<String>,
     /// The kind of each harness error, in the same order. Runs of earlier versions have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub harness_error_kinds: Vec<HarnessErrorKind>,
@@ -83,7 +84,8 @@ pub struct VerdictRecord {
     pub predicted_visibility: Vec<Visibility>,
     /// The time and the trace of a protocol invariant violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub breach: Option<BreachRecord>,
+    #[serde(rename = "breach")]
+    pub invariant_violation: Option<ViolationRecord>,
     /// When nodes became leader, according to their own traces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elections: Vec<Election>,
@@ -99,7 +101,7 @@ impl VerdictRecord {
         self.ran_ns == 0
             && !self.findings.is_empty()
             && self.coverage == Coverage::default()
-            && self.troubles.is_empty()
+            && self.harness_errors.is_empty()
             && self.system_failures.is_empty()
     }
 

@@ -3,7 +3,7 @@
 use perjury_checker::verdict::Order;
 use perjury_checker::{Moment, Operation, Witness};
 
-use crate::breach::BreachRecord;
+use crate::invariant_violation::ViolationRecord;
 use crate::verdict::VerdictRecord;
 
 /// The operation that lied, if the witness names it.
@@ -22,27 +22,27 @@ pub(crate) fn is_informative(order: &Order, witness: &Witness) -> bool {
 }
 
 /// The evidence from inside the nodes, if this witness tells it.
-pub(crate) fn breach_of<'v>(
+pub(crate) fn violation_of<'v>(
     witness: &Witness,
     verdict: Option<&'v VerdictRecord>,
-) -> Option<&'v BreachRecord> {
-    let breach = verdict?.breach.as_ref()?;
+) -> Option<&'v ViolationRecord> {
+    let invariant_violation = verdict?.invariant_violation.as_ref()?;
     let finding = verdict?
         .findings
         .iter()
-        .find(|finding| finding.property == breach.property)?;
-    finding.witnesses.contains(witness).then_some(breach)
+        .find(|finding| finding.property == invariant_violation.property)?;
+    finding.witnesses.contains(witness).then_some(invariant_violation)
 }
 
 /// When the witness begins and ends, in nanoseconds.
 pub(crate) fn time_span(witness: &Witness, verdict: Option<&VerdictRecord>) -> (u64, u64) {
-    if let Some(breach) = breach_of(witness, verdict) {
+    if let Some(invariant_violation) = violation_of(witness, verdict) {
         return (
-            breach
+            invariant_violation
                 .steps
                 .first()
-                .map_or(breach.at, |step| step.at.min(breach.at)),
-            breach.at,
+                .map_or(invariant_violation.at, |step| step.at.min(invariant_violation.at)),
+            invariant_violation.at,
         );
     }
     let from = witness

@@ -10,7 +10,7 @@ use crate::replica::{Lsn, NodeId, Replica};
 
 /// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Breach {
+pub struct InvariantViolation {
     /// The invariant's id: `R-I1`.
     pub invariant: String,
     /// Its name: `election safety`.
@@ -33,10 +33,10 @@ pub struct Narration {
     pub predicate: String,
 }
 
-impl Breach {
+impl InvariantViolation {
     /// An invariant by its id and its name, broken at a node.
     pub(crate) fn new((invariant, name): (&str, &str), node: NodeId, what: String) -> Self {
-        Breach {
+        InvariantViolation {
             invariant: invariant.to_owned(),
             name: name.to_owned(),
             node,
@@ -48,7 +48,7 @@ impl Breach {
     /// Names the transaction whose steps tell the story of this breach.
     pub(crate) fn about(self, subject: impl fmt::Display) -> Self {
         let subject = Some(subject.to_string());
-        Breach { subject, ..self }
+        InvariantViolation { subject, ..self }
     }
 }
 
@@ -59,8 +59,13 @@ pub trait Invariants<R: Replica>: fmt::Debug {
     ///
     /// # Errors
     /// The first invariant violation found.
-    fn observe(&mut self, node: NodeId, replica: &R, traces: &[R::Trace], durable: Lsn)
-    -> Result<(), Breach>;
+    fn observe(
+        &mut self,
+        node: NodeId,
+        replica: &R,
+        traces: &[R::Trace],
+        durable: Lsn,
+    ) -> Result<(), InvariantViolation>;
 
     /// Called when a node's process ends and loses its unsynced writes.
     fn on_stopped(&mut self, _node: NodeId) {}
@@ -72,7 +77,7 @@ pub trait Invariants<R: Replica>: fmt::Debug {
     ///
     /// # Errors
     /// The first invariant violation found.
-    fn check_all(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), Breach> {
+    fn check_all(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
@@ -91,25 +96,25 @@ pub trait Invariants<R: Replica>: fmt::Debug {
     ///
     /// # Errors
     /// The first property that does not hold yet.
-    fn check_at_rest(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), Breach> {
+    fn check_at_rest(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), InvariantViolation> {
         Ok(())
     }
 }
 
 /// Checks invariants from traces alone, for nodes whose state cannot be inspected. Each node's traces must be in order;
 /// the interleaving of nodes does not matter.
-pub trait Judge<Trace> {
+pub trait CheckTrace<Trace> {
     /// Checks the next trace of a node.
     ///
     /// # Errors
     /// The first invariant violation found.
-    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach>;
+    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation>;
 
     /// Called after the last trace.
     ///
     /// # Errors
     /// A violation that only the complete traces show.
-    fn finish(&mut self) -> Result<(), Breach>;
+    fn finish(&mut self) -> Result<(), InvariantViolation>;
 
     /// A sentence that reports measurements, which are not violations.
     fn describe_measurements(&self) -> Option<String> {
@@ -117,7 +122,7 @@ pub trait Judge<Trace> {
     }
 }
 
-impl fmt::Display for Breach {
+impl fmt::Display for InvariantViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -127,4 +132,4 @@ impl fmt::Display for Breach {
     }
 }
 
-impl std::error::Error for Breach {}
+impl std::error::Error for InvariantViolation {}

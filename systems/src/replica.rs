@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::Request;
 use crate::context::Context;
-use crate::invariants::{Judge, Narration};
+use crate::invariants::{CheckTrace, Narration};
 use crate::observation::Observation;
 use crate::skeleton::marks::Marks;
 use crate::traitor::{Forger, Lie};
@@ -341,7 +341,7 @@ pub trait Replica: Debug + Sized + 'static {
     }
 
     /// Creates the checker for this cluster's traces. `None` if the system has no invariants over traces.
-    fn judge(_: &Cluster) -> Option<Box<dyn Judge<Self::Trace>>> {
+    fn trace_checker(_: &Cluster) -> Option<Box<dyn CheckTrace<Self::Trace>>> {
         None
     }
 

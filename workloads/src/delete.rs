@@ -114,7 +114,7 @@ mod tests {
             promise,
             ..Options::default()
         });
-        let findings = workload.judge(&history.finish(), &Checking::default());
+        let findings = workload.findings(&history.finish(), &Checking::default());
         findings[0].verdict
     }
 

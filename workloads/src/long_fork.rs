@@ -111,8 +111,8 @@ impl Workload for LongFork {
     }
 
     fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
-        let judged = [TransactionModel::LongFork, TransactionModel::RwRegister];
-        judged
+        let checked = [TransactionModel::LongFork, TransactionModel::RwRegister];
+        checked
             .map(|model| model.classify(history, self.isolation, &options.budget))
             .into()
     }

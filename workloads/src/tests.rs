@@ -294,7 +294,7 @@ fn register_transactions_are_valid_on_replicas_that_may_lag() {
         recorder.complete(0, time + 1, Outcome::Ok, steps).unwrap();
     }
     let workload = crate::transactions::TransactionsWorkload::register(&options);
-    let findings = workload.judge(&recorder.finish(), &perjury_checker::Options::default());
+    let findings = workload.findings(&recorder.finish(), &perjury_checker::Options::default());
     let verdicts: Vec<_> = findings.iter().map(|finding| finding.verdict).collect();
     assert_eq!(verdicts, [perjury_checker::Verdict::Valid]);
 }

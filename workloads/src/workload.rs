@@ -117,7 +117,7 @@ pub trait Workload: Send {
     fn check(&self, history: &History, options: &Options) -> Vec<Classified>;
 
     /// The findings of [`Workload::check`], without their kinds.
-    fn judge(&self, history: &History, options: &Options) -> Vec<Finding> {
+    fn findings(&self, history: &History, options: &Options) -> Vec<Finding> {
         anomaly::unzip(self.check(history, options)).0
     }
 
@@ -225,5 +225,6 @@ pub struct FaultCounts {
     /// Injected.
     pub injected: u64,
     /// Of these, verified to have had an effect.
-    pub bit: u64,
+    #[serde(rename = "bit")]
+    pub took_effect: u64,
 }

@@ -108,7 +108,7 @@ pub(crate) fn side_budget(of_verdict: &Budget) -> Budget {
 }
 
 /// Judges the operations of one key, which are not linearizable, in the order of invocation.
-pub(crate) fn judge_key<M: Model>(operations: &[&Operation], model: &M, budget: &Budget) -> KeyLevels {
+pub(crate) fn check_key<M: Model>(operations: &[&Operation], model: &M, budget: &Budget) -> KeyLevels {
     if operations.len() > MAX_OPERATIONS || budget.expired() {
         let reason =
             "skipped, because the key has too many operations or the time limit was reached".to_owned();
@@ -127,7 +127,7 @@ pub(crate) fn judge_key<M: Model>(operations: &[&Operation], model: &M, budget: 
             k: None,
         };
     };
-    let sequential = judge_sequential(&register, model, operations, budget);
+    let sequential = check_sequential_as(&register, model, operations, budget);
     let [regular, safe] = regular::judge(&register);
     let k = k_atomic::smallest_k(&register, operations, budget);
     let mut held = vec![
@@ -146,12 +146,12 @@ pub(crate) fn judge_key<M: Model>(operations: &[&Operation], model: &M, budget: 
 pub(crate) fn check_sequential(cell: &Cell, operations: &[&Operation], budget: &Budget) -> KeyVerdict {
     let budget = search_budget(budget);
     match RegisterHistory::new(cell, operations) {
-        Some(register) => judge_sequential(&register, cell, operations, &budget),
+        Some(register) => check_sequential_as(&register, cell, operations, &budget),
         None => sequential::decide_by_search(cell, operations, &budget),
     }
 }
 
-fn judge_sequential<M: Model>(
+fn check_sequential_as<M: Model>(
     register: &RegisterHistory<'_>,
     model: &M,
     operations: &[&Operation],
@@ -184,24 +184,24 @@ pub(crate) fn merge(keys: &[(String, KeyLevels)], open: bool) -> Vec<Level> {
             levels.extend(merge_k(keys, open));
             continue;
         }
-        let judged = || {
+        let checked = || {
             keys.iter().filter_map(|(key, levels)| {
                 let (_, held) = levels.verdicts.iter().find(|(other, _)| *other == rank)?;
                 Some((key, held))
             })
         };
-        if judged().next().is_none() {
+        if checked().next().is_none() {
             continue;
         }
-        let broken = judged().find_map(|(key, held)| match held {
+        let broken = checked().find_map(|(key, held)| match held {
             KeyVerdict::No(reason) => Some(format!("{key}{reason}")),
             _ => None,
         });
-        let unknown = judged().find_map(|(key, held)| match held {
+        let unknown = checked().find_map(|(key, held)| match held {
             KeyVerdict::Unknown(reason) => Some(format!("{key}{reason}")),
             _ => None,
         });
-        let open = open || judged().count() < keys.len();
+        let open = open || checked().count() < keys.len();
         let unknown = unknown.or_else(|| open.then(|| "some keys were not decided".to_owned()));
         let (verdict, reason) = match (broken, unknown) {
             (Some(reason), _) => (Verdict::Invalid, reason),
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn no_level_holds_while_a_key_was_not_looked_at() {
-        let judged = KeyLevels {
+        let checked = KeyLevels {
             verdicts: vec![
                 (Rank::Sequential, KeyVerdict::Yes),
                 (Rank::Regular, KeyVerdict::Yes),
@@ -272,7 +272,7 @@ mod tests {
             verdicts: vec![(Rank::Sequential, KeyVerdict::Unknown("too long".to_owned()))],
             k: None,
         };
-        let keys = [(String::new(), judged), (String::new(), skipped)];
+        let keys = [(String::new(), checked), (String::new(), skipped)];
         let verdicts = |keys| {
             merge(keys, false)
                 .iter()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::cells::CellSpec;
 use super::decide::{Decide, MethodOutcome};
 use super::explain::diagnosis::Diagnosis;
-use super::explain::story::WitnessBuilder;
+use super::explain::explanation::WitnessBuilder;
 use super::explain::witness;
 use super::merge::{KeyResult, MergedResults};
 use super::methods::one_pass::{self, OnePassVerdict};
@@ -41,9 +41,9 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
         options,
     };
     let mut merged = MergedResults::default();
-    let judged = map_in_parallel(threads, parts.len(), |place| work(place, options).judge());
-    for (judged, part) in judged.into_iter().zip(&parts) {
-        merged.add(judged, part.key);
+    let checked = map_in_parallel(threads, parts.len(), |place| work(place, options).check());
+    for (checked, part) in checked.into_iter().zip(&parts) {
+        merged.add(checked, part.key);
     }
     let invalid: Vec<_> = merged.invalid.iter().take(options.witnesses).collect();
     let explaining = Options {
@@ -86,7 +86,7 @@ struct DecidedKey {
 fn split_by_key<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> Vec<KeyHistory<'h>> {
     let by_zones = matches!(options.method, Method::Cheapest | Method::Zones) && !options.linearizations;
     let cell = model.cell().filter(|_| by_zones && model.partitioned());
-    let straight = cell.and_then(|cell| one_pass::judge(history, cell, options.threads.get()));
+    let straight = cell.and_then(|cell| one_pass::check(history, cell, options.threads.get()));
     let general = straight.as_ref().is_none_or(|keys| {
         keys.iter()
             .any(|key| matches!(key.straight, OnePassVerdict::General))
@@ -105,12 +105,12 @@ fn split_by_key<'h, M: Model>(history: &'h History, model: &M, options: &Options
         return whole.into_iter().map(part).collect();
     };
     let mut whole = whole.into_iter();
-    let part = |judged: one_pass::PassResult<'h>| {
+    let part = |checked: one_pass::PassResult<'h>| {
         let operations = whole.next().map(|(_, operations)| operations).unwrap_or_default();
-        let (legal, operations) = match judged.straight {
+        let (legal, operations) = match checked.straight {
             OnePassVerdict::General => {
                 return KeyHistory {
-                    key: judged.key,
+                    key: checked.key,
                     operations,
                     known: None,
                 };
@@ -119,11 +119,11 @@ fn split_by_key<'h, M: Model>(history: &'h History, model: &M, options: &Options
             OnePassVerdict::Illegal(suspects) => (false, suspects),
         };
         KeyHistory {
-            key: judged.key,
+            key: checked.key,
             operations,
             known: Some(DecidedKey {
                 legal,
-                operations: judged.operations,
+                operations: checked.operations,
             }),
         }
     };
@@ -138,14 +138,14 @@ struct KeyTask<'a, M: Model> {
 }
 
 impl<M: Model> KeyTask<'_, M> {
-    fn judge(&self) -> Result<KeyResult, Unsupported> {
+    fn check(&self) -> Result<KeyResult, Unsupported> {
         let Some(known) = &self.part.known else {
-            return self.judge_all();
+            return self.check_all();
         };
         let answer = if known.legal {
             MethodResult::Legal
         } else {
-            match self.judge_all()?.decided.answer {
+            match self.check_all()?.decided.answer {
                 MethodResult::Illegal(evidence) => MethodResult::Illegal(evidence),
                 _ => MethodResult::Unknown(
                     "internal error: the checker found a violation but no counterexample; please report \
@@ -165,9 +165,9 @@ impl<M: Model> KeyTask<'_, M> {
         })
     }
 
-    fn judge_all(&self) -> Result<KeyResult, Unsupported> {
-        if let Some(judged) = self.judge_by_own_method() {
-            return judged;
+    fn check_all(&self) -> Result<KeyResult, Unsupported> {
+        if let Some(checked) = self.check_by_own_method() {
+            return checked;
         }
         let all = self.part.operations.iter().copied();
         match self.model.cell() {
@@ -223,7 +223,7 @@ impl<M: Model> KeyTask<'_, M> {
     }
 
     /// By the model's own method; none if it has none that applies and others may be tried.
-    fn judge_by_own_method(&self) -> Option<Result<KeyResult, Unsupported>> {
+    fn check_by_own_method(&self) -> Option<Result<KeyResult, Unsupported>> {
         let Options { method, budget, .. } = self.options;
         if !matches!(method, Method::Cheapest | Method::Own) {
             return None;
@@ -291,9 +291,9 @@ impl<M: Model> KeyTask<'_, M> {
         spec: &mut S,
         evidence: IllegalityEvidence,
     ) -> (Witness, Option<Diagnosis>) {
-        let teller = WitnessBuilder::new(&self.part.operations, ops, self.model);
-        let sources = |kernel: &[usize]| teller.find_sources(kernel);
+        let builder = WitnessBuilder::new(&self.part.operations, ops, self.model);
+        let sources = |kernel: &[usize]| builder.find_sources(kernel);
         let kernel = witness::minimise_evidence(ops, spec, evidence, &self.options.budget, sources);
-        teller.explain_kernel(&kernel, self.part.key)
+        builder.explain_kernel(&kernel, self.part.key)
     }
 }

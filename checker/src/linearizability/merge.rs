@@ -30,13 +30,13 @@ pub(super) struct MergedResults<'k> {
 }
 
 impl<'k> MergedResults<'k> {
-    pub(super) fn add(&mut self, judged: Result<KeyResult, Unsupported>, key: Option<&'k Key>) {
+    pub(super) fn add(&mut self, checked: Result<KeyResult, Unsupported>, key: Option<&'k Key>) {
         let KeyResult {
             decided,
             operations,
             order,
-        } = match judged {
-            Ok(judged) => judged,
+        } = match checked {
+            Ok(checked) => checked,
             Err(unsupported) => return self.unknown.push(unsupported.to_string()),
         };
         self.orders.extend(order.map(|order| Linearization {

@@ -484,18 +484,18 @@ mod tests {
             if seed % 4 > 0 {
                 make_stale(&mut events, 500, 2);
             }
-            let judge = |events: &[Event]| {
+            let verdict_of = |events: &[Event]| {
                 let history = History::from_events(events.iter().cloned()).expect("it is well-formed");
                 check(&history, &cell, &Options::default()).verdict
             };
             let mut online = Online::new(cell.clone());
             let Some(end) = events.iter().position(|event| online.feed(event).is_some()) else {
                 let given_up = online.keys.values().any(|object| object.given_up);
-                assert!(given_up || judge(&events) == Verdict::Valid, "seed {seed}");
+                assert!(given_up || verdict_of(&events) == Verdict::Valid, "seed {seed}");
                 lost += u32::from(given_up);
                 continue;
             };
-            assert_eq!(judge(&events[..=end]), Verdict::Invalid, "seed {seed}");
+            assert_eq!(verdict_of(&events[..=end]), Verdict::Invalid, "seed {seed}");
             assert!(
                 online
                     .proven()

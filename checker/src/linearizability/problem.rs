@@ -46,7 +46,7 @@ pub(crate) trait Spec {
     /// Memory held, in bytes.
     fn bytes(&self) -> u64;
     /// Whether a step may take long, since it is not one of ours.
-    fn is_foreign(&self) -> bool {
+    fn is_user_defined(&self) -> bool {
         false
     }
     /// Which of the operations, all of them optional ones, may be left out without changing the answer; none if
@@ -154,7 +154,7 @@ impl<M: Model> Spec for NumberedModel<'_, M> {
         self.model.blind(&self.actions[class as usize])
     }
 
-    fn is_foreign(&self) -> bool {
+    fn is_user_defined(&self) -> bool {
         true
     }
 

@@ -169,7 +169,7 @@ impl ModelName {
     }
 
     pub(crate) fn classify(self, history: &History, model: &ModelOptions, options: &Options) -> Classified {
-        let finding = self.judge(history, model, options);
+        let finding = self.dispatch(history, model, options);
         if finding.verdict != Verdict::Valid || !history.operations.is_empty() {
             return finding;
         }
@@ -181,7 +181,7 @@ impl ModelName {
         .into()
     }
 
-    fn judge(self, history: &History, model: &ModelOptions, options: &Options) -> Classified {
+    fn dispatch(self, history: &History, model: &ModelOptions, options: &Options) -> Classified {
         let cell = |cell: Cell| {
             let cell = cell.nil_read(model.nil_read);
             let cell = match &model.initial {

@@ -455,16 +455,16 @@ fn plain_text(value: &Value) -> String {
 
 /// A cycle in words.
 pub(super) fn explain_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
-    let mut teller = EvidenceBuilder::new(analysis);
-    let steps = teller.shorten_cycle(cycle);
+    let mut builder = EvidenceBuilder::new(analysis);
+    let steps = builder.shorten_cycle(cycle);
     steps.iter().for_each(|&(number, _)| {
-        teller.name(number);
+        builder.name(number);
     });
     let count = steps.len();
     let mut legs = Vec::with_capacity(count);
     for (at, &(from, kind)) in steps.iter().enumerate() {
         let to = (at + 1) % count;
-        let (label, reason) = teller.describe_reason(from, steps[to].0, kind);
+        let (label, reason) = builder.describe_reason(from, steps[to].0, kind);
         legs.push(Leg {
             from: at,
             to,
@@ -474,14 +474,14 @@ pub(super) fn explain_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
     }
     let conclusion = match steps[..] {
         [(one, EdgeKind::Rw), (other, EdgeKind::Realtime)]
-        | [(other, EdgeKind::Realtime), (one, EdgeKind::Rw)] => describe_stale_read(&mut teller, one, other),
+        | [(other, EdgeKind::Realtime), (one, EdgeKind::Rw)] => describe_stale_read(&mut builder, one, other),
         _ => None,
     };
     let is_whole = conclusion.is_some();
     let conclusion = conclusion.unwrap_or_else(|| describe_cycle(count));
     Evidence {
         is_whole,
-        ..teller.finish(Anomaly::of(cycle.shape), cycle.order, legs, conclusion)
+        ..builder.finish(Anomaly::of(cycle.shape), cycle.order, legs, conclusion)
     }
 }
 
@@ -496,17 +496,17 @@ pub(super) fn describe_cycle(length: usize) -> String {
 }
 
 /// A read that missed what had been acknowledged before it began.
-fn describe_stale_read(teller: &mut EvidenceBuilder, reader: u32, writer: u32) -> Option<String> {
-    let (read, (key, value)) = teller.find_read_and_write(reader, writer, |holds, _| !holds)?;
-    let frame = |number: u32| &teller.analysis.transactions.frames[number as usize];
+fn describe_stale_read(builder: &mut EvidenceBuilder, reader: u32, writer: u32) -> Option<String> {
+    let (read, (key, value)) = builder.find_read_and_write(reader, writer, |holds, _| !holds)?;
+    let frame = |number: u32| &builder.analysis.transactions.frames[number as usize];
     let (end, begin) = (frame(writer).ended?, frame(reader).invoked?);
     let gap = match begin.time.checked_sub(end.time) {
         Some(gap) if gap > 0 => format!(" {}", words::duration(gap)),
         _ => String::new(),
     };
-    let (one, other) = (teller.name(reader), teller.name(writer));
-    let saw = teller.read(reader, read.0, read.1, read.2);
-    let wrote = teller.describe_write(writer, key, value);
+    let (one, other) = (builder.name(reader), builder.name(writer));
+    let saw = builder.read(reader, read.0, read.1, read.2);
+    let wrote = builder.describe_write(writer, key, value);
     Some(format!(
         "{one} {saw}, although {other} had {wrote} and committed{gap} before {one} began"
     ))

@@ -12,7 +12,7 @@ use super::record::{MicroOp, NONE};
 
 /// A single read in words, or what it takes to see what is wrong with it.
 pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnomaly) -> Evidence {
-    let mut teller = EvidenceBuilder::new(analysis);
+    let mut builder = EvidenceBuilder::new(analysis);
     let ReadAnomaly {
         anomaly,
         key,
@@ -22,28 +22,28 @@ pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnoma
     } = *read_anomaly;
     let lists = analysis.transactions.object() == Object::Lists;
     let conclusion = match anomaly {
-        Anomaly::Internal => explain_contradiction(&mut teller, key, reader),
-        Anomaly::LostUpdate => lost_update(&mut teller, key, [reader, other]),
-        Anomaly::CyclicVersions if lists => describe_disorder(&mut teller, key, value, reader, other),
-        Anomaly::CyclicVersions => describe_circle(&mut teller, key, &analysis.circles[value as usize]),
+        Anomaly::Internal => explain_contradiction(&mut builder, key, reader),
+        Anomaly::LostUpdate => lost_update(&mut builder, key, [reader, other]),
+        Anomaly::CyclicVersions if lists => describe_disorder(&mut builder, key, value, reader, other),
+        Anomaly::CyclicVersions => describe_circle(&mut builder, key, &analysis.circles[value as usize]),
         Anomaly::IncompatibleOrder => {
-            let [one, other] = [reader, other].map(|number| describe_read(&mut teller, key, NONE, number));
+            let [one, other] = [reader, other].map(|number| describe_read(&mut builder, key, NONE, number));
             format!("{one}, and {other}: neither list is a prefix of the other")
         }
         _ => {
-            let saw = describe_read(&mut teller, key, value, reader);
+            let saw = describe_read(&mut builder, key, value, reader);
             match anomaly {
-                Anomaly::GarbageRead => format!("{saw}, but {} was never written", teller.value(key, value)),
+                Anomaly::GarbageRead => format!("{saw}, but {} was never written", builder.value(key, value)),
                 Anomaly::DuplicateElements => {
-                    format!("{saw}, which contains {} twice", teller.value(key, value))
+                    format!("{saw}, which contains {} twice", builder.value(key, value))
                 }
                 Anomaly::FutureRead => {
-                    let wrote = teller.describe_write(reader, key, value);
+                    let wrote = builder.describe_write(reader, key, value);
                     format!("{saw} before it {wrote} itself")
                 }
                 _ => {
-                    let wrote = teller.describe_write(other, key, value);
-                    let other = teller.name(other);
+                    let wrote = builder.describe_write(other, key, value);
+                    let other = builder.name(other);
                     match anomaly {
                         Anomaly::AbortedRead => format!("{saw}, although {other}, which {wrote}, had failed"),
                         Anomaly::DirtyUpdate => format!(
@@ -59,59 +59,59 @@ pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnoma
             }
         }
     };
-    teller.finish(anomaly, Order::Free, Vec::new(), conclusion)
+    builder.finish(anomaly, Order::Free, Vec::new(), conclusion)
 }
 
 /// `T1 read x = [1, 2]`: the last read that shows a value, or any.
-fn describe_read(teller: &mut EvidenceBuilder, key: u32, value: u32, number: u32) -> String {
+fn describe_read(builder: &mut EvidenceBuilder, key: u32, value: u32, number: u32) -> String {
     if number == NONE {
-        return format!("a transaction read {}", teller.key(key));
+        return format!("a transaction read {}", builder.key(key));
     }
-    let transactions = teller.analysis.transactions;
+    let transactions = builder.analysis.transactions;
     let shows = |step: &&MicroOp| {
         matches!(**step, MicroOp::Read { key: k, chain, len }
             if k == key && (value == NONE || contains_value(transactions, key, chain, len, value)))
     };
-    let name = teller.name(number);
+    let name = builder.name(number);
     match transactions.steps(number).iter().rev().find(shows) {
-        Some(&step) => format!("{name} {}", describe_step(teller, number, step)),
-        None => format!("{name} read {}", teller.key(key)),
+        Some(&step) => format!("{name} {}", describe_step(builder, number, step)),
+        None => format!("{name} read {}", builder.key(key)),
     }
 }
 
 /// `read x = 1`, or `wrote 1 to x`.
-fn describe_step(teller: &mut EvidenceBuilder, number: u32, step: MicroOp) -> String {
+fn describe_step(builder: &mut EvidenceBuilder, number: u32, step: MicroOp) -> String {
     match step {
-        MicroOp::Read { key, chain, len } => teller.read(number, key, chain, len),
-        MicroOp::Write { key, value } => teller.describe_write(number, key, value),
+        MicroOp::Read { key, chain, len } => builder.read(number, key, chain, len),
+        MicroOp::Write { key, value } => builder.describe_write(number, key, value),
     }
 }
 
 /// A transaction's steps on a key.
-fn steps_with(teller: &EvidenceBuilder, number: u32, key: u32) -> Vec<MicroOp> {
+fn steps_with(builder: &EvidenceBuilder, number: u32, key: u32) -> Vec<MicroOp> {
     let about = |step: &&MicroOp| matches!(**step, MicroOp::Read { key: k, .. } | MicroOp::Write { key: k, .. } if k == key);
-    let steps = teller.analysis.transactions.steps(number);
+    let steps = builder.analysis.transactions.steps(number);
     steps.iter().filter(about).copied().collect()
 }
 
-fn explain_contradiction(teller: &mut EvidenceBuilder, key: u32, reader: u32) -> String {
-    for step in steps_with(teller, reader, key) {
-        describe_step(teller, reader, step);
+fn explain_contradiction(builder: &mut EvidenceBuilder, key: u32, reader: u32) -> String {
+    for step in steps_with(builder, reader, key) {
+        describe_step(builder, reader, step);
     }
-    let (name, key) = (teller.name(reader), teller.key(key));
+    let (name, key) = (builder.name(reader), builder.key(key));
     format!("{name}'s read of {key} contradicts its own earlier read or write of {key}")
 }
 
-fn lost_update(teller: &mut EvidenceBuilder, key: u32, both: [u32; 2]) -> String {
+fn lost_update(builder: &mut EvidenceBuilder, key: u32, both: [u32; 2]) -> String {
     let [one, other] = both.map(|number| {
-        let name = teller.name(number);
-        let steps = steps_with(teller, number, key);
+        let name = builder.name(number);
+        let steps = steps_with(builder, number, key);
         let read = steps.iter().find(|step| matches!(step, MicroOp::Read { .. }));
         let write = steps.iter().find(|step| matches!(step, MicroOp::Write { .. }));
         let told: Vec<String> = read
             .into_iter()
             .chain(write)
-            .map(|&step| describe_step(teller, number, step))
+            .map(|&step| describe_step(builder, number, step))
             .collect();
         format!("{name} {}", told.join(" and "))
     });
@@ -119,39 +119,45 @@ fn lost_update(teller: &mut EvidenceBuilder, key: u32, both: [u32; 2]) -> String
 }
 
 /// A transaction's own elements in an order that it did not append them in, or only the later of them.
-fn describe_disorder(teller: &mut EvidenceBuilder, key: u32, value: u32, writer: u32, reader: u32) -> String {
-    let steps = steps_with(teller, writer, key);
+fn describe_disorder(
+    builder: &mut EvidenceBuilder,
+    key: u32,
+    value: u32,
+    writer: u32,
+    reader: u32,
+) -> String {
+    let steps = steps_with(builder, writer, key);
     let writes = steps.iter().filter_map(|step| match *step {
         MicroOp::Write { value, .. } => Some(value),
         MicroOp::Read { .. } => None,
     });
     let before = writes.take_while(|&write| write != value).last().unwrap_or(value);
-    let name = teller.name(writer);
-    let first = teller.describe_write(writer, key, before);
-    let second = teller.describe_write(writer, key, value);
-    let saw = describe_read(teller, key, value, reader);
+    let name = builder.name(writer);
+    let first = builder.describe_write(writer, key, before);
+    let second = builder.describe_write(writer, key, value);
+    let saw = describe_read(builder, key, value, reader);
     format!("{name} {first} before it {second}, but {saw}")
 }
 
 /// Versions of a register that would have to replace each other in a circle.
-fn describe_circle(teller: &mut EvidenceBuilder, key: u32, versions: &[u32]) -> String {
+fn describe_circle(builder: &mut EvidenceBuilder, key: u32, versions: &[u32]) -> String {
     let next = versions.iter().cycle().skip(1);
     let reasons: Vec<String> = versions
         .iter()
         .zip(next)
-        .map(|(&one, &other)| describe_succession(teller, key, one, other))
+        .map(|(&one, &other)| describe_succession(builder, key, one, other))
         .collect();
     format!(
         "{}: {} cannot have had these values in any order",
         reasons.join("; "),
-        teller.key(key)
+        builder.key(key)
     )
 }
 
 /// Why one version was there before another: a transaction had found it and left the other, or had ended before somebody found
 /// the other.
-fn describe_succession(teller: &mut EvidenceBuilder, key: u32, one: u32, other: u32) -> String {
-    let transactions = teller.analysis.transactions;
+fn describe_succession(builder: &mut EvidenceBuilder, key: u32, one: u32, other: u32) -> String {
+    let transactions = builder.analysis.transactions;
     let frame = |number: u32| &transactions.frames[number as usize];
     let touches = |step: &MicroOp, version: u32| match *step {
         MicroOp::Read { key: k, len, .. } => (k, len) == (key, version),
@@ -163,7 +169,7 @@ fn describe_succession(teller: &mut EvidenceBuilder, key: u32, one: u32, other: 
             let steps = transactions.steps(number);
             Some((number, steps.iter().position(|step| touches(step, version))?))
         };
-        let took_effect = |&number: &u32| teller.analysis.writers.committed[number as usize];
+        let took_effect = |&number: &u32| builder.analysis.writers.committed[number as usize];
         numbers.filter(took_effect).filter_map(place).collect()
     };
     let (before, after) = (with(one), with(other));
@@ -189,13 +195,16 @@ fn describe_succession(teller: &mut EvidenceBuilder, key: u32, one: u32, other: 
         })
     };
     let Some((first, then)) = both.or_else(apart).or_else(in_session) else {
-        return format!("{} changed", teller.key(key));
+        return format!("{} changed", builder.key(key));
     };
     let step = |at: (u32, usize)| transactions.steps(at.0)[at.1];
-    let (name, had) = (teller.name(first.0), describe_step(teller, first.0, step(first)));
-    let found = describe_step(teller, then.0, step(then));
+    let (name, had) = (
+        builder.name(first.0),
+        describe_step(builder, first.0, step(first)),
+    );
+    let found = describe_step(builder, then.0, step(then));
     if first.0 == then.0 {
         return format!("{name} {had} and {found}");
     }
-    format!("{name} {had} before {} {found}", teller.name(then.0))
+    format!("{name} {had} before {} {found}", builder.name(then.0))
 }

@@ -438,14 +438,14 @@ fn malformed_files_are_errors_with_the_line() {
 
 /// What is said of a key-value history whose lines are given without their braces; times in milliseconds.
 fn told(lines: &[&str]) -> (String, String) {
-    let finding = judged(lines, Some(Value::from("")));
+    let finding = checked(lines, Some(Value::from("")));
     (
         finding.sentence,
         finding.witnesses[0].story.last().unwrap().clone(),
     )
 }
 
-fn judged(lines: &[&str], initial: Option<Value>) -> Finding {
+fn checked(lines: &[&str], initial: Option<Value>) -> Finding {
     let mut text = String::new();
     for (index, line) in lines.iter().enumerate() {
         text += &format!("{{\"index\":{index},\"time\":{},{line}}}\n", index * 10_000_000);
@@ -474,7 +474,7 @@ fn orders_begin_with_what_operations_that_are_not_shown_had_left() {
         lines.extend([cas("invoke", to, from, to), cas("ok", to, from, to)]);
     }
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-    let finding = judged(&lines, None);
+    let finding = checked(&lines, None);
     let witness = &finding.witnesses[0];
     assert_eq!(witness.orders[0].start, Some(Value::Int(2)));
     assert_eq!(

@@ -248,17 +248,17 @@ fn a_violation_is_explained_by_more_operations_when_the_time_is_up() {
         }
     }
     let history = recorder.finish();
-    let judged = |most| {
+    let checked = |most| {
         let model = Counting(AtomicU64::new(0));
         let (options, looked) = looks(most);
         let finding = check(&history, &model, &options);
         let steps = model.0.load(Ordering::Relaxed);
         (finding, steps, looked.load(Ordering::Relaxed))
     };
-    let (free, steps, asked) = judged(u64::MAX);
+    let (free, steps, asked) = checked(u64::MAX);
     assert_eq!(free.verdict, Verdict::Invalid, "{}", free.sentence);
     let late = (0..asked)
-        .map(judged)
+        .map(checked)
         .find(|(finding, ..)| finding.verdict == Verdict::Invalid);
     let (late, fewer, _) = late.expect("the verdict comes before the explanation");
     assert!(fewer < steps, "{fewer} of {steps} steps");

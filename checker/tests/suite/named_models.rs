@@ -22,7 +22,7 @@ fn told(operations: &[(u64, &str, Value, Value)]) -> History {
     recorder.finish()
 }
 
-fn judged(model: ModelName, history: &History, nil_read: NilRead) -> Finding {
+fn checked(model: ModelName, history: &History, nil_read: NilRead) -> Finding {
     let options = ModelOptions {
         nil_read,
         ..ModelOptions::default()
@@ -41,7 +41,7 @@ fn access(f: &str, value: Value) -> Value {
 #[test]
 fn a_history_without_operations_is_not_valid() {
     for model in ModelName::ALL {
-        let finding = judged(model, &History::default(), NilRead::Absent);
+        let finding = checked(model, &History::default(), NilRead::Absent);
         assert_eq!(
             finding.verdict,
             Verdict::Unknown,
@@ -76,14 +76,14 @@ fn a_read_of_nil_says_nothing_to_any_model_where_the_recorder_did_not_keep_what_
         (VersionedRegister, (0, "write", Value::Int(1), Value::Nil)),
     ] {
         let history = told(&[operation, read.clone()]);
-        let finding = judged(model, &history, NilRead::Unknown);
+        let finding = checked(model, &history, NilRead::Unknown);
         assert_ne!(
             finding.verdict,
             Verdict::Invalid,
             "{model:?}: {}",
             finding.sentence
         );
-        let finding = judged(model, &history, NilRead::Absent);
+        let finding = checked(model, &history, NilRead::Absent);
         assert_ne!(finding.verdict, Verdict::Valid, "{model:?}: {}", finding.sentence);
     }
 }
@@ -96,7 +96,7 @@ fn transactions_that_read_nil_read_an_absent_register_unless_that_says_nothing()
         (NilRead::Absent, Verdict::Invalid),
         (NilRead::Unknown, Verdict::Valid),
     ] {
-        let finding = judged(MultiRegister, &history, nil_read);
+        let finding = checked(MultiRegister, &history, nil_read);
         assert_eq!(finding.verdict, verdict, "{}", finding.sentence);
     }
 }
@@ -110,7 +110,7 @@ fn an_id_that_was_not_recorded_is_none_that_was_given_out_twice() {
         (vec![one.clone(), none.clone()], Verdict::Unknown),
         (vec![one.clone(), none, one], Verdict::Invalid),
     ] {
-        let finding = judged(UniqueIds, &told(&operations), NilRead::Absent);
+        let finding = checked(UniqueIds, &told(&operations), NilRead::Absent);
         assert_eq!(finding.verdict, verdict, "{}", finding.sentence);
     }
 }
@@ -165,7 +165,7 @@ fn an_operation_that_a_model_does_not_have_excuses_what_came_after_it_and_nothin
         ),
     ] {
         for (operations, verdict) in [(correct, Verdict::Unknown), (broken, Verdict::Invalid)] {
-            let finding = judged(model, &told(&operations), NilRead::Absent);
+            let finding = checked(model, &told(&operations), NilRead::Absent);
             assert_eq!(finding.verdict, verdict, "{operations:?}: {}", finding.sentence);
         }
     }
@@ -177,7 +177,7 @@ fn a_sum_beyond_64_bits_is_no_violation_where_it_was_not_read() {
     let read = (0, "read", Value::Nil, Value::Int(i64::MAX));
     let history = told(&[add(i64::MAX), add(1), add(-1), read]);
     for model in [Counter, LinearizableCounter] {
-        let finding = judged(model, &history, NilRead::Absent);
+        let finding = checked(model, &history, NilRead::Absent);
         assert_eq!(finding.verdict, Verdict::Valid, "{model:?}: {}", finding.sentence);
     }
 }
@@ -207,6 +207,6 @@ fn a_counter_that_misses_a_decrement_is_told_so() {
         (0, "increment", Value::Int(-2), Value::Nil),
         (0, "read", Value::Nil, Value::Int(0)),
     ]);
-    let sentence = judged(Counter, &history, NilRead::Absent).sentence;
+    let sentence = checked(Counter, &history, NilRead::Absent).sentence;
     assert!(sentence.contains("decrements are lost"), "{sentence}");
 }

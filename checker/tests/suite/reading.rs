@@ -14,7 +14,7 @@ fn refused(text: &str) -> FormatError {
         .unwrap_err()
 }
 
-fn judged(text: &str, model: ModelName) -> Finding {
+fn checked(text: &str, model: ModelName) -> Finding {
     let Parsed { history, options, .. } = parsed(text);
     model.check(&history, &options, &Options::default())
 }
@@ -65,7 +65,7 @@ fn edn_with_keys_is_not_taken_for_a_key_value_log_of_porcupine() {
         (&texts, ModelName::AppendList),
     ] {
         assert_eq!(FileFormat::detect(text), Some(FileFormat::Edn), "{text}");
-        let finding = judged(text, model);
+        let finding = checked(text, model);
         assert_ne!(finding.verdict, Verdict::Invalid, "{}", finding.sentence);
         assert!(FileFormat::KvLog.read(text.as_bytes()).is_err(), "{text}");
     }
@@ -129,7 +129,7 @@ fn independent_keys_are_found_although_an_operation_that_says_nothing_does_not_t
             ["1", "2", "1"].map(|key| Some(key.to_owned())),
             "{odd:?}"
         );
-        let finding = judged(&text, ModelName::Register);
+        let finding = checked(&text, ModelName::Register);
         assert_eq!(finding.verdict, Verdict::Valid, "{odd:?}: {}", finding.sentence);
     }
 }
@@ -147,7 +147,7 @@ fn independent_keys_are_found_where_nothing_is_read() {
     ]);
     for (text, model) in [(acquired, ModelName::Mutex), (queued, ModelName::FifoQueue)] {
         assert!(keys(&text).iter().all(Option::is_some), "{text}");
-        let finding = judged(&text, model);
+        let finding = checked(&text, model);
         assert_eq!(finding.verdict, Verdict::Valid, "{}", finding.sentence);
     }
 }
@@ -191,7 +191,7 @@ fn sets_and_maps_are_the_same_in_whatever_order_they_are_written() {
             (0, "write", &written, "ok", &written),
             (1, "read", ":value nil", "ok", &seen),
         ]);
-        let finding = judged(&text, ModelName::Register);
+        let finding = checked(&text, ModelName::Register);
         assert_eq!(finding.verdict, Verdict::Valid, "{}", finding.sentence);
     }
     let apart = edn(&[(1, "read", ":value nil", "ok", ":value [2 1]")]);

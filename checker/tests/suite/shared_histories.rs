@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, open};
-use perjury_checker::judging::{Question, judge as judge_reading};
+use perjury_checker::judging::{Question, judge as check_reading};
 use perjury_checker::models::{ModelName, ModelOptions};
 use perjury_checker::{Finding, Method, Options, Value, Verdict};
 
@@ -143,7 +143,7 @@ fn as_recorded(file: &Path, initial: Option<Value>) -> String {
         Ok(reading) => reading,
         Err(error) => return error.to_string(),
     };
-    match judge_reading(&reading, &question, &Options::default()) {
+    match check_reading(&reading, &question, &Options::default()) {
         Ok(judgement) => format!("{}: {}", judgement.finding.verdict, judgement.finding.sentence),
         Err(why) => why.to_string(),
     }

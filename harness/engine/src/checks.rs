@@ -33,7 +33,7 @@ pub fn options_within(limit: Duration) -> CheckOptions {
 ///
 /// # Errors
 /// If the record names no known workload.
-pub fn judge(
+pub fn check(
     environment: &dyn Environment,
     record: &TestRecord,
     history: &History,
@@ -107,7 +107,7 @@ pub(crate) fn workload_options(
         isolation: record.isolation_level().unwrap_or_default(),
         convergence: timing::convergence(record),
         properties: record
-            .description
+            .system_file
             .iter()
             .flat_map(|file| file.properties.iter().copied())
             .collect(),

@@ -121,7 +121,7 @@ impl RunContext<'_> {
             self.deadlines_since = Instant::now();
         }
         if let Notice::NodeDied { .. }
-        | Notice::Trouble { .. }
+        | Notice::HarnessError { .. }
         | Notice::Phase {
             phase: Phase::Done, ..
         } = notice

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use perjury_checker::Finding;
 use perjury_checker::quorum::Visibility;
 use perjury_nemesis::Node;
-use perjury_results::{BreachRecord, Election, GossipRecord, MutantSeen};
+use perjury_results::{Election, GossipRecord, MutantSeen, ViolationRecord};
 use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind, Messages, Runner};
 use perjury_workloads::Anomaly;
 
@@ -22,7 +22,7 @@ pub struct ExecutedTest {
     /// The signatures of crashes, where the environment knows more than the failure quotes.
     pub crash_signatures: BTreeMap<Node, String>,
     /// The trace that led to an invariant violation.
-    pub breach: Option<BreachRecord>,
+    pub invariant_violation: Option<ViolationRecord>,
     /// Elections as the nodes recorded them.
     pub elections: Vec<Election>,
     /// How often the mutant was reached.
@@ -47,7 +47,7 @@ impl ExecutedTest {
             environment_findings: Vec::new(),
             anomalies: Vec::new(),
             crash_signatures: BTreeMap::new(),
-            breach: None,
+            invariant_violation: None,
             elections: Vec::new(),
             mutant: None,
             messages: None,
@@ -67,7 +67,7 @@ impl ExecutedTest {
         };
         let lines: Vec<&str> = error.message.lines().map(str::trim).collect();
         let message = format!("the cluster did not start: {}", lines.join(" | "));
-        finished.trouble.push(HarnessError::new(kind, message));
+        finished.harness_errors.push(HarnessError::new(kind, message));
         ExecutedTest::of(finished)
     }
 }

@@ -55,7 +55,7 @@ pub fn blame_harness(folder: &Path, ran: &mut ExecutedTest) {
     });
     let failures = ran.finished.failures.drain(..).map(|failure| failure.to_string());
     let symptoms: Vec<String> = failures.chain(findings.map(|finding| finding.sentence)).collect();
-    if symptoms.is_empty() && ran.finished.trouble.is_empty() {
+    if symptoms.is_empty() && ran.finished.harness_errors.is_empty() {
         return;
     }
     let error = |message| HarnessError::new(HarnessErrorKind::DiskFull, message);
@@ -63,7 +63,9 @@ pub fn blame_harness(folder: &Path, ran: &mut ExecutedTest) {
         "the disk is full: free some space for {} (`perjury prune` deletes old runs) and run the test again",
         folder.display()
     );
-    ran.finished.trouble.insert(0, error(cause));
-    ran.finished.trouble.extend(symptoms.into_iter().map(error));
+    ran.finished.harness_errors.insert(0, error(cause));
+    ran.finished
+        .harness_errors
+        .extend(symptoms.into_iter().map(error));
     ran.finished.recovery.clear();
 }

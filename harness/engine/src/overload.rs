@@ -130,7 +130,9 @@ pub fn excuse_timeouts(overload: &str, finished: &mut FinishedTest, findings: &m
         .failures
         .extract_if(.., |failure| !matches!(failure, Failure::NodeDied { .. }));
     let mut timeouts: Vec<String> = failures.map(|failure| failure.to_string()).collect();
-    let errors = finished.trouble.extract_if(.., |error| error.kind.is_timeout());
+    let errors = finished
+        .harness_errors
+        .extract_if(.., |error| error.kind.is_timeout());
     timeouts.extend(errors.map(|error| error.message));
     if !timeouts.is_empty() {
         finished.recovery.clear();

@@ -133,7 +133,7 @@ fn read_plan(file: &Path, nodes: u16) -> Result<Plan> {
 /// The spec with the defaults that planning chose, which could be different on another day or in another version.
 fn resolve(spec: &TestSpec, record: &TestRecord) -> TestSpec {
     // For an external system, a time limit changes the plan.
-    let default_limit = record.description.is_none().then_some(timing::DEFAULT_TIME_LIMIT);
+    let default_limit = record.system_file.is_none().then_some(timing::DEFAULT_TIME_LIMIT);
     TestSpec {
         workload: Some(record.workload.clone()),
         nodes: Some(record.nodes),

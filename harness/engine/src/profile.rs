@@ -1,6 +1,6 @@
 //! The timing of a system, as its environment reports it.
 
-use perjury_nemesis::external::SystemFile;
+use perjury_nemesis::external::FileOptions;
 use perjury_runner::Failover;
 
 /// What planning needs to know about a system, besides its record.
@@ -17,5 +17,5 @@ pub struct Profile {
     /// The clock drift that the system tolerates, if it states one.
     pub drift_limit_ppm: Option<u32>,
     /// For an external system: the faults and roles in its file.
-    pub file: Option<SystemFile>,
+    pub file: Option<FileOptions>,
 }

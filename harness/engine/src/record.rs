@@ -94,7 +94,7 @@ pub fn runner_options(record: &TestRecord) -> Options {
         recovery_limit_ms: record.recovery_limit_ms,
         stop_on_violation: record.stop_on_violation,
         seed: record.seed,
-        once: record.description.is_some() || record.maelstrom,
+        once: record.system_file.is_some() || record.maelstrom,
         has_traitors: !record.traitors.is_empty(),
         ..Options::default()
     }
@@ -102,7 +102,7 @@ pub fn runner_options(record: &TestRecord) -> Options {
 
 /// What the run is checked against, if the user or the system file named a guarantee.
 pub fn describe_claim(record: &TestRecord) -> Option<String> {
-    let declared = record.description.as_ref().and_then(|file| file.promise);
+    let declared = record.system_file.as_ref().and_then(|file| file.promise);
     let is_named = record.expected.or(declared).is_some()
         || record.isolation_level().is_some()
         || record.expected_by.is_some();

@@ -92,7 +92,7 @@ pub fn execute(
     let check = checks::options_within(options.check_limit);
     // A simulated run may have a workload that its record does not describe in full.
     let checked = if record.environment != "sim" || record.expected.is_some() || record.isolation.is_some() {
-        checks::judge(environment, &record, &ran.finished.history, &check)?
+        checks::check(environment, &record, &ran.finished.history, &check)?
     } else {
         ran.finished.check(&check)
     };
@@ -101,11 +101,11 @@ pub fn execute(
     let summary = ran.finished.sum_up(findings);
     let mut verdict = verdict::record(&record, &summary, ran.mutant, took, checking.elapsed());
     // A full disk may have taken its finding away.
-    verdict.breach = ran.breach.filter(|breach| {
+    verdict.invariant_violation = ran.invariant_violation.filter(|invariant_violation| {
         summary
             .findings
             .iter()
-            .any(|finding| finding.property == breach.property)
+            .any(|finding| finding.property == invariant_violation.property)
     });
     verdict.set_anomalies(&[anomalies, ran.anomalies].concat());
     for failure in &mut verdict.system_failures {
@@ -175,7 +175,7 @@ fn run_cluster(
             (record.plan, record.time_limit_ms) = (plan, main_ms.max(1));
             record.waits.clear();
         }
-        if let Some(file) = &mut record.description {
+        if let Some(file) = &mut record.system_file {
             file.version = ran.system_version.take();
         }
         context.writer.rewrite_record(record);
@@ -185,7 +185,7 @@ fn run_cluster(
     }
     let unwritten = context.writer.failed.map(|error| error.to_string());
     ran.finished
-        .trouble
+        .harness_errors
         .extend(unwritten.map(|message| HarnessError::new(HarnessErrorKind::Storage, message)));
     Ok(ran)
 }

@@ -96,7 +96,7 @@ pub(crate) fn recovery_limit_ms(spec: &TestSpec, wait_ms: u64) -> u64 {
 
 /// How long a run waits for late messages by default; 0 if its workload has none.
 pub(crate) fn redelivery_ms(record: &TestRecord) -> u64 {
-    match (&record.description, &*record.workload) {
+    match (&record.system_file, &*record.workload) {
         (Some(_), "queue" | "kafka" | "kafka-txn" | "watch") => REDELIVERY_MS,
         _ => 0,
     }

@@ -36,12 +36,12 @@ pub fn record(
             accepted_write: false,
         }),
         system_failures: summary.failures.iter().map(record_failure).collect(),
-        troubles: summary
-            .trouble
+        harness_errors: summary
+            .harness_errors
             .iter()
             .map(|error| error.message.clone())
             .collect(),
-        harness_error_kinds: summary.trouble.iter().map(|error| error.kind).collect(),
+        harness_error_kinds: summary.harness_errors.iter().map(|error| error.kind).collect(),
         mutant,
         ..record_findings(test, summary.findings.clone(), summary.exit_code, checked)
     })
@@ -59,7 +59,7 @@ pub fn recheck(stored: VerdictRecord, mut findings: Vec<Finding>) -> VerdictReco
     );
     let circumstances = [
         (!stored.system_failures.is_empty(), exit::VIOLATION),
-        (!stored.troubles.is_empty(), exit::HARNESS),
+        (!stored.harness_errors.is_empty(), exit::HARNESS),
         (stored.outcome == RunOutcome::Interrupted, exit::INTERRUPTED),
         (
             !stored.coverage.missing.is_empty() || findings.is_empty(),
@@ -134,13 +134,13 @@ pub fn record_findings(
         checked_ns: checked.as_nanos() as u64,
         recovery: None,
         system_failures: Vec::new(),
-        troubles: Vec::new(),
+        harness_errors: Vec::new(),
         harness_error_kinds: Vec::new(),
         anomalies: Vec::new(),
         availability: Availability::default(),
         mutant: None,
         predicted_visibility: Vec::new(),
-        breach: None,
+        invariant_violation: None,
         elections: Vec::new(),
     };
     verdict.set_anomalies(&[]);

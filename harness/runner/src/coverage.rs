@@ -159,7 +159,7 @@ impl CoverageCounter {
             let fault_counts: &mut FaultCounts = coverage.faults.entry(record.kind.clone()).or_default();
             if record.injected_at.is_some() {
                 fault_counts.injected += 1;
-                fault_counts.bit += u64::from(record.effect.bit);
+                fault_counts.took_effect += u64::from(record.effect.took_effect);
                 let during = coverage.during.entry(record.kind.clone()).or_default();
                 if let (Some(place), true) = (self.kind_index(&record.kind), during.is_empty()) {
                     for row in self
@@ -261,7 +261,7 @@ fn find_gaps(
             );
             continue;
         }
-        if fault_counts.bit == 0 {
+        if fault_counts.took_effect == 0 {
             add(
                 GapKind::FaultWithoutEffect,
                 format!(

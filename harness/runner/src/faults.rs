@@ -167,7 +167,7 @@ impl FaultSchedule {
             - self
                 .records
                 .iter()
-                .filter(|record| record.kind == kinds::UPGRADE && record.effect.bit)
+                .filter(|record| record.kind == kinds::UPGRADE && record.effect.took_effect)
                 .count()
     }
 
@@ -371,11 +371,11 @@ impl FaultSchedule {
                 course.state = FaultState::Over;
                 record.healed_at = Some(out.now_ns);
                 // What bit once has bitten.
-                let bit = record.effect.bit || effect.bit;
-                if !effect.evidence.is_empty() || !effect.links.is_empty() || !record.effect.bit {
+                let took_effect = record.effect.took_effect || effect.took_effect;
+                if !effect.evidence.is_empty() || !effect.links.is_empty() || !record.effect.took_effect {
                     record.effect = effect;
                 }
-                record.effect.bit = bit;
+                record.effect.took_effect = took_effect;
                 self.situation.heal(id);
                 (EventKind::Ok, None)
             }

@@ -203,7 +203,7 @@ impl Runner {
                 limit_ms,
                 waiting.join(", ")
             );
-            self.report_trouble(HarnessError::new(HarnessErrorKind::StartTimeout, problem), out);
+            self.report_harness_error(HarnessError::new(HarnessErrorKind::StartTimeout, problem), out);
             self.finish_test(out);
         }
     }
@@ -224,7 +224,7 @@ impl Runner {
             let (unmended, outside) = self.with_faults(out, |faults, out| faults.give_up(out));
             let limit_ms = self.heal_limit_ms();
             for problem in unmended {
-                self.report_trouble(problem, out);
+                self.report_harness_error(problem, out);
             }
             if self.options.external.is_some() {
                 // The file's own commands may be at fault.
@@ -251,7 +251,7 @@ impl Runner {
             let message = "faults left no majority of the nodes for the final reads";
             self.add_gap(GapKind::RecoveryNotShown, message);
         }
-        if self.interrupted || !self.trouble.is_empty() || !majority_left || self.is_heal_incomplete {
+        if self.interrupted || !self.harness_errors.is_empty() || !majority_left || self.is_heal_incomplete {
             self.finish_test(out);
             return;
         }
@@ -261,7 +261,7 @@ impl Runner {
     }
 
     fn read_finally(&mut self, out: &mut Vec<Action>) {
-        if self.interrupted || !self.trouble.is_empty() {
+        if self.interrupted || !self.harness_errors.is_empty() {
             self.finish_test(out);
             return;
         }

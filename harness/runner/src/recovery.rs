@@ -123,7 +123,7 @@ impl Runner {
                 out.push(Action::Notice(Notice::Recovered { node, after }));
             }
         }
-        if self.interrupted || !self.trouble.is_empty() {
+        if self.interrupted || !self.harness_errors.is_empty() {
             return self.finish_test(out);
         }
         let recovered = self.has_recovered();

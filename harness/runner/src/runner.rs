@@ -45,7 +45,7 @@ pub struct Runner {
     /// Whether the main phase ends before its time.
     pub(crate) stopping: bool,
     pub(crate) interrupted: bool,
-    pub(crate) trouble: Vec<HarnessError>,
+    pub(crate) harness_errors: Vec<HarnessError>,
     pub(crate) failures: Vec<Failure>,
     /// The nodes of an external system that may be unavailable for the rest of the run.
     pub(crate) damaged: BTreeSet<Node>,
@@ -114,7 +114,7 @@ impl Runner {
             phases: Vec::new(),
             stopping: false,
             interrupted: false,
-            trouble: Vec::new(),
+            harness_errors: Vec::new(),
             failures: Vec::new(),
             damaged: BTreeSet::new(),
             gaps: Vec::new(),
@@ -209,9 +209,8 @@ impl Runner {
                 match self.with_faults(out, |faults, out| faults.on_healed(id, result, out)) {
                     HealResult::Fine => {}
                     HealResult::Again => self.timers.set(self.now_ns + HEAL_PAUSE_NS, Timer::Heal { id }),
-                    HealResult::Failed(problem) => {
-                        self.report_trouble(HarnessError::new(HarnessErrorKind::HealFailed, problem), out)
-                    }
+                    HealResult::Failed(problem) => self
+                        .report_harness_error(HarnessError::new(HarnessErrorKind::HealFailed, problem), out),
                 }
             }
             Input::NodeDied { node, reason } => self.on_died(node, reason, out),
@@ -230,7 +229,7 @@ impl Runner {
                 (self.is_heal_incomplete, self.stopping) = (true, true);
             }
             Input::Gap(gap) => self.gaps.push(gap),
-            Input::Trouble(error) => self.report_trouble(error, out),
+            Input::HarnessError(error) => self.report_harness_error(error, out),
             Input::Interrupt => {
                 self.interrupted = true;
                 self.stopping = true;
@@ -319,7 +318,7 @@ impl Runner {
         }));
         if self.phase == Phase::Start {
             let message = format!("the cluster could not be set up: {node} died: {reason}");
-            self.trouble
+            self.harness_errors
                 .push(HarnessError::new(HarnessErrorKind::StartFailed, message));
         } else {
             self.failures.push(Failure::NodeDied {
@@ -332,12 +331,12 @@ impl Runner {
         self.stopping = true;
     }
 
-    pub(crate) fn report_trouble(&mut self, error: HarnessError, out: &mut Vec<Action>) {
-        out.push(Action::Notice(Notice::Trouble {
+    pub(crate) fn report_harness_error(&mut self, error: HarnessError, out: &mut Vec<Action>) {
+        out.push(Action::Notice(Notice::HarnessError {
             at: self.now_ns,
             problem: error.message.clone(),
         }));
-        self.trouble.push(error);
+        self.harness_errors.push(error);
         self.stopping = true;
     }
 
@@ -513,7 +512,7 @@ impl Runner {
             faults: self.faults.into_records(),
             coverage,
             failures: self.failures,
-            trouble: self.trouble,
+            harness_errors: self.harness_errors,
             interrupted: self.interrupted,
             recovery: self.recovery,
             has_final_reads: self.has_final_reads,

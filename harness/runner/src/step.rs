@@ -83,7 +83,8 @@ pub struct ClusterView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultEffect {
     /// Whether the fault took effect.
-    pub bit: bool,
+    #[serde(rename = "bit")]
+    pub took_effect: bool,
     /// For partitions and packet faults: the number of affected packets on each directed link.
     pub links: Vec<(perjury_nemesis::Link, u64)>,
     /// A human-readable summary, such as `dropped 312 packets on 6 links` or `lost 14 records`.
@@ -92,9 +93,9 @@ pub struct FaultEffect {
 
 impl FaultEffect {
     /// An effect that names no links; `bit` is whether the fault took effect.
-    pub fn new(bit: bool, evidence: String) -> Self {
+    pub fn new(took_effect: bool, evidence: String) -> Self {
         FaultEffect {
-            bit,
+            took_effect,
             links: Vec::new(),
             evidence,
         }
@@ -155,7 +156,7 @@ pub enum Input {
     /// A reason why the run cannot be valid.
     Gap(Gap),
     /// A harness error. The test ends as cleanly as it can.
-    Trouble(HarnessError),
+    HarnessError(HarnessError),
     /// The user interrupted the test: heal, stop, and check the history so far.
     Interrupt,
 }
@@ -221,7 +222,8 @@ pub enum Notice {
         reason: String,
     },
     /// A harness error.
-    Trouble {
+    #[serde(rename = "trouble")]
+    HarnessError {
         /// When, in nanoseconds since the start.
         at: u64,
         problem: String,

@@ -167,7 +167,7 @@ pub struct FinishedTest {
     /// Failures of the system that are detected without checking the history.
     pub failures: Vec<Failure>,
     /// Harness errors, including failures to set up the cluster.
-    pub trouble: Vec<HarnessError>,
+    pub harness_errors: Vec<HarnessError>,
     /// Whether the user interrupted the test.
     pub interrupted: bool,
     /// Each node's recovery time; empty if the test did not reach that phase.
@@ -193,7 +193,7 @@ impl fmt::Debug for FinishedTest {
             .field("faults", &self.faults)
             .field("coverage", &self.coverage)
             .field("failures", &self.failures)
-            .field("trouble", &self.trouble)
+            .field("trouble", &self.harness_errors)
             .field("interrupted", &self.interrupted)
             .field("recovery", &self.recovery)
             .field("phases", &self.phases)
@@ -203,8 +203,8 @@ impl fmt::Debug for FinishedTest {
 
 impl FinishedTest {
     /// Checks the history with the workload's checkers, and returns the summary.
-    pub fn judge(&self, options: &perjury_checker::Options) -> Summary {
-        self.judge_with(options, Vec::new())
+    pub fn summarize(&self, options: &perjury_checker::Options) -> Summary {
+        self.summarize_with(options, Vec::new())
     }
 
     /// The workload's findings about the history, with their kinds.
@@ -212,9 +212,9 @@ impl FinishedTest {
         self.workload.check(&self.history, options)
     }
 
-    /// Like [`FinishedTest::judge`], with additional findings that do not come from the client history.
-    pub fn judge_with(&self, options: &perjury_checker::Options, more: Vec<Finding>) -> Summary {
-        let mut findings = self.workload.judge(&self.history, options);
+    /// Like [`FinishedTest::summarize`], with additional findings that do not come from the client history.
+    pub fn summarize_with(&self, options: &perjury_checker::Options, more: Vec<Finding>) -> Summary {
+        let mut findings = self.workload.findings(&self.history, options);
         findings.extend(more);
         self.sum_up(findings)
     }
@@ -228,7 +228,7 @@ impl FinishedTest {
             findings,
             failures: self.failures.clone(),
             coverage: self.coverage.clone(),
-            trouble: self.trouble.clone(),
+            harness_errors: self.harness_errors.clone(),
             interrupted: self.interrupted,
             recovery: self.recovery.clone(),
             phases: self.phases.clone(),
@@ -256,7 +256,8 @@ pub struct Summary {
     /// The coverage, and its gaps.
     pub coverage: Coverage,
     /// Harness errors, including failures to set up the cluster.
-    pub trouble: Vec<HarnessError>,
+    #[serde(rename = "trouble")]
+    pub harness_errors: Vec<HarnessError>,
     /// Whether the user interrupted the test.
     pub interrupted: bool,
     /// Each node's recovery time.
@@ -286,7 +287,7 @@ impl Summary {
     fn code(&self) -> u8 {
         match self.verdict {
             Verdict::Invalid => exit::VIOLATION,
-            _ if !self.trouble.is_empty() => exit::HARNESS,
+            _ if !self.harness_errors.is_empty() => exit::HARNESS,
             _ if self.interrupted => exit::INTERRUPTED,
             Verdict::Unknown => exit::UNKNOWN,
             Verdict::Valid => exit::VALID,

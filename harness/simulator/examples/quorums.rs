@@ -12,7 +12,7 @@ use perjury_checker::models::Cell;
 use perjury_checker::quorum::{Staleness, Visibility, regularity, staleness};
 use perjury_checker::{Verdict, check};
 use perjury_runner::Options;
-use perjury_simulator::{RunOptions, Setup, Weather, predicted_visibility, promise_for, run};
+use perjury_simulator::{NetworkProfile, RunOptions, Setup, predicted_visibility, promise_for, run};
 
 /// Runs of each line, and trials of its prediction.
 const RUNS: u64 = 30;
@@ -56,11 +56,11 @@ fn setup(case: &Case, seed: u64) -> Setup {
         ..Options::default()
     };
     let mut setup = Setup::new("nwr", "register", options);
-    setup.weather = Weather {
+    setup.network_profile = NetworkProfile {
         latency_us: 500,
         jitter_us: 5_000,
         loss_ppm: 20_000,
-        ..Weather::FAIR
+        ..NetworkProfile::FAIR
     };
     let settings = [
         ("n", case.n.to_string()),

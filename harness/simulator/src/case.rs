@@ -120,7 +120,7 @@ impl ReplayCase {
         let event = same + 1;
         let described = RunOptions {
             transcript: Some((event, event + 1)),
-            judge: false,
+            checker: false,
             hashes: false,
             ..self.run_options()
         };

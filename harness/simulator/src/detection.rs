@@ -10,7 +10,7 @@ use perjury_systems::gossip::{self, Gossip};
 use perjury_systems::replica::{Cluster, Replica};
 
 use crate::setup::Setup;
-use crate::world::{MILLISECOND, Weather};
+use crate::world::{MILLISECOND, NetworkProfile};
 
 /// A mistreated packet arrives within so many times the mean delay.
 const LONGEST_DELAY: u64 = 41;
@@ -131,13 +131,13 @@ fn outage_of(record: &FaultRecord, bound_ns: u64) -> Outage {
 }
 
 /// Checks the failure detector of a simulated run. Returns `None` if the system has no detector or gives no guarantee for it.
-pub fn judge_simulated(setup: &Setup, finished: &FinishedTest) -> Option<Finding> {
+pub fn check_simulated(setup: &Setup, finished: &FinishedTest) -> Option<Finding> {
     if setup.system != Gossip::NAME || setup.script.is_some() || !setup.scheduler.is_timed() {
         return None;
     }
     let mut run = DetectionInput::new(&setup.system, &setup.cluster(), finished)?;
-    let weather = setup.weather;
-    let quiet = weather == Weather::FAIR && setup.triggers.is_empty();
+    let network_profile = setup.network_profile;
+    let quiet = network_profile == NetworkProfile::FAIR && setup.triggers.is_empty();
     let down = |outage: &Outage| match &outage.effect {
         Effect::Down(nodes) => Some(nodes.len()),
         _ => None,
@@ -150,25 +150,30 @@ pub fn judge_simulated(setup: &Setup, finished: &FinishedTest) -> Option<Finding
         let nodes = usize::from(setup.options.nodes);
         run.detector.bound_ns = run.settings.detects_within(nodes, affected.min(nodes)).as_nanos() as u64;
     }
-    let rate = 1.0 - f64::from(weather.drift_ppm) / 1e6;
+    let rate = 1.0 - f64::from(network_profile.drift_ppm) / 1e6;
     run.detector.bound_ns = (run.detector.bound_ns as f64 / rate.max(0.01)) as u64;
     let (heal, end) = (run.phase_start(Phase::Heal), run.phase_start(Phase::Final));
     if quiet {
         // The trial of a quorum kills nodes without a record.
         run.excuse(heal, end);
     } else {
-        let echo_ms = if weather.echo_ppm > 0 { weather.echo_ms } else { 0 };
-        let stray_ms = u64::from(echo_ms) + u64::from(weather.clog_ms) + u64::from(weather.reorder_ms);
+        let echo_ms = if network_profile.echo_ppm > 0 {
+            network_profile.echo_ms
+        } else {
+            0
+        };
+        let stray_ms =
+            u64::from(echo_ms) + u64::from(network_profile.clog_ms) + u64::from(network_profile.reorder_ms);
         run.excuse(0, end.saturating_add(stray_ms * MILLISECOND));
     }
     // A restarted node answers again a moment before its fault counts as healed.
-    run.blur_ends(u64::from(weather.boot_ms) * 2 * MILLISECOND);
-    run.check(weather.scale_time(SHORTEST_PERIOD_MS))
+    run.blur_ends(u64::from(network_profile.boot_ms) * 2 * MILLISECOND);
+    run.check(network_profile.scale_time(SHORTEST_PERIOD_MS))
 }
 
 /// Checks the failure detector of real processes. A slow response shows that the machine stalled, and is not held
 /// against the detector.
-pub fn judge_processes(system: &str, cluster: &Cluster, finished: &FinishedTest) -> Option<Finding> {
+pub fn check_processes(system: &str, cluster: &Cluster, finished: &FinishedTest) -> Option<Finding> {
     let mut run = DetectionInput::new(system, cluster, finished)?;
     if run.settings.node_timeout.as_millis() < SHORTEST_REAL_TIMEOUT_MS {
         return None;

@@ -43,7 +43,7 @@ pub fn compare_with(run: &RunFn<'_>, setup: &Setup) -> Result<Option<Difference>
     let options = RunOptions {
         hashes: true,
         transcript: Some((0, u64::MAX)),
-        judge: false,
+        checker: false,
         ..RunOptions::default()
     };
     let (one, other) = (run(setup, &options)?, run(setup, &options)?);

@@ -117,7 +117,8 @@ pub struct RunSummary {
     costs: Vec<Option<u64>>,
     undecided: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
-    trouble: Option<String>,
+    #[serde(rename = "trouble")]
+    harness_error: Option<String>,
     /// The first property that it broke.
     #[serde(skip_serializing_if = "Option::is_none")]
     violated: Option<String>,
@@ -139,13 +140,13 @@ impl RunSummary {
             virtual_ns: outcome.virtual_ns,
             operations: summary.operations,
             faults: faults
-                .map(|(kind, fault_counts)| (kind.clone(), fault_counts.bit))
+                .map(|(kind, fault_counts)| (kind.clone(), fault_counts.took_effect))
                 .collect(),
             struck: outcome.struck.len() as u64,
             mutant: outcome.mutant,
             costs: costs.measure(outcome),
             undecided: findings.any(|one| one.verdict == perjury_checker::Verdict::Unknown),
-            trouble: summary.trouble.first().map(ToString::to_string),
+            harness_error: summary.harness_errors.first().map(ToString::to_string),
             violated: outcome.violations.first().map(Violation::property),
             signature: outcome.failure_kind().and_then(|kind| kind.signature),
         }
@@ -200,9 +201,9 @@ pub struct Tally {
     /// Runs with an unknown verdict because the checker's budget ran out.
     pub undecided: u64,
     /// Runs with a harness error.
-    pub trouble: u64,
+    pub harness_errors: u64,
     /// The seed and message of the first harness error.
-    pub first_trouble: Option<(u64, String)>,
+    pub first_harness_error: Option<(u64, String)>,
     /// For each kind of fault, how many were injected and took effect.
     pub faults: BTreeMap<String, u64>,
     /// The number of triggers that fired.
@@ -244,8 +245,8 @@ impl Tally {
         self.events += run.events;
         self.virtual_ns += run.virtual_ns;
         self.operations += run.operations;
-        for (kind, bit) in &run.faults {
-            *self.faults.entry(kind.clone()).or_default() += bit;
+        for (kind, took_effect) in &run.faults {
+            *self.faults.entry(kind.clone()).or_default() += took_effect;
         }
         self.struck += run.struck;
         for mark in &run.marks {
@@ -256,9 +257,9 @@ impl Tally {
         self.mutant_runs.0 += u64::from(run.mutant.reached > 0);
         self.mutant_runs.1 += u64::from(run.mutant.differed > 0);
         self.undecided += u64::from(run.undecided);
-        if let Some(problem) = &run.trouble {
-            self.trouble += 1;
-            self.first_trouble
+        if let Some(problem) = &run.harness_error {
+            self.harness_errors += 1;
+            self.first_harness_error
                 .get_or_insert_with(|| (run.seed, problem.clone()));
         }
         let Some(property) = &run.violated else {

@@ -93,7 +93,7 @@ impl HuntCoverage {
             let is_membership = fault.kind == kinds::MEMBERSHIP;
             self.has_tried_removal |= is_membership && !fault.fault.is_empty();
             let has_happened = match is_membership {
-                true => fault.effect.bit && fault.healed_at.is_some(),
+                true => fault.effect.took_effect && fault.healed_at.is_some(),
                 false => fault.injected_at.is_some(),
             };
             if has_happened {

@@ -53,6 +53,7 @@
 pub mod budgets;
 pub mod calls;
 pub mod case;
+pub mod counterexample;
 pub mod datum;
 #[cfg(feature = "bundled")]
 pub mod detection;
@@ -74,7 +75,6 @@ pub mod script;
 pub mod setup;
 mod shard;
 pub mod shrink;
-pub mod story;
 pub mod swarm;
 pub mod systems;
 #[cfg(feature = "bundled")]
@@ -83,6 +83,7 @@ pub mod world;
 
 pub use budgets::Costs;
 pub use case::{Comparison, ExpectedOutcome, ReplayCase};
+pub use counterexample::{Sentence, story};
 #[cfg(feature = "bundled")]
 pub use directed::{SCHEDULES, Schedule, ScheduleError, ScheduleOutcome};
 #[cfg(feature = "bundled")]
@@ -104,7 +105,6 @@ pub use setup::Branch;
 pub use setup::{Setup, WorkloadSpec};
 pub use shard::Shard;
 pub use shrink::{RunSize, ShrinkBudget, ShrunkRun, shrink};
-pub use story::{Sentence, story};
 pub use swarm::{MutantHint, Swarm, draw_traitors};
 pub use systems::Draws;
 pub use systems::{Budget, Cost};
@@ -112,5 +112,6 @@ pub use systems::{Simulated, agrees_within_ms, promise_for};
 #[cfg(feature = "bundled")]
 pub use visibility::predicted_visibility;
 pub use world::{
-    Invariants, NoInvariants, Scheduler, Topic, TranscriptLine, Trigger, TriggerOn, TriggeredFault, Weather,
+    Invariants, NetworkProfile, NoInvariants, Scheduler, Topic, TranscriptLine, Trigger, TriggerOn,
+    TriggeredFault,
 };

@@ -155,7 +155,7 @@ fn describe_events(
 ) -> Result<Vec<String>, ConfigError> {
     let described = RunOptions {
         transcript: Some((from, to)),
-        judge: false,
+        checker: false,
         ..wanted
     };
     let lines = run(setup, &described)?.transcript;

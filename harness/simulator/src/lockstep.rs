@@ -26,7 +26,7 @@ pub struct Lockstep {
 pub fn record_lockstep(setup: &Setup, invariants: bool) -> Result<(Lockstep, Runner), ConfigError> {
     let wanted = RunOptions {
         invariants,
-        judge: false,
+        checker: false,
         recording: true,
         turn_log: true,
         ..RunOptions::default()

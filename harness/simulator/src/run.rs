@@ -9,7 +9,7 @@ use perjury_checker::{Finding, Options as Checking, Verdict};
 use perjury_nemesis::Node;
 use perjury_runner::{Failure, FinishedTest, Messages, Notice, Runner, Summary};
 use perjury_systems::api::Command;
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::observation::Observation;
 use perjury_systems::replica::{ConfigError, MutantCounts};
 use perjury_systems::skeleton::marks::Mark;
@@ -40,7 +40,7 @@ pub struct RunOptions {
     /// Keep the messages between nodes.
     pub messages: bool,
     /// Check the client history.
-    pub judge: bool,
+    pub checker: bool,
     /// Record the events from which a script can be built.
     pub recording: bool,
     /// Record the turns for a lockstep replay. Requires `recording`.
@@ -57,7 +57,7 @@ impl Default for RunOptions {
             hashes: false,
             transcript: None,
             messages: false,
-            judge: true,
+            checker: true,
             recording: false,
             turn_log: false,
             branch: None,
@@ -85,7 +85,7 @@ pub enum Violation {
     /// The client history proves a violation.
     History(Finding),
     /// A protocol invariant was violated.
-    Invariant(Breach),
+    Invariant(InvariantViolation),
     /// A node died, or the cluster did not recover.
     System(Failure),
     /// A healthy majority was unavailable while the other nodes were down.
@@ -119,7 +119,9 @@ impl Violation {
     /// The kind of failure.
     pub fn failure_kind(&self) -> FailureKind {
         let message = match self {
-            Violation::Invariant(breach) if breach.invariant == USER_INVARIANT => Some(&breach.what),
+            Violation::Invariant(invariant_violation) if invariant_violation.invariant == USER_INVARIANT => {
+                Some(&invariant_violation.what)
+            }
             Violation::System(Failure::NodeDied { reason, .. }) => Some(reason),
             _ => None,
         };
@@ -147,7 +149,7 @@ impl Violation {
     pub fn property(&self) -> String {
         match self {
             Violation::History(finding) => finding.property.clone(),
-            Violation::Invariant(breach) => breach.invariant.clone(),
+            Violation::Invariant(invariant_violation) => invariant_violation.invariant.clone(),
             Violation::System(Failure::NodeDied { .. }) => "node-died".to_owned(),
             Violation::System(Failure::NeverServed { .. }) => "never-serves".to_owned(),
             Violation::System(Failure::DidNotRecover { .. }) => "does-not-recover".to_owned(),
@@ -162,9 +164,9 @@ impl Violation {
     }
 
     /// The invariant violation, if this is one.
-    pub fn breach(&self) -> Option<&Breach> {
+    pub fn invariant_violation(&self) -> Option<&InvariantViolation> {
         match self {
-            Violation::Invariant(breach) => Some(breach),
+            Violation::Invariant(invariant_violation) => Some(invariant_violation),
             _ => None,
         }
     }
@@ -188,7 +190,7 @@ impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Violation::History(finding) => write!(f, "{}: {}", finding.property, finding.sentence),
-            Violation::Invariant(breach) => breach.fmt(f),
+            Violation::Invariant(invariant_violation) => invariant_violation.fmt(f),
             Violation::System(failure) => failure.fmt(f),
             Violation::Stalled {
                 quorum,
@@ -459,7 +461,7 @@ pub fn run_watched<R: Simulated>(
     let mut finished = runner.finish();
     // The runner suspects the harness if a node dies at the start. In a simulation, only the protocol can have done it.
     if let Some(death) = early_death.filter(|_| R::USER_DEFINED) {
-        finished.trouble.clear();
+        finished.harness_errors.clear();
         finished.failures = vec![death];
     }
     let died = |failure: &Failure| matches!(failure, Failure::NodeDied { .. });
@@ -490,12 +492,12 @@ pub fn run_watched<R: Simulated>(
             nodes.sort_by_key(|(node, _)| world.is_up(*node));
         }
     }
-    let summary = if wanted.judge {
+    let summary = if wanted.checker {
         #[cfg(feature = "bundled")]
-        let detection = crate::detection::judge_simulated(setup, &finished);
+        let detection = crate::detection::check_simulated(setup, &finished);
         #[cfg(not(feature = "bundled"))]
         let detection = None;
-        finished.judge_with(&checker_options(), Vec::from_iter(detection))
+        finished.summarize_with(&checker_options(), Vec::from_iter(detection))
     } else {
         finished.sum_up(Vec::new())
     };
@@ -508,7 +510,7 @@ pub fn run_watched<R: Simulated>(
         .collect();
     match end {
         RunEnd::Finished => {}
-        RunEnd::Broken(breach) => violations.push(Violation::Invariant(breach)),
+        RunEnd::Broken(invariant_violation) => violations.push(Violation::Invariant(invariant_violation)),
         RunEnd::Stalled(quorum) => violations.push(Violation::Stalled {
             obstacles: quorum
                 .iter()
@@ -545,7 +547,7 @@ pub fn run_watched<R: Simulated>(
         packets: (traffic.sent, traffic.lost),
         delivered: world.delivered,
         fsyncs: world.fsyncs,
-        leaderless_ms: leadership.vacant_ns / setup.weather.scale_time(MILLISECOND).max(1),
+        leaderless_ms: leadership.vacant_ns / setup.network_profile.scale_time(MILLISECOND).max(1),
         branched_ns,
         played: world.play.map(|play| play.played).unwrap_or_default(),
         recording: world.taps.recording.zip(asked),

@@ -32,7 +32,8 @@ pub struct Script {
     pub requests: Vec<OperatorRequest>,
     /// The interval in which the network and disk profile applies. Outside it, conditions are mild.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub weather_ns: Option<(u64, u64)>,
+    #[serde(rename = "weather_ns")]
+    pub disturbances_ns: Option<(u64, u64)>,
     /// When the run ends.
     pub ends_ns: u64,
 }

@@ -11,7 +11,7 @@ use perjury_systems::traitor::Lie;
 use serde::{Deserialize, Serialize};
 
 use crate::script::Script;
-use crate::world::{Scheduler, Trigger, Weather};
+use crate::world::{NetworkProfile, Scheduler, Trigger};
 
 /// A complete description of a run. The same setup and the same build always give the same run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -46,7 +46,8 @@ pub struct Setup {
     pub triggers: Vec<Trigger>,
     /// The network and disk profile.
     #[serde(default)]
-    pub weather: Weather,
+    #[serde(rename = "weather")]
+    pub network_profile: NetworkProfile,
     /// The policy for the order of message delivery.
     #[serde(default, skip_serializing_if = "Scheduler::is_timed")]
     pub scheduler: Scheduler,
@@ -145,7 +146,7 @@ impl Setup {
             options,
             plan: Plan::default(),
             triggers: Vec::new(),
-            weather: Weather::FAIR,
+            network_profile: NetworkProfile::FAIR,
             scheduler: Scheduler::Timed,
             quorum_trial: false,
             safety_only: false,

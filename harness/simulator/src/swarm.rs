@@ -21,7 +21,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::run::validate;
 use crate::setup::{Setup, WorkloadSpec};
 use crate::systems::{self, Draws};
-use crate::world::{Weather, chance_percent, draw_below, pick};
+use crate::world::{NetworkProfile, chance_percent, draw_below, pick};
 pub use custom::CustomSystem;
 use moments::draw_triggers;
 
@@ -232,10 +232,10 @@ impl Swarm {
         let promise = systems::promise_for(&setup.system, &cluster);
         // A planted bug names its workload together with its settings.
         let can_pass = |name: &str| hint.is_some() || systems::can_pass(&setup.system, &cluster, name);
-        let judges =
+        let checkers =
             |name: &str| perjury_workloads::guarantees_of(name).suits_bundled(promise) && can_pass(name);
-        if !judges(&setup.workload.name)
-            && let Some(fit) = drawing.workloads.iter().find(|name| judges(name))
+        if !checkers(&setup.workload.name)
+            && let Some(fit) = drawing.workloads.iter().find(|name| checkers(name))
         {
             setup.workload.name = (*fit).to_owned();
         }
@@ -243,15 +243,15 @@ impl Swarm {
             let index = draw_below(rng, custom.workloads.len() as u64) as usize;
             setup.workload.name.clone_from(&custom.workloads[index]);
         }
-        if self.draws.weather {
-            setup.weather = draw_weather(rng);
+        if self.draws.network_profile {
+            setup.network_profile = draw_profile(rng);
             let packets = hint.is_some_and(|hint| hint.nemesis.contains("packets"));
             // Where every message is answered, each copy would breed more.
             if !answers_everything(&setup.system) {
-                draw_echoes(&mut setup.weather, packets, &mut stream(seed, "echoes"));
+                draw_echoes(&mut setup.network_profile, packets, &mut stream(seed, "echoes"));
             }
             if hectic {
-                setup.weather.boot_ms = 1;
+                setup.network_profile.boot_ms = 1;
             }
         }
         let mut planning = Planning::new(setup.options.nodes, setup.options.time_limit_ms);
@@ -275,11 +275,11 @@ impl Swarm {
             registry::find_system(&setup.system).and_then(|system| (system.drift_limit_ppm)(&setup.settings));
         if let Some(limit) = claimed.or(self.custom.as_ref().map(|custom| custom.drift_limit_ppm)) {
             planning.drift_limit_ppm = limit;
-            if self.draws.weather && chance_percent(rng, 60) {
-                setup.weather.drift_ppm = planning.drift_limit_ppm;
+            if self.draws.network_profile && chance_percent(rng, 60) {
+                setup.network_profile.drift_ppm = planning.drift_limit_ppm;
             }
         }
-        setup.weather.drift_ppm = setup.weather.drift_ppm.min(planning.drift_limit_ppm);
+        setup.network_profile.drift_ppm = setup.network_profile.drift_ppm.min(planning.drift_limit_ppm);
         let is_fixed = self.custom.as_ref().is_some_and(|custom| !custom.membership);
         if is_fixed || setup.members.is_some_and(|members| members < setup.options.nodes) {
             planning.supported_kinds.remove(kinds::MEMBERSHIP);
@@ -306,7 +306,7 @@ impl Swarm {
             workload,
             pace,
             settings,
-            weather,
+            network_profile,
             slowness,
             ..
         } = self.draws;
@@ -321,7 +321,7 @@ impl Swarm {
             return Ok(setup);
         }
         let may_slow = systems::adapt_setup(&mut setup, self.draws);
-        if may_slow && workload && pace && settings && weather && slowness {
+        if may_slow && workload && pace && settings && network_profile && slowness {
             let times = slowness::draw(&mut stream(seed, "slowness"));
             let mut slow = setup.clone();
             slowness::slow_down(&mut slow, times);
@@ -411,57 +411,57 @@ fn answers_everything(system: &str) -> bool {
 }
 
 /// Copies of packets that come back seconds later, more often if packets are what matters.
-fn draw_echoes(weather: &mut Weather, packets: bool, rng: &mut ChaCha8Rng) {
+fn draw_echoes(network_profile: &mut NetworkProfile, packets: bool, rng: &mut ChaCha8Rng) {
     if chance_percent(rng, if packets { 75 } else { 25 }) {
-        weather.echo_ppm = pick(rng, &[20_000, 200_000, 500_000]);
-        weather.echo_ms = pick(rng, &[500, 2_000, 5_000]);
+        network_profile.echo_ppm = pick(rng, &[20_000, 200_000, 500_000]);
+        network_profile.echo_ms = pick(rng, &[500, 2_000, 5_000]);
     }
 }
 
-fn draw_weather(rng: &mut ChaCha8Rng) -> Weather {
-    let mut weather = Weather::FAIR;
+fn draw_profile(rng: &mut ChaCha8Rng) -> NetworkProfile {
+    let mut network_profile = NetworkProfile::FAIR;
     if chance_percent(rng, 50) {
-        weather.latency_us = pick(rng, &[50, 200, 1_000, 4_000]);
-        weather.jitter_us = pick(rng, &[50, 500, 3_000, 10_000]);
-        weather.spread = pick(rng, &[1, 2, 5]);
+        network_profile.latency_us = pick(rng, &[50, 200, 1_000, 4_000]);
+        network_profile.jitter_us = pick(rng, &[50, 500, 3_000, 10_000]);
+        network_profile.spread = pick(rng, &[1, 2, 5]);
     }
     if chance_percent(rng, 20) {
-        weather.heavy_percent = pick(rng, &[20, 50, 100]);
+        network_profile.heavy_percent = pick(rng, &[20, 50, 100]);
     }
-    weather.connections = chance_percent(rng, 20);
+    network_profile.connections = chance_percent(rng, 20);
     if chance_percent(rng, 30) {
-        weather.loss_ppm = pick(rng, &[1_000, 10_000, 50_000]);
+        network_profile.loss_ppm = pick(rng, &[1_000, 10_000, 50_000]);
     }
     if chance_percent(rng, 30) {
-        weather.duplicate_ppm = pick(rng, &[1_000, 20_000, 100_000]);
+        network_profile.duplicate_ppm = pick(rng, &[1_000, 20_000, 100_000]);
     }
     if chance_percent(rng, 40) {
-        weather.reorder_ppm = pick(rng, &[10_000, 50_000, 200_000]);
-        weather.reorder_ms = pick(rng, &[5, 30, 200]);
+        network_profile.reorder_ppm = pick(rng, &[10_000, 50_000, 200_000]);
+        network_profile.reorder_ms = pick(rng, &[5, 30, 200]);
     }
     if chance_percent(rng, 30) {
-        weather.clog_every_ms = pick(rng, &[200, 800, 2_000]);
-        weather.clog_ms = pick(rng, &[50, 300, 1_000]);
+        network_profile.clog_every_ms = pick(rng, &[200, 800, 2_000]);
+        network_profile.clog_ms = pick(rng, &[50, 300, 1_000]);
     }
     if chance_percent(rng, 50) {
-        weather.fsync_us = pick(rng, &[20, 200, 2_000]);
-        weather.fsync_jitter_us = pick(rng, &[50, 1_000, 5_000]);
+        network_profile.fsync_us = pick(rng, &[20, 200, 2_000]);
+        network_profile.fsync_jitter_us = pick(rng, &[50, 1_000, 5_000]);
     }
     if chance_percent(rng, 25) {
-        weather.stall_ppm = pick(rng, &[1_000, 20_000]);
-        weather.stall_ms = pick(rng, &[50, 300]);
+        network_profile.stall_ppm = pick(rng, &[1_000, 20_000]);
+        network_profile.stall_ms = pick(rng, &[50, 300]);
     }
     if chance_percent(rng, 40) {
         // As much as the system bears, at most.
-        weather.drift_ppm = pick(rng, &[500, 10_000, u32::MAX, u32::MAX]);
-        weather.offset_ms = pick(rng, &[0, 1_000]);
+        network_profile.drift_ppm = pick(rng, &[500, 10_000, u32::MAX, u32::MAX]);
+        network_profile.offset_ms = pick(rng, &[0, 1_000]);
     }
     if chance_percent(rng, 25) {
-        weather.transfer_every_ms = pick(rng, &[100, 300, 1_000]);
+        network_profile.transfer_every_ms = pick(rng, &[100, 300, 1_000]);
     }
     if chance_percent(rng, 20) {
-        weather.client_loss_ppm = pick(rng, &[1_000, 20_000]);
+        network_profile.client_loss_ppm = pick(rng, &[1_000, 20_000]);
     }
-    weather.boot_ms = pick(rng, &[1, 20, 20, 200]);
-    weather
+    network_profile.boot_ms = pick(rng, &[1, 20, 20, 200]);
+    network_profile
 }

@@ -7,7 +7,7 @@ use perjury_systems::replica::ConfigError;
 use rand_chacha::ChaCha8Rng;
 
 use crate::setup::Setup;
-use crate::world::{Weather, chance_ppm, draw_below, draw_exponential, heavy_tailed, usual_delay};
+use crate::world::{NetworkProfile, chance_ppm, draw_below, draw_exponential, heavy_tailed, usual_delay};
 
 const MICROSECOND: u64 = 1_000;
 
@@ -26,7 +26,7 @@ pub fn predicted_visibility(
         nodes: u64::from(setup.options.nodes),
         replicas: settings.n,
         retry: settings.retry.as_nanos() as u64,
-        weather: setup.weather,
+        network_profile: setup.network_profile,
         rng: stream(setup.noise_seed(), "visibility"),
     };
     let mut needed: Vec<u64> = (0..trials)
@@ -49,7 +49,7 @@ struct DelaySampler {
     nodes: u64,
     replicas: usize,
     retry: u64,
-    weather: Weather,
+    network_profile: NetworkProfile,
     rng: ChaCha8Rng,
 }
 
@@ -72,19 +72,19 @@ impl DelaySampler {
         if itself {
             return 0;
         }
-        let mut takes = usual_delay(&self.weather, &mut self.rng);
-        while chance_ppm(&mut self.rng, self.weather.loss_ppm) {
+        let mut takes = usual_delay(&self.network_profile, &mut self.rng);
+        while chance_ppm(&mut self.rng, self.network_profile.loss_ppm) {
             takes += self.retry;
         }
         takes
     }
 
     fn draw_fsync(&mut self) -> u64 {
-        let Weather {
+        let NetworkProfile {
             fsync_us,
             fsync_jitter_us,
             ..
-        } = self.weather;
+        } = self.network_profile;
         fsync_us * MICROSECOND + heavy_tailed(&mut self.rng, fsync_jitter_us * MICROSECOND)
     }
 
@@ -92,7 +92,8 @@ impl DelaySampler {
     fn client_delay(&mut self) -> u64 {
         let ways = [(); 2].map(|()| {
             let rng = &mut self.rng;
-            self.weather.client_latency(|mean| draw_exponential(rng, mean))
+            self.network_profile
+                .client_latency(|mean| draw_exponential(rng, mean))
         });
         ways.iter().sum()
     }

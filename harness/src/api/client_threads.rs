@@ -9,8 +9,10 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use perjury_checker::{Function, Value};
-use perjury_external::foreign::driver::message::{self, CONNECTION_REFUSED, Hello, PRECONDITION, Request};
-use perjury_external::foreign::driver::{DriverOutput, EmbeddedDriver, OnOutput, SendRequest};
+use perjury_external::system_file::driver::message::{
+    self, CONNECTION_REFUSED, Hello, PRECONDITION, Request,
+};
+use perjury_external::system_file::driver::{DriverOutput, EmbeddedDriver, OnOutput, SendRequest};
 use perjury_workloads::Call;
 use perjury_workloads::lock::{ACQUIRE, RELEASE};
 use tokio::sync::mpsc::{self, UnboundedSender};

@@ -135,7 +135,7 @@ impl Recorder {
                 };
                 judging::judge(&reading, &Question::default(), options).map_or_else(
                     |problem| undecided(&format!("{problem}; use `check_with`")),
-                    |judged| judged.finding,
+                    |checked| checked.finding,
                 )
             }
         })

@@ -9,9 +9,9 @@ use perjury_checker::words::sanitize_lines;
 use perjury_engine::cargo_test;
 use perjury_engine::repeat::shell_quote;
 use perjury_engine::{Environment, Event, Events, Rerun, RunOptions, Target, TestSpec};
-use perjury_external::foreign::ExternalSystem;
-use perjury_external::foreign::driver::EmbeddedDriver;
 use perjury_external::maelstrom::MaelstromNodes;
+use perjury_external::system_file::ExternalSystem;
+use perjury_external::system_file::driver::EmbeddedDriver;
 use perjury_runner::exit;
 
 use super::client::Client;

@@ -69,7 +69,7 @@ impl SharedWorkload {
         }
     }
 
-    pub fn into_builder(self) -> perjury_external::foreign::CustomWorkload {
+    pub fn into_builder(self) -> perjury_external::system_file::CustomWorkload {
         Box::new(move || Box::new(self.clone()))
     }
 
@@ -80,7 +80,7 @@ impl SharedWorkload {
 
 impl perjury_workloads::Workload for SharedWorkload {
     fn name(&self) -> &'static str {
-        perjury_external::foreign::CUSTOM_WORKLOAD
+        perjury_external::system_file::CUSTOM_WORKLOAD
     }
 
     fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call {

@@ -3,9 +3,9 @@
 use std::io::Write;
 use std::path::Path;
 
-use perjury_external::foreign::description::Description;
-use perjury_external::foreign::environment::{ForeignCluster, ForeignConfig};
-use perjury_external::foreign::feasible;
+use perjury_external::system_file::environment::{ExternalCluster, ExternalConfig};
+use perjury_external::system_file::feasible;
+use perjury_external::system_file::schema::SystemFile;
 use perjury_runner::{Action, Input, exit};
 
 use super::args::NetworkArg;
@@ -42,13 +42,13 @@ const DEFAULT_NODES: u16 = 3;
 /// Starts a cluster, prints where it is, and keeps it up until Ctrl-C.
 pub fn cluster_command(args: &ClusterArgs) -> Outcome {
     let logs = tempfile::Builder::new().prefix("perjury-logs-").tempdir()?;
-    if let Some(description) = super::systems::find(&args.system, &args.settings)? {
+    if let Some(system_file) = super::systems::find(&args.system, &args.settings)? {
         if args.mutant.is_some() {
             return Err(CommandError::Usage(
                 "--mutant applies to bundled systems only".to_owned(),
             ));
         }
-        return keep_up(description, args, logs.path());
+        return keep_up(system_file, args, logs.path());
     }
     if args.network != NetworkArg::Auto {
         return Err(CommandError::Usage(
@@ -93,24 +93,24 @@ pub fn cluster_command(args: &ClusterArgs) -> Outcome {
             }
         }
         Input::NodeDied { node, reason } => say!("{node} crashed: {reason}"),
-        Input::Trouble(problem) => say!("harness error: {problem}"),
+        Input::HarnessError(problem) => say!("harness error: {problem}"),
         _ => {}
     });
     Ok(exit::VALID)
 }
 
 /// Starts a cluster without a test, prints where it is, and keeps it up until Ctrl-C.
-fn keep_up(description: Description, args: &ClusterArgs, logs: &Path) -> Outcome {
-    let nodes = description
+fn keep_up(system_file: SystemFile, args: &ClusterArgs, logs: &Path) -> Outcome {
+    let nodes = system_file
         .cluster_size(args.nodes)
         .map_err(CommandError::usage)?;
     let progress = listener::events(Detail::Quiet);
-    let net = feasible::network_without_faults(&description, nodes, args.network.name(), &progress)?;
-    let config = ForeignConfig {
+    let net = feasible::network_without_faults(&system_file, nodes, args.network.name(), &progress)?;
+    let config = ExternalConfig {
         progress,
-        ..ForeignConfig::new(description, nodes, logs.to_owned())
+        ..ExternalConfig::new(system_file, nodes, logs.to_owned())
     };
-    let mut cluster = ForeignCluster::prepare(config, net).map_err(CommandError::harness)?;
+    let mut cluster = ExternalCluster::prepare(config, net).map_err(CommandError::harness)?;
     cluster.bring_up().map_err(CommandError::harness)?;
     let interrupter = cluster.interrupter();
     let _armed = InterruptGuard::new(move || interrupter.interrupt())?;
@@ -144,7 +144,7 @@ fn keep_up(description: Description, args: &ClusterArgs, logs: &Path) -> Outcome
             }
         }
         Input::NodeDied { node, reason } => say!("{node} crashed unexpectedly: {reason}"),
-        Input::Trouble(problem) => say!("harness error: {problem}"),
+        Input::HarnessError(problem) => say!("harness error: {problem}"),
         _ => {}
     };
     cluster.run(&mut step, &mut |_| {});

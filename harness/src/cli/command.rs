@@ -5,7 +5,6 @@ use clap::{Parser, Subcommand};
 use super::args::{HuntArgs, MatrixArgs, TestArgs};
 use super::check::args::CheckArgs;
 use super::cluster::ClusterArgs;
-use super::examine::TryArgs;
 use super::explore::ExploreArgs;
 use super::export::ExportArgs;
 use super::generate::GenerateArgs;
@@ -19,6 +18,7 @@ use super::runs::{PruneArgs, ReportArgs, RunArg};
 use super::serve::ServeArgs;
 use super::shards::MergeArgs;
 use super::shrink::{LikelihoodArgs, ShrinkArgs};
+use super::try_system::TryArgs;
 
 /// A Jepsen-style consistency test harness for distributed systems.
 #[derive(Debug, Parser)]

@@ -1,8 +1,8 @@
 //! Selects the environment for a test target or a stored run.
 
 use perjury_engine::{Environment, Target};
-use perjury_external::foreign::ExternalSystem;
 use perjury_external::maelstrom::MaelstromNodes;
+use perjury_external::system_file::ExternalSystem;
 use perjury_node::BundledSystem;
 use perjury_results::TestRecord;
 
@@ -19,7 +19,7 @@ pub fn of_target(target: &Target) -> Box<dyn Environment> {
 pub fn of_record(record: &TestRecord) -> Box<dyn Environment> {
     match record {
         TestRecord {
-            description: Some(_), ..
+            system_file: Some(_), ..
         } => Box::new(ExternalSystem::default()),
         TestRecord { maelstrom: true, .. } => Box::new(MaelstromNodes),
         _ => Box::new(BundledSystem::default()),

@@ -35,19 +35,19 @@ pub fn export_command(args: &ExportArgs) -> Outcome {
         true => folder.archive_name().with_extension("trace.json"),
         false => folder.archive_name(),
     });
-    let trouble =
+    let harness_error =
         |error: std::io::Error| CommandError::Harness(format!("cannot write {}: {error}", path.display()));
     // Under another name until it is whole, so that nobody takes half of it for the run.
     let mut partial = path.clone().into_os_string();
     partial.push(".tmp");
     let partial = PathBuf::from(partial);
     let written = File::create(&partial)
-        .map_err(trouble)
+        .map_err(harness_error)
         .and_then(|file| match args.trace {
-            true => trace::write(&folder.read_evidence()?, file).map_err(trouble),
+            true => trace::write(&folder.read_evidence()?, file).map_err(harness_error),
             false => folder.export(file).map_err(CommandError::from),
         })
-        .and_then(|()| fs::rename(&partial, &path).map_err(trouble));
+        .and_then(|()| fs::rename(&partial, &path).map_err(harness_error));
     if let Err(error) = written {
         // The half-written file would only be clutter; that it cannot be removed is no second error.
         let _ = fs::remove_file(&partial);

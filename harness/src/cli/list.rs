@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use perjury_checker::formats::FileFormat;
-use perjury_generals::planted::{PLANTED, PlantedBug};
+use perjury_generals::mutants::{MUTANTS, Mutant};
 use perjury_results::{RunState, RunStore};
 use perjury_runner::exit;
 use serde::ser::{Serialize, SerializeMap, Serializer};
@@ -160,11 +160,11 @@ fn list_systems() -> Vec<ListRow> {
         ("about", memory),
     ];
     let generals = generals::PROTOCOLS.iter().map(|protocol| {
-        let of = |planted: &&PlantedBug| planted.info.name.starts_with(protocol.name);
+        let of = |mutant: &&Mutant| mutant.info.name.starts_with(protocol.name);
         let columns = [
             ("promise", protocol.promise),
             ("workloads", "order"),
-            ("mutants", &PLANTED.iter().filter(of).count().to_string()),
+            ("mutants", &MUTANTS.iter().filter(of).count().to_string()),
             ("about", protocol.about),
         ];
         ListRow::new(protocol.name, &columns)
@@ -222,7 +222,7 @@ fn list_mutants() -> Vec<ListRow> {
     SYSTEMS
         .iter()
         .flat_map(|system| system.mutants)
-        .chain(PLANTED.iter().map(|planted| &planted.info))
+        .chain(MUTANTS.iter().map(|mutant| &mutant.info))
         .map(row)
         .collect()
 }

@@ -17,7 +17,6 @@ mod command;
 mod config;
 mod doctor;
 mod environments;
-mod examine;
 mod explore;
 mod export;
 mod generals;
@@ -51,6 +50,7 @@ mod store;
 mod systems;
 mod table;
 mod test;
+mod try_system;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -158,7 +158,7 @@ fn dispatch() -> Outcome {
         Command::Prune(args) => runs::prune_command(&args),
         Command::Cluster(args) => cluster::cluster_command(&args),
         Command::Init(args) => init::init_command(&args),
-        Command::Try(args) => examine::examine_command(&args),
+        Command::Try(args) => try_system::try_command(&args),
         Command::Doctor => doctor::doctor_command(),
         Command::Completions { shell } => {
             let mut out = Vec::new();

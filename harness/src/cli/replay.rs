@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use perjury_engine::{RunOptions, TestSpec, execute};
-use perjury_external::foreign::credentials;
+use perjury_external::system_file::credentials;
 use perjury_node::BundledSystem;
 use perjury_results::{Timestamp, run_id};
 use perjury_simulator::{Comparison, ExpectedOutcome, ReplayCase};

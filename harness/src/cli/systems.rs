@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use perjury_engine::Guarantee;
-use perjury_external::foreign::description::Description;
-use perjury_external::foreign::systems;
-use perjury_external::foreign::workloads::serves_workload;
+use perjury_external::system_file::schema::SystemFile;
+use perjury_external::system_file::systems;
+use perjury_external::system_file::workloads::serves_workload;
 use perjury_systems::registry::{SYSTEMS, System};
 
 use super::CommandError;
@@ -31,7 +31,7 @@ pub fn is_external(name: &str) -> Result<bool, CommandError> {
 }
 
 /// The system file that a name means; none for a bundled system.
-pub fn find(name: &str, settings: &[(String, String)]) -> Result<Option<Description>, CommandError> {
+pub fn find(name: &str, settings: &[(String, String)]) -> Result<Option<SystemFile>, CommandError> {
     let settings = settings.iter().cloned().collect();
     is_external(name)?
         .then(|| systems::open(name, &settings, true))
@@ -58,7 +58,7 @@ pub fn bundled_systems(name: &str) -> Result<Vec<&'static System>, CommandError>
 }
 
 /// A system that comes as a description, for `list` and `doctor`.
-pub struct DescribedSystem {
+pub struct IncludedSystem {
     /// What it is called.
     pub name: &'static str,
     /// What it promises.
@@ -72,26 +72,26 @@ pub struct DescribedSystem {
 }
 
 /// The systems that come as descriptions.
-pub fn described_systems() -> Vec<DescribedSystem> {
+pub fn described_systems() -> Vec<IncludedSystem> {
     let of = |name| {
-        let description = systems::open(name, &BTreeMap::new(), true).ok()?;
+        let system_file = systems::open(name, &BTreeMap::new(), true).ok()?;
         let workloads: Vec<&str> = perjury_workloads::all()
             .map(|entry| entry.name)
-            .filter(|workload| serves_workload(&description, workload))
+            .filter(|workload| serves_workload(&system_file, workload))
             .collect();
-        let registers = Guarantee::Registers(description.promise.unwrap_or_default());
-        let install = description.install.clone().unwrap_or_default();
-        Some(DescribedSystem {
+        let registers = Guarantee::Registers(system_file.promise.unwrap_or_default());
+        let install = system_file.install.clone().unwrap_or_default();
+        Some(IncludedSystem {
             name,
             promise: systems::weaker_guarantee(name).unwrap_or(
-                description
+                system_file
                     .isolation
                     .map_or(registers, Guarantee::Isolation)
                     .name(),
             ),
             workloads: workloads.join(","),
-            about: format!("{} ({install})", description.about),
-            install_hint: (!description.missing_programs().is_empty()).then_some(install),
+            about: format!("{} ({install})", system_file.about),
+            install_hint: (!system_file.missing_programs().is_empty()).then_some(install),
         })
     };
     systems::names().filter_map(of).collect()

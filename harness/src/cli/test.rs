@@ -53,7 +53,7 @@ fn test_all(args: &TestArgs) -> Outcome {
             }
             Ok(code) => codes.push(code),
             Err(CommandError::Usage(why)) => say!("skipping {}: {why}", system.name),
-            Err(trouble) => return Err(trouble),
+            Err(harness_error) => return Err(harness_error),
         }
     }
     if codes.is_empty() {

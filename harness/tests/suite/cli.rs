@@ -208,13 +208,13 @@ fn every_format_that_is_written_is_checked_alike() {
         ("etcd-log", "cas-register"),
         ("kv-log", "register"),
     ] {
-        let judged = if format == "kv-log" { "key-value" } else { model };
+        let checked = if format == "kv-log" { "key-value" } else { model };
         for (plant, code) in [("", 0), ("--plant lost-write", 1)] {
             let made = run(&format!(
                 "generate --model {model} --format {format} --unknown 5% --seed 3 --operations 200 --output h {plant}"
             ));
             assert_eq!(made.0, Some(0), "{}", made.1);
-            let verdict = run(&format!("check h --model {judged}"));
+            let verdict = run(&format!("check h --model {checked}"));
             assert_eq!(verdict.0, Some(code), "{format} {plant}: {}", verdict.1);
         }
     }

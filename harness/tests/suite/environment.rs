@@ -64,7 +64,7 @@ fn assert_effect_and_heal(faults: &[ResolvedFault]) {
     assert_eq!(tally.injected.len(), faults.len(), "{tally:?}");
     for (id, result) in &tally.healed {
         assert!(
-            result.as_ref().is_ok_and(|effect| effect.bit),
+            result.as_ref().is_ok_and(|effect| effect.took_effect),
             "{:?}: {result:?}",
             faults[*id as usize]
         );
@@ -98,20 +98,20 @@ fn network_faults_take_effect_and_heal() {
 }
 
 #[test]
-fn clocks_bend_and_processes_freeze() {
+fn clocks_are_skewed_and_processes_paused() {
     assert_effect_and_heal(&[
         ResolvedFault::Pause { nodes: nodes(&[2]) },
         ResolvedFault::Clock {
             nodes: nodes(&[1, 3]),
-            bend: ClockFault::Jump { offset_ms: -5000 },
+            skew: ClockFault::Jump { offset_ms: -5000 },
         },
         ResolvedFault::Clock {
             nodes: nodes(&[1]),
-            bend: ClockFault::Drift { rate_ppm: 300_000 },
+            skew: ClockFault::Drift { rate_ppm: 300_000 },
         },
         ResolvedFault::Clock {
             nodes: nodes(&[2]),
-            bend: ClockFault::Strobe {
+            skew: ClockFault::Strobe {
                 offset_ms: 2000,
                 every_ms: 150,
             },
@@ -178,7 +178,7 @@ fn a_disk_stays_slow_while_its_node_is_killed_and_started_again() {
         tally
             .healed
             .iter()
-            .all(|(_, result)| result.as_ref().is_ok_and(|effect| effect.bit)),
+            .all(|(_, result)| result.as_ref().is_ok_and(|effect| effect.took_effect)),
         "{tally:?}"
     );
 }

@@ -27,7 +27,10 @@ const STANDS_ON: [(&str, &str); 15] = [
     ("systems/generals", "nemesis systems"),
     ("systems/mining", ""),
     ("harness/simulator", "checker nemesis runner systems workloads"),
-    ("harness/simulator/api", "checker engine nemesis results runner simulator systems"),
+    (
+        "harness/simulator/api",
+        "checker engine nemesis results runner simulator systems",
+    ),
     (
         "harness/bundled",
         "checker engine inject nemesis results runner sim simulator systems workloads",
@@ -269,7 +272,11 @@ fn commands_print_through_the_handle_that_cannot_fail() {
 #[test]
 fn the_engine_and_its_environments_leave_printing_to_their_callers() {
     let mut files = Vec::new();
-    for folder in ["harness/engine", "harness/external", "harness/bundled/src/testing"] {
+    for folder in [
+        "harness/engine",
+        "harness/external",
+        "harness/bundled/src/testing",
+    ] {
         sources(&root().join(folder), &mut files);
     }
     // The built-in driver is a process of its own, whose output is its protocol.

@@ -108,5 +108,5 @@ fn who_interrupts_it_is_not_told_that_the_harness_failed() {
     let (lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
     let (led, finished) = lead(&setup, lockstep, runner, true);
     assert_eq!(led, LockstepResult::default());
-    assert!(finished.interrupted && finished.trouble.is_empty());
+    assert!(finished.interrupted && finished.harness_errors.is_empty());
 }

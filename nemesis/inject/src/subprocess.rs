@@ -14,7 +14,7 @@ pub const NODE: &str = "node";
 pub const GUARD: &str = "guard";
 
 /// The first argument of a supervisor process.
-pub const KEEPER: &str = "keeper";
+pub const SUPERVISOR: &str = "keeper";
 
 /// The first argument of a command's supervisor.
 pub const COMMAND: &str = "supervise-command";

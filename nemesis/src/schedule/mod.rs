@@ -17,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::catalogue::FaultSort;
 use crate::draw::{FaultGenerator, TargetClass};
-use crate::external::SystemFile;
+use crate::external::FileOptions;
 use crate::fault::{Fault, Node, kinds};
 use crate::plan::{Plan, PlanStep, StepKind};
 use crate::selection::{Nemesis, NemesisError};
@@ -49,7 +49,7 @@ pub struct Options {
     /// The maximum clock drift: the rate that the system claims to tolerate.
     pub drift_limit_ppm: u32,
     /// Set if a system file describes the system.
-    pub file: Option<SystemFile>,
+    pub file: Option<FileOptions>,
 }
 
 impl Options {

@@ -172,7 +172,7 @@ fn drift_stays_within_what_the_system_bears() {
     for seed in 0..50 {
         for (_, fault) in made("clock-drift", &options, seed).faults() {
             let Fault::Clock {
-                bend: ClockFault::Drift { rate_ppm },
+                skew: ClockFault::Drift { rate_ppm },
                 ..
             } = fault
             else {

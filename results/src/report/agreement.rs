@@ -50,7 +50,7 @@ struct AgreementPage<'e> {
     started: String,
     chips: Vec<(&'static str, String)>,
     command: String,
-    judgements: Vec<VerdictRow>,
+    verdict_rows: Vec<VerdictRow>,
     failed: bool,
     story: Vec<String>,
     rounds: Vec<DrawnRound>,
@@ -145,9 +145,9 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
             .filter(|(name, _)| !matches!(*name, "operations" | "duration" | "environment"))
             .collect(),
         command: words::sanitize(&test.command, 8_000),
-        judgements: tables::judgement_rows(evidence)
+        verdict_rows: tables::verdict_rows(evidence)
             .into_iter()
-            .filter(|judgement| !OF_MACHINES.contains(&judgement.name.as_str()))
+            .filter(|verdict_row| !OF_MACHINES.contains(&verdict_row.name.as_str()))
             .collect(),
         failed: agreement.tried.failed > 0,
         story,

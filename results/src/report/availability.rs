@@ -41,7 +41,7 @@ impl Availability {
         let sides = Sides::of(evidence);
         let (word, sentence) = sides
             .as_ref()
-            .map(|sides| sides.judge(evidence))
+            .map(|sides| sides.check(evidence))
             .unwrap_or_default();
         Availability {
             word,
@@ -215,7 +215,7 @@ impl Sides {
         })
     }
 
-    fn judge(&self, evidence: &Evidence) -> (&'static str, String) {
+    fn check(&self, evidence: &Evidence) -> (&'static str, String) {
         let (minority_ok, minority) = self.total(false);
         let (majority_ok, majority) = self.total(true);
         let partitions = words::plural(self.partitions, "partition");

@@ -103,16 +103,16 @@ impl Logs {
 
 /// How far the clock of a node was off at a time, by the faults that bent it then: `+1500 ms`, `+12.5 ms, 5.0 % fast`.
 fn skew_at(evidence: &Evidence, node: &str, at: u64) -> String {
-    let bends = evidence
+    let skews = evidence
         .faults_during(at, at)
         .filter_map(|fault| match &fault.fault {
-            ResolvedFault::Clock { nodes, bend } if nodes.iter().any(|bent| bent.to_string() == node) => {
-                Some((bend, at.saturating_sub(fault.injected_at?)))
+            ResolvedFault::Clock { nodes, skew } if nodes.iter().any(|skewed| skewed.to_string() == node) => {
+                Some((skew, at.saturating_sub(fault.injected_at?)))
             }
             _ => None,
         });
-    let told: Vec<String> = bends
-        .map(|(bend, since)| match bend {
+    let told: Vec<String> = skews
+        .map(|(skew, since)| match skew {
             ClockFault::Jump { offset_ms } => format!("{offset_ms:+} ms"),
             ClockFault::Drift { rate_ppm } => {
                 let gained_ms = since as f64 / 1e6 * *rate_ppm as f64 / 1e6;

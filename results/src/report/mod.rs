@@ -7,6 +7,7 @@ mod agreement;
 mod availability;
 mod charts;
 mod cycle;
+mod events;
 mod gossip;
 mod likelihood;
 mod logs;
@@ -17,9 +18,8 @@ mod picture;
 mod quorum;
 mod scale;
 pub mod store;
-mod story;
 mod tables;
 mod timeline;
 
 pub use page::render;
-pub(crate) use tables::judgement_rows;
+pub(crate) use tables::verdict_rows;

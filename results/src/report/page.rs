@@ -12,11 +12,11 @@ use perjury_checker::{Verdict, Witness};
 use super::availability::Availability;
 use super::charts::Charts;
 use super::cycle::{self, CycleDrawing, Proof, Proofs};
+use super::events::{self, Piece, Sentence};
 use super::logs::Logs;
 use super::messages;
 use super::picture::Picture;
 use super::quorum::QuorumSection;
-use super::story::{self, Piece, Sentence};
 use super::tables::{self, FaultRow, Table, VerdictRow};
 use super::timeline::Timeline;
 use crate::evidence::Evidence;
@@ -59,7 +59,7 @@ struct Page<'e> {
     started: String,
     chips: Vec<(&'static str, String)>,
     command: String,
-    judgements: Vec<VerdictRow>,
+    verdict_rows: Vec<VerdictRow>,
     history_problem: Option<String>,
     cases: Vec<WitnessSection>,
     more_cases: usize,
@@ -165,7 +165,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
             .to_string(),
         chips: build_chips(evidence),
         command: words::sanitize(&evidence.test.command, 8_000),
-        judgements: tables::judgement_rows(evidence),
+        verdict_rows: tables::verdict_rows(evidence),
         history_problem: evidence
             .history_problem
             .as_deref()
@@ -302,12 +302,12 @@ fn build_case(
     proof: Option<&Proof>,
 ) -> WitnessSection {
     let argument = proof.map_or_else(
-        || story::build_argument(evidence, witness),
-        story::explain_anomaly,
+        || events::build_argument(evidence, witness),
+        events::explain_anomaly,
     );
     let witness = &crate::names::with_clients(witness, &evidence.test);
     let members = proof.map_or(&[][..], |proof| &proof.members);
-    let (story, untold) = story::build_chronicle(evidence, logs, witness, members);
+    let (story, untold) = events::build_chronicle(evidence, logs, witness, members);
     let small = witness.operations.len() <= MAX_DRAWN_OPERATIONS;
     let mut pictures: Vec<DrawnOrder> = witness
         .orders

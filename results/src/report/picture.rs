@@ -237,7 +237,7 @@ fn build_interval(
         outcome: words::outcome_name(operation.completion.outcome),
         culprit: witness.culprit == Some(operation.id),
         stuck: order.is_some_and(|order| order.stuck.iter().any(|stuck| stuck.operation == operation.id)),
-        title: crate::teller::describe_operation(
+        title: crate::counterexample::describe_operation(
             operation,
             operation.process,
             words::common_prefix_length(&witness.operations),

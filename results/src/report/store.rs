@@ -5,7 +5,7 @@ use std::path::Path;
 use askama::Template;
 
 use super::page::{STYLE, security_policy};
-use super::tables::{Table, judgement_rows, setup_rows};
+use super::tables::{Table, setup_rows, verdict_rows};
 use crate::evidence::Evidence;
 use crate::folder::RunState;
 use crate::store::{ListedRun, RunStore};
@@ -153,7 +153,7 @@ pub fn compare(one: &Evidence, other: &Evidence) -> Result<String, StoreError> {
         ],
     ];
     let side = |evidence: &Evidence| -> Vec<(String, String)> {
-        let judged = judgement_rows(evidence)
+        let checked = verdict_rows(evidence)
             .into_iter()
             .map(|row| (row.name, format!("{} {}: {}", row.mark, row.word, row.sentence)));
         let facts = setup_rows(evidence)
@@ -164,7 +164,7 @@ pub fn compare(one: &Evidence, other: &Evidence) -> Result<String, StoreError> {
             .as_ref()
             .and_then(|verdict: &VerdictRecord| verdict.recovery.as_ref()?.slowest_ns())
             .map(|slowest| ("slowest recovery".to_owned(), words::duration(slowest)));
-        judged.chain(recovered).chain(facts).collect()
+        checked.chain(recovered).chain(facts).collect()
     };
     let (left, right) = (side(one), side(other));
     let mut names: Vec<&String> = Vec::new();

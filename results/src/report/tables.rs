@@ -24,7 +24,7 @@ pub(crate) struct VerdictRow {
 }
 
 /// Every property, then what is no property and must not be mixed with one. Trouble in the harness comes first.
-pub(crate) fn judgement_rows(evidence: &Evidence) -> Vec<VerdictRow> {
+pub(crate) fn verdict_rows(evidence: &Evidence) -> Vec<VerdictRow> {
     let Some(verdict) = &evidence.verdict else {
         return vec![VerdictRow {
             name: "harness".to_owned(),
@@ -101,13 +101,13 @@ fn css_class(verdict: Verdict) -> &'static str {
 }
 
 fn harness_row(verdict: &VerdictRecord) -> VerdictRow {
-    let (class, mark, word, sentence) = match verdict.troubles.as_slice() {
+    let (class, mark, word, sentence) = match verdict.harness_errors.as_slice() {
         [] => ("valid", "✓", "ok", "No harness errors.".to_owned()),
-        troubles => {
-            let all: Vec<_> = troubles
+        harness_errors => {
+            let all: Vec<_> = harness_errors
                 .iter()
                 .take(10)
-                .map(|trouble| words::join_lines(trouble, 600))
+                .map(|harness_error| words::join_lines(harness_error, 600))
                 .collect();
             ("broken", "!", "error", all.join(" — "))
         }
@@ -129,10 +129,10 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
         .values()
         .flat_map(|functions| functions.values())
         .sum();
-    let bit: u64 = coverage
+    let took_effect: u64 = coverage
         .faults
         .values()
-        .map(|fault_counts| fault_counts.bit)
+        .map(|fault_counts| fault_counts.took_effect)
         .sum();
     let injected: u64 = coverage
         .faults
@@ -148,7 +148,7 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
         let mut sentence = format!("{} succeeded", words::plural(ok, "operation"));
         if injected > 0 {
             sentence.push_str(&format!(
-                ", {} of them while a fault was active; {bit} of {} took effect",
+                ", {} of them while a fault was active; {took_effect} of {} took effect",
                 words::count(during.min(ok)),
                 words::plural(injected, "fault"),
             ));
@@ -282,7 +282,7 @@ pub(crate) fn fault_kind_rows(verdict: &VerdictRecord) -> Table {
             vec![
                 words::sanitize(kind, 20),
                 words::count(fault_counts.injected),
-                words::count(fault_counts.bit),
+                words::count(fault_counts.took_effect),
             ]
         })
         .collect();
@@ -333,7 +333,7 @@ pub(crate) struct FaultRow {
     pub to: String,
     /// The same in microseconds, for the selection of a span.
     pub span: String,
-    pub bit: &'static str,
+    pub took_effect: &'static str,
     pub evidence: String,
 }
 
@@ -350,7 +350,7 @@ pub(crate) fn fault_rows(evidence: &Evidence) -> (Vec<FaultRow>, usize) {
             (Some(from), None) => format!("{} {}", from / 1_000, evidence.end() / 1_000 + 1),
             (None, _) => String::new(),
         },
-        bit: if fault.effect.bit {
+        took_effect: if fault.effect.took_effect {
             "✓ yes"
         } else {
             "? no evidence"
@@ -431,7 +431,7 @@ pub(crate) fn setup_rows(evidence: &Evidence) -> Vec<(&'static str, String)> {
         ("perjury", test.version.clone()),
         ("machine", describe_machine(test)),
     ];
-    let version = test.description.as_ref().and_then(|file| file.version.clone());
+    let version = test.system_file.as_ref().and_then(|file| file.version.clone());
     facts.extend(version.map(|version| ("system version", version)));
     for (name, value) in &test.settings {
         facts.push(("setting", format!("{name} = {value}")));

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::charts::outcome_index;
 use super::messages::Diagram;
 use crate::evidence::Evidence;
-use crate::witness::{breach_of, time_span};
+use crate::witness::{time_span, violation_of};
 use crate::{names, words};
 
 /// Operations that are shown one by one at most. At some 45 bytes each this stays below 1.5 MB.
@@ -240,7 +240,7 @@ fn witnesses(evidence: &Evidence) -> Vec<WitnessMark> {
         .flat_map(|finding| finding.witnesses.iter().map(move |witness| (finding, witness)))
         // A log line or a checker's output has no time.
         .filter(|(_, witness)| {
-            !witness.operations.is_empty() || breach_of(witness, evidence.verdict.as_ref()).is_some()
+            !witness.operations.is_empty() || violation_of(witness, evidence.verdict.as_ref()).is_some()
         })
         .take(50)
         .map(|(finding, witness)| {

@@ -101,22 +101,22 @@ fn a_log_shows_how_far_the_clock_was_off() {
     let started = evidence.test.started_at;
     let line = |seconds: u64| format!("{} a line", started + std::time::Duration::from_secs(seconds));
     evidence.logs[1].lines = vec![line(1), line(3), line(5), line(8)];
-    let bend = |bend: ClockFault, from: u64, to: u64| FaultRecord {
+    let skew = |skew: ClockFault, from: u64, to: u64| FaultRecord {
         fault: ResolvedFault::Clock {
             nodes: [Node(2)].into(),
-            bend,
+            skew,
         },
         kind: "clock".to_owned(),
         injected_at: Some(from * SECOND),
         healed_at: Some(to * SECOND),
         ..evidence.faults[0].clone()
     };
-    let bends = [
-        bend(ClockFault::Jump { offset_ms: -1_500 }, 2, 4),
-        bend(ClockFault::Drift { rate_ppm: 50_000 }, 4, 6),
+    let skews = [
+        skew(ClockFault::Jump { offset_ms: -1_500 }, 2, 4),
+        skew(ClockFault::Drift { rate_ppm: 50_000 }, 4, 6),
     ];
     assert!(!written("right-clocks", &evidence).contains("clock skew"));
-    evidence.faults.extend(bends);
+    evidence.faults.extend(skews);
 
     let page = written("skewed", &evidence);
 
@@ -166,11 +166,12 @@ fn trouble_in_the_harness_stands_first() {
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.outcome = RunOutcome::HarnessFailed;
     verdict.exit_code = 255;
-    verdict.troubles = vec!["fault 3 could not be healed: the proxy of n1 → n4 does not answer".to_owned()];
+    verdict.harness_errors =
+        vec!["fault 3 could not be healed: the proxy of n1 → n4 does not answer".to_owned()];
     let page = written("harness", &evidence);
     let body = &page[page.find("<tbody>").expect("a table")..];
-    let trouble = body.find("the proxy of n1").expect("the trouble");
-    assert!(trouble < body.find("linearizability").expect("the property"));
+    let harness_error = body.find("the proxy of n1").expect("the trouble");
+    assert!(harness_error < body.find("linearizability").expect("the property"));
 }
 
 #[test]
@@ -247,7 +248,7 @@ fn hostile_values_are_text() {
             }];
         }
     }
-    verdict.troubles = HOSTILE.map(str::to_owned).to_vec();
+    verdict.harness_errors = HOSTILE.map(str::to_owned).to_vec();
     verdict.coverage.missing = HOSTILE.map(str::to_owned).to_vec();
     for text in HOSTILE {
         verdict.coverage.functions.entry(text.to_owned()).or_default();

@@ -127,7 +127,7 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
     verdict.coverage.failovers = Some(Default::default());
     let leader = (Node(1), 1);
     verdict.elections.push(Election { at: 1, leader });
-    verdict.troubles.push("a proxy died".to_owned());
+    verdict.harness_errors.push("a proxy died".to_owned());
     verdict.harness_error_kinds.push(HarnessErrorKind::Other);
     verdict
         .coverage
@@ -201,12 +201,12 @@ fn a_field_that_the_schema_does_not_know_is_noticed() {
 fn a_breach_that_the_first_release_stored_as_sentences_is_read_as_data() {
     let evidence = samples::invariant_broken();
     let mut verdict = evidence.verdict.expect("a verdict");
-    let breach = verdict.breach.take().expect("a breach");
+    let invariant_violation = verdict.invariant_violation.take().expect("a breach");
     let dir = tempfile::tempdir().expect("a directory");
     let writer = perjury_results::RunStore::at(dir.path()).create(&evidence.test);
     let folder = writer.expect("a run").finish(&verdict).expect("it is stored");
 
     let read = folder.verdict().expect("it is read").expect("a verdict");
 
-    assert_eq!(read.breach, Some(breach));
+    assert_eq!(read.invariant_violation, Some(invariant_violation));
 }

@@ -81,7 +81,7 @@ fn a_ci_system_tells_a_violation_from_what_proves_nothing() {
 
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.outcome = RunOutcome::HarnessFailed;
-    verdict.troubles = vec!["a fault could not be healed".to_owned()];
+    verdict.harness_errors = vec!["a fault could not be healed".to_owned()];
     assert_eq!(counts(&junit::render(&evidence)), [0, 2, 1]);
 
     let verdict = evidence.verdict.as_mut().expect("a verdict");
@@ -234,7 +234,7 @@ fn annotations_stay_on_their_line_and_say_how_to_run_it_again() {
     evidence.test.name = "a,b:c%\n::error::no".to_owned();
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.findings[0].sentence = "It lied\r\n::warning::100 % sure".to_owned();
-    verdict.troubles = (0..20).map(|number| format!("trouble {number}")).collect();
+    verdict.harness_errors = (0..20).map(|number| format!("trouble {number}")).collect();
 
     let told = github::render_annotations(&evidence);
 
@@ -344,7 +344,7 @@ fn what_stands_above_is_not_repeated_below() {
     });
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.outcome = RunOutcome::HarnessFailed;
-    verdict.troubles = vec!["the first trouble".to_owned(), "the second trouble".to_owned()];
+    verdict.harness_errors = vec!["the first trouble".to_owned(), "the second trouble".to_owned()];
     verdict.coverage.missing = vec!["too few reads".to_owned()];
     let text = console::render_summary(&evidence, None, false);
     for once in ["the first trouble", "the second trouble", "too few reads"] {
@@ -352,7 +352,7 @@ fn what_stands_above_is_not_repeated_below() {
     }
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.outcome = RunOutcome::Unknown;
-    verdict.troubles.clear();
+    verdict.harness_errors.clear();
     assert_eq!(
         console::render_summary(&evidence, None, false)
             .matches("too few reads")

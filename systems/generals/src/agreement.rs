@@ -181,7 +181,7 @@ impl Agreement {
             let before = message.path.split_last().map(|(_, before)| before);
             (before.unwrap_or_default().to_vec(), message.order)
         };
-        let outcome = self.judge(&generals, &talk, through);
+        let outcome = self.check(&generals, &talk, through);
         (outcome, TraitorMessages::Oral(talk.script))
     }
 
@@ -204,11 +204,11 @@ impl Agreement {
             let before = signers.split_last().map(|(_, before)| before.to_vec());
             (before.unwrap_or_default(), message.order)
         };
-        let outcome = self.judge(&generals, &talk, through);
+        let outcome = self.check(&generals, &talk, through);
         (outcome, TraitorMessages::Signed(talk.script))
     }
 
-    fn judge<G: General>(
+    fn check<G: General>(
         &self,
         generals: &BTreeMap<Node, G>,
         talk: &RoundsResult<G::Message>,

@@ -9,7 +9,7 @@ use crate::agreement::{Agreement, AgreementOutcome, Condition, MessageKind, Trai
 use crate::exhaustive::Exhaustive;
 use crate::order::Order;
 use crate::rounds::MessageSlot;
-use crate::rules::{Mistake, Rules, too_few};
+use crate::rules::{Mutation, Rules, too_few};
 use crate::traitors::Strategy;
 
 /// The parameters of a campaign.
@@ -30,7 +30,7 @@ pub struct Campaign {
     /// The minimum number of agreements. The enumerated cases come first and are always run in full.
     pub agreements: u64,
     /// The mutant, if any.
-    pub mistake: Option<Mistake>,
+    pub mutation: Option<Mutation>,
     /// The seed of all random choices.
     pub seed: u64,
 }
@@ -161,7 +161,7 @@ impl Campaign {
             order,
             traitors: traitors.clone(),
             rules: Rules {
-                mistake: self.mistake,
+                mutation: self.mutation,
             },
             seed,
         }

@@ -20,14 +20,14 @@
 
 pub mod agreement;
 pub mod campaign;
+mod counterexample;
 pub mod exhaustive;
+pub mod mutants;
 pub mod oral;
 pub mod order;
-pub mod planted;
 pub mod rounds;
 pub mod rules;
 pub mod signed;
-mod story;
 pub mod traitors;
 
 pub use agreement::{Agreement, AgreementOutcome, Condition, MessageKind, ReportedMessage};

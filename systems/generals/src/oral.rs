@@ -15,7 +15,7 @@ use perjury_nemesis::Node;
 
 use crate::order::{Order, majority};
 use crate::rounds::General;
-use crate::rules::{Mistake, Rules};
+use crate::rules::{Mutation, Rules};
 
 /// The generals that an order passed through, the commander first.
 pub type Path = Vec<Node>;
@@ -58,7 +58,7 @@ impl OralGeneral {
             generals: generals.to_vec(),
             commander,
             opinion,
-            rounds: rules.rounds(traitors, Mistake::OmOneRoundLess),
+            rounds: rules.rounds(traitors, Mutation::OmOneRoundLess),
             heard: BTreeMap::new(),
             rules,
         }
@@ -90,7 +90,7 @@ impl OralGeneral {
     /// The order that was heard on a path: the first that came counts, and silence means the default.
     fn order_on_path(&self, path: &[Node]) -> Order {
         let heard = self.heard.get(path).map(Vec::as_slice).unwrap_or_default();
-        let counts = if self.rules.err(Mistake::LastValueWins) {
+        let counts = if self.rules.err(Mutation::LastValueWins) {
             heard.last()
         } else {
             heard.first()
@@ -102,7 +102,7 @@ impl OralGeneral {
     fn outcome_of_path(&self, path: &[Node]) -> Order {
         let own = self.order_on_path(path);
         let innermost = path.len() + 1 == self.rounds;
-        if path.len() >= self.rounds || (innermost && self.rules.err(Mistake::TrustsCommander)) {
+        if path.len() >= self.rounds || (innermost && self.rules.err(Mutation::TrustsCommander)) {
             return own;
         }
         let relayed: Vec<Order> = self
@@ -139,7 +139,7 @@ impl General for OralGeneral {
             Vec::new()
         } {
             let order = match self.heard.get(&path).and_then(|heard| heard.first()) {
-                _ if self.rules.err(Mistake::RelaysOwnOpinion) => self.opinion,
+                _ if self.rules.err(Mutation::RelaysOwnOpinion) => self.opinion,
                 heard => heard.copied().unwrap_or_default(),
             };
             let message = Message {
@@ -165,10 +165,10 @@ impl General for OralGeneral {
         let all: Vec<Path> = (1..=self.rounds)
             .flat_map(|length| self.paths_to_me(length))
             .collect();
-        if self.rules.err(Mistake::NoDefault) && all.iter().any(|path| !self.heard.contains_key(path)) {
+        if self.rules.err(Mutation::NoDefault) && all.iter().any(|path| !self.heard.contains_key(path)) {
             return None;
         }
-        if self.rules.err(Mistake::FlatMajority) {
+        if self.rules.err(Mutation::FlatMajority) {
             return Some(majority(all.iter().map(|path| self.order_on_path(path))).unwrap_or_default());
         }
         Some(self.outcome_of_path(&[self.commander]))

@@ -8,7 +8,7 @@ use crate::order::{Order, majority};
 
 /// A mutation, which changes exactly one rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Mistake {
+pub enum Mutation {
     /// Oral messages: one round too few.
     OmOneRoundLess,
     /// The commander's order replaces the innermost majority.
@@ -55,17 +55,17 @@ pub enum Mistake {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rules {
     /// The mutant, if any.
-    pub mistake: Option<Mistake>,
+    pub mutation: Option<Mutation>,
 }
 
 impl Rules {
     /// Whether this mistake is made.
-    pub(crate) fn err(self, mistake: Mistake) -> bool {
-        self.mistake == Some(mistake)
+    pub(crate) fn err(self, mutation: Mutation) -> bool {
+        self.mutation == Some(mutation)
     }
 
     /// The number of rounds: one more than the number of tolerated traitors.
-    pub fn rounds(self, traitors: usize, less: Mistake) -> usize {
+    pub fn rounds(self, traitors: usize, less: Mutation) -> usize {
         if self.err(less) {
             traitors.max(1)
         } else {
@@ -76,16 +76,16 @@ impl Rules {
     /// Whether a relayed value counts: it comes in its round, from the last one on its path, and no general has it twice.
     pub(crate) fn accepts_path(self, path: &[Node], round: usize, from: Node, me: Node) -> bool {
         let distinct = path.iter().collect::<BTreeSet<_>>().len() == path.len();
-        let in_its_round = path.len() == round || (self.err(Mistake::OmLateAccepted) && path.len() < round);
-        let from_its_sender = path.last() == Some(&from) || self.err(Mistake::PathNotChecked);
+        let in_its_round = path.len() == round || (self.err(Mutation::OmLateAccepted) && path.len() < round);
+        let from_its_sender = path.last() == Some(&from) || self.err(Mutation::PathNotChecked);
         distinct && in_its_round && from_its_sender && !path.contains(&me)
     }
 
     /// The result of an instance: the majority of what its commander said to me and of what the others say that he said
     /// to them; the default where it is even.
     pub(crate) fn vote(self, own: Order, relayed: &[Order]) -> Order {
-        let mine = (!self.err(Mistake::OwnValueExcluded)).then_some(own);
-        let tie = if self.err(Mistake::TieKeepsOwn) {
+        let mine = (!self.err(Mutation::OwnValueExcluded)).then_some(own);
+        let tie = if self.err(Mutation::TieKeepsOwn) {
             own
         } else {
             Order::default()
@@ -97,7 +97,7 @@ impl Rules {
     pub(crate) fn choice(self, heard: &[Order]) -> Order {
         match heard {
             [only] => *only,
-            [first, ..] if self.err(Mistake::ChoiceDependsOnOrder) => *first,
+            [first, ..] if self.err(Mutation::ChoiceDependsOnOrder) => *first,
             _ => Order::default(),
         }
     }

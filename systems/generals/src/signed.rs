@@ -12,7 +12,7 @@ use rustc_hash::FxHasher;
 
 use crate::order::Order;
 use crate::rounds::General;
-use crate::rules::{Mistake, Rules};
+use crate::rules::{Mutation, Rules};
 
 /// A simulated signature, which anyone can verify and only its owner can create. Traitors receive only the
 /// [`SigningKey`]s of traitors.
@@ -130,7 +130,7 @@ impl SignedGeneral {
             opinion,
             instance,
             war,
-            rounds: rules.rounds(traitors, Mistake::SmOneRoundLess),
+            rounds: rules.rounds(traitors, Mutation::SmOneRoundLess),
             heard: Vec::new(),
             relays: Vec::new(),
             rules,
@@ -144,19 +144,19 @@ impl SignedGeneral {
         let mut distinct = signers.clone();
         distinct.sort_unstable();
         distinct.dedup();
-        let bound = message.instance == self.instance || rules.err(Mistake::NotBoundToInstance);
-        let in_time = round <= self.rounds || rules.err(Mistake::SmLateAccepted);
+        let bound = message.instance == self.instance || rules.err(Mutation::NotBoundToInstance);
+        let in_time = round <= self.rounds || rules.err(Mutation::SmLateAccepted);
         let in_its_round = signers.len() == round
-            || (rules.err(Mistake::AnyRoundAccepted) && round <= self.rounds)
-            || (rules.err(Mistake::SmLateAccepted) && round > self.rounds);
+            || (rules.err(Mutation::AnyRoundAccepted) && round <= self.rounds)
+            || (rules.err(Mutation::SmLateAccepted) && round > self.rounds);
         in_time
             && in_its_round
             && bound
             && !signers.is_empty()
-            && (signers[0] == self.commander || rules.err(Mistake::ChainNotFromCommander))
-            && (distinct.len() == signers.len() || rules.err(Mistake::DuplicateSigners))
+            && (signers[0] == self.commander || rules.err(Mutation::ChainNotFromCommander))
+            && (distinct.len() == signers.len() || rules.err(Mutation::DuplicateSigners))
             && !signers.contains(&self.me)
-            && (message.signatures_are_valid(self.war) || rules.err(Mistake::SignaturesNotVerified))
+            && (message.signatures_are_valid(self.war) || rules.err(Mutation::SignaturesNotVerified))
     }
 }
 
@@ -194,7 +194,7 @@ impl General for SignedGeneral {
             return;
         }
         self.heard.push(message.order);
-        if self.heard.len() == 1 || !self.rules.err(Mistake::RelaysOnlyFirst) {
+        if self.heard.len() == 1 || !self.rules.err(Mutation::RelaysOnlyFirst) {
             self.relays.push(message);
         }
     }

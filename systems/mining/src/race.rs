@@ -99,7 +99,7 @@ pub fn race(network: &Network, share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFI
         } else {
             race.on_honest_block(rng.random_range(0..MINERS), now);
         }
-        race.judge();
+        race.check();
         if race.is_over(now) {
             break;
         }
@@ -206,7 +206,7 @@ impl Race<'_> {
         }
     }
 
-    fn judge(&mut self) {
+    fn check(&mut self) {
         if self.against > self.paying {
             for (undone, accepted) in self.undone.iter_mut().zip(self.accepted) {
                 *undone |= accepted;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::narration::list_nodes;
 use super::types::{Trace, Tx};
 use super::{Commit, DurableState};
-use crate::invariants::{self, Breach, Judge};
+use crate::invariants::{self, CheckTrace, InvariantViolation};
 use crate::replica::{Lsn, NodeId};
 
 /// C-I1: all participants that settle a transaction settle it alike (BHG §7.2, AC1).
@@ -64,7 +64,7 @@ struct TransactionHistory {
 }
 
 impl TransactionHistory {
-    fn settle(&mut self, tx: Tx, node: NodeId, commit: bool) -> Result<(), Breach> {
+    fn settle(&mut self, tx: Tx, node: NodeId, commit: bool) -> Result<(), InvariantViolation> {
         let did = |commit: bool| if commit { "committed" } else { "aborted" };
         if self.settled.get(&node).is_some_and(|known| *known != commit) {
             let what = format!(
@@ -72,7 +72,7 @@ impl TransactionHistory {
                 did(commit),
                 did(!commit)
             );
-            return Err(Breach::new(FINAL, node, what).about(tx));
+            return Err(InvariantViolation::new(FINAL, node, what).about(tx));
         }
         self.settled.insert(node, commit);
         match self.settled.iter().find(|(_, known)| **known != commit) {
@@ -82,51 +82,63 @@ impl TransactionHistory {
                     did(commit),
                     did(!commit)
                 );
-                Err(Breach::new(AGREEMENT, node, what).about(tx))
+                Err(InvariantViolation::new(AGREEMENT, node, what).about(tx))
             }
             None => Ok(()),
         }
     }
 
-    fn apply_once(&mut self, tx: Tx, node: NodeId, life: u32, phase: &'static str) -> Result<(), Breach> {
+    fn apply_once(
+        &mut self,
+        tx: Tx,
+        node: NodeId,
+        life: u32,
+        phase: &'static str,
+    ) -> Result<(), InvariantViolation> {
         if self.applied.contains(&(node, life, phase)) {
             let what = format!("{node} {phase} transaction {tx} a second time");
-            return Err(Breach::new(ONCE, node, what).about(tx));
+            return Err(InvariantViolation::new(ONCE, node, what).about(tx));
         }
         self.applied.push((node, life, phase));
         Ok(())
     }
 
-    fn undo(&mut self, tx: Tx, node: NodeId, life: u32, phase: &'static str) -> Result<(), Breach> {
+    fn undo(
+        &mut self,
+        tx: Tx,
+        node: NodeId,
+        life: u32,
+        phase: &'static str,
+    ) -> Result<(), InvariantViolation> {
         self.apply_once(tx, node, life, phase)?;
         if !self.agreed.contains(&node) {
             let what = format!("{node} {phase} transaction {tx}, for which it had done nothing");
-            return Err(Breach::new(EMPTY_ROLLBACK, node, what).about(tx));
+            return Err(InvariantViolation::new(EMPTY_ROLLBACK, node, what).about(tx));
         }
         if let Some(place) = self.executed.iter().position(|one| *one == node) {
             self.executed.remove(place);
             if let Some(later) = self.executed.get(place) {
                 let what =
                     format!("{node} compensated its step of saga {tx} before {later}, whose step came later");
-                return Err(Breach::new(REVERSE, node, what).about(tx));
+                return Err(InvariantViolation::new(REVERSE, node, what).about(tx));
             }
         }
         Ok(())
     }
 
-    fn check_no_phantom(&self, tx: Tx) -> Result<(), Breach> {
+    fn check_no_phantom(&self, tx: Tx) -> Result<(), InvariantViolation> {
         match self.executed.first() {
             Some(consumer) if self.rolled_back => {
                 let producer = NodeId(tx.node);
                 let what =
                     format!("{consumer} applied the event of transaction {tx}, which {producer} rolled back");
-                Err(Breach::new(NO_PHANTOM, *consumer, what).about(tx))
+                Err(InvariantViolation::new(NO_PHANTOM, *consumer, what).about(tx))
             }
             _ => Ok(()),
         }
     }
 
-    fn check_whole(&self, tx: Tx) -> Result<(), Breach> {
+    fn check_whole(&self, tx: Tx) -> Result<(), InvariantViolation> {
         let is_done = |node: &&NodeId| self.executed.contains(node) || self.settled.get(node) == Some(&true);
         let done = || self.participants.iter().filter(is_done);
         match self.participants.iter().find(|node| !is_done(node)) {
@@ -135,7 +147,7 @@ impl TransactionHistory {
                     "transaction {tx} took effect at {} but not at {missing}",
                     list_nodes(done())
                 );
-                Err(Breach::new(WHOLE, *missing, what).about(tx))
+                Err(InvariantViolation::new(WHOLE, *missing, what).about(tx))
             }
             _ => Ok(()),
         }
@@ -147,7 +159,7 @@ impl TransactionHistories {
         self.transactions.entry(tx).or_default()
     }
 
-    fn check_trace(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
+    fn check_trace(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
         match trace {
             Trace::Began { tx, participants } => self.history_mut(*tx).participants.clone_from(participants),
             Trace::Prepared { tx, .. } | Trace::Tried { tx, .. } | Trace::Executed { tx, .. } => {
@@ -173,7 +185,7 @@ impl TransactionHistories {
     }
 
     /// Checks what needs every step of every node, in their true order: only a simulation has that.
-    fn check_in_order(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
+    fn check_in_order(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
         let life = self.start_counts.get(&node).copied().unwrap_or_default();
         match *trace {
             Trace::Recovered { .. } => *self.start_counts.entry(node).or_default() += 1,
@@ -221,7 +233,7 @@ impl TransactionHistories {
         ))
     }
 
-    fn all_agreed(&self, tx: Tx) -> Result<(), Breach> {
+    fn all_agreed(&self, tx: Tx) -> Result<(), InvariantViolation> {
         let Some(fact) = self.transactions.get(&tx) else {
             return Ok(());
         };
@@ -229,19 +241,19 @@ impl TransactionHistories {
         match (fact.committed_by, silent) {
             (Some(coordinator), Some(silent)) => {
                 let what = format!("{coordinator} commits transaction {tx} without a yes vote from {silent}");
-                Err(Breach::new(UNANIMOUS, coordinator, what).about(tx))
+                Err(InvariantViolation::new(UNANIMOUS, coordinator, what).about(tx))
             }
             _ => Ok(()),
         }
     }
 }
 
-impl Judge<Trace> for TransactionHistories {
-    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
+impl CheckTrace<Trace> for TransactionHistories {
+    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
         self.check_trace(node, trace)
     }
 
-    fn finish(&mut self) -> Result<(), Breach> {
+    fn finish(&mut self) -> Result<(), InvariantViolation> {
         self.transactions.keys().try_for_each(|tx| self.all_agreed(*tx))
     }
 
@@ -251,7 +263,13 @@ impl Judge<Trace> for TransactionHistories {
 }
 
 impl invariants::Invariants<Commit> for TransactionHistories {
-    fn observe(&mut self, node: NodeId, _: &Commit, traces: &[Trace], _: Lsn) -> Result<(), Breach> {
+    fn observe(
+        &mut self,
+        node: NodeId,
+        _: &Commit,
+        traces: &[Trace],
+        _: Lsn,
+    ) -> Result<(), InvariantViolation> {
         traces.iter().try_for_each(|trace| {
             self.check_trace(node, trace)?;
             self.check_in_order(node, trace)
@@ -266,7 +284,7 @@ impl invariants::Invariants<Commit> for TransactionHistories {
         Some(TERMINATION_LIMIT)
     }
 
-    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Commit>) -> Result<(), Breach> {
+    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Commit>) -> Result<(), InvariantViolation> {
         let unfinished = |state: &DurableState| {
             let open = state.open_branches().next().map(|(tx, _)| tx);
             let events = state.outbox.keys().chain(state.halves.keys());
@@ -276,7 +294,7 @@ impl invariants::Invariants<Commit> for TransactionHistories {
         for (node, commit) in nodes {
             if let Some(tx) = unfinished(commit.state()) {
                 let what = format!("transaction {tx} is unfinished at {node} after all faults were healed");
-                return Err(Breach::new(KNOWN, *node, what).about(tx));
+                return Err(InvariantViolation::new(KNOWN, *node, what).about(tx));
             }
         }
         self.transactions

@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::context::Context;
-use crate::invariants::{Judge, Narration};
+use crate::invariants::{CheckTrace, Narration};
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Promise, Replica, Role, Status,
 };
@@ -154,7 +154,7 @@ impl Replica for Commit {
         Ok(())
     }
 
-    fn judge(_: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
+    fn trace_checker(_: &Cluster) -> Option<Box<dyn CheckTrace<Trace>>> {
         Some(Box::new(invariants::TransactionHistories::default()))
     }
 

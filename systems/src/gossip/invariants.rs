@@ -14,7 +14,7 @@
 //! | C-CONV | eventually all nodes have the same keys and roster, and nothing older than a version that was durable anywhere |
 //! | C-FD | suspicions and failures are propagated; eventually no running node is considered dead |
 //!
-//! [`TraceJudge`] checks the invariants that need only traces, so it also works for real processes.
+//! [`TraceChecker`] checks the invariants that need only traces, so it also works for real processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use super::members::Admission;
 use super::types::Trace;
 use super::{Gossip, Settings};
 use crate::api::{Tag, Value};
-use crate::invariants::{self, Breach, Judge};
+use crate::invariants::{self, CheckTrace, InvariantViolation};
 use crate::observation::Health;
 use crate::replica::{Cluster, Lsn, NodeId};
 use crate::skeleton::Unsynced;
@@ -46,7 +46,7 @@ const DETECTION: (&str, &str) = ("C-FD", "failure detection");
 
 /// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
-pub struct TraceJudge {
+pub struct TraceChecker {
     settings: Settings,
     /// What each node's roster says of the members that changed since it started.
     listed: BTreeMap<NodeId, BTreeMap<NodeId, Admission>>,
@@ -57,19 +57,19 @@ pub struct TraceJudge {
     held: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,
 }
 
-impl TraceJudge {
+impl TraceChecker {
     /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
-        TraceJudge {
+        TraceChecker {
             settings: Settings::parse(&cluster.settings).unwrap_or_default(),
-            ..TraceJudge::default()
+            ..TraceChecker::default()
         }
     }
 }
 
-impl Judge<Trace> for TraceJudge {
-    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
-        let broken = |name, what: String| Err(Breach::new(name, node, what));
+impl CheckTrace<Trace> for TraceChecker {
+    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
+        let broken = |name, what: String| Err(InvariantViolation::new(name, node, what));
         match trace {
             // What was not durable may be gone.
             Trace::Recovered { .. } => {
@@ -165,7 +165,7 @@ impl Judge<Trace> for TraceJudge {
         Ok(())
     }
 
-    fn finish(&mut self) -> Result<(), Breach> {
+    fn finish(&mut self) -> Result<(), InvariantViolation> {
         let invented = self
             .given
             .iter()
@@ -175,7 +175,7 @@ impl Judge<Trace> for TraceJudge {
             None => Ok(()),
             Some((key, tag)) => {
                 let what = format!("no node issued {} of {key}", tag);
-                Err(Breach::new(ONE_VALUE, tag.node, what))
+                Err(InvariantViolation::new(ONE_VALUE, tag.node, what))
             }
         }
     }
@@ -227,7 +227,7 @@ pub struct Invariants {
     learned: BTreeMap<NodeId, u32>,
     /// The highest admission number that each node gave itself.
     admissions: BTreeMap<NodeId, u32>,
-    facts: TraceJudge,
+    facts: TraceChecker,
     logs: BTreeMap<NodeId, LoggedVersions>,
     /// What clients wrote and is not known to be durable, in order.
     written: Unsynced<Written>,
@@ -244,7 +244,7 @@ impl Invariants {
             learned: BTreeMap::new(),
             admissions: BTreeMap::new(),
             nodes: cluster.nodes.len(),
-            facts: TraceJudge::new(cluster),
+            facts: TraceChecker::new(cluster),
             logs: BTreeMap::new(),
             written: Unsynced::default(),
             durable: BTreeMap::new(),
@@ -252,8 +252,13 @@ impl Invariants {
     }
 
     /// Checks what needs a node's state, or the order of steps across nodes.
-    fn check_step(&mut self, node: NodeId, replica: &Gossip, trace: &Trace) -> Result<(), Breach> {
-        let broken = |name, what: String| Err(Breach::new(name, node, what));
+    fn check_step(
+        &mut self,
+        node: NodeId,
+        replica: &Gossip,
+        trace: &Trace,
+    ) -> Result<(), InvariantViolation> {
+        let broken = |name, what: String| Err(InvariantViolation::new(name, node, what));
         let raise = |highest: &mut BTreeMap<NodeId, u32>, node, to: u32| {
             let highest = highest.entry(node).or_default();
             *highest = to.max(*highest);
@@ -317,7 +322,7 @@ impl Invariants {
 }
 
 /// Checks that all nodes have the same roster, and take nobody for dead.
-fn check_rosters(nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
+fn check_rosters(nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), InvariantViolation> {
     for ((node, replica), (next, other)) in nodes.iter().zip(nodes.iter().cycle().skip(1)) {
         let (mine, theirs) = (&replica.roster, &other.roster);
         let failed = replica
@@ -340,7 +345,7 @@ fn check_rosters(nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
         } else {
             continue;
         };
-        return Err(Breach::new(name, *node, what));
+        return Err(InvariantViolation::new(name, *node, what));
     }
     Ok(())
 }
@@ -352,7 +357,7 @@ impl invariants::Invariants<Gossip> for Invariants {
         replica: &Gossip,
         traces: &[Trace],
         durable: Lsn,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         for trace in traces {
             self.facts.observe(node, trace)?;
             self.check_step(node, replica, trace)?;
@@ -361,7 +366,7 @@ impl invariants::Invariants<Gossip> for Invariants {
                 .entry(node)
                 .or_default()
                 .check(node, replica, trace, durable);
-            logged.map_err(|what| Breach::new(MONOTONE, node, what))?;
+            logged.map_err(|what| InvariantViolation::new(MONOTONE, node, what))?;
         }
         while let Some((key, tag, removes)) = self.written.pop_durable(node, durable) {
             let known = self.durable.entry(key).or_insert((tag, removes));
@@ -393,7 +398,7 @@ impl invariants::Invariants<Gossip> for Invariants {
         self.durable.retain(|_, (tag, _)| tag.node != node);
     }
 
-    fn check_all(&mut self, _: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
+    fn check_all(&mut self, _: &BTreeMap<NodeId, &Gossip>) -> Result<(), InvariantViolation> {
         self.facts.finish()
     }
 
@@ -402,7 +407,7 @@ impl invariants::Invariants<Gossip> for Invariants {
         Some(self.facts.settings.agrees_within(self.nodes)? * 2 + Duration::from_secs(10))
     }
 
-    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
+    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), InvariantViolation> {
         // A node that is no member neither learns nor passes on anything.
         if nodes
             .iter()
@@ -423,7 +428,7 @@ impl invariants::Invariants<Gossip> for Invariants {
                 } else {
                     format!("{} of {key} was written, but it has {held}", tag)
                 };
-                return Err(Breach::new(NOTHING_LOST, *node, what));
+                return Err(InvariantViolation::new(NOTHING_LOST, *node, what));
             }
         }
         let Some((first, one)) = nodes.first_key_value() else {
@@ -441,7 +446,7 @@ impl invariants::Invariants<Gossip> for Invariants {
                         .entry(key)
                         .map_or("nothing".to_owned(), |entry| entry.tag.to_string());
                     let what = format!("it has {held} of {key}, but another node has {}", entry.tag);
-                    return Err(Breach::new(CONVERGENCE, *at, what));
+                    return Err(InvariantViolation::new(CONVERGENCE, *at, what));
                 }
             }
         }

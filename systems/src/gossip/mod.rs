@@ -26,7 +26,7 @@ use rand::RngExt as _;
 
 use crate::api::{Command, Failure, Reply, Request, Response, Tag, Value};
 use crate::context::Context;
-use crate::invariants::Judge;
+use crate::invariants::CheckTrace;
 use crate::observation::{Health, Observation};
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Promise, Replica, RequestId, Role, Status,
@@ -200,8 +200,8 @@ impl Replica for Gossip {
         })
     }
 
-    fn judge(cluster: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::TraceJudge::new(cluster)))
+    fn trace_checker(cluster: &Cluster) -> Option<Box<dyn CheckTrace<Trace>>> {
+        Some(Box::new(invariants::TraceChecker::new(cluster)))
     }
 
     fn marks(&self) -> Marks {

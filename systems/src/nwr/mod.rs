@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::context::Context;
-use crate::invariants::Judge;
+use crate::invariants::CheckTrace;
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Promise, Replica, Role, Status,
 };
@@ -215,8 +215,8 @@ impl Replica for Nwr {
         }
     }
 
-    fn judge(cluster: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::TraceJudge::new(cluster)))
+    fn trace_checker(cluster: &Cluster) -> Option<Box<dyn CheckTrace<Trace>>> {
+        Some(Box::new(invariants::TraceChecker::new(cluster)))
     }
 
     fn marks(&self) -> Marks {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::Pbft;
 use super::crypto::Digest;
 use super::types::{Seq, Timestamp, Trace, Vote};
-use crate::invariants::{Breach, Invariants, Judge};
+use crate::invariants::{CheckTrace, InvariantViolation, Invariants};
 use crate::node_map::NodeMap;
 use crate::replica::{Cluster, Lsn, NodeId};
 
@@ -43,7 +43,7 @@ impl SequenceHistory {
 
 /// Checks a cluster's invariants from its traces.
 #[derive(Clone, Debug, Default)]
-pub struct TraceJudge {
+pub struct TraceChecker {
     traitors: Vec<NodeId>,
     /// The correct replicas that any quorum contains.
     min_correct: usize,
@@ -55,7 +55,7 @@ pub struct TraceJudge {
     uncounted: Vec<Seq>,
 }
 
-impl TraceJudge {
+impl TraceChecker {
     /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
         // Worked out apart from the protocol's formula: the smallest sets of which any two share more than f nodes.
@@ -63,10 +63,10 @@ impl TraceJudge {
         let quorum = (1..nodes)
             .find(|size| 2 * size > nodes + (nodes - 1) / 3)
             .unwrap_or(nodes);
-        TraceJudge {
+        TraceChecker {
             traitors: cluster.traitors.keys().copied().collect(),
             min_correct: quorum.saturating_sub(cluster.traitors.len()),
-            ..TraceJudge::default()
+            ..TraceChecker::default()
         }
     }
 
@@ -166,16 +166,16 @@ impl TraceJudge {
     }
 }
 
-impl Judge<Trace> for TraceJudge {
-    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
+impl CheckTrace<Trace> for TraceChecker {
+    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
         if self.traitors.contains(&node) {
             return Ok(());
         }
         self.check(node, trace)
-            .map_err(|(name, what)| Breach::new(name, node, what))
+            .map_err(|(name, what)| InvariantViolation::new(name, node, what))
     }
 
-    fn finish(&mut self) -> Result<(), Breach> {
+    fn finish(&mut self) -> Result<(), InvariantViolation> {
         let needed = self.min_correct;
         while let Some(seq) = self.uncounted.pop() {
             let facts = self.history_mut(seq);
@@ -186,23 +186,29 @@ impl Judge<Trace> for TraceJudge {
                 let what = format!(
                     "it executed digest {digest:?} at seq {seq}, which fewer than {needed} correct replicas had prepared"
                 );
-                return Err(Breach::new(COMMITTED, node, what));
+                return Err(InvariantViolation::new(COMMITTED, node, what));
             }
             if let Some(node) = facts.stable_at.filter(|_| facts.holders.len() < needed) {
                 let what = format!(
                     "it discarded its log up to seq {seq}, though fewer than {needed} correct replicas held that checkpoint"
                 );
-                return Err(Breach::new(STABLE, node, what));
+                return Err(InvariantViolation::new(STABLE, node, what));
             }
         }
         Ok(())
     }
 }
 
-impl Invariants<Pbft> for TraceJudge {
-    fn observe(&mut self, node: NodeId, _: &Pbft, traces: &[Trace], _: Lsn) -> Result<(), Breach> {
+impl Invariants<Pbft> for TraceChecker {
+    fn observe(
+        &mut self,
+        node: NodeId,
+        _: &Pbft,
+        traces: &[Trace],
+        _: Lsn,
+    ) -> Result<(), InvariantViolation> {
         for trace in traces {
-            Judge::observe(self, node, trace)?;
+            CheckTrace::observe(self, node, trace)?;
         }
         // The simulator shows steps in causal order, so nothing is still to come.
         self.finish()

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::context::Context;
-use crate::invariants::Judge;
+use crate::invariants::CheckTrace;
 use crate::machine::StateMachine;
 use crate::node_map::NodeMap;
 use crate::replica::{
@@ -168,8 +168,8 @@ impl Replica for Raft {
     const NAME: &'static str = "raft";
     const FIFO: bool = false;
 
-    fn judge(_: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::TraceJudge::default()))
+    fn trace_checker(_: &Cluster) -> Option<Box<dyn CheckTrace<Trace>>> {
+        Some(Box::new(invariants::TraceChecker::default()))
     }
 
     fn validate(cluster: &Cluster) -> Result<(), ConfigError> {

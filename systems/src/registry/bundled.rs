@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn no_planted_bug_got_lost() {
+    fn no_mutant_got_lost() {
         let counts = SYSTEMS.iter().map(|system| (system.name, system.mutants.len()));
         let wanted = [
             ("raft", 91),

@@ -68,7 +68,7 @@ impl<S: Copy> Rules<S> {
         self.swap
     }
 
-    pub(crate) fn judge<T: PartialEq>(&self, right: T, wrong: T) -> T {
+    pub(crate) fn choose<T: PartialEq>(&self, right: T, wrong: T) -> T {
         let mut counts = self.counts.get();
         counts.reached += 1;
         counts.differed += u64::from(right != wrong);
@@ -169,7 +169,7 @@ macro_rules! rules {
                 pub(crate) fn $name(&self, $($arg: $type),*) -> $out {
                     let right = $file::$name($($arg),*);
                     match self.swap() {
-                        Some(Swap::$swap(wrong)) => self.judge(right, wrong($($arg),*)),
+                        Some(Swap::$swap(wrong)) => self.choose(right, wrong($($arg),*)),
                         _ => right,
                     }
                 }
@@ -211,33 +211,33 @@ pub(crate) use mutants;
 /// Declares the mutants of one file: for each, the description that `list mutants` shows, and the mutation.
 ///
 /// ```text
-/// planted_bugs! { "raft":
+/// declare_mutants! { "raft":
 ///     R46 core Hard "hardstate-fsync-skipped": "sends a vote before it is durable",
 ///         source: "raft-rs #372; paper figure 2",
 ///         test: "append" under "kill,disk-crash" at "vote" with "prevote=off", "snapshot-every=20",
 ///         finding: "a vote counted twice (R-I7), two leaders in one term (R-I1)",
-///         mistake: VoteGate(|| Gate::Open);
+///         mutation: VoteGate(|| Gate::Open);
 /// }
 /// ```
 ///
 /// The first line has the mutant's ID, `core` or `more` (whether any harness should detect it), how hard it is to detect
 /// ([`Difficulty`](crate::replica::Difficulty)), its name, and the change. `test` is the test that exposes it: a workload,
-/// the faults and, if they matter, the trigger point and the system's settings. `mistake` is a variant of the system's
+/// the faults and, if they matter, the trigger point and the system's settings. `mutation` is a variant of the system's
 /// `Swap`, which names the rule and holds the function that replaces it.
 /// [`MutantInfo`](crate::replica::MutantInfo) describes the parts.
-macro_rules! planted_bugs {
+macro_rules! declare_mutants {
     ($system:literal: $(
         $id:ident $set:ident $difficulty:ident $name:literal: $change:literal,
         source: $source:literal,
         test: $workload:literal under $nemesis:literal $(at $moment:literal)? $(with $($setting:literal),+)?,
         finding: $finding:literal,
-        mistake: $rule:ident($mistake:expr);
+        mutation: $rule:ident($mutation:expr);
     )*) => {
         pub(super) const MUTANTS: &[super::Mutant] = &[$(super::Mutant {
             info: $crate::replica::MutantInfo {
                 name: concat!($system, "/", $name),
                 id: stringify!($id),
-                core: $crate::skeleton::rules::planted_bugs!(@is_core $set),
+                core: $crate::skeleton::rules::declare_mutants!(@is_core $set),
                 change: $change,
                 source: $source,
                 workload: $workload,
@@ -247,10 +247,10 @@ macro_rules! planted_bugs {
                 finding: $finding,
                 difficulty: $crate::replica::Difficulty::$difficulty,
             },
-            swap: super::Swap::$rule($mistake),
+            swap: super::Swap::$rule($mutation),
         }),*];
     };
     (@is_core core) => { true };
     (@is_core more) => { false };
 }
-pub(crate) use planted_bugs;
+pub(crate) use declare_mutants;

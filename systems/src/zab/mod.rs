@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::context::Context;
-use crate::invariants::Judge;
+use crate::invariants::CheckTrace;
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Promise, Replica, Role, Status,
 };
@@ -204,8 +204,8 @@ impl Replica for Zab {
         }
     }
 
-    fn judge(_: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::TraceJudge::default()))
+    fn trace_checker(_: &Cluster) -> Option<Box<dyn CheckTrace<Trace>>> {
+        Some(Box::new(invariants::TraceChecker::default()))
     }
 
     fn marks(&self) -> Marks {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use perjury_systems::api::{Command, Failure, Reply, Request, Response, Value};
 use perjury_systems::driver::Clocks;
-use perjury_systems::invariants::{Breach, Invariants};
+use perjury_systems::invariants::{InvariantViolation, Invariants};
 use perjury_systems::{Cluster, Driver, Durable, Event, LogWrite, Lsn, NodeId, Output, Replica, RequestId};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -78,7 +78,7 @@ pub struct Bed<R: Replica> {
     pub answers: BTreeMap<RequestId, Response>,
     pub traces: Vec<(u16, R::Trace)>,
     /// The first broken invariant.
-    pub breach: Option<Breach>,
+    pub invariant_violation: Option<InvariantViolation>,
 }
 
 impl<R: Tested> Bed<R> {
@@ -102,7 +102,7 @@ impl<R: Tested> Bed<R> {
             packets: Vec::new(),
             answers: BTreeMap::new(),
             traces: Vec::new(),
-            breach: None,
+            invariant_violation: None,
         };
         bed.ids().for_each(|id| bed.start(id));
         bed
@@ -139,7 +139,9 @@ impl<R: Tested> Bed<R> {
 
     /// The id of the first broken invariant.
     pub fn broken(&self) -> Option<&str> {
-        self.breach.as_ref().map(|breach| breach.invariant.as_str())
+        self.invariant_violation
+            .as_ref()
+            .map(|invariant_violation| invariant_violation.invariant.as_str())
     }
 
     pub fn count_traces(&self, id: u16, wanted: impl Fn(&R::Trace) -> bool) -> usize {
@@ -257,7 +259,7 @@ impl<R: Tested> Bed<R> {
         }
         if let (Some(invariants), Some(driver)) = (&mut self.invariants, &node.driver) {
             let seen = invariants.observe(NodeId(id), driver.replica(), &traces, driver.durable_until());
-            self.breach = self.breach.take().or(seen.err());
+            self.invariant_violation = self.invariant_violation.take().or(seen.err());
         }
         self.traces.extend(traces.into_iter().map(|trace| (id, trace)));
         if !node.disk_is_held {

@@ -7,6 +7,6 @@
 
 mod appends;
 pub(super) mod diagnosis;
+pub(super) mod explanation;
 mod orders;
-pub(super) mod story;
 pub(super) mod witness;

@@ -18,7 +18,7 @@ const NONE: u32 = u32::MAX;
 /// Decides a key whose operations are appends and reads of lists; none if it cannot.
 pub(crate) fn decide(ops: &[Op], spec: &CellSpec) -> Option<MethodResult> {
     match Lists::build(ops, spec) {
-        Ok(lists) => Some(lists.judge()),
+        Ok(lists) => Some(lists.check()),
         Err(found) => found,
     }
 }
@@ -149,7 +149,7 @@ impl<'a> Lists<'a> {
         elements
     }
 
-    fn judge(&self) -> MethodResult {
+    fn check(&self) -> MethodResult {
         let mut on_path = vec![false; self.spec.values.len()];
         let mut list = self.longest;
         on_path[list as usize] = true;

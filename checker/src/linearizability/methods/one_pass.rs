@@ -53,7 +53,7 @@ const OPERATIONS_PER_THREAD: usize = 50_000;
 const SAMPLE_OPERATIONS: usize = 512;
 
 /// Judges all keys, in the order of their names; none if this fits no key.
-pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Option<Vec<PassResult<'h>>> {
+pub(crate) fn check<'h>(history: &'h History, cell: &Cell, threads: usize) -> Option<Vec<PassResult<'h>>> {
     let all = &history.operations[..];
     let initial = match cell.init() {
         Value::Nil => None,
@@ -98,17 +98,17 @@ pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Op
     }
     tallies.sort_unstable_by_key(|parts| parts[0].key);
     let tallies: Vec<_> = tallies.into_iter().map(Mutex::new).collect();
-    let judged = map_in_parallel(threads, tallies.len(), |place| {
+    let checked = map_in_parallel(threads, tallies.len(), |place| {
         // Taken out, so that what it holds is free again as soon as the key is judged.
         let parts = std::mem::take(&mut *tallies[place].lock().ok()?);
         let mine = KeyState::join_passes(parts)?;
         Some(PassResult {
             key: mine.key,
-            straight: mine.judge(all, initial),
+            straight: mine.check(all, initial),
             operations: mine.operations,
         })
     });
-    judged.into_iter().collect()
+    checked.into_iter().collect()
 }
 
 /// An operation of a key in sixteen bytes: what it read or wrote, when it was invoked, and when it completed, with in
@@ -352,7 +352,7 @@ impl<'h> KeyState<'h> {
         slot.add(invoked, returned, writes);
     }
 
-    fn judge(&self, all: &'h [Operation], initial: Option<i64>) -> OnePassVerdict<'h> {
+    fn check(&self, all: &'h [Operation], initial: Option<i64>) -> OnePassVerdict<'h> {
         if self.general {
             return OnePassVerdict::General;
         }

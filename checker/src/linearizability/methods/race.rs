@@ -153,7 +153,7 @@ impl<'a, const N: usize> Race<'a, N> {
         for (counted, &class) in self.counted.iter_mut().zip(&self.plan.pending) {
             *counted = !spec.is_repeatable(class);
         }
-        if spec.is_foreign() {
+        if spec.is_user_defined() {
             self.meter.watch_closely();
         }
         let alone = self.rules.method;

@@ -9,19 +9,19 @@ use perjury_checker::judging::{Judgement, Question, judge};
 use perjury_checker::models::NilRead;
 use perjury_checker::{Options, Value, Verdict};
 
-fn judged_as(file: &[u8], question: &Question) -> Judgement {
+fn checked_as(file: &[u8], question: &Question) -> Judgement {
     let shown = String::from_utf8_lossy(file);
     let reading = open(file, None).unwrap_or_else(|error| panic!("{error} in\n{shown}"));
     judge(&reading, question, &Options::default()).unwrap_or_else(|error| panic!("{error} in\n{shown}"))
 }
 
-fn judged(file: &str) -> Judgement {
-    judged_as(file.as_bytes(), &Question::default())
+fn checked(file: &str) -> Judgement {
+    checked_as(file.as_bytes(), &Question::default())
 }
 
 /// Checks the verdict, and that what is said has these words.
 fn expect(file: &str, verdict: Verdict, words: &[&str]) {
-    let Judgement { finding, read_as } = judged(file);
+    let Judgement { finding, read_as } = checked(file);
     let stories = finding.witnesses.iter().flat_map(|witness| &witness.story);
     let said = format!(
         "{}\n{read_as}\n{}",
@@ -90,7 +90,7 @@ fn a_verdict_that_rests_on_the_reading_of_null_is_none() {
             nil_read: Some(nil_read),
             ..Question::default()
         };
-        let finding = judged_as(LOST.as_bytes(), &question).finding;
+        let finding = checked_as(LOST.as_bytes(), &question).finding;
         assert_eq!(finding.verdict, verdict, "{}", finding.sentence);
     }
     // Where another read proves the violation, it does not matter what null says.
@@ -266,21 +266,21 @@ fn a_whole_number_is_the_same_with_and_without_a_point() {
         ..Question::default()
     };
     assert_eq!(
-        judged_as(file.as_bytes(), &from(0)).finding.verdict,
+        checked_as(file.as_bytes(), &from(0)).finding.verdict,
         Verdict::Valid
     );
     assert_eq!(
-        judged_as(file.as_bytes(), &from(7)).finding.verdict,
+        checked_as(file.as_bytes(), &from(7)).finding.verdict,
         Verdict::Invalid
     );
     let as_text = file.replace("\"process\":0.0", "\"process\":\"0\"");
     assert_eq!(
-        judged_as(as_text.as_bytes(), &from(0)).finding.verdict,
+        checked_as(as_text.as_bytes(), &from(0)).finding.verdict,
         Verdict::Valid
     );
     let half = file.replace("0.0}\n", "0.5}\n");
     assert_eq!(
-        judged_as(half.as_bytes(), &from(0)).finding.verdict,
+        checked_as(half.as_bytes(), &from(0)).finding.verdict,
         Verdict::Invalid
     );
 }
@@ -408,7 +408,7 @@ fn the_binary_file_of_jepsen_is_refused_with_what_to_take_instead() {
 fn a_value_that_was_there_from_the_start_is_a_phantom_with_a_hint() {
     let file = ok(0, "read", "nil", "0") + &edn(1, "write", "0", "fail", "0");
     expect(&file, Verdict::Invalid, &["phantom", "--initial 0"]);
-    assert!(!judged(&file).finding.sentence.contains("dirty"));
+    assert!(!checked(&file).finding.sentence.contains("dirty"));
 }
 
 #[test]
@@ -418,7 +418,7 @@ fn a_time_out_that_was_called_a_failure_is_said_first() {
         .to_owned()
         + &ok(1, "read", "nil", "638");
     expect(&file, Verdict::Invalid, &[]);
-    let sentence = judged(&file).finding.sentence;
+    let sentence = checked(&file).finding.sentence;
     assert!(
         sentence.starts_with("The recorder logged a timeout"),
         "{sentence}"
@@ -569,7 +569,7 @@ fn a_text_is_the_same_in_whatever_encoding_it_is_saved() {
         text.replace('\n', "\n\n").into_bytes(),
         text.replace('\n', "\r").into_bytes(),
     ] {
-        let finding = judged_as(&bytes, &Question::default()).finding;
+        let finding = checked_as(&bytes, &Question::default()).finding;
         assert_eq!(
             (finding.verdict, finding.operations),
             (Verdict::Valid, 2),
@@ -582,7 +582,7 @@ fn a_text_is_the_same_in_whatever_encoding_it_is_saved() {
 fn a_phantom_among_repeated_values_needs_no_search() {
     let writes = (0..300).map(|process| edn(process, "write", &(process % 5).to_string(), "info", "nil"));
     let reads = [3, 1, 3, 6].map(|value| ok(300, "read", "nil", &value.to_string()));
-    let finding = judged(&writes.chain(reads).collect::<String>()).finding;
+    let finding = checked(&writes.chain(reads).collect::<String>()).finding;
     assert_eq!((finding.verdict, finding.states), (Verdict::Invalid, 0));
     assert_eq!(finding.witnesses[0].operations.len(), 1);
 }

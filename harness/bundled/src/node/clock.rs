@@ -32,7 +32,7 @@ const SLOWEST_PPM: i64 = -990_000;
 /// A node's clock, as a function of the machine's.
 #[derive(Clone, Debug)]
 pub struct NodeClock {
-    bends: ClockSkew,
+    skews: ClockSkew,
     /// Real monotonic time when it was last bent.
     anchor: Duration,
     /// What the monotonic clock showed then.
@@ -41,25 +41,25 @@ pub struct NodeClock {
 
 impl NodeClock {
     /// A clock that shows `start` at the real monotonic time `real`.
-    pub fn new(real: Duration, start: Duration, bends: ClockSkew) -> Self {
+    pub fn new(real: Duration, start: Duration, skews: ClockSkew) -> Self {
         NodeClock {
-            bends,
+            skews,
             anchor: real,
             base_reading: start,
         }
     }
 
     /// Changes the skew. The wall clock may jump, but the monotonic clock never does.
-    pub fn set_fault(&mut self, real: Duration, bends: ClockSkew) {
+    pub fn set_fault(&mut self, real: Duration, skews: ClockSkew) {
         self.base_reading = self.monotonic(real);
         self.anchor = real;
-        self.bends = bends;
+        self.skews = skews;
     }
 
     /// The monotonic clock at the real monotonic time `real`.
     pub fn monotonic(&self, real: Duration) -> Duration {
         let elapsed = real.saturating_sub(self.anchor);
-        if self.bends.rate_ppm == 0 {
+        if self.skews.rate_ppm == 0 {
             return self.base_reading + elapsed;
         }
         self.base_reading + elapsed.mul_f64(self.rate())
@@ -69,7 +69,7 @@ impl NodeClock {
     pub fn wall(&self, real: Duration, machine: Duration) -> Duration {
         let drift =
             nanos(self.monotonic(real)) - nanos(self.base_reading) - nanos(real.saturating_sub(self.anchor));
-        let strobe = match self.bends.strobe {
+        let strobe = match self.skews.strobe {
             Some(strobe) => {
                 let half = u128::from(strobe.every_ms.max(1)) * 1_000_000;
                 let wrong = (real.saturating_sub(self.anchor).as_nanos() / half).is_multiple_of(2);
@@ -77,7 +77,7 @@ impl NodeClock {
             }
             None => 0,
         };
-        let offset = i128::from(self.bends.offset_ms) + i128::from(strobe);
+        let offset = i128::from(self.skews.offset_ms) + i128::from(strobe);
         let shown = nanos(machine) + drift + offset * 1_000_000;
         Duration::from_nanos(shown.clamp(0, i128::from(u64::MAX)) as u64)
     }
@@ -85,7 +85,7 @@ impl NodeClock {
     /// How long in real time until the monotonic clock shows `due`.
     pub fn real_time_until(&self, real: Duration, due: Duration) -> Duration {
         let left = due.saturating_sub(self.monotonic(real));
-        if self.bends.rate_ppm == 0 {
+        if self.skews.rate_ppm == 0 {
             left
         } else {
             left.div_f64(self.rate())
@@ -93,7 +93,7 @@ impl NodeClock {
     }
 
     fn rate(&self) -> f64 {
-        1.0 + self.bends.rate_ppm.max(SLOWEST_PPM) as f64 / 1e6
+        1.0 + self.skews.rate_ppm.max(SLOWEST_PPM) as f64 / 1e6
     }
 }
 

@@ -261,8 +261,8 @@ impl<R: Replica> ProtocolThread<R> {
                     ProtocolInput::Disk(DiskEvent::Failed(error)) => {
                         return Err((EXIT_DISK, format!("the disk failed, so this node stops: {error}")));
                     }
-                    ProtocolInput::Command(NodeCommand::Clock(bends)) => {
-                        self.clock.set_fault(self.started.elapsed(), bends)
+                    ProtocolInput::Command(NodeCommand::Clock(skews)) => {
+                        self.clock.set_fault(self.started.elapsed(), skews)
                     }
                     ProtocolInput::Command(NodeCommand::Disk(disk_condition)) => {
                         self.disk.set_disk_fault(disk_condition)

@@ -62,7 +62,7 @@ struct NodeSlot {
     /// The faults because of which it is down, frozen, or its clock wrong.
     downs: BTreeSet<u32>,
     pauses: BTreeSet<u32>,
-    bends: BTreeMap<u32, ClockFault>,
+    skews: BTreeMap<u32, ClockFault>,
     /// What is wrong with its disk, and what with its log.
     disk_condition: DiskCondition,
     flip: Option<FlippedBit>,
@@ -98,7 +98,7 @@ impl Nodes {
                     peers,
                     downs: BTreeSet::new(),
                     pauses: BTreeSet::new(),
-                    bends: BTreeMap::new(),
+                    skews: BTreeMap::new(),
                     disk_condition: DiskCondition::default(),
                     flip: None,
                     first_turn: None,
@@ -171,7 +171,7 @@ impl Nodes {
                 .traces
                 .then(|| self.config.folder.join(format!("{node}.trace.jsonl"))),
             peers: slot.peers.clone(),
-            clock: combine_clock_faults(slot.bends.values()),
+            clock: combine_clock_faults(slot.skews.values()),
             disk: slot.disk_condition,
             lockstep_run: slot.first_turn.take(),
         };
@@ -368,18 +368,18 @@ impl Nodes {
     }
 
     /// Skews a node's clock, or with `None` removes this fault's skew. Returns false if the node has no process.
-    pub fn set_clock_fault(&mut self, node: Node, fault: u32, bend: Option<ClockFault>) -> bool {
+    pub fn set_clock_fault(&mut self, node: Node, fault: u32, skew: Option<ClockFault>) -> bool {
         let Some(slot) = self.slots.get_mut(&node) else {
             return false;
         };
-        match bend {
-            Some(bend) => drop(slot.bends.insert(fault, bend)),
-            None => drop(slot.bends.remove(&fault)),
+        match skew {
+            Some(skew) => drop(slot.skews.insert(fault, skew)),
+            None => drop(slot.skews.remove(&fault)),
         }
-        let bends = combine_clock_faults(slot.bends.values());
+        let skews = combine_clock_faults(slot.skews.values());
         slot.running
             .as_mut()
-            .is_some_and(|running| send_command(running, NodeCommand::Clock(bends)))
+            .is_some_and(|running| send_command(running, NodeCommand::Clock(skews)))
     }
 
     /// Sets a node's disk fault.
@@ -459,9 +459,9 @@ fn send_command(running: &mut NodeProcess, command: NodeCommand) -> bool {
 }
 
 /// Several bends at once: offsets and rates add up, the last strobe counts.
-fn combine_clock_faults<'a>(bends: impl Iterator<Item = &'a ClockFault>) -> ClockSkew {
-    bends.fold(ClockSkew::default(), |mut all, bend| {
-        match *bend {
+fn combine_clock_faults<'a>(skews: impl Iterator<Item = &'a ClockFault>) -> ClockSkew {
+    skews.fold(ClockSkew::default(), |mut all, skew| {
+        match *skew {
             ClockFault::Jump { offset_ms } => all.offset_ms = all.offset_ms.saturating_add(offset_ms),
             ClockFault::Drift { rate_ppm } => all.rate_ppm = all.rate_ppm.saturating_add(rate_ppm),
             ClockFault::Strobe { offset_ms, every_ms } => all.strobe = Some(Strobe { offset_ms, every_ms }),

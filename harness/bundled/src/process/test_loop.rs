@@ -142,7 +142,7 @@ impl TestLoop<'_> {
             Some(Duration::ZERO)
         };
         if let Err(error) = self.environment.wait(events, limit) {
-            self.inputs.push_back(Input::Trouble(HarnessError::new(
+            self.inputs.push_back(Input::HarnessError(HarnessError::new(
                 HarnessErrorKind::Other,
                 format!("cannot wait for events: {error}"),
             )));

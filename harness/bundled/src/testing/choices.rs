@@ -54,10 +54,10 @@ pub fn choose_workload<'a>(
         traitors: BTreeMap::new(),
     };
     let promise = expected.unwrap_or_else(|| perjury_simulator::promise_for(system, &cluster));
-    let judges = |name: &str| perjury_workloads::guarantees_of(name).suits_bundled(promise);
+    let checkers = |name: &str| perjury_workloads::guarantees_of(name).suits_bundled(promise);
     match given {
         None => {
-            let mut fit = known.workloads.iter().filter(|name| judges(name));
+            let mut fit = known.workloads.iter().filter(|name| checkers(name));
             Ok(fit.next().copied().unwrap_or(ANY_WORKLOAD))
         }
         // Where accounts belong to different participants, this is the bank.
@@ -68,7 +68,7 @@ pub fn choose_workload<'a>(
             "{system} does not support the workload {name}; expected one of: {}",
             known.workloads.join(", ")
         ))),
-        Some(name) if !judges(name) => Err(Error::Usage(format!(
+        Some(name) if !checkers(name) => Err(Error::Usage(format!(
             "with these settings {system} guarantees sequential consistency, but the workload {name} checks \
              linearizability, so a correct system would fail\nhint: --workload register checks the guaranteed model"
         ))),

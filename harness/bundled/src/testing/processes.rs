@@ -10,7 +10,7 @@ use perjury_engine::{Error, Events, ExecutedTest, Result, RunContext, checks};
 use perjury_results::{MutantSeen, TestRecord};
 use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind, Runner};
 use perjury_simulator::{Lockstep, ReplayCase};
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 
 use super::BundledSystem;
 use super::setup::to_setup;
@@ -76,19 +76,26 @@ pub fn run(
     let (mut finished, summary) = context.drive(runner, interrupter, |step, listener| {
         environment.run(step, listener)
     });
-    let traced = traces::judge(&setup, &context.logs, began).unwrap_or_else(|error| {
+    let traced = traces::check(&setup, &context.logs, began).unwrap_or_else(|error| {
         let message = format!("cannot read the nodes' traces: {error}");
         finished
-            .trouble
+            .harness_errors
             .push(HarnessError::new(HarnessErrorKind::Storage, message));
-        traces::TraceJudgement::default()
+        traces::TraceVerdict::default()
     });
     let mut more = Vec::from_iter(traced.finding);
-    let (breach, evidence) = traced.breach.unzip();
+    let (invariant_violation, evidence) = traced.invariant_violation.unzip();
     if let (Some(lockstep), Some(led)) = (lockstep, &summary.led) {
-        report_lockstep(&lockstep, led, breach, &mut finished, &mut more, context.events);
+        report_lockstep(
+            &lockstep,
+            led,
+            invariant_violation,
+            &mut finished,
+            &mut more,
+            context.events,
+        );
     } else {
-        more.extend(perjury_simulator::detection::judge_processes(
+        more.extend(perjury_simulator::detection::check_processes(
             &setup.system,
             &setup.cluster(),
             &finished,
@@ -103,7 +110,7 @@ pub fn run(
         mutant,
         messages: summary.messages,
         gossip: traces::gossip::condense(&traced.observed),
-        breach: evidence,
+        invariant_violation: evidence,
         elections: traced.elections,
         ..ExecutedTest::of(finished)
     })
@@ -113,7 +120,7 @@ pub fn run(
 fn report_lockstep(
     lockstep: &Lockstep,
     led: &LockstepResult,
-    traced: Option<Breach>,
+    traced: Option<InvariantViolation>,
     finished: &mut FinishedTest,
     more: &mut Vec<Finding>,
     events: &Events,
@@ -121,7 +128,7 @@ fn report_lockstep(
     if let Some(why) = &led.stopped {
         let message = format!("the processes could not replay the whole run: {why}");
         finished
-            .trouble
+            .harness_errors
             .push(HarnessError::new(HarnessErrorKind::Other, message));
     }
     match &led.difference {
@@ -133,7 +140,7 @@ fn report_lockstep(
     if let Some((turns, unseen)) = &lockstep.unseen
         && led.difference.is_none()
         && led.turns >= *turns
-        && traced.is_none_or(|breach| breach.invariant != unseen.property())
+        && traced.is_none_or(|invariant_violation| invariant_violation.invariant != unseen.property())
     {
         // It is a property of the states, which no trace shows.
         let property = property_of(unseen);

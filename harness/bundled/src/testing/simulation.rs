@@ -28,7 +28,7 @@ pub fn run(case: ReplayCase, context: &mut RunContext<'_>) -> Result<(ExecutedTe
     let (mut executed, comparison, observations) = perjury_sim::stored::simulate(&run, case, context)?;
     executed
         .environment_findings
-        .extend(detection::judge_simulated(&setup, &executed.finished));
+        .extend(detection::check_simulated(&setup, &executed.finished));
     executed.gossip = traces::gossip::condense(&observations);
     executed.predicted_visibility = predicted_visibility(&setup);
     Ok((executed, comparison))

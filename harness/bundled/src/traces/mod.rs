@@ -12,12 +12,12 @@ use std::time::Duration;
 
 use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::Node;
-use perjury_results::{BreachRecord, Election, INVARIANTS};
+use perjury_results::{Election, INVARIANTS, ViolationRecord};
 use perjury_sim::stored::{describe_unbroken, proving_steps};
+use perjury_simulator::counterexample::MAX_LOOKBACK;
 use perjury_simulator::datum::Datum;
-use perjury_simulator::story::MAX_LOOKBACK;
 use perjury_simulator::{Setup, TranscriptLine};
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::{NodeId, Replica};
 use perjury_systems::with_system;
 use serde::Deserialize;
@@ -25,11 +25,11 @@ use serde::de::DeserializeOwned;
 
 /// Everything that the traces of a run show.
 #[derive(Default)]
-pub struct TraceJudgement {
+pub struct TraceVerdict {
     /// None for a system that has no invariants over traces.
     pub finding: Option<Finding>,
     /// The violated invariant, and the steps that prove the violation.
-    pub breach: Option<(Breach, BreachRecord)>,
+    pub invariant_violation: Option<(InvariantViolation, ViolationRecord)>,
     /// When nodes took up their terms.
     pub elections: Vec<Election>,
     /// The steps shown in the report.
@@ -48,32 +48,33 @@ struct TraceEntry<T> {
 ///
 /// # Errors
 /// If a trace cannot be read.
-pub fn judge(setup: &Setup, folder: &Path, began: Duration) -> io::Result<TraceJudgement> {
-    with_system!(&setup.system, R => judge_as::<R>(setup, folder, began))
-        .unwrap_or_else(|| Ok(TraceJudgement::default()))
+pub fn check(setup: &Setup, folder: &Path, began: Duration) -> io::Result<TraceVerdict> {
+    with_system!(&setup.system, R => check_as::<R>(setup, folder, began))
+        .unwrap_or_else(|| Ok(TraceVerdict::default()))
 }
 
-fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Result<TraceJudgement> {
-    let mut judgement = TraceJudgement::default();
-    let Some(mut judge) = R::judge(&setup.cluster()) else {
-        return Ok(judgement);
+fn check_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Result<TraceVerdict> {
+    let mut trace_verdict = TraceVerdict::default();
+    let Some(mut checker) = R::trace_checker(&setup.cluster()) else {
+        return Ok(trace_verdict);
     };
     let entries = read_traces::<R::Trace>(setup.options.nodes, folder, began)?;
     let mut broken = None;
     for (place, &(node, TraceEntry { at, ref trace, .. })) in entries.iter().enumerate() {
         let Some(trace) = trace else { continue };
-        judgement
+        trace_verdict
             .observed
             .extend(R::observation(trace).map(|seen| (at, node, seen)));
         let leader = R::term_taken_up(trace).map(|term| (node, term));
-        judgement
+        trace_verdict
             .elections
             .extend(leader.map(|leader| Election { at, leader }));
-        broken = broken.or_else(|| Some((judge.observe(NodeId(node.0), trace).err()?, place + 1)));
+        broken = broken.or_else(|| Some((checker.observe(NodeId(node.0), trace).err()?, place + 1)));
     }
     let method = |steps: usize| format!("traces ({steps} steps)");
     let has_moment = broken.is_some();
-    let Some((breach, end)) = broken.or_else(|| Some((judge.finish().err()?, entries.len()))) else {
+    let Some((invariant_violation, end)) = broken.or_else(|| Some((checker.finish().err()?, entries.len())))
+    else {
         let (verdict, sentence) = match entries.len() as u64 {
             0 => (
                 Verdict::Unknown,
@@ -81,13 +82,17 @@ fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
             ),
             steps => (
                 Verdict::Valid,
-                describe_unbroken(steps, "recorded steps", judge.describe_measurements().as_deref()),
+                describe_unbroken(
+                    steps,
+                    "recorded steps",
+                    checker.describe_measurements().as_deref(),
+                ),
             ),
         };
-        judgement.finding = Some(Finding::new(INVARIANTS, verdict, sentence, method(entries.len())));
-        return Ok(judgement);
+        trace_verdict.finding = Some(Finding::new(INVARIANTS, verdict, sentence, method(entries.len())));
+        return Ok(trace_verdict);
     };
-    let first = match breach.subject {
+    let first = match invariant_violation.subject {
         Some(_) => 0,
         None if has_moment => end.saturating_sub(MAX_LOOKBACK),
         // Only the whole shows it: the last steps have nothing to do with it.
@@ -104,14 +109,14 @@ fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
             let narration = entry.trace.as_ref().and_then(R::narrate);
             Some(TranscriptLine::from_step(event, entry.at, *node, step, narration))
         });
-    let record = BreachRecord {
+    let record = ViolationRecord {
         property: INVARIANTS.to_owned(),
         at: entries[..end].last().map_or(0, |(_, entry)| entry.at),
-        steps: proving_steps(&Vec::from_iter(lines), &breach),
+        steps: proving_steps(&Vec::from_iter(lines), &invariant_violation),
     };
-    judgement.finding = Some(record.to_finding(&breach, method(end)));
-    judgement.breach = Some((breach, record));
-    Ok(judgement)
+    trace_verdict.finding = Some(record.to_finding(&invariant_violation, method(end)));
+    trace_verdict.invariant_violation = Some((invariant_violation, record));
+    Ok(trace_verdict)
 }
 
 /// The traces of all nodes in the order of time, counted from `began`. A line that a kill cut short is left out; the next incarnation

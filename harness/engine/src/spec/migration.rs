@@ -25,7 +25,7 @@ pub(super) fn spec_of(record: &TestRecord) -> Option<TestSpec> {
     spec.workload.as_ref()?;
     spec.target = match record {
         TestRecord {
-            description: Some(_), ..
+            system_file: Some(_), ..
         } => Target::External {
             system: bundled.system,
             network,
@@ -93,7 +93,7 @@ mod tests {
         let file = json!({"file": "my kv.toml", "folder": "/", "text": ""});
         TestRecord {
             command: command.to_owned(),
-            description: serde_json::from_value(file).ok().filter(|_| is_external),
+            system_file: serde_json::from_value(file).ok().filter(|_| is_external),
             maelstrom: command.contains("--maelstrom"),
             ..TestRecord::default()
         }

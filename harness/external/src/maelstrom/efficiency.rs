@@ -10,7 +10,7 @@ use super::replies::build_finding;
 use super::settings::EfficiencyGoals;
 
 /// Measures a run, and compares it with the goals.
-pub fn judge(history: &History, messages: &Messages, goals: &EfficiencyGoals) -> Finding {
+pub fn check(history: &History, messages: &Messages, goals: &EfficiencyGoals) -> Finding {
     let sent: u64 = messages
         .counts
         .iter()
@@ -175,9 +175,9 @@ mod tests {
         };
         let messages = Messages::default();
         assert_eq!(
-            judge(&history, &messages, &EfficiencyGoals::default()).verdict,
+            check(&history, &messages, &EfficiencyGoals::default()).verdict,
             Verdict::Valid
         );
-        assert_eq!(judge(&history, &messages, &goals).verdict, Verdict::Invalid);
+        assert_eq!(check(&history, &messages, &goals).verdict, Verdict::Invalid);
     }
 }

@@ -94,7 +94,7 @@ impl Environment for MaelstromNodes {
                     .availability
                     .map(|least| replies::check_availability(history, least)),
             );
-            findings.push(efficiency::judge(history, &observed.messages, &settings.goals));
+            findings.push(efficiency::check(history, &observed.messages, &settings.goals));
         }
         Ok(ExecutedTest {
             environment_findings: findings,

@@ -234,7 +234,7 @@ fn run(
             main_ms,
         )
     });
-    (finished.judge(&Default::default()), realized)
+    (finished.summarize(&Default::default()), realized)
 }
 
 /// With default timing.

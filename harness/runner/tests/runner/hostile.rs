@@ -15,7 +15,7 @@ fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
     let id = rng.random_range(0..20);
     let node = Node(rng.random_range(0..8));
     let effect = || FaultEffect {
-        bit: true,
+        took_effect: true,
         links: Vec::new(),
         evidence: String::new(),
     };
@@ -67,7 +67,7 @@ fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
             reason: "died".to_owned(),
         },
         8 if rng.random_range(0..20) == 0 => {
-            Input::Trouble(HarnessError::new(HarnessErrorKind::Other, "trouble"))
+            Input::HarnessError(HarnessError::new(HarnessErrorKind::Other, "trouble"))
         }
         9 if rng.random_range(0..20) == 0 => Input::Interrupt,
         10..15 => Input::Woke,
@@ -143,7 +143,7 @@ fn an_environment_that_only_wakes_us_comes_to_an_end() {
         now_ns = wake.expect("something to wait for").max(now_ns);
         runner.step(now_ns, Input::Woke, &mut out);
     }
-    let summary = runner.finish().judge(&perjury_checker::Options::default());
+    let summary = runner.finish().summarize(&perjury_checker::Options::default());
     assert_eq!(summary.exit_code, exit::HARNESS);
 }
 

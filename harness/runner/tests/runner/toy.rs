@@ -34,16 +34,16 @@ pub enum Bug {
 
 /// How unreliable the way to the store is, in per cent of the requests.
 #[derive(Clone, Copy, Debug)]
-pub struct Weather {
+pub struct NetworkProfile {
     pub unavailable: u32,
     pub unknown: u32,
 }
 
-pub const FAIR: Weather = Weather {
+pub const FAIR: NetworkProfile = NetworkProfile {
     unavailable: 0,
     unknown: 0,
 };
-pub const FOUL: Weather = Weather {
+pub const FOUL: NetworkProfile = NetworkProfile {
     unavailable: 10,
     unknown: 4,
 };
@@ -160,7 +160,7 @@ impl Store {
 pub struct Toy {
     pub now_ns: u64,
     bug: Bug,
-    weather: Weather,
+    network_profile: NetworkProfile,
     nodes: u16,
     rng: ChaCha8Rng,
     store: Store,
@@ -181,11 +181,11 @@ pub struct Toy {
 }
 
 impl Toy {
-    pub fn new(nodes: u16, seed: u64, bug: Bug, weather: Weather) -> Self {
+    pub fn new(nodes: u16, seed: u64, bug: Bug, network_profile: NetworkProfile) -> Self {
         Toy {
             now_ns: 0,
             bug,
-            weather,
+            network_profile,
             nodes,
             rng: stream(seed, "toy"),
             store: Store::default(),
@@ -254,7 +254,7 @@ impl Toy {
         };
         if self.killed(node) || self.broken.contains(&node) {
             self.at(self.now_ns + latency_ns, turned_away("connection-refused", None));
-        } else if !self.connected(node) || self.rng.random_range(0..100) < self.weather.unknown {
+        } else if !self.connected(node) || self.rng.random_range(0..100) < self.network_profile.unknown {
             // Applied now, later, long after it was given up, or never.
             if self.connected(node) && self.rng.random_bool(0.7) {
                 let applied_ns = self.now_ns + self.rng.random_range(0..3 * attempt.timeout_ms * MS);
@@ -272,7 +272,7 @@ impl Toy {
                     error: "timeout".into(),
                 }),
             );
-        } else if self.rng.random_range(0..100) < self.weather.unavailable {
+        } else if self.rng.random_range(0..100) < self.network_profile.unavailable {
             let leader = self
                 .rng
                 .random_bool(0.5)
@@ -294,7 +294,7 @@ impl Toy {
             Action::Send(attempt) => self.send(attempt),
             Action::Inject { id, fault } => {
                 let effect = FaultEffect {
-                    bit: true,
+                    took_effect: true,
                     links: Vec::new(),
                     evidence: "seen".to_owned(),
                 };
@@ -311,7 +311,7 @@ impl Toy {
             Action::Heal { id } => {
                 self.faults.remove(&id);
                 let effect = FaultEffect {
-                    bit: true,
+                    took_effect: true,
                     links: Vec::new(),
                     evidence: "seen".to_owned(),
                 };
@@ -402,7 +402,7 @@ pub struct Test {
     pub nemesis: &'static str,
     pub options: Options,
     pub bug: Bug,
-    pub weather: Weather,
+    pub network_profile: NetworkProfile,
     pub values: Option<u32>,
 }
 
@@ -421,7 +421,7 @@ impl Default for Test {
             nemesis: "none",
             options,
             bug: Bug::None,
-            weather: FAIR,
+            network_profile: FAIR,
             values: None,
         }
     }
@@ -444,7 +444,12 @@ impl Test {
     }
 
     pub fn toy(&self) -> Toy {
-        Toy::new(self.options.nodes, self.options.seed, self.bug, self.weather)
+        Toy::new(
+            self.options.nodes,
+            self.options.seed,
+            self.bug,
+            self.network_profile,
+        )
     }
 
     pub fn run(&self) -> (FinishedTest, Summary) {
@@ -453,7 +458,7 @@ impl Test {
             threads: std::num::NonZero::<usize>::MIN,
             ..Default::default()
         };
-        let summary = finished.judge(&options);
+        let summary = finished.summarize(&options);
         (finished, summary)
     }
 }

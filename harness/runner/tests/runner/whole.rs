@@ -18,7 +18,7 @@ fn seeded(seed: u64) -> Options {
 #[test]
 fn a_correct_store_is_never_accused() {
     for workload in WORKLOADS {
-        for (nemesis, weather) in [
+        for (nemesis, network_profile) in [
             ("none", FAIR),
             ("none", FOUL),
             ("partition,kill", FAIR),
@@ -30,7 +30,7 @@ fn a_correct_store_is_never_accused() {
                     workload,
                     nemesis,
                     options: seeded(seed),
-                    weather,
+                    network_profile,
                     ..Test::default()
                 };
                 let (finished, summary) = test.run();
@@ -53,7 +53,7 @@ fn a_correct_store_is_never_accused_with_few_values() {
                 workload,
                 nemesis: "partition",
                 options: seeded(seed),
-                weather: FOUL,
+                network_profile: FOUL,
                 values: Some(3),
                 ..Test::default()
             };
@@ -91,7 +91,7 @@ fn a_store_that_lies_is_found() {
             let test = Test {
                 workload,
                 bug,
-                weather: FOUL,
+                network_profile: FOUL,
                 options: seeded(*seed),
                 ..Test::default()
             };
@@ -107,7 +107,7 @@ fn the_same_seed_gives_the_same_actions() {
     let trace = |seed| {
         let test = Test {
             nemesis: "all",
-            weather: FOUL,
+            network_profile: FOUL,
             options: seeded(seed),
             ..Test::default()
         };
@@ -126,7 +126,7 @@ fn what_listeners_hear_is_the_history() {
         let test = Test {
             workload,
             nemesis: "all",
-            weather: FOUL,
+            network_profile: FOUL,
             ..Test::default()
         };
         let mut toy = test.toy();
@@ -160,7 +160,7 @@ fn what_listeners_hear_is_the_history() {
 #[test]
 fn a_process_number_is_retired_with_its_unknown_outcome() {
     let test = Test {
-        weather: FOUL,
+        network_profile: FOUL,
         ..Test::default()
     };
     let (finished, _) = test.run();
@@ -211,7 +211,7 @@ fn an_interrupt_at_any_point_heals_and_ends() {
     for at_ms in (0..9_500).step_by(97) {
         let test = Test {
             nemesis: "all",
-            weather: FOUL,
+            network_profile: FOUL,
             ..Test::default()
         };
         let mut toy = test.toy();
@@ -229,7 +229,7 @@ fn an_interrupt_at_any_point_heals_and_ends() {
                 .all(|fault| fault.healed_at.is_some() || fault.error.is_some())
         );
         if finished.interrupted {
-            let summary = finished.judge(&perjury_checker::Options::default());
+            let summary = finished.summarize(&perjury_checker::Options::default());
             assert_eq!(summary.exit_code, exit::INTERRUPTED, "{summary:#?}");
         }
     }
@@ -251,7 +251,7 @@ fn a_node_that_dies_by_itself_is_a_violation() {
     ));
     let finished = toy.run(test.runner());
     assert!(toy.now_ns < 6_000 * MS, "what is proven needs no more time");
-    let summary = finished.judge(&perjury_checker::Options::default());
+    let summary = finished.summarize(&perjury_checker::Options::default());
     assert_eq!(
         (summary.exit_code, summary.verdict),
         (exit::VIOLATION, Verdict::Invalid)
@@ -273,7 +273,7 @@ fn a_run_stops_at_the_first_proven_violation_if_it_is_asked_to() {
         test.options.stop_on_violation = stop_on_violation;
         let mut toy = test.toy();
         let finished = toy.run(test.runner());
-        let summary = finished.judge(&perjury_checker::Options::default());
+        let summary = finished.summarize(&perjury_checker::Options::default());
         assert_eq!(summary.exit_code, exit::VIOLATION, "{summary:#?}");
         assert!(!finished.interrupted);
         ends.push(toy.now_ns);
@@ -286,13 +286,17 @@ fn a_cluster_that_never_serves_is_a_failed_set_up() {
     let test = Test::default();
     let mut toy = test.toy();
     toy.broken.insert(Node(3));
-    let summary = toy.run(test.runner()).judge(&perjury_checker::Options::default());
+    let summary = toy
+        .run(test.runner())
+        .summarize(&perjury_checker::Options::default());
     assert_eq!(summary.exit_code, exit::HARNESS);
     assert!(
-        summary.trouble[0].kind == HarnessErrorKind::StartTimeout
-            && summary.trouble[0].message.contains("n3 (connection-refused)"),
+        summary.harness_errors[0].kind == HarnessErrorKind::StartTimeout
+            && summary.harness_errors[0]
+                .message
+                .contains("n3 (connection-refused)"),
         "{:?}",
-        summary.trouble
+        summary.harness_errors
     );
 
     let mut toy = test.toy();
@@ -304,7 +308,9 @@ fn a_cluster_that_never_serves_is_a_failed_set_up() {
             reason: "no such directory".to_owned(),
         },
     ));
-    let summary = toy.run(test.runner()).judge(&perjury_checker::Options::default());
+    let summary = toy
+        .run(test.runner())
+        .summarize(&perjury_checker::Options::default());
     assert_eq!(summary.exit_code, exit::HARNESS);
     assert!(toy.now_ns < 200 * MS, "noticed at once");
 }
@@ -318,9 +324,11 @@ fn trouble_of_the_harness_is_never_a_verdict() {
     let mut toy = test.toy();
     toy.script.push((
         4_000 * MS,
-        Input::Trouble(HarnessError::new(HarnessErrorKind::Other, "no more sockets")),
+        Input::HarnessError(HarnessError::new(HarnessErrorKind::Other, "no more sockets")),
     ));
-    let summary = toy.run(test.runner()).judge(&perjury_checker::Options::default());
+    let summary = toy
+        .run(test.runner())
+        .summarize(&perjury_checker::Options::default());
     assert_eq!(summary.exit_code, exit::HARNESS);
     assert!(summary.failures.is_empty());
 }

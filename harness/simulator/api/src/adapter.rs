@@ -9,7 +9,7 @@ use std::sync::Once;
 use perjury_simulator::run::USER_INVARIANT;
 use perjury_simulator::{Invariants, Simulated};
 use perjury_systems::api::{Command, Reconfigure};
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::{ConfigError, MutantCounts};
 use perjury_systems::{Cluster, Durable, Event, Lsn, NodeId, Replica, Role, Status};
 
@@ -191,16 +191,22 @@ struct UserInvariants {
 }
 
 impl<P: Protocol> Invariants<Adapter<P>> for UserInvariants {
-    fn observe(&mut self, node: NodeId, _: &Adapter<P>, _: &[P::Trace], _: Lsn) -> Result<(), Breach> {
+    fn observe(
+        &mut self,
+        node: NodeId,
+        _: &Adapter<P>,
+        _: &[P::Trace],
+        _: Lsn,
+    ) -> Result<(), InvariantViolation> {
         self.last = node;
         Ok(())
     }
 
-    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Adapter<P>>) -> Result<(), Breach> {
+    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Adapter<P>>) -> Result<(), InvariantViolation> {
         let nodes: Vec<_> = nodes.iter().map(|(id, adapter)| (*id, &adapter.node)).collect();
         catch(|| P::check_invariants(&nodes))
             .and_then(|result| result)
-            .map_err(|what| Breach {
+            .map_err(|what| InvariantViolation {
                 invariant: USER_INVARIANT.to_owned(),
                 name: "check_invariants".to_owned(),
                 node: self.last,

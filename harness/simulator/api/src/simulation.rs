@@ -15,8 +15,8 @@ use perjury_nemesis::Nemesis;
 use perjury_nemesis::catalogue::SWARM;
 use perjury_results::TestRecord;
 use perjury_runner::{Options, exit};
+use perjury_simulator::counterexample::story_with;
 use perjury_simulator::shrink::{Subject, shrink_with};
-use perjury_simulator::story::story_with;
 use perjury_simulator::swarm::CustomSystem;
 use perjury_simulator::{
     Campaign, HuntCoverage, Outcome, ReplayCase, RunOptions, Setup, ShrinkBudget, Swarm, TriggerOn,
@@ -246,7 +246,7 @@ impl<P: Protocol> Simulation<P> {
                 ..self.report(found.setup, self.shrink)?
             });
         }
-        let doubt = match tally.first_trouble {
+        let doubt = match tally.first_harness_error {
             Some((seed, problem)) => Some(format!("seed {seed} could not be completed: {problem}")),
             None if tally.undecided > 0 => Some(format!(
                 "the checker could not decide {} of them",
@@ -349,7 +349,7 @@ impl<P: Protocol> Simulation<P> {
         swarm.nemesis.clone_from(&self.nemesis);
         swarm.draws.nodes = self.nodes.is_none();
         swarm.draws.triggers = self.nemesis == SWARM;
-        swarm.draws.weather = self.nemesis == SWARM;
+        swarm.draws.network_profile = self.nemesis == SWARM;
         let mut custom = CustomSystem {
             run: Arc::new(simulate::<P>),
             workloads: self.workloads.clone(),
@@ -445,7 +445,7 @@ fn simulate<P: Protocol>(setup: &Setup, options: &RunOptions) -> std::result::Re
 fn observe_actions<P: Protocol>(swarm: &Swarm) -> std::result::Result<Vec<TriggerOn>, ConfigError> {
     let options = RunOptions {
         recording: true,
-        judge: false,
+        checker: false,
         ..RunOptions::default()
     };
     let mut actions = BTreeSet::new();
@@ -475,7 +475,7 @@ fn check_determinism<P: Protocol>(setup: &Setup, first: &Outcome) -> std::result
     let second = simulate::<P>(
         setup,
         &RunOptions {
-            judge: false,
+            checker: false,
             ..RunOptions::default()
         },
     )?;

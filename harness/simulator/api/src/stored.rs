@@ -4,20 +4,20 @@ use perjury_checker::{Finding, Verdict};
 use perjury_engine::{Error, ExecutedTest, Result, RunContext, record};
 use perjury_nemesis::Node;
 use perjury_nemesis::catalogue::TRAITORS;
-use perjury_results::{BreachRecord, INVARIANTS, MutantSeen, TestRecord, TracedStep};
+use perjury_results::{INVARIANTS, MutantSeen, TestRecord, TracedStep, ViolationRecord};
+use perjury_simulator::counterexample::prove_violation;
 use perjury_simulator::run::RunFn;
-use perjury_simulator::story::prove_breach;
 use perjury_simulator::{
     Comparison, ExpectedOutcome, ReplayCase, RunOptions, Setup, TranscriptLine, Violation,
 };
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::observation::Observation;
 
 /// The file in a simulated run's folder that has everything that the run depends on.
 pub const PLAN: &str = "plan.json";
 
 /// Events before the breach of an invariant that are described in its story.
-const MAX_STORY_EVENTS: u64 = 50_000;
+const MAX_TRACE_EVENTS: u64 = 50_000;
 
 /// What each node observed, with the time.
 pub type Observations = Vec<(u64, Node, Observation)>;
@@ -42,7 +42,7 @@ pub fn simulate(
     let ends_run =
         |violation: &&Violation| !matches!(violation, Violation::History(_) | Violation::System(_));
     let violation = outcome.violations.iter().find(ends_run).cloned();
-    let breach = violation.as_ref().and_then(Violation::breach);
+    let invariant_violation = violation.as_ref().and_then(Violation::invariant_violation);
     let cut_short = outcome.finished.interrupted;
     let compared = match cut_short {
         true => Comparison::Nothing,
@@ -55,7 +55,7 @@ pub fn simulate(
         "{} events in {:.1} s of virtual time{}, trace hash {:016x}",
         outcome.events,
         outcome.virtual_ns as f64 / 1e9,
-        if breach.is_some() {
+        if invariant_violation.is_some() {
             " until an invariant was violated"
         } else {
             ""
@@ -63,18 +63,18 @@ pub fn simulate(
         outcome.hash
     ));
     let setup = &case.setup;
-    let mut evidence = violation.as_ref().map(|violation| BreachRecord {
+    let mut evidence = violation.as_ref().map(|violation| ViolationRecord {
         property: property_of(violation),
         at: outcome.virtual_ns,
         steps: Vec::new(),
     });
-    if let (Some(breach), Some(evidence)) = (breach, &mut evidence) {
+    if let (Some(invariant_violation), Some(evidence)) = (invariant_violation, &mut evidence) {
         // The breach ended the run before clients could see what comes of it. The same run again, without looking
         // inside, shows that; and this time with what the nodes did before.
-        let from = match breach.subject {
+        let from = match invariant_violation.subject {
             // A transaction that is found half done in the end may have begun at any time.
             Some(_) => 0,
-            None => outcome.events.saturating_sub(MAX_STORY_EVENTS),
+            None => outcome.events.saturating_sub(MAX_TRACE_EVENTS),
         };
         let wanted = RunOptions {
             invariants: false,
@@ -82,7 +82,7 @@ pub fn simulate(
             ..wanted
         };
         outcome = run(setup, &wanted).map_err(Error::usage)?;
-        evidence.steps = proving_steps(&outcome.transcript, breach);
+        evidence.steps = proving_steps(&outcome.transcript, invariant_violation);
     }
     outcome.notices.iter().for_each(|notice| context.notice(notice));
     let anomaly = violation
@@ -116,7 +116,7 @@ pub fn simulate(
         mutant,
         messages: outcome.messages,
         gossip: None,
-        breach: evidence,
+        invariant_violation: evidence,
         elections: Vec::new(),
         predicted_visibility: Vec::new(),
         files: vec![(PLAN, serialize_case(&case)?)],
@@ -193,8 +193,8 @@ pub fn describe_unbroken(count: u64, of: &str, measured: Option<&str>) -> String
 }
 
 /// The steps that prove an invariant violation, in the form stored with the run.
-pub fn proving_steps(lines: &[TranscriptLine], breach: &Breach) -> Vec<TracedStep> {
-    let steps = prove_breach(lines, breach).into_iter();
+pub fn proving_steps(lines: &[TranscriptLine], invariant_violation: &InvariantViolation) -> Vec<TracedStep> {
+    let steps = prove_violation(lines, invariant_violation).into_iter();
     steps
         .map(|step| TracedStep {
             at: step.at_ns,
@@ -206,6 +206,6 @@ pub fn proving_steps(lines: &[TranscriptLine], breach: &Breach) -> Vec<TracedSte
 /// All invariants of a protocol are one property of a verdict.
 pub fn property_of(violation: &Violation) -> String {
     violation
-        .breach()
+        .invariant_violation()
         .map_or_else(|| violation.property(), |_| INVARIANTS.to_owned())
 }

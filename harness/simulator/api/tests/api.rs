@@ -148,7 +148,10 @@ fn a_failure_is_repeated_by_its_seed_and_by_its_file_whatever_the_threads() {
 fn a_panic_is_a_violation_with_its_message_and_location() {
     for (bug, message) in [
         ("panics", "third write at harness/simulator/api/tests/api.rs:"),
-        ("panics-at-start", "no configuration at harness/simulator/api/tests/api.rs:"),
+        (
+            "panics-at-start",
+            "no configuration at harness/simulator/api/tests/api.rs:",
+        ),
     ] {
         let report = failure(bug);
         assert!(report.counterexample()[0].contains(message), "{report}");

@@ -11,7 +11,7 @@ use perjury_runner::Answer;
 use perjury_systems::api::{Command, Reconfigure, Request, Response};
 use perjury_systems::context::{LogWrite, Output};
 use perjury_systems::driver::{Clocks, Driver};
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::{
     Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Replica, RequestId, Role,
 };
@@ -67,7 +67,7 @@ pub(super) struct DirectedCluster<R: Simulated> {
     net: Vec<Packet<R>>,
     held: Vec<Packet<R>>,
     watch: Box<dyn Invariants<R>>,
-    breach: Option<Breach>,
+    invariant_violation: Option<InvariantViolation>,
     unserved: Option<Vec<NodeId>>,
     now: Duration,
     requests: u64,
@@ -95,7 +95,7 @@ impl<R: Simulated> DirectedCluster<R> {
             cluster,
             net: Vec::new(),
             held: Vec::new(),
-            breach: None,
+            invariant_violation: None,
             unserved: None,
             now: Duration::ZERO,
             requests: 0,
@@ -246,7 +246,7 @@ impl<R: Simulated> DirectedCluster<R> {
             counts.reached += machine.counts.reached;
             counts.differed += machine.counts.differed;
         }
-        let breach = self.breach.map(Violation::Invariant);
+        let invariant_violation = self.invariant_violation.map(Violation::Invariant);
         let unserved = self.unserved.map(|nodes| Violation::Stalled {
             quorum: nodes.iter().map(|node| perjury_nemesis::Node(node.0)).collect(),
             limit_ms: (ROUND * MAX_ROUNDS as u32).as_millis() as u64,
@@ -256,7 +256,7 @@ impl<R: Simulated> DirectedCluster<R> {
             history.finish(),
             counts,
             self.story,
-            breach.into_iter().chain(unserved).collect(),
+            invariant_violation.into_iter().chain(unserved).collect(),
         ))
     }
 
@@ -379,7 +379,7 @@ impl<R: Simulated> DirectedCluster<R> {
         };
         let durable = driver.durable_until();
         let seen = self.watch.observe(node, driver.replica(), &traces, durable);
-        self.breach = self.breach.take().or(seen.err());
+        self.invariant_violation = self.invariant_violation.take().or(seen.err());
         if self.machines[&node].prompt {
             self.sync(node);
         }

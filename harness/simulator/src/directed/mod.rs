@@ -185,7 +185,7 @@ fn play<R: Simulated>(schedule: &Schedule, mutant: Option<&str>) -> Result<Sched
         .map_err(|error| ConfigError(error.to_string()))?;
     let (history, mutant, told, watched) = stage.finish()?;
     let mut violations: Vec<Violation> = workload
-        .judge(&history, &checker_options())
+        .findings(&history, &checker_options())
         .into_iter()
         .filter(|finding| finding.verdict == Verdict::Invalid)
         .map(Violation::History)

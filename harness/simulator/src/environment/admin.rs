@@ -78,7 +78,7 @@ impl<R: Replica> Environment<R> {
                 .collect();
             active.outside.extend(missing);
         }
-        let at = self.world.now() + self.weather.scale_time(CHANGE_TIMEOUT);
+        let at = self.world.now() + self.network_profile.scale_time(CHANGE_TIMEOUT);
         self.world.set_alarm(
             at,
             Alarm::GiveUp {
@@ -128,7 +128,7 @@ impl<R: Replica> Environment<R> {
                 self.report_healed(
                     fault,
                     Ok(FaultEffect {
-                        bit: left > 0,
+                        took_effect: left > 0,
                         links: Vec::new(),
                         evidence,
                     }),
@@ -142,7 +142,7 @@ impl<R: Replica> Environment<R> {
                 self.report_injected(
                     fault,
                     Ok(FaultEffect {
-                        bit: left > 0,
+                        took_effect: left > 0,
                         links: Vec::new(),
                         evidence,
                     }),
@@ -186,7 +186,7 @@ impl<R: Replica> Environment<R> {
         let at = self.world.now() + self.client_latency();
         self.ask_as_operator(at, node, ticket, request);
         self.world.set_alarm(
-            at + self.weather.scale_time(ATTEMPT_TIMEOUT),
+            at + self.network_profile.scale_time(ATTEMPT_TIMEOUT),
             Alarm::Admin { ticket },
         );
     }
@@ -243,7 +243,7 @@ impl<R: Replica> Environment<R> {
             return;
         }
         self.world.set_alarm(
-            self.world.now() + self.weather.scale_time(REPAIR_INTERVAL),
+            self.world.now() + self.network_profile.scale_time(REPAIR_INTERVAL),
             Alarm::Repair,
         );
         let Some((spokesman, voters)) = self.find_spokesman() else {
@@ -275,7 +275,7 @@ impl<R: Replica> Environment<R> {
 
     /// An operator hands leadership over.
     pub(super) fn transfer(&mut self) {
-        let every = u64::from(self.weather.transfer_every_ms) * MILLISECOND;
+        let every = u64::from(self.network_profile.transfer_every_ms) * MILLISECOND;
         if every == 0 || self.phase > Phase::Main {
             return;
         }
@@ -314,7 +314,7 @@ impl<R: Replica> Environment<R> {
             _ => false,
         };
         if !done {
-            let at = self.world.now() + self.weather.scale_time(RETRY_PAUSE);
+            let at = self.world.now() + self.network_profile.scale_time(RETRY_PAUSE);
             self.world.set_alarm(at, Alarm::Admin { ticket });
             return;
         }

@@ -81,10 +81,10 @@ impl<R: Replica> Environment<R> {
                     format!("paused {}", plural(active.hits, "process")),
                 ));
             }
-            ResolvedFault::Clock { nodes, bend } => {
+            ResolvedFault::Clock { nodes, skew } => {
                 for node in nodes {
                     self.world.clear_clock_fault(node);
-                    self.world.set_clock_fault(node, bend);
+                    self.world.set_clock_fault(node, skew);
                 }
             }
             ResolvedFault::Disk { nodes, defect } => {
@@ -131,16 +131,20 @@ impl<R: Replica> Environment<R> {
                 }
                 Crash::Kill => {
                     self.world.doom_node(node);
-                    let at = now + self.weather.scale_time(KILL_DEADLINE);
+                    let at = now + self.network_profile.scale_time(KILL_DEADLINE);
                     active.pending.insert(node, at);
                     self.world.set_alarm(at, Alarm::Crash { fault: id, node });
                 }
                 Crash::LoseUnsynced | Crash::TornWrite => {
-                    let (least, most) = (self.weather.scale_time(STALL.0), self.weather.scale_time(STALL.1));
+                    let (least, most) = (
+                        self.network_profile.scale_time(STALL.0),
+                        self.network_profile.scale_time(STALL.1),
+                    );
                     self.world.stall_disk(node, now + most);
                     active.pending.insert(node, now + most);
-                    let first =
-                        now + self.weather.scale_time(POLL_INTERVAL) + draw_below(&mut self.rng, least);
+                    let first = now
+                        + self.network_profile.scale_time(POLL_INTERVAL)
+                        + draw_below(&mut self.rng, least);
                     self.world.set_alarm(first, Alarm::Crash { fault: id, node });
                 }
             }
@@ -166,7 +170,7 @@ impl<R: Replica> Environment<R> {
         };
         if *crash != Crash::Kill && now < *latest && self.world.count_unsynced(node) == 0 {
             self.world.set_alarm(
-                (now + self.weather.scale_time(POLL_INTERVAL)).min(*latest),
+                (now + self.network_profile.scale_time(POLL_INTERVAL)).min(*latest),
                 Alarm::Crash { fault, node },
             );
             return;
@@ -228,7 +232,7 @@ impl<R: Replica> Environment<R> {
                         sum += count;
                     }
                 }
-                hit.bit = sum > 0;
+                hit.took_effect = sum > 0;
                 hit.evidence = format!(
                     "hit {} on {}",
                     plural(sum, "packet"),
@@ -247,12 +251,12 @@ impl<R: Replica> Environment<R> {
                     format!("{waited} events waited for paused processes"),
                 )
             }
-            ResolvedFault::Clock { nodes, bend } => {
+            ResolvedFault::Clock { nodes, skew } => {
                 let mut steps = 0;
                 for node in &nodes {
                     steps += self.world.clear_clock_fault(*node);
                 }
-                let how = match bend {
+                let how = match skew {
                     ClockFault::Jump { .. } => "jumped",
                     ClockFault::Drift { .. } => "drifted",
                     ClockFault::Strobe { .. } => "flipped",
@@ -376,9 +380,9 @@ fn kill_effect(active: &ActiveFault) -> FaultEffect {
             ..
         }
     );
-    let bit = active.hits > 0 && (!has_to_lose || active.lost > 0);
+    let took_effect = active.hits > 0 && (!has_to_lose || active.lost > 0);
     FaultEffect::new(
-        bit,
+        took_effect,
         format!(
             "killed {}, which lost {}",
             plural(active.hits, "process"),

@@ -17,13 +17,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use perjury_nemesis::{Node, stream};
 use perjury_runner::{Action, Answer, ClusterView, Failure, FaultEffect, Input, Notice, Phase, Runner};
 use perjury_systems::api::{Command, Request, Response};
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::{NodeId, Replica};
 use rand_chacha::ChaCha8Rng;
 
 use crate::script::Script;
 use crate::setup::{Branch, Setup};
-use crate::world::{EventResult, Invariants, Weather, World, WorldNotice, draw_exponential};
+use crate::world::{EventResult, Invariants, NetworkProfile, World, WorldNotice, draw_exponential};
 use admin::PendingChanges;
 use clients::Clients;
 use faults::ActiveFault;
@@ -69,7 +69,7 @@ pub(crate) enum Alarm {
     /// The script is over.
     End,
     /// The weather changes, as the script says.
-    Weather { bad: bool },
+    NetworkProfile { bad: bool },
 }
 
 /// One run.
@@ -77,7 +77,7 @@ pub(crate) enum Alarm {
 pub(crate) struct Environment<R: Replica> {
     pub(crate) world: World<R, Alarm>,
     pub(crate) runner: Runner,
-    weather: Weather,
+    network_profile: NetworkProfile,
     calm: bool,
     /// Draws what faults and the operator do.
     rng: ChaCha8Rng,
@@ -127,7 +127,7 @@ pub(crate) enum RunEnd {
     /// As it should.
     Finished,
     /// An invariant broke.
-    Broken(Breach),
+    Broken(InvariantViolation),
     /// A healthy majority did not serve.
     Stalled(Vec<Node>),
     /// There were more events than any run needs.
@@ -144,7 +144,7 @@ impl<R: Replica> Environment<R> {
         keeps_notices: bool,
     ) -> Self {
         let noise = setup.noise_seed();
-        let mut world = World::new(setup.cluster(), setup.weather, noise, watch);
+        let mut world = World::new(setup.cluster(), setup.network_profile, noise, watch);
         world.set_scheduler(setup.scheduler);
         if let Some(script) = &setup.script {
             world.follow_script(script);
@@ -155,7 +155,7 @@ impl<R: Replica> Environment<R> {
             clients: Clients::new(setup, R::promise(&setup.cluster())),
             noise,
             runner,
-            weather: setup.weather,
+            network_profile: setup.network_profile,
             calm: true,
             rng: stream(noise, "clients"),
             triggers: setup.triggers.clone(),
@@ -219,20 +219,20 @@ impl<R: Replica> Environment<R> {
                 self.interrupted = true;
                 self.inputs.push_back(Input::Interrupt);
             }
-            if self.world.breach.is_some() || self.stalled_quorum.is_some() {
+            if self.world.invariant_violation.is_some() || self.stalled_quorum.is_some() {
                 break;
             }
         }
-        if let Some(breach) = self.world.breach.take() {
-            return RunEnd::Broken(breach);
+        if let Some(invariant_violation) = self.world.invariant_violation.take() {
+            return RunEnd::Broken(invariant_violation);
         }
         if let Some(quorum) = self.stalled_quorum.take() {
             return RunEnd::Stalled(quorum);
         }
         self.wait_for_rest();
         self.world.check_everything();
-        match self.world.breach.take() {
-            Some(breach) => RunEnd::Broken(breach),
+        match self.world.invariant_violation.take() {
+            Some(invariant_violation) => RunEnd::Broken(invariant_violation),
             None => RunEnd::Finished,
         }
     }
@@ -346,7 +346,7 @@ impl<R: Replica> Environment<R> {
     }
 
     fn client_latency(&mut self) -> u64 {
-        self.weather
+        self.network_profile
             .client_latency(|mean| draw_exponential(&mut self.rng, mean))
     }
 
@@ -372,9 +372,9 @@ impl<R: Replica> Environment<R> {
             Alarm::Rest => {}
             Alarm::Request { place } => self.send_scripted_request(place),
             Alarm::End => self.done = true,
-            Alarm::Weather { bad: true } => self.storm(),
-            Alarm::Weather { bad: false } => {
-                self.world.end_bad_weather();
+            Alarm::NetworkProfile { bad: true } => self.storm(),
+            Alarm::NetworkProfile { bad: false } => {
+                self.world.end_disturbances();
                 self.calm = true;
             }
             Alarm::Repair => self.repair_members(),
@@ -407,7 +407,7 @@ impl<R: Replica> Environment<R> {
                         if self
                             .script
                             .as_ref()
-                            .is_none_or(|script| script.weather_ns.is_none())
+                            .is_none_or(|script| script.disturbances_ns.is_none())
                         {
                             self.storm();
                         }
@@ -416,7 +416,7 @@ impl<R: Replica> Environment<R> {
                     }
                     Phase::Heal => {
                         self.leadership.healed_at = Some(self.world.now());
-                        self.world.end_bad_weather();
+                        self.world.end_disturbances();
                         self.calm = true;
                         if self.has_trial {
                             self.begin_trial();
@@ -434,7 +434,7 @@ impl<R: Replica> Environment<R> {
     }
 
     fn storm(&mut self) {
-        self.world.begin_bad_weather();
+        self.world.begin_disturbances();
         self.calm = false;
     }
 

@@ -23,15 +23,23 @@ impl<R: Replica> Environment<R> {
             return;
         };
         let (events, hash) = (self.world.events, self.world.hash);
-        let pause = self.weather.scale_time(POLL_INTERVAL);
+        let pause = self.network_profile.scale_time(POLL_INTERVAL);
         let limit = u64::try_from(within.as_nanos()).unwrap_or(u64::MAX);
-        let until = self.world.now().saturating_add(self.weather.scale_time(limit));
+        let until = self
+            .world
+            .now()
+            .saturating_add(self.network_profile.scale_time(limit));
         self.world.set_alarm(self.world.now(), Alarm::Rest);
-        while self.world.breach.is_none() && self.world.events < events + MAX_EVENTS && self.all_up() {
+        while self.world.invariant_violation.is_none()
+            && self.world.events < events + MAX_EVENTS
+            && self.all_up()
+        {
             if let Some(EventResult::Alarm(Alarm::Rest)) = self.world.next() {
                 match self.world.is_at_rest() {
                     Ok(()) => break,
-                    Err(breach) if self.world.now() >= until => self.world.breach = Some(breach),
+                    Err(invariant_violation) if self.world.now() >= until => {
+                        self.world.invariant_violation = Some(invariant_violation)
+                    }
                     Err(_) => self.world.set_alarm(self.world.now() + pause, Alarm::Rest),
                 }
             }

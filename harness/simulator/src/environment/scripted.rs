@@ -15,9 +15,9 @@ impl<R: Replica> Environment<R> {
             self.world.set_alarm(asked.at_ns, Alarm::Request { place });
         }
         self.world.set_alarm(script.ends_ns, Alarm::End);
-        if let Some((from, until)) = script.weather_ns {
-            self.world.set_alarm(from, Alarm::Weather { bad: true });
-            self.world.set_alarm(until, Alarm::Weather { bad: false });
+        if let Some((from, until)) = script.disturbances_ns {
+            self.world.set_alarm(from, Alarm::NetworkProfile { bad: true });
+            self.world.set_alarm(until, Alarm::NetworkProfile { bad: false });
         }
     }
 

@@ -40,7 +40,7 @@ pub(super) struct QuorumTrial {
 impl<R: Replica> Environment<R> {
     /// How long a healthy majority may take to serve, in milliseconds.
     pub(crate) fn trial_limit_ms(&self) -> u64 {
-        self.weather.scale_time(LIMIT_MS)
+        self.network_profile.scale_time(LIMIT_MS)
     }
 
     /// Begins the trial, if there is a majority that is less than all.
@@ -115,8 +115,10 @@ impl<R: Replica> Environment<R> {
             },
         );
         self.ask_as_operator(now, node, TRIAL_TICKET, request);
-        self.world
-            .set_alarm(now + self.weather.scale_time(REQUEST_INTERVAL), Alarm::Trial);
+        self.world.set_alarm(
+            now + self.network_profile.scale_time(REQUEST_INTERVAL),
+            Alarm::Trial,
+        );
     }
 
     /// The majority serves: the rest comes back.

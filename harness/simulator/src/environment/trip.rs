@@ -23,13 +23,14 @@ impl<R: Replica> Environment<R> {
 
     /// Whether it is lost.
     pub(super) fn is_lost(&self, trip: Trip) -> bool {
-        let ppm = u64::from(self.weather.client_loss_ppm);
+        let ppm = u64::from(self.network_profile.client_loss_ppm);
         !self.calm && ppm > 0 && self.draw_for(trip, 0) % MILLION < ppm
     }
 
     /// How long a request or an answer takes, in nanoseconds.
     pub(super) fn travel_time(&self, trip: Trip) -> u64 {
         let drawn = self.draw_for(trip, 1);
-        self.weather.client_latency(|mean| exponential_of(drawn, mean))
+        self.network_profile
+            .client_latency(|mean| exponential_of(drawn, mean))
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use perjury_systems::context::{LogWrite, Output};
 use perjury_systems::driver::{Clocks, Driver};
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::{Cluster, Durable, Event, Lsn, NodeId, RequestId};
 use perjury_systems::{Request, Response};
 use rand::SeedableRng;
@@ -58,7 +58,7 @@ pub(super) struct StepResult<R: Explored> {
     /// The replica each time it was called, with what it recorded, and how far its log was durable.
     pub(super) glimpses: Vec<ReplicaSnapshot<R>>,
     /// What the node's own past says against it.
-    pub(super) breach: Option<Breach>,
+    pub(super) invariant_violation: Option<InvariantViolation>,
 }
 
 /// A replica right after it was called.
@@ -215,7 +215,7 @@ impl<R: Explored> StepResult<R> {
             sent: Vec::new(),
             answers: Vec::new(),
             glimpses: Vec::new(),
-            breach: None,
+            invariant_violation: None,
         }
     }
 
@@ -254,9 +254,9 @@ impl<R: Explored> StepResult<R> {
             traces: &traces,
             durable,
         };
-        let judged = R::judge_own(&mut self.machine.own, observed);
-        if let Err(breach) = judged {
-            self.breach.get_or_insert(breach);
+        let checked = R::check_own(&mut self.machine.own, observed);
+        if let Err(invariant_violation) = checked {
+            self.invariant_violation.get_or_insert(invariant_violation);
         }
         if !traces.is_empty() {
             self.glimpses.push(ReplicaSnapshot {

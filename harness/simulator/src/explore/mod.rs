@@ -18,10 +18,10 @@
 //! any prefix of the others.
 
 mod bounds;
+mod checks;
 mod clients;
 mod event;
 mod interner;
-mod judging;
 mod machine;
 mod path;
 mod search;
@@ -246,9 +246,12 @@ fn build_violation<R: Explored>(search: &mut StateSearch<R>, last: u32) -> Resul
             let what = why.map_or_else(String::new, ToString::to_string);
             ("linearizability".to_owned(), what)
         }
-        Some(BrokenProperty::Invariant(breach)) => {
-            let breach = &search.tables.breaches[breach as usize];
-            (breach.invariant.clone(), breach.to_string())
+        Some(BrokenProperty::Invariant(invariant_violation)) => {
+            let invariant_violation = &search.tables.invariant_violations[invariant_violation as usize];
+            (
+                invariant_violation.invariant.clone(),
+                invariant_violation.to_string(),
+            )
         }
         None => {
             return Err(Asymmetric(

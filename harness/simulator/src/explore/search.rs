@@ -102,8 +102,8 @@ impl<R: Explored> StateSearch<R> {
         for (node, boot) in boots.iter().enumerate() {
             let outcome = *self.tables.outcome(*boot);
             words[node] = outcome.next;
-            if outcome.breach > 0 {
-                return Ok(Err(outcome.breach - 1));
+            if outcome.invariant_violation > 0 {
+                return Ok(Err(outcome.invariant_violation - 1));
             }
             for to in 0..nodes {
                 let inbox = &mut words[GlobalState::inbox(nodes, to)];
@@ -112,7 +112,7 @@ impl<R: Explored> StateSearch<R> {
         }
         match self.tables.shared_at_first()? {
             Ok(shared) => words[GlobalState::shared_index(nodes)] = shared,
-            Err(breach) => return Ok(Err(breach)),
+            Err(invariant_violation) => return Ok(Err(invariant_violation)),
         }
         Ok(Ok(GlobalState { words }))
     }
@@ -280,13 +280,18 @@ impl<R: Explored> StateSearch<R> {
             let inbox = &mut next.words[GlobalState::inbox(nodes, to)];
             *inbox = self.tables.inbox_with(*inbox, outcome.sent[to]);
         }
-        let breach = outcome.breach.checked_sub(1).filter(|_| !self.black_box);
-        let mut broken = breach.map(BrokenProperty::Invariant);
+        let invariant_violation = outcome
+            .invariant_violation
+            .checked_sub(1)
+            .filter(|_| !self.black_box);
+        let mut broken = invariant_violation.map(BrokenProperty::Invariant);
         if outcome.shared && !self.black_box {
             let shared = &mut next.words[GlobalState::shared_index(nodes)];
             match self.tables.shared_after(*shared, number, &state.words[..nodes])? {
                 Ok(after) => *shared = after,
-                Err(breach) => broken = broken.or(Some(BrokenProperty::Invariant(breach))),
+                Err(invariant_violation) => {
+                    broken = broken.or(Some(BrokenProperty::Invariant(invariant_violation)))
+                }
             }
         }
         if outcome.seen > 0 {

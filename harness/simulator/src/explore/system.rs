@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::Hash;
 
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::raft::invariants::{ClusterHistory, NodeHistory, ObservedStep as RaftObserved};
 use perjury_systems::raft::{self, Raft, Timer};
 use perjury_systems::replica::{Cluster, ConfigError, Durable, Lsn, NodeId};
@@ -78,17 +78,17 @@ pub trait Explored: Simulated + Clone {
     ///
     /// # Errors
     /// The first invariant violation found.
-    fn judge_own(own: &mut Self::Own, step: ObservedStep<'_, Self>) -> Result<(), Breach>;
+    fn check_own(own: &mut Self::Own, step: ObservedStep<'_, Self>) -> Result<(), InvariantViolation>;
 
     /// Checks a step against the cluster's history. `owns` has each node's history.
     ///
     /// # Errors
     /// The first invariant violation found.
-    fn judge_shared(
+    fn check_shared(
         shared: &mut Self::Shared,
         step: ObservedStep<'_, Self>,
         owns: &[&Self::Own],
-    ) -> Result<(), Breach>;
+    ) -> Result<(), InvariantViolation>;
 
     /// Writes the part of a node's history that is not in its state.
     ///
@@ -184,15 +184,15 @@ impl Explored for Raft {
         shared.on_stopped(node);
     }
 
-    fn judge_own(own: &mut NodeHistory, step: ObservedStep<'_, Self>) -> Result<(), Breach> {
+    fn check_own(own: &mut NodeHistory, step: ObservedStep<'_, Self>) -> Result<(), InvariantViolation> {
         own.observe(to_raft_step(step))
     }
 
-    fn judge_shared(
+    fn check_shared(
         shared: &mut ClusterHistory,
         step: ObservedStep<'_, Self>,
         owns: &[&NodeHistory],
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         shared.observe(to_raft_step(step), owns.iter().copied())
     }
 

@@ -10,15 +10,15 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::rc::Rc;
 
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::NodeId;
 use rustc_hash::FxHashMap;
 
 use super::bounds::Resource;
+use super::checks::Checked;
 use super::clients::{ClientEvent, ClientResult, ClientStates};
 use super::event::NodeEvent;
 use super::interner::TextInterner;
-use super::judging::Judged;
 use super::machine::{ExploreConfig, ExploredNode, MachineInput, ReplicaSnapshot, StepResult};
 use super::slices::SliceInterner;
 use super::symmetry::Symmetry;
@@ -63,7 +63,7 @@ pub(super) struct NodeTransition {
     /// What clients did and saw.
     pub(super) seen: u32,
     /// Which invariant the node's own past says is broken, counted from 1.
-    pub(super) breach: u32,
+    pub(super) invariant_violation: u32,
     /// Nothing follows at all.
     pub(super) is_noop: bool,
     /// What the nodes did together is to be looked at.
@@ -106,11 +106,11 @@ pub(super) struct TransitionTables<R: Explored> {
     pub(super) shared_numbers: TextInterner,
     pub(super) shared_images: Vec<u32>,
     /// By what they did before and the outcome; where other nodes are looked at, also by what is seen of those.
-    pub(super) shared_after: FxHashMap<u64, Judged>,
-    pub(super) shared_around: FxHashMap<(u32, u32, [u32; MOST_NODES]), Judged>,
+    pub(super) shared_after: FxHashMap<u64, Checked>,
+    pub(super) shared_around: FxHashMap<(u32, u32, [u32; MOST_NODES]), Checked>,
     /// What there is to be seen of steps that were judged lately.
     pub(super) recent: FxHashMap<u64, Rc<[ReplicaSnapshot<R>]>>,
-    pub(super) breaches: Vec<Breach>,
+    pub(super) invariant_violations: Vec<InvariantViolation>,
 }
 
 pub(super) fn pair(one: u32, other: u32) -> u64 {
@@ -153,7 +153,7 @@ impl<R: Explored> TransitionTables<R> {
             shared_after: FxHashMap::default(),
             shared_around: FxHashMap::default(),
             recent: FxHashMap::default(),
-            breaches: Vec::new(),
+            invariant_violations: Vec::new(),
             symmetry,
             world,
         }
@@ -313,9 +313,9 @@ impl<R: Explored> TransitionTables<R> {
                 .glimpses
                 .iter()
                 .any(|glimpse| R::looks_around(&glimpse.traces));
-            let breach = step.breach.map_or(0, |breach| {
-                self.breaches.push(breach);
-                self.breaches.len() as u32
+            let invariant_violation = step.invariant_violation.map_or(0, |invariant_violation| {
+                self.invariant_violations.push(invariant_violation);
+                self.invariant_violations.len() as u32
             });
             let next = self.local_number(nodes[permutation], step.machine);
             nexts.push(next);
@@ -326,7 +326,8 @@ impl<R: Explored> TransitionTables<R> {
                     self.image_of(what, permutation),
                 ),
             };
-            let unchanged = next == local && sent[permutation].iter().all(|list| *list == 0) && breach == 0;
+            let unchanged =
+                next == local && sent[permutation].iter().all(|list| *list == 0) && invariant_violation == 0;
             if self.memo && local != NONE {
                 let number = self.outcomes.len() as u32;
                 self.outcome_of.insert(pair(local, what.number()), number);
@@ -337,7 +338,7 @@ impl<R: Explored> TransitionTables<R> {
                 next,
                 sent: sent[permutation],
                 seen,
-                breach,
+                invariant_violation,
                 is_noop: unchanged && (refused || silent && seen == 0),
                 shared: !silent,
                 around,

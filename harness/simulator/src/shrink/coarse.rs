@@ -11,7 +11,7 @@ use super::ddmin::ddmin;
 use crate::setup::Setup;
 use crate::swarm::slowness;
 use crate::systems;
-use crate::world::{Trigger, TriggeredFault, Weather};
+use crate::world::{NetworkProfile, Trigger, TriggeredFault};
 
 /// With how many noises it is tried what a run's end does alone.
 const FRESH_NOISES: u64 = 20;
@@ -22,13 +22,13 @@ impl Shrinker<'_> {
         self.try_change(slowness::speed_up);
         self.cut_short();
         self.forget_the_beginning();
-        self.fair_weather();
+        self.fair_profile();
         loop {
             let before = self.setup.clone();
             self.remove_faults();
             self.simplify_cluster();
             self.simplify_work();
-            self.simplify_weather();
+            self.simplify_profile();
             self.simplify_settings();
             self.shorten_run();
             if self.setup == before || self.is_spent() {
@@ -89,9 +89,9 @@ impl Shrinker<'_> {
         }
     }
 
-    fn fair_weather(&mut self) {
+    fn fair_profile(&mut self) {
         self.try_change(|setup| setup.quorum_trial = false);
-        self.try_change(|setup| setup.weather = Weather::FAIR);
+        self.try_change(|setup| setup.network_profile = NetworkProfile::FAIR);
     }
 
     /// Removes subsets of the faults, from half of them down to single ones.
@@ -123,25 +123,30 @@ impl Shrinker<'_> {
         }
     }
 
-    pub(super) fn simplify_weather(&mut self) {
-        let fair = Weather::FAIR;
-        self.try_change(|setup| setup.weather = fair);
-        let parts: [fn(&mut Weather, &Weather); 9] = [
-            |weather, fair| (weather.latency_us, weather.jitter_us) = (fair.latency_us, fair.jitter_us),
-            |weather, fair| weather.loss_ppm = fair.loss_ppm,
-            |weather, fair| weather.duplicate_ppm = fair.duplicate_ppm,
-            |weather, fair| weather.reorder_ppm = fair.reorder_ppm,
-            |weather, fair| weather.clog_every_ms = fair.clog_every_ms,
-            |weather, fair| {
-                (weather.fsync_us, weather.fsync_jitter_us) = (fair.fsync_us, fair.fsync_jitter_us);
-                weather.stall_ppm = fair.stall_ppm;
+    pub(super) fn simplify_profile(&mut self) {
+        let fair = NetworkProfile::FAIR;
+        self.try_change(|setup| setup.network_profile = fair);
+        let parts: [fn(&mut NetworkProfile, &NetworkProfile); 9] = [
+            |network_profile, fair| {
+                (network_profile.latency_us, network_profile.jitter_us) = (fair.latency_us, fair.jitter_us)
             },
-            |weather, fair| (weather.drift_ppm, weather.offset_ms) = (fair.drift_ppm, fair.offset_ms),
-            |weather, fair| weather.client_loss_ppm = fair.client_loss_ppm,
-            |weather, fair| weather.transfer_every_ms = fair.transfer_every_ms,
+            |network_profile, fair| network_profile.loss_ppm = fair.loss_ppm,
+            |network_profile, fair| network_profile.duplicate_ppm = fair.duplicate_ppm,
+            |network_profile, fair| network_profile.reorder_ppm = fair.reorder_ppm,
+            |network_profile, fair| network_profile.clog_every_ms = fair.clog_every_ms,
+            |network_profile, fair| {
+                (network_profile.fsync_us, network_profile.fsync_jitter_us) =
+                    (fair.fsync_us, fair.fsync_jitter_us);
+                network_profile.stall_ppm = fair.stall_ppm;
+            },
+            |network_profile, fair| {
+                (network_profile.drift_ppm, network_profile.offset_ms) = (fair.drift_ppm, fair.offset_ms)
+            },
+            |network_profile, fair| network_profile.client_loss_ppm = fair.client_loss_ppm,
+            |network_profile, fair| network_profile.transfer_every_ms = fair.transfer_every_ms,
         ];
         for part in parts {
-            self.try_change(|setup| part(&mut setup.weather, &fair));
+            self.try_change(|setup| part(&mut setup.network_profile, &fair));
         }
     }
 

@@ -207,12 +207,12 @@ fn exceeds_tolerance(setup: &Setup) -> bool {
     let limit = (system.drift_limit_ppm)(&setup.settings);
     let faults = setup.plan.faults().filter_map(|(_, fault)| match fault {
         Fault::Clock {
-            bend: ClockFault::Drift { rate_ppm },
+            skew: ClockFault::Drift { rate_ppm },
             ..
         } => Some(rate_ppm.unsigned_abs()),
         _ => None,
     });
-    let drift = faults.fold(u64::from(setup.weather.drift_ppm), u64::max);
+    let drift = faults.fold(u64::from(setup.network_profile.drift_ppm), u64::max);
     limit.is_some_and(|limit| drift > u64::from(limit))
         || setup.traitors.len() > usize::from((system.max_traitors)(setup.options.nodes))
 }

@@ -11,7 +11,7 @@ use super::ddmin::ddmin;
 use crate::run::{Outcome, RunOptions, Violation};
 use crate::script::{Delivery, OperatorRequest, Script, ScriptedFault, TimerFiring};
 use crate::setup::Setup;
-use crate::world::{TriggeredFault, Weather};
+use crate::world::{NetworkProfile, TriggeredFault};
 
 const MILLISECOND: u64 = 1_000_000;
 
@@ -44,7 +44,7 @@ impl Shrinker<'_> {
             self.isolate_nodes();
             self.remove_items();
             self.fewer_clients();
-            self.simplify_weather();
+            self.simplify_profile();
             self.simplify_settings();
             if self.setup == before || self.is_spent() {
                 break;
@@ -312,8 +312,8 @@ fn event_times(setup: &Setup) -> Vec<u64> {
         moments.extend(script.faults.iter().map(|one| one.at_ns));
         moments.extend(script.requests.iter().map(|one| one.at_ns));
         moments.push(script.ends_ns);
-        moments.extend(script.weather_ns.map(|(from, _)| from));
-        moments.extend(script.weather_ns.map(|(_, until)| until));
+        moments.extend(script.disturbances_ns.map(|(from, _)| from));
+        moments.extend(script.disturbances_ns.map(|(_, until)| until));
     }
     moments.extend(setup.plan.steps.iter().map(|step| step.at_ms * MILLISECOND));
     moments.extend(setup.triggers.iter().map(|one| one.after_ms * MILLISECOND));
@@ -354,7 +354,7 @@ fn compress_gaps(setup: &mut Setup, chosen: &[bool], gap_ns: u64) {
         for one in &mut script.faults {
             one.at_ns = moved(one.at_ns);
         }
-        if let Some((from, until)) = &mut script.weather_ns {
+        if let Some((from, until)) = &mut script.disturbances_ns {
             (*from, *until) = (moved(*from), moved(*until));
         }
         script.ends_ns = moved(script.ends_ns);
@@ -441,18 +441,18 @@ fn write_out(setup: &Setup, outcome: &Outcome, at_its_node: bool, late: bool) ->
                 what: *what,
             })
             .collect(),
-        weather_ns: Some((main, began(Phase::Heal).unwrap_or(outcome.virtual_ns + 1))),
+        disturbances_ns: Some((main, began(Phase::Heal).unwrap_or(outcome.virtual_ns + 1))),
         ends_ns: outcome.virtual_ns + 1,
     });
     written.options.time_limit_ms = outcome.virtual_ns / MILLISECOND + 1_000;
     written.quorum_trial = false;
-    written.weather = Weather {
+    written.network_profile = NetworkProfile {
         loss_ppm: 0,
         duplicate_ppm: 0,
         reorder_ppm: 0,
         clog_every_ms: 0,
         transfer_every_ms: 0,
-        ..setup.weather
+        ..setup.network_profile
     };
     written.plan = plan(setup, outcome, offset_ms);
     for trigger in &mut written.triggers {
@@ -484,9 +484,9 @@ fn plan(setup: &Setup, outcome: &Outcome, offset_ms: u64) -> Plan {
         let nodes = |nodes: &BTreeSet<Node>| Target::Nodes(nodes.clone());
         match &record.fault {
             ResolvedFault::Pause { nodes: who } => Some(Fault::Pause { target: nodes(who) }),
-            ResolvedFault::Clock { nodes: who, bend } => Some(Fault::Clock {
+            ResolvedFault::Clock { nodes: who, skew } => Some(Fault::Clock {
                 target: nodes(who),
-                bend: *bend,
+                skew: *skew,
             }),
             ResolvedFault::Disk { nodes: who, defect } => Some(Fault::Disk {
                 target: nodes(who),

@@ -74,12 +74,15 @@ impl CustomSystem {
             }
         }
         setup.options.checks_writes = !setup.safety_only;
-        setup.weather.transfer_every_ms = 0;
-        if self.duplicates && draws.weather && draws.triggers && chance_percent(rng, 20) {
+        setup.network_profile.transfer_every_ms = 0;
+        if self.duplicates && draws.network_profile && draws.triggers && chance_percent(rng, 20) {
             add_replay(setup, rng);
         }
         if !self.duplicates {
-            (setup.weather.duplicate_ppm, setup.weather.echo_ppm) = (0, 0);
+            (
+                setup.network_profile.duplicate_ppm,
+                setup.network_profile.echo_ppm,
+            ) = (0, 0);
             for step in &mut setup.plan.steps {
                 if let StepKind::Inject(Fault::Packets { packets, .. }) = &mut step.what {
                     // A packet fault must have some effect.
@@ -97,10 +100,10 @@ impl CustomSystem {
 fn add_replay(setup: &mut Setup, rng: &mut ChaCha8Rng) {
     let node = Node(1 + draw_below(rng, setup.options.nodes.into()) as u16);
     let delay_ms: u32 = pick(rng, &[600, 1_000, 1_500]);
-    setup.weather.echo_to = Some(node);
-    setup.weather.echo_ms = delay_ms;
-    setup.weather.echo_ppm = 500_000;
-    setup.weather.connections = false;
+    setup.network_profile.echo_to = Some(node);
+    setup.network_profile.echo_ms = delay_ms;
+    setup.network_profile.echo_ppm = 500_000;
+    setup.network_profile.connections = false;
     let heal_ms = u64::from(delay_ms);
     setup.options.time_limit_ms = setup.options.time_limit_ms.max(2 * heal_ms);
     for after_ms in (heal_ms..setup.options.time_limit_ms).step_by(2 * delay_ms as usize) {

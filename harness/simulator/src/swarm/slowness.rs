@@ -10,7 +10,7 @@ use perjury_systems::registry;
 use rand_chacha::ChaCha8Rng;
 
 use crate::setup::Setup;
-use crate::world::{Weather, pick};
+use crate::world::{NetworkProfile, pick};
 
 /// From one rack to satellites.
 const SLOWNESS: [u32; 7] = [1, 1, 2, 5, 10, 20, 40];
@@ -33,17 +33,17 @@ pub(super) fn is_timed(setup: &Setup) -> bool {
 /// Everything takes so many times as long.
 pub(super) fn slow_down(setup: &mut Setup, times: u32) {
     setup.options.rate /= f64::from(times);
-    let slowness = setup.weather.slowness * times;
+    let slowness = setup.network_profile.slowness * times;
     scale_times(setup, &|time| time * u64::from(times));
-    setup.weather.slowness = slowness;
+    setup.network_profile.slowness = slowness;
 }
 
 /// Everything takes as long as usual.
 pub(crate) fn speed_up(setup: &mut Setup) {
-    let times = setup.weather.slowness.max(1);
+    let times = setup.network_profile.slowness.max(1);
     setup.options.rate *= f64::from(times);
     scale_times(setup, &|time| time / u64::from(times));
-    setup.weather.slowness = 1;
+    setup.network_profile.slowness = 1;
 }
 
 fn scale_times(setup: &mut Setup, long: &dyn Fn(u64) -> u64) {
@@ -69,7 +69,7 @@ fn scale_times(setup: &mut Setup, long: &dyn Fn(u64) -> u64) {
             setup.settings.insert(setting.name.to_owned(), now);
         }
     }
-    stretch_weather(&mut setup.weather, long);
+    stretch_profile(&mut setup.network_profile, long);
     stretch_plan(&mut setup.plan, long);
     for trigger in &mut setup.triggers {
         trigger.after_ms = long(trigger.after_ms);
@@ -77,24 +77,24 @@ fn scale_times(setup: &mut Setup, long: &dyn Fn(u64) -> u64) {
     }
 }
 
-fn stretch_weather(weather: &mut Weather, long: &dyn Fn(u64) -> u64) {
+fn stretch_profile(network_profile: &mut NetworkProfile, long: &dyn Fn(u64) -> u64) {
     for time_us in [
-        &mut weather.latency_us,
-        &mut weather.jitter_us,
-        &mut weather.fsync_us,
-        &mut weather.fsync_jitter_us,
-        &mut weather.client_us,
+        &mut network_profile.latency_us,
+        &mut network_profile.jitter_us,
+        &mut network_profile.fsync_us,
+        &mut network_profile.fsync_jitter_us,
+        &mut network_profile.client_us,
     ] {
         *time_us = long(*time_us);
     }
     for time_ms in [
-        &mut weather.reorder_ms,
-        &mut weather.echo_ms,
-        &mut weather.clog_every_ms,
-        &mut weather.clog_ms,
-        &mut weather.stall_ms,
-        &mut weather.transfer_every_ms,
-        &mut weather.boot_ms,
+        &mut network_profile.reorder_ms,
+        &mut network_profile.echo_ms,
+        &mut network_profile.clog_every_ms,
+        &mut network_profile.clog_ms,
+        &mut network_profile.stall_ms,
+        &mut network_profile.transfer_every_ms,
+        &mut network_profile.boot_ms,
     ] {
         *time_ms = long(u64::from(*time_ms)) as u32;
     }
@@ -106,7 +106,7 @@ fn stretch_plan(plan: &mut Plan, long: &dyn Fn(u64) -> u64) {
         match &mut step.what {
             StepKind::Inject(Fault::Packets { packets, .. }) => packets.delay_ms = long(packets.delay_ms),
             StepKind::Inject(Fault::Clock {
-                bend: ClockFault::Strobe { every_ms, .. },
+                skew: ClockFault::Strobe { every_ms, .. },
                 ..
             }) => *every_ms = long(*every_ms),
             StepKind::Inject(Fault::Disk {
@@ -134,7 +134,7 @@ mod tests {
             let mut slow = swarm.draw_setup(seed).expect("it can be drawn");
             swarm.draws.slowness = false;
             let usual = swarm.draw_setup(seed).expect("it can be drawn");
-            let times = u64::from(slow.weather.slowness);
+            let times = u64::from(slow.network_profile.slowness);
             assert_eq!(slow.options.time_limit_ms, usual.options.time_limit_ms * times);
             assert_eq!(slow.plan.steps.len(), usual.plan.steps.len());
             speed_up(&mut slow);
@@ -156,7 +156,7 @@ mod tests {
         for seed in 1..20 {
             let setup = swarm.draw_setup(seed).expect("it can be drawn");
             assert_eq!(setup.settings["heartbeat-ms"], "70");
-            assert_eq!(setup.weather.slowness, 1);
+            assert_eq!(setup.network_profile.slowness, 1);
         }
     }
 }

@@ -14,7 +14,7 @@ pub struct Draws {
     /// The system's settings, except those that the base setup sets.
     pub settings: bool,
     /// The network and disk profile.
-    pub weather: bool,
+    pub network_profile: bool,
     /// Event-triggered faults.
     pub triggers: bool,
     /// Whether a majority must be available on its own at the end.
@@ -30,7 +30,7 @@ impl Draws {
         workload: true,
         pace: true,
         settings: true,
-        weather: true,
+        network_profile: true,
         triggers: true,
         trial: true,
         slowness: true,
@@ -41,7 +41,7 @@ impl Draws {
         workload: false,
         pace: false,
         settings: false,
-        weather: false,
+        network_profile: false,
         triggers: false,
         trial: false,
         slowness: false,

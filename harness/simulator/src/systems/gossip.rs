@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use super::drawing::{Draws, Moment, OFTEN, moments};
 use super::{DrawTable, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, Weather, chance_percent, pick};
+use crate::world::{Invariants, NetworkProfile, chance_percent, pick};
 
 impl Simulated for Gossip {
     const SIMPLER: &'static [(&'static str, &'static str)] = &[("rumours", "off")];
@@ -56,12 +56,12 @@ impl Drawn for Gossip {
         let Draws {
             workload,
             pace,
-            weather,
+            network_profile,
             triggers,
             ..
         } = draws;
         let quiet = pace
-            && weather
+            && network_profile
             && triggers
             && setup.workload.name == "view"
             && chance_percent(&mut stream(setup.options.seed, "quiet"), 25);
@@ -84,7 +84,7 @@ fn keep_one_long_fault(setup: &mut Setup) {
     let settings = gossip::Settings::parse(&setup.settings).unwrap_or_default();
     let nodes = usize::from(setup.options.nodes);
     let bound_ms = settings.detects_within(nodes, nodes).as_millis() as u64;
-    setup.weather = Weather::FAIR;
+    setup.network_profile = NetworkProfile::FAIR;
     setup.triggers.clear();
     setup.options.time_limit_ms = 3 * bound_ms / 2 + 1;
     setup.plan.steps.truncate(1);

@@ -20,7 +20,7 @@ mod zab;
 
 use std::collections::BTreeMap;
 
-use perjury_checker::quorum as judged;
+use perjury_checker::quorum as checked;
 use perjury_systems::registry::SYSTEMS;
 use perjury_systems::replica::{Cluster, ConfigError, Promise, Replica};
 use perjury_systems::with_system;
@@ -98,17 +98,17 @@ pub(crate) fn simpler_settings(system: &str) -> &'static [(&'static str, &'stati
 
 /// A system's consistency model for registers under these settings, in the checkers' terms. A system that is not
 /// bundled is checked for linearizability.
-pub fn promise_for(system: &str, cluster: &Cluster) -> judged::Promise {
+pub fn promise_for(system: &str, cluster: &Cluster) -> checked::Promise {
     with_system!(system, R => promise_of::<R>(cluster)).unwrap_or_default()
 }
 
 /// The same, by the system's type.
-pub(crate) fn promise_of<R: Replica>(cluster: &Cluster) -> judged::Promise {
+pub(crate) fn promise_of<R: Replica>(cluster: &Cluster) -> checked::Promise {
     match R::promise(cluster) {
-        Promise::Linearizable => judged::Promise::Linearizable,
-        Promise::Sequential => judged::Promise::Sequential,
-        Promise::Regular => judged::Promise::Regular,
-        Promise::Eventual => judged::Promise::Eventual,
+        Promise::Linearizable => checked::Promise::Linearizable,
+        Promise::Sequential => checked::Promise::Sequential,
+        Promise::Regular => checked::Promise::Regular,
+        Promise::Eventual => checked::Promise::Eventual,
     }
 }
 

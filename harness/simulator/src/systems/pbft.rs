@@ -23,7 +23,7 @@ impl Simulated for Pbft {
     }
 
     fn invariants(cluster: &Cluster) -> Box<dyn Invariants<Self>> {
-        Box::new(pbft::invariants::TraceJudge::new(cluster))
+        Box::new(pbft::invariants::TraceChecker::new(cluster))
     }
 
     fn timer(name: &str) -> Option<Timer> {

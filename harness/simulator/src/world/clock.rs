@@ -46,8 +46,8 @@ impl Clock {
     }
 
     /// Bends it.
-    pub(crate) fn set_fault(&mut self, now: u64, bend: ClockFault) {
-        match bend {
+    pub(crate) fn set_fault(&mut self, now: u64, skew: ClockFault) {
+        match skew {
             ClockFault::Jump { offset_ms } => self.offset_ms = offset_ms,
             ClockFault::Drift { rate_ppm } => {
                 self.rebase(now);
@@ -137,7 +137,7 @@ mod tests {
     fn the_monotonic_clock_never_goes_back_whatever_is_bent() {
         let mut clock = Clock::new(40, -5);
         let mut last = Duration::ZERO;
-        let bends = [
+        let skews = [
             ClockFault::Jump { offset_ms: -60_000 },
             ClockFault::Drift { rate_ppm: -500_000 },
             ClockFault::Strobe {
@@ -146,9 +146,9 @@ mod tests {
             },
             ClockFault::Drift { rate_ppm: 900_000 },
         ];
-        for (step, bend) in bends.into_iter().enumerate() {
+        for (step, skew) in skews.into_iter().enumerate() {
             let now = (step as u64 + 1) * SECOND;
-            clock.set_fault(now, bend);
+            clock.set_fault(now, skew);
             for later in [now, now + SECOND / 2] {
                 assert!(clock.read(later).0 >= last);
                 last = clock.read(later).0;

@@ -157,7 +157,7 @@ impl<R: Replica, A> World<R, A> {
 
     /// Starts a node's process, `after` nanoseconds from now besides the time that it takes.
     pub(crate) fn start(&mut self, node: Node, after: u64) {
-        let boot = u64::from(self.weather.boot_ms) * MILLISECOND;
+        let boot = u64::from(self.network_profile.boot_ms) * MILLISECOND;
         let incarnation = self.machine(node).incarnation;
         let takes = boot / 2 + draw_below(&mut self.machine_mut(node).rng, boot);
         let at = self.now + after + takes;
@@ -375,10 +375,10 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// Bends a node's clocks.
-    pub(crate) fn set_clock_fault(&mut self, node: Node, bend: ClockFault) {
+    pub(crate) fn set_clock_fault(&mut self, node: Node, skew: ClockFault) {
         let now = self.now;
         let machine = self.machine_mut(node);
-        machine.clock.set_fault(now, bend);
+        machine.clock.set_fault(now, skew);
         self.replan_timers(node);
     }
 

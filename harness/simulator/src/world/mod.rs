@@ -14,6 +14,7 @@ pub(crate) mod invariants;
 mod machines;
 mod messages;
 mod network;
+mod network_profile;
 mod node;
 mod scheduler;
 mod script_player;
@@ -23,13 +24,12 @@ mod torn;
 mod transcript;
 mod triggers;
 pub(crate) mod turns;
-mod weather;
 
 use perjury_nemesis::{Link, Node, Packets, stream};
 use perjury_systems::api::{Request, Response};
 use perjury_systems::context::Output;
 use perjury_systems::driver::Driver;
-use perjury_systems::invariants::{Breach, Narration};
+use perjury_systems::invariants::{InvariantViolation, Narration};
 use perjury_systems::replica::{Cluster, Event, MutantCounts, NodeId, Replica};
 use perjury_systems::skeleton::marks::Marks;
 use rand_chacha::ChaCha8Rng;
@@ -49,6 +49,7 @@ pub use invariants::{Invariants, NoInvariants};
 pub(crate) use messages::MessageLog;
 use network::Network;
 pub(crate) use network::usual_delay;
+pub use network_profile::NetworkProfile;
 use node::SimulatedNode;
 pub use scheduler::Scheduler;
 pub(crate) use script_player::ScriptPlayer;
@@ -59,7 +60,6 @@ pub use transcript::{Topic, TranscriptLine};
 use triggers::Triggers;
 pub use triggers::{Trigger, TriggerOn, TriggeredFault};
 use turns::{TurnKind, TurnLog};
-pub use weather::Weather;
 
 pub(crate) const MILLISECOND: u64 = 1_000_000;
 const MICROSECOND: u64 = 1_000;
@@ -96,9 +96,9 @@ pub(crate) struct World<R: Replica, A> {
     now: u64,
     seed: u64,
     cluster: Cluster,
-    weather: Weather,
+    network_profile: NetworkProfile,
     /// The weather without faults.
-    calm_weather: Weather,
+    calm_profile: NetworkProfile,
     calm: bool,
     agenda: EventQueue<PlannedEvent<A>>,
     machines: Vec<SimulatedNode<R>>,
@@ -116,7 +116,7 @@ pub(crate) struct World<R: Replica, A> {
     pub(crate) traces: Vec<R::Trace>,
     watch: Box<dyn Invariants<R>>,
     /// The first invariant that was found broken.
-    pub(crate) breach: Option<Breach>,
+    pub(crate) invariant_violation: Option<InvariantViolation>,
     /// Whether the cluster claims to survive that a node loses what its disk held: no other cluster loses any.
     pub(crate) survives_a_lost_disk: bool,
     /// Whether who leads or who is up changed, until somebody takes note.
@@ -136,7 +136,12 @@ pub(crate) struct World<R: Replica, A> {
 
 impl<R: Replica, A> World<R, A> {
     /// A cluster with all nodes down. `cluster` has passed [`Replica::validate`], and its nodes are 1, 2, ….
-    pub(crate) fn new(cluster: Cluster, weather: Weather, seed: u64, watch: Box<dyn Invariants<R>>) -> Self {
+    pub(crate) fn new(
+        cluster: Cluster,
+        network_profile: NetworkProfile,
+        seed: u64,
+        watch: Box<dyn Invariants<R>>,
+    ) -> Self {
         let count = cluster.nodes.len();
         let machines = (1..=count)
             .map(|number| {
@@ -145,9 +150,9 @@ impl<R: Replica, A> World<R, A> {
                     draw_below(rng, 2 * u64::from(most) + 1) as i64 - i64::from(most)
                 };
                 // Most of the clocks are as fast or slow as they may be: there a missing margin shows.
-                let most = weather.drift_ppm.min(500_000);
+                let most = network_profile.drift_ppm.min(500_000);
                 let ppm = off(&mut own, 8 * most).clamp(-i64::from(most), i64::from(most));
-                let ahead_ms = off(&mut own, weather.offset_ms);
+                let ahead_ms = off(&mut own, network_profile.offset_ms);
                 let segment = 1 << draw_below(&mut own, 8);
                 SimulatedNode::new(Clock::new(ppm, ahead_ms), segment, own)
             })
@@ -155,20 +160,25 @@ impl<R: Replica, A> World<R, A> {
         World {
             now: 0,
             seed,
-            weather,
-            calm_weather: weather.without_faults(),
+            network_profile,
+            calm_profile: network_profile.without_faults(),
             calm: true,
             agenda: EventQueue::default(),
             machines,
             held: (0..count).map(|_| Vec::new()).collect(),
-            network: Network::new(count, weather, R::FIFO || weather.connections, seed),
+            network: Network::new(
+                count,
+                network_profile,
+                R::FIFO || network_profile.connections,
+                seed,
+            ),
             letters: Slab::default(),
             out: Vec::new(),
             triggers: Triggers::default(),
             notes: Vec::new(),
             traces: Vec::new(),
             watch,
-            breach: None,
+            invariant_violation: None,
             survives_a_lost_disk: true,
             view_changed: false,
             hash: RollingHash::default(),
@@ -274,16 +284,16 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// From now on the weather is as bad as it is. Until then a cluster may find its first leader in peace.
-    pub(crate) fn begin_bad_weather(&mut self) {
+    pub(crate) fn begin_disturbances(&mut self) {
         self.calm = false;
         self.network.calm = false;
-        if self.weather.clog_every_ms > 0 {
+        if self.network_profile.clog_every_ms > 0 {
             self.clog_link();
         }
     }
 
     /// The weather is fair from now on, no trigger strikes any more, and what triggers broke is healed.
-    pub(crate) fn end_bad_weather(&mut self) {
+    pub(crate) fn end_disturbances(&mut self) {
         self.calm = true;
         self.network.calm_down();
         // Its time to agree counts from now, so no connection may stay stuck behind a packet that a fault delayed.
@@ -427,7 +437,10 @@ impl<R: Replica, A> World<R, A> {
             return;
         }
         self.network.clog_links(self.now);
-        let wait = draw_exponential(&mut self.rng, u64::from(self.weather.clog_every_ms) * MILLISECOND);
+        let wait = draw_exponential(
+            &mut self.rng,
+            u64::from(self.network_profile.clog_every_ms) * MILLISECOND,
+        );
         self.agenda.plan(self.now + wait, PlannedEvent::Clog);
     }
 

@@ -4,8 +4,8 @@ use perjury_nemesis::{Packets, stream};
 use rand_chacha::ChaCha8Rng;
 
 use super::chance::{chance_ppm, draw_below, draw_between, draw_exponential, heavy_tailed};
+use super::network_profile::NetworkProfile;
 use super::scheduler::SchedulerState;
-use super::weather::Weather;
 
 const MICROSECOND: u64 = 1_000;
 const MILLISECOND: u64 = 1_000_000;
@@ -42,21 +42,22 @@ struct SimulatedLink {
 }
 
 impl SimulatedLink {
-    fn draw(weather: &Weather, rng: &mut ChaCha8Rng) -> Self {
-        let slowness = 1000 + draw_below(rng, 1000 * u64::from(weather.spread.max(1) - 1) + 1);
+    fn draw(network_profile: &NetworkProfile, rng: &mut ChaCha8Rng) -> Self {
+        let slowness = 1000 + draw_below(rng, 1000 * u64::from(network_profile.spread.max(1) - 1) + 1);
         SimulatedLink {
             slowness,
-            heavy: weather.heavy_percent > 0 && draw_below(rng, 100) < u64::from(weather.heavy_percent),
+            heavy: network_profile.heavy_percent > 0
+                && draw_below(rng, 100) < u64::from(network_profile.heavy_percent),
             ..SimulatedLink::default()
         }
     }
 
     /// The least that a packet takes, and the mean of what it takes besides.
-    fn latency(&self, weather: &Weather) -> (u64, u64) {
+    fn latency(&self, network_profile: &NetworkProfile) -> (u64, u64) {
         // A microsecond has as many nanoseconds as one has thousandths.
         (
-            weather.latency_us * self.slowness,
-            weather.jitter_us * self.slowness,
+            network_profile.latency_us * self.slowness,
+            network_profile.jitter_us * self.slowness,
         )
     }
 
@@ -71,9 +72,9 @@ impl SimulatedLink {
 }
 
 /// How long a packet takes on a link of some cluster, in nanoseconds, if nothing befalls it.
-pub(crate) fn usual_delay(weather: &Weather, rng: &mut ChaCha8Rng) -> u64 {
-    let line = SimulatedLink::draw(weather, rng);
-    let (least, jitter) = line.latency(weather);
+pub(crate) fn usual_delay(network_profile: &NetworkProfile, rng: &mut ChaCha8Rng) -> u64 {
+    let line = SimulatedLink::draw(network_profile, rng);
+    let (least, jitter) = line.latency(network_profile);
     least + line.extra_delay(rng, jitter)
 }
 
@@ -93,9 +94,9 @@ pub(crate) type Arrivals = [Option<u64>; 2];
 pub(crate) struct Network {
     nodes: usize,
     lines: Vec<SimulatedLink>,
-    weather: Weather,
+    network_profile: NetworkProfile,
     /// The weather without faults.
-    calm_weather: Weather,
+    calm_profile: NetworkProfile,
     /// Nodes talk over connections.
     pub(crate) connected: bool,
     /// Who is to be told of a connection that broke.
@@ -113,16 +114,16 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    pub(crate) fn new(nodes: usize, weather: Weather, connected: bool, seed: u64) -> Self {
+    pub(crate) fn new(nodes: usize, network_profile: NetworkProfile, connected: bool, seed: u64) -> Self {
         let mut rng = stream(seed, "network");
         let lines = (0..nodes * nodes)
-            .map(|_| SimulatedLink::draw(&weather, &mut rng))
+            .map(|_| SimulatedLink::draw(&network_profile, &mut rng))
             .collect();
         Network {
             nodes,
             lines,
-            weather,
-            calm_weather: weather.without_faults(),
+            network_profile,
+            calm_profile: network_profile.without_faults(),
             connected,
             broken: Vec::new(),
             calm: true,
@@ -179,7 +180,7 @@ impl Network {
 
     /// Some links become slow for a while, each from its own moment on and for its own time.
     pub(crate) fn clog_links(&mut self, now: u64) {
-        let longest = u64::from(self.weather.clog_ms) * MILLISECOND;
+        let longest = u64::from(self.network_profile.clog_ms) * MILLISECOND;
         // From one link to all of them, few being as likely as many.
         let share = draw_between(&mut self.rng, 1, 100);
         for line in &mut self.lines {
@@ -193,7 +194,7 @@ impl Network {
     /// A connection breaks: each of both ends is told, after everything of that connection that still reaches it and
     /// before anything of the next one. What an end sends until then is lost.
     pub(crate) fn disconnect(&mut self, now: u64, one: usize, other: usize) {
-        let noticed = self.weather.scale_time(MAX_DISCONNECT_DELAY);
+        let noticed = self.network_profile.scale_time(MAX_DISCONNECT_DELAY);
         for (node, peer) in [(one, other), (other, one)] {
             let last_arrival = self.link_mut(peer, node).last_arrival;
             let line = self.link_mut(node, peer);
@@ -230,8 +231,8 @@ impl Network {
         let Network {
             nodes,
             lines,
-            weather,
-            calm_weather: calmed,
+            network_profile,
+            calm_profile: calmed,
             connected,
             calm,
             rng,
@@ -242,16 +243,16 @@ impl Network {
         } = self;
         *held_back = false;
         let line = &mut lines[from * *nodes + to];
-        let conditions = if *calm { &*calmed } else { &*weather };
+        let conditions = if *calm { &*calmed } else { &*network_profile };
         let (least, jitter) = line.latency(conditions);
         let mut arrival = now + least + line.extra_delay(rng, jitter);
         let mut dropped = false;
         let mut copies = 1;
         if !*calm {
-            dropped = chance_ppm(rng, weather.loss_ppm);
-            copies += u32::from(chance_ppm(rng, weather.duplicate_ppm));
-            if chance_ppm(rng, weather.reorder_ppm) {
-                arrival += draw_below(rng, u64::from(weather.reorder_ms) * MILLISECOND);
+            dropped = chance_ppm(rng, network_profile.loss_ppm);
+            copies += u32::from(chance_ppm(rng, network_profile.duplicate_ppm));
+            if chance_ppm(rng, network_profile.reorder_ppm) {
+                arrival += draw_below(rng, u64::from(network_profile.reorder_ms) * MILLISECOND);
                 *held_back = true;
             }
         }
@@ -272,7 +273,7 @@ impl Network {
             copies += u32::from(doubled);
             arrival += delay;
             if overtaken {
-                arrival += weather.scale_time(OVERTAKEN_AFTER) + delay;
+                arrival += network_profile.scale_time(OVERTAKEN_AFTER) + delay;
             }
             active_fault.hits += u64::from(gone || doubled || overtaken || delay > 0);
             *held_back |= overtaken || delay > 0;
@@ -301,10 +302,13 @@ impl Network {
             return [None, None];
         }
         // Nothing is drawn where there are none.
-        let echoes = weather.echo_ppm > 0 && weather.echo_to.is_none_or(|node| usize::from(node.0) == to + 1);
-        if !*calm && echoes && !*connected && chance_ppm(rng, weather.echo_ppm) {
-            let longest = (u64::from(weather.echo_ms) * MILLISECOND).max(1);
-            let later = if weather.echo_to.is_some() {
+        let echoes = network_profile.echo_ppm > 0
+            && network_profile
+                .echo_to
+                .is_none_or(|node| usize::from(node.0) == to + 1);
+        if !*calm && echoes && !*connected && chance_ppm(rng, network_profile.echo_ppm) {
+            let longest = (u64::from(network_profile.echo_ms) * MILLISECOND).max(1);
+            let later = if network_profile.echo_to.is_some() {
                 longest
             } else {
                 draw_below(rng, longest)
@@ -312,7 +316,7 @@ impl Network {
             return [Some(arrival), Some(arrival + later)];
         }
         let second = (copies > 1)
-            .then(|| arrival + draw_exponential(rng, jitter + weather.scale_time(100 * MICROSECOND)));
+            .then(|| arrival + draw_exponential(rng, jitter + network_profile.scale_time(100 * MICROSECOND)));
         [Some(arrival), second]
     }
 }
@@ -321,15 +325,15 @@ impl Network {
 mod tests {
     use super::*;
 
-    fn network(weather: Weather, ordered: bool) -> Network {
-        let mut network = Network::new(2, weather, ordered, 7);
+    fn network(network_profile: NetworkProfile, ordered: bool) -> Network {
+        let mut network = Network::new(2, network_profile, ordered, 7);
         network.calm = false;
         network
     }
 
     #[test]
     fn a_cut_link_delivers_nothing_and_counts_what_it_dropped() {
-        let mut network = network(Weather::FAIR, false);
+        let mut network = network(NetworkProfile::FAIR, false);
         network.impair_link(4, 0, 1, None);
         assert!((0..10).all(|now| network.send(now, 0, 1) == [None, None]));
         assert!(
@@ -353,16 +357,16 @@ mod tests {
 
     #[test]
     fn a_connection_delivers_in_order_without_a_gap_until_both_ends_are_told_that_it_broke() {
-        let weather = Weather {
+        let network_profile = NetworkProfile {
             jitter_us: 5_000,
             heavy_percent: 50,
             reorder_ppm: 300_000,
             loss_ppm: 20_000,
             duplicate_ppm: 100_000,
             clog_ms: 40,
-            ..Weather::FAIR
+            ..NetworkProfile::FAIR
         };
-        let mut network = network(weather, true);
+        let mut network = network(network_profile, true);
         let mut agenda = super::super::event_queue::EventQueue::default();
         for turn in 0..4_000 {
             agenda.plan(turn * MILLISECOND, (turn as usize % 2, Happens::Send));
@@ -411,12 +415,12 @@ mod tests {
     #[test]
     fn some_links_have_a_heavy_tail() {
         let longest = |heavy_percent| {
-            let weather = Weather {
+            let network_profile = NetworkProfile {
                 heavy_percent,
                 spread: 1,
-                ..Weather::FAIR
+                ..NetworkProfile::FAIR
             };
-            let mut network = network(weather, false);
+            let mut network = network(network_profile, false);
             let late = (0..5_000).filter(|now| {
                 let arrival = network.send(*now, 0, 1)[0].expect("nothing is lost");
                 arrival - now > (150 + 10 * 150) * MICROSECOND
@@ -428,11 +432,11 @@ mod tests {
 
     #[test]
     fn a_clog_delays_and_does_not_drop() {
-        let weather = Weather {
+        let network_profile = NetworkProfile {
             clog_ms: 1000,
-            ..Weather::FAIR
+            ..NetworkProfile::FAIR
         };
-        let mut network = network(weather, false);
+        let mut network = network(network_profile, false);
         let (mut latest, mut begun_later) = (0, 0);
         for round in 0..50 {
             let now = round * 3_000 * MILLISECOND;

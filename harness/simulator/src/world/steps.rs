@@ -8,7 +8,7 @@ use perjury_nemesis::{Node, stream};
 use perjury_systems::api::Request;
 use perjury_systems::context::Output;
 use perjury_systems::driver::{Clocks, Driver};
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::{Event, Lsn, NodeId, Replica, RequestId};
 use perjury_systems::wal::Decoder;
 
@@ -375,14 +375,14 @@ impl<R: Replica, A> World<R, A> {
             }
         }
         if let Some(driver) = &self.machines[place].driver
-            && self.breach.is_none()
+            && self.invariant_violation.is_none()
         {
             let me = NodeId(place as u16 + 1);
             let seen = self
                 .watch
                 .observe(me, driver.replica(), &self.traces, driver.durable_until());
-            if let Err(breach) = seen {
-                self.breach = Some(breach);
+            if let Err(invariant_violation) = seen {
+                self.invariant_violation = Some(invariant_violation);
             }
         }
         if R::USER_DEFINED {
@@ -393,8 +393,8 @@ impl<R: Replica, A> World<R, A> {
     /// Has the invariants checked in full, which is slow.
     pub(crate) fn check_everything(&mut self) {
         let replicas = running_replicas(&self.machines);
-        if self.breach.is_none() {
-            self.breach = self.watch.check_all(&replicas).err();
+        if self.invariant_violation.is_none() {
+            self.invariant_violation = self.watch.check_all(&replicas).err();
         }
     }
 
@@ -409,7 +409,7 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// Whether it is.
-    pub(crate) fn is_at_rest(&mut self) -> Result<(), Breach> {
+    pub(crate) fn is_at_rest(&mut self) -> Result<(), InvariantViolation> {
         self.watch.check_at_rest(&running_replicas(&self.machines))
     }
 
@@ -503,20 +503,23 @@ impl<R: Replica, A> World<R, A> {
         if let Some(post) = &mut self.taps.messages {
             post.syncs.push((self.now, Node(place as u16 + 1)));
         }
-        let weather = if self.calm {
-            &self.calm_weather
+        let network_profile = if self.calm {
+            &self.calm_profile
         } else {
-            &self.weather
+            &self.network_profile
         };
         // How long it takes depends on nothing but which fsync it is.
         machine.syncs += 1;
         self.fsyncs += 1;
         let which = (u64::from(machine.incarnation) << 32) + machine.syncs;
         let drawn = |what| hash_uniform([self.seed, place as u64, which, what]);
-        let mut takes =
-            weather.fsync_us * MICROSECOND + heavy_tailed_of(drawn(0), weather.fsync_jitter_us * MICROSECOND);
-        if !self.calm && weather.stall_ppm > 0 && drawn(1) % MILLION < u64::from(weather.stall_ppm) {
-            takes += drawn(2) % (u64::from(weather.stall_ms) * MILLISECOND).max(1);
+        let mut takes = network_profile.fsync_us * MICROSECOND
+            + heavy_tailed_of(drawn(0), network_profile.fsync_jitter_us * MICROSECOND);
+        if !self.calm
+            && network_profile.stall_ppm > 0
+            && drawn(1) % MILLION < u64::from(network_profile.stall_ppm)
+        {
+            takes += drawn(2) % (u64::from(network_profile.stall_ms) * MILLISECOND).max(1);
         }
         if machine.disk.slowed_by > 0 {
             machine.disk.slow_syncs += 1;

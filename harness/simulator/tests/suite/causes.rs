@@ -38,7 +38,7 @@ fn shows_cause(setup: &Setup) -> Option<bool> {
     outcome
         .violations
         .iter()
-        .find_map(|violation| violation.breach())?;
+        .find_map(|violation| violation.invariant_violation())?;
     // The happens-before past of the last event.
     let (mut nodes, mut past) = (BTreeSet::new(), BTreeSet::from([last.event]));
     for line in outcome.transcript.iter().rev() {

@@ -6,7 +6,9 @@ use campaigns::campaign;
 use perjury_checker::quorum::{Visibility, regularity, staleness};
 use perjury_checker::{Function, History, Operation, Outcome, Verdict};
 use perjury_runner::Options;
-use perjury_simulator::{RunOptions, Setup, Weather, WorkloadSpec, all_marks, predicted_visibility, run};
+use perjury_simulator::{
+    NetworkProfile, RunOptions, Setup, WorkloadSpec, all_marks, predicted_visibility, run,
+};
 use perjury_systems::nwr::MUTANTS;
 
 #[test]
@@ -90,10 +92,10 @@ fn unrepaired((n, w, r): (u16, u16, u16), seed: u64) -> Setup {
     };
     let mut setup = Setup::new("nwr", "register", options);
     setup.workload.keys = Some(1);
-    setup.weather = Weather {
+    setup.network_profile = NetworkProfile {
         latency_us: 500,
         jitter_us: 5_000,
-        ..Weather::FAIR
+        ..NetworkProfile::FAIR
     };
     let numbers =
         [("n", n), ("w", w), ("r", r), ("anti-entropy-ms", 0)].map(|(name, of)| (name, of.to_string()));
@@ -141,7 +143,7 @@ fn reads_see_a_write_as_soon_after_it_as_wars_predicts() {
         let times: Vec<u64> = measured.iter().map(|point| point.after_ns).collect();
         let predicted =
             predicted_visibility(&unrepaired(quorums, 1), &times, 100_000).expect("settings of NWR");
-        let (mut judged, mut least) = (0, 1.0_f64);
+        let (mut checked, mut least) = (0, 1.0_f64);
         for (place, pair) in measured.windows(2).enumerate() {
             let (reads, fresh) = (pair[0].reads - pair[1].reads, pair[0].fresh - pair[1].fresh);
             if reads < 50 {
@@ -157,12 +159,12 @@ fn reads_see_a_write_as_soon_after_it_as_wars_predicts() {
                 times[place],
                 times[place + 1]
             );
-            judged += 1;
+            checked += 1;
             least = least.min(seen);
         }
         assert!(
-            judged >= 5 && least < 0.99,
-            "{quorums:?} shows nothing: {judged} {least}"
+            checked >= 5 && least < 0.99,
+            "{quorums:?} shows nothing: {checked} {least}"
         );
     }
 }

@@ -55,7 +55,7 @@ fn a_cluster_that_is_slower_than_its_timeout_settles_in_a_view() {
     };
     let mut setup = Setup::new("pbft", "register", options);
     setup.settings.insert("view-timeout-ms".into(), "200".into());
-    setup.weather.latency_us = 100_000;
+    setup.network_profile.latency_us = 100_000;
     let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
     assert_eq!(outcome.violations, []);
     assert!(outcome.marks["LeftView"] <= 4 * 8, "{:?}", outcome.marks);
@@ -81,7 +81,7 @@ fn a_swarm_run_is_the_same_every_time() {
 }
 
 #[test]
-fn every_planted_bug_is_found() {
+fn every_mutant_is_found() {
     campaigns::found(MUTANTS.iter().map(|bug| bug.name), 1_000);
 }
 
@@ -95,9 +95,12 @@ fn a_cluster_that_is_slower_than_its_clients_patience_is_not_accused() {
         ..Options::default()
     };
     let mut setup = Setup::new("pbft", "set", options);
-    setup.weather.latency_us = 40_000;
+    setup.network_profile.latency_us = 40_000;
     let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
-    assert_eq!((outcome.violations, outcome.summary.trouble), (vec![], vec![]));
+    assert_eq!(
+        (outcome.violations, outcome.summary.harness_errors),
+        (vec![], vec![])
+    );
 }
 
 #[test]

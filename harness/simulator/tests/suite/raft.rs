@@ -49,8 +49,8 @@ fn correct_raft_is_never_accused_over_connections() {
     let (mut lost, mut told) = (0, 0);
     for seed in 500..512 {
         let mut setup = swarm.draw_setup(seed).expect("drawn");
-        setup.weather.connections = true;
-        setup.weather.loss_ppm = 2_000;
+        setup.network_profile.connections = true;
+        setup.network_profile.loss_ppm = 2_000;
         let wanted = RunOptions {
             transcript: Some((0, u64::MAX)),
             ..RunOptions::default()
@@ -162,7 +162,7 @@ fn copies_of_an_answer_do_not_multiply_the_chunks_of_a_snapshot() {
         ] {
             setup.settings.insert(name.to_owned(), value.to_owned());
         }
-        setup.weather.duplicate_ppm = 1_000_000;
+        setup.network_profile.duplicate_ppm = 1_000_000;
         setup.max_events = 500_000;
         let nemesis = "kill,partition-one".parse().expect("a nemesis");
         let mut planning = Planning::new(5, 4_000);
@@ -189,8 +189,8 @@ fn drawing_less_leaves_the_rest_as_it_was() {
     let setup = swarm.draw_setup(7).expect("drawn");
     assert_eq!(setup.options.nodes, 5);
     assert_eq!(
-        (setup.settings, setup.weather),
-        (swarm.base.settings, swarm.base.weather)
+        (setup.settings, setup.network_profile),
+        (swarm.base.settings, swarm.base.network_profile)
     );
 }
 

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use perjury_simulator::run::run_watched;
 use perjury_simulator::{Invariants, RunOptions, Simulated, Swarm};
-use perjury_systems::invariants::Breach;
+use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::raft::Raft;
 use perjury_systems::{Lsn, NodeId, Replica, registry};
 
@@ -17,7 +17,13 @@ use perjury_systems::{Lsn, NodeId, Replica, registry};
 struct TraceFiles<T>(Rc<RefCell<BTreeMap<NodeId, Vec<T>>>>);
 
 impl<R: Replica> Invariants<R> for TraceFiles<R::Trace> {
-    fn observe(&mut self, node: NodeId, _: &R, traces: &[R::Trace], _: Lsn) -> Result<(), Breach> {
+    fn observe(
+        &mut self,
+        node: NodeId,
+        _: &R,
+        traces: &[R::Trace],
+        _: Lsn,
+    ) -> Result<(), InvariantViolation> {
         self.0
             .borrow_mut()
             .entry(node)
@@ -28,16 +34,16 @@ impl<R: Replica> Invariants<R> for TraceFiles<R::Trace> {
 }
 
 /// Judges one node's traces after the other's: how they interleave must not matter.
-fn judge_traces<R: Simulated>(swarm: &Swarm, seed: u64) -> Result<(), Breach> {
+fn check_traces<R: Simulated>(swarm: &Swarm, seed: u64) -> Result<(), InvariantViolation> {
     let setup = swarm.draw_setup(seed).expect("drawn");
     let files = TraceFiles(Rc::default());
     run_watched::<R>(&setup, &RunOptions::default(), Box::new(files.clone()), &|| false)
         .expect("it can be run");
-    let mut judge = R::judge(&setup.effective_cluster()).expect("a judge of traces");
+    let mut checker = R::trace_checker(&setup.effective_cluster()).expect("a judge of traces");
     for (node, traces) in files.0.take() {
-        traces.iter().try_for_each(|trace| judge.observe(node, trace))?;
+        traces.iter().try_for_each(|trace| checker.observe(node, trace))?;
     }
-    judge.finish()
+    checker.finish()
 }
 
 #[test]
@@ -46,9 +52,13 @@ fn traces_accuse_no_correct_system() {
     for system in registry::SYSTEMS.iter().map(|system| system.name) {
         let campaign = campaigns::campaign(system, 25);
         for seed in 1..=campaign.runs {
-            let judged = perjury_systems::with_system!(system, R => judge_traces::<R>(&campaign.swarm, seed));
-            let breach = judged.expect("a bundled system").err();
-            alarms.extend(breach.map(|breach| format!("{system}, seed {seed}: {breach}")));
+            let checked =
+                perjury_systems::with_system!(system, R => check_traces::<R>(&campaign.swarm, seed));
+            let invariant_violation = checked.expect("a bundled system").err();
+            alarms.extend(
+                invariant_violation
+                    .map(|invariant_violation| format!("{system}, seed {seed}: {invariant_violation}")),
+            );
         }
     }
     assert!(alarms.is_empty(), "{alarms:#?}");
@@ -68,9 +78,10 @@ fn planted_bugs_are_seen_in_traces_alone() {
         ("raft/no-dedup", "R-I13"),
     ] {
         let swarm = campaigns::campaign_against(bug, 1).swarm;
-        let mut breaches = (1..100).filter_map(|seed| judge_traces::<Raft>(&swarm, seed).err());
+        let mut invariant_violations = (1..100).filter_map(|seed| check_traces::<Raft>(&swarm, seed).err());
         assert!(
-            breaches.any(|breach| breach.invariant.starts_with(invariant)),
+            invariant_violations
+                .any(|invariant_violation| invariant_violation.invariant.starts_with(invariant)),
             "{bug}"
         );
     }

@@ -52,9 +52,9 @@ fn a_store_on_one_node_is_linearizable_whatever_breaks() {
             let outcome = went(&with_nemesis(name, seed));
             assert!(outcome.is_clean(), "{name} {seed}: {:?}", outcome.violations);
             assert!(
-                outcome.summary.trouble.is_empty(),
+                outcome.summary.harness_errors.is_empty(),
                 "{name} {seed}: {:?}",
-                outcome.summary.trouble
+                outcome.summary.harness_errors
             );
             assert!(outcome.summary.operations > 100);
         }
@@ -74,13 +74,13 @@ fn faults_take_effect() {
         "disk-full",
         "disk-flipped-bit",
     ] {
-        let bit: u64 = (0..4)
+        let took_effect: u64 = (0..4)
             .map(|seed| {
                 let faults = went(&with_nemesis(name, seed)).summary.coverage.faults;
-                faults.values().map(|one| one.bit).sum::<u64>()
+                faults.values().map(|one| one.took_effect).sum::<u64>()
             })
             .sum();
-        assert!(bit >= 4, "{name} bit {bit} times");
+        assert!(took_effect >= 4, "{name} bit {took_effect} times");
     }
 }
 
@@ -194,9 +194,9 @@ fn a_cluster_that_never_serves_again_is_found_out() {
 fn a_run_is_the_same_every_time() {
     for seed in 0..4 {
         let mut setup = with_nemesis("swarm", seed);
-        setup.weather.loss_ppm = 10_000;
-        setup.weather.duplicate_ppm = 10_000;
-        setup.weather.clog_every_ms = 300;
+        setup.network_profile.loss_ppm = 10_000;
+        setup.network_profile.duplicate_ppm = 10_000;
+        setup.network_profile.clog_every_ms = 300;
         assert_eq!(compare_with(&run_as::<Toy>, &setup), Ok(None));
     }
 }

@@ -138,9 +138,9 @@ impl<'a> CheckSettings<'a> {
     }
 
     fn check(&self, file: &Path) -> Outcome {
-        let judged = match self.judge(file) {
-            Ok(judged) => judged,
-            Err(CheckError::Trouble(error)) => return Err(abridge_error(error)),
+        let checked = match self.check_path(file) {
+            Ok(checked) => checked,
+            Err(CheckError::Command(error)) => return Err(abridge_error(error)),
             Err(CheckError::Hinted { problem, hint }) => {
                 return Err(CommandError::Usage(format!(
                     "{}\nhint: {hint}",
@@ -149,29 +149,29 @@ impl<'a> CheckSettings<'a> {
             }
             Err(CheckError::TooLarge) => too_large(&self.memory),
         };
-        self.report(file, judged).map_err(abridge_error)
+        self.report(file, checked).map_err(abridge_error)
     }
 
     /// Prints a result, stores it if that was asked for, and returns its exit code.
-    fn report(&self, file: &Path, mut judged: FileResult) -> Outcome {
-        judged.findings.iter_mut().for_each(abridge_finding);
-        if let Some(line) = judged.reading.torn {
+    fn report(&self, file: &Path, mut checked: FileResult) -> Outcome {
+        checked.findings.iter_mut().for_each(abridge_finding);
+        if let Some(line) = checked.reading.torn {
             say!(
                 "{}:{line}: ignored the last line, which is truncated",
                 printable(file)
             );
         }
         let mut out = BufWriter::new(crate::cli::stdout::lock());
-        output::print_judgement(&mut out, file, &judged, self.args)?;
+        output::print_result(&mut out, file, &checked, self.args)?;
         out.flush()?;
         drop(out);
-        let code = match &judged.verdict {
+        let code = match &checked.verdict {
             Some(verdict) => verdict.exit_code,
-            None => exit::worst(judged.findings.iter().map(verdict::exit_code_of)),
+            None => exit::worst(checked.findings.iter().map(verdict::exit_code_of)),
         };
         let is_asked_for = self.args.store.is_some() || self.args.report.is_some();
         if is_asked_for || ci::is_enabled() {
-            match record::store_judgement(self.args, file, self.with_history(file, judged), code) {
+            match record::store_result(self.args, file, self.with_history(file, checked), code) {
                 // A proven violation stands even if it cannot be stored, and a job summary never changes the exit code.
                 Err(CommandError::Harness(why) | CommandError::Usage(why))
                     if code == exit::VIOLATION || !is_asked_for =>
@@ -182,44 +182,44 @@ impl<'a> CheckSettings<'a> {
             }
         } else if self.args.files.len() == 1 {
             // The process is about to end, which frees a large history much faster than dropping it does.
-            std::mem::forget(judged);
+            std::mem::forget(checked);
         }
         Ok(code)
     }
 
     /// Adds the history that reports show. It is read after the verdict, which therefore never depends on a report.
-    fn with_history(&self, file: &Path, mut judged: FileResult) -> FileResult {
-        if judged.is_streamed {
+    fn with_history(&self, file: &Path, mut checked: FileResult) -> FileResult {
+        if checked.is_streamed {
             match source::read_files(&[file.to_owned()], &self.read_options, &self.memory) {
-                Ok((reading, _)) => judged.reading = reading,
+                Ok((reading, _)) => checked.reading = reading,
                 Err(_) => say!(
                     "{}: the report omits the history, which could not be read in full",
                     printable(file)
                 ),
             }
         }
-        judged
+        checked
     }
 
-    fn judge(&self, file: &Path) -> Result<FileResult, CheckError> {
+    fn check_path(&self, file: &Path) -> Result<FileResult, CheckError> {
         let source = match source::messaging_run_of(file).filter(|_| self.model.is_none()) {
             Some(run) => HistorySource::Run(run),
             None => HistorySource::at_path(file)?,
         };
         let files = match source {
-            HistorySource::Run(run) => return self.judge_run(run),
+            HistorySource::Run(run) => return self.check_run(run),
             HistorySource::Files(files) => files,
         };
         if let [file] = &files[..]
-            && let Some(judged) = self.judge_streaming(file)?
+            && let Some(checked) = self.check_streaming(file)?
         {
-            return Ok(judged);
+            return Ok(checked);
         }
         let (mut reading, notes) = source::read_files(&files, &self.read_options, &self.memory)?;
         if let Some(in_order) = reading.in_order.take_if(|_| self.args.in_order) {
             reading = *in_order;
         }
-        self.judge_file(reading, notes)
+        self.check_file(reading, notes)
     }
 
     /// The header of a history that a run wrote, unless an option asks for another check.
@@ -228,11 +228,11 @@ impl<'a> CheckSettings<'a> {
         notes.header.as_deref().filter(|_| !is_overridden)
     }
 
-    fn judge_file(&self, reading: Reading, notes: Notes) -> Result<FileResult, CheckError> {
+    fn check_file(&self, reading: Reading, notes: Notes) -> Result<FileResult, CheckError> {
         let Some(header) = self.header(&notes) else {
             return Ok(FileResult {
                 notes,
-                ..self.judge_reading(reading)?
+                ..self.check_reading(reading)?
             });
         };
         let began = Instant::now();
@@ -263,7 +263,7 @@ impl<'a> CheckSettings<'a> {
     }
 
     /// Checks a file of transactions on lists or registers as it is read; none if that is not possible.
-    fn judge_streaming(&self, file: &PathBuf) -> Result<Option<FileResult>, CheckError> {
+    fn check_streaming(&self, file: &PathBuf) -> Result<Option<FileResult>, CheckError> {
         use TransactionModel::{ListAppend, RwRegister};
         let began = Instant::now();
         let named = match self.model {
@@ -281,7 +281,7 @@ impl<'a> CheckSettings<'a> {
         }
         let model = named.unwrap_or_else(|| transactions::model_of(&all));
         Model::Transactions(model).reject_unused_options(self.args)?;
-        let found = self.transactions.judge(model, all, &self.build_budget())?;
+        let found = self.transactions.check(model, all, &self.build_budget())?;
         let reading = Reading {
             format: Some(format),
             ..Reading::default()
@@ -295,7 +295,7 @@ impl<'a> CheckSettings<'a> {
     }
 
     /// Checks a history against the model that was named, or else the one that its operations belong to.
-    fn judge_reading(&self, reading: Reading) -> Result<FileResult, CheckError> {
+    fn check_reading(&self, reading: Reading) -> Result<FileResult, CheckError> {
         let began = Instant::now();
         if let Some(model) = self.model {
             model.reject_other_history(&reading.history)?;
@@ -320,14 +320,14 @@ impl<'a> CheckSettings<'a> {
             Model::Transactions(model) => {
                 let found = self
                     .transactions
-                    .judge_reading(model, &reading, &self.build_budget())?;
+                    .check_reading(model, &reading, &self.build_budget())?;
                 FileResult {
                     order: found.order,
                     ..self.file_result(Model::Transactions(found.model), found.finding, reading, began)
                 }
             }
             Model::Workload(workload) => {
-                let finding = self.judge_workload(workload, &reading)?;
+                let finding = self.check_workload(workload, &reading)?;
                 self.file_result(model, finding, reading, began)
             }
             Model::Object(_) => {
@@ -342,7 +342,7 @@ impl<'a> CheckSettings<'a> {
         })
     }
 
-    fn judge_workload(&self, model: WorkloadModel, reading: &Reading) -> Result<Classified, CommandError> {
+    fn check_workload(&self, model: WorkloadModel, reading: &Reading) -> Result<Classified, CommandError> {
         let initial = match &self.question.initial {
             None => 0,
             Some(Value::Int(initial)) => *initial,
@@ -373,7 +373,7 @@ impl<'a> CheckSettings<'a> {
     }
 
     /// Checks a stored run against its system's guarantees, unless the options ask for something else.
-    fn judge_run(&self, run: RunFolder) -> Result<FileResult, CheckError> {
+    fn check_run(&self, run: RunFolder) -> Result<FileResult, CheckError> {
         let record = run.read_test().map_err(CommandError::from)?;
         let has_history = generals::find_protocol(&record.system).is_none();
         let is_as_promised =
@@ -384,13 +384,13 @@ impl<'a> CheckSettings<'a> {
             false => Default::default(),
         };
         if !is_as_promised {
-            let judged = self.judge_file(reading, notes)?;
+            let checked = self.check_file(reading, notes)?;
             let run = Some(run);
-            return Ok(FileResult { run, ..judged });
+            return Ok(FileResult { run, ..checked });
         }
         let began = Instant::now();
         let (mut findings, mut anomalies) = anomaly::unzip(match has_history {
-            true => checks::judge(
+            true => checks::check(
                 &*environments::of_record(&record),
                 &record,
                 &reading.history,

@@ -13,35 +13,35 @@ use super::args::CheckArgs;
 use crate::cli::CommandError;
 
 /// Prints what a file or a run came to.
-pub fn print_judgement(
+pub fn print_result(
     out: &mut impl Write,
     file: &Path,
-    judged: &FileResult,
+    checked: &FileResult,
     args: &CheckArgs,
 ) -> Result<(), CommandError> {
-    let workload = judged
+    let workload = checked
         .workload
         .map(|name| format!("workload {name}, from the header"));
     let mut read_as = vec![
-        judged.read_as.to_string(),
+        checked.read_as.to_string(),
         workload.unwrap_or_default(),
-        judged.notes.to_string(),
+        checked.notes.to_string(),
     ];
     read_as.retain(|part| !part.is_empty());
-    for (place, finding) in judged.findings.iter().enumerate() {
+    for (place, finding) in checked.findings.iter().enumerate() {
         if args.output.json {
-            writeln!(out, "{}", render_json(finding, file, judged, args)?)?;
+            writeln!(out, "{}", render_json(finding, file, checked, args)?)?;
         } else {
             if place > 0 {
                 writeln!(out)?;
             }
             print_finding(out, finding)?;
             if args.output.verbose {
-                print_internals(out, finding, judged.took)?;
+                print_internals(out, finding, checked.took)?;
             }
-            show_orders(out, finding, &judged.reading.history)?;
+            show_orders(out, finding, &checked.reading.history)?;
         }
-        let ordered = !finding.linearizations.is_empty() || !judged.order.is_empty();
+        let ordered = !finding.linearizations.is_empty() || !checked.order.is_empty();
         if args.witness && finding.verdict == Verdict::Valid && !ordered {
             say!(
                 "no witness order: checking {} needs none, or the search was too expensive",
@@ -49,9 +49,9 @@ pub fn print_judgement(
             );
         }
     }
-    for finding in judged.verdict.iter().flat_map(circumstances) {
+    for finding in checked.verdict.iter().flat_map(circumstances) {
         if args.output.json {
-            writeln!(out, "{}", render_json(&finding, file, judged, args)?)?;
+            writeln!(out, "{}", render_json(&finding, file, checked, args)?)?;
         } else {
             writeln!(
                 out,
@@ -60,9 +60,9 @@ pub fn print_judgement(
             )?;
         }
     }
-    if !args.output.json && !judged.order.is_empty() {
+    if !args.output.json && !checked.order.is_empty() {
         writeln!(out, "\nA legal order:")?;
-        for line in &judged.order {
+        for line in &checked.order {
             writeln!(out, "  {}", abridge(line))?;
         }
     }
@@ -79,7 +79,7 @@ fn circumstances(run: &VerdictRecord) -> Vec<Finding> {
         .iter()
         .map(|failure| ("system", Verdict::Invalid, &*failure.reason));
     let errors = run
-        .troubles
+        .harness_errors
         .iter()
         .map(|error| ("harness", Verdict::Unknown, &**error));
     let gaps = run
@@ -108,19 +108,19 @@ fn circumstances(run: &VerdictRecord) -> Vec<Finding> {
 fn render_json(
     finding: &Finding,
     file: &Path,
-    judged: &FileResult,
+    checked: &FileResult,
     args: &CheckArgs,
 ) -> Result<String, CommandError> {
     let encode = |error: serde_json::Error| CommandError::Harness(error.to_string());
     let mut json = serde_json::to_value(finding).map_err(encode)?;
-    let mut read_as = serde_json::to_value(&judged.read_as).map_err(encode)?;
-    let mut notes = serde_json::to_value(&judged.notes).map_err(encode)?;
+    let mut read_as = serde_json::to_value(&checked.read_as).map_err(encode)?;
+    let mut notes = serde_json::to_value(&checked.notes).map_err(encode)?;
     if let (Some(read_as), Some(notes)) = (read_as.as_object_mut(), notes.as_object_mut()) {
         read_as.append(notes);
-        read_as.extend(judged.workload.map(|name| ("workload".to_owned(), name.into())));
+        read_as.extend(checked.workload.map(|name| ("workload".to_owned(), name.into())));
     }
     if let Some(fields) = json.as_object_mut() {
-        if judged.run.is_none() {
+        if checked.run.is_none() {
             fields.insert("read_as".to_owned(), read_as);
         }
         if args.files.len() > 1 {

@@ -12,10 +12,10 @@ use super::{FileResult, printable};
 use crate::cli::{CommandError, ci, repeat};
 
 /// Keeps a judged history, as far as that was asked for.
-pub fn store_judgement(
+pub fn store_result(
     args: &CheckArgs,
     file: &Path,
-    judged: FileResult,
+    checked: FileResult,
     code: u8,
 ) -> Result<(), CommandError> {
     let FileResult {
@@ -27,7 +27,7 @@ pub fn store_judgement(
         verdict: rechecked,
         took,
         ..
-    } = judged;
+    } = checked;
     let test = match &run {
         // Of a run, its own record tells what it was.
         Some(run) => {
@@ -72,9 +72,9 @@ pub fn store_judgement(
     .with_client_names();
     ci::publish_run(&evidence);
     if let Some(path) = &args.report {
-        let trouble = |why: String| CommandError::Harness(format!("{}: {why}", path.display()));
-        let page = report::render(&evidence).map_err(|error| trouble(error.to_string()))?;
-        std::fs::write(path, page).map_err(|error| trouble(error.to_string()))?;
+        let harness_error = |why: String| CommandError::Harness(format!("{}: {why}", path.display()));
+        let page = report::render(&evidence).map_err(|error| harness_error(error.to_string()))?;
+        std::fs::write(path, page).map_err(|error| harness_error(error.to_string()))?;
         say!("report: {}", printable(path));
     }
     if let Some(store) = &args.store {

@@ -116,7 +116,7 @@ pub fn read_options(args: &CheckArgs) -> Result<ReadOptions, CommandError> {
 /// Why a history was not checked.
 pub enum CheckError {
     /// It is wrong, or not there.
-    Trouble(CommandError),
+    Command(CommandError),
     /// A usage error with a likely fix.
     Hinted { problem: String, hint: String },
     /// It is too large.
@@ -124,8 +124,8 @@ pub enum CheckError {
 }
 
 impl From<CommandError> for CheckError {
-    fn from(trouble: CommandError) -> Self {
-        CheckError::Trouble(trouble)
+    fn from(harness_error: CommandError) -> Self {
+        CheckError::Command(harness_error)
     }
 }
 
@@ -221,6 +221,6 @@ pub fn read<T>(
             .first()
             .map(|file| file.display().to_string())
             .unwrap_or_default();
-        CheckError::Trouble(CommandError::Usage(format!("{file}:{line}: {problem} ({mend})")))
+        CheckError::Command(CommandError::Usage(format!("{file}:{line}: {problem} ({mend})")))
     })
 }

@@ -129,15 +129,15 @@ impl TransactionOptions {
     }
 
     /// Checks a file in every order that it leaves open.
-    pub fn judge_reading(
+    pub fn check_reading(
         &self,
         model: TransactionModel,
         reading: &Reading,
         budget: &Budget,
     ) -> Result<TransactionResult, CheckError> {
-        let mut found = self.judge_history(model, &reading.history, budget)?;
+        let mut found = self.check_history(model, &reading.history, budget)?;
         if let Some(in_order) = &reading.in_order {
-            let strict = self.judge_history(model, &in_order.history, budget)?;
+            let strict = self.check_history(model, &in_order.history, budget)?;
             found.finding = found
                 .finding
                 .map(|loose| reconcile_orders(reading, loose, strict.finding.finding));
@@ -146,7 +146,7 @@ impl TransactionOptions {
         Ok(found)
     }
 
-    fn judge_history(
+    fn check_history(
         &self,
         model: TransactionModel,
         history: &History,
@@ -173,7 +173,7 @@ impl TransactionOptions {
             let malformed = model.check_within(history, self.level.unwrap_or_default(), budget);
             return Ok(TransactionResult::new(model, malformed));
         };
-        let mut found = self.judge(model, all, budget)?;
+        let mut found = self.check(model, all, budget)?;
         if let Some(reason) = unchecked_operations(history, found.finding.verdict) {
             found = TransactionResult::new(found.model, mark_unknown(found.finding.finding, &reason));
         }
@@ -181,7 +181,7 @@ impl TransactionOptions {
     }
 
     /// Checks parsed transactions. Both readers end here.
-    pub fn judge(
+    pub fn check(
         &self,
         model: TransactionModel,
         mut all: Transactions,
@@ -198,10 +198,10 @@ impl TransactionOptions {
             TransactionModel::LongFork if self.is_named => {
                 TransactionResult::new(model, long_fork::check(all))
             }
-            TransactionModel::LongFork => self.judge_unnamed_long_fork(all, budget),
+            TransactionModel::LongFork => self.check_unnamed_long_fork(all, budget),
             _ if vacuous.is_some() => TransactionResult {
                 model,
-                ..self.judge_isolation(all, level, budget)
+                ..self.check_isolation(all, level, budget)
             },
             _ if self.is_named && model != model_of(all) => {
                 return Err(CommandError::Usage(format!(
@@ -210,7 +210,7 @@ impl TransactionOptions {
                 ))
                 .into());
             }
-            _ => self.judge_isolation(all, level, budget),
+            _ => self.check_isolation(all, level, budget),
         };
         Ok(match vacuous {
             Some(reason) if found.finding.verdict == Verdict::Valid => {
@@ -243,7 +243,7 @@ impl TransactionOptions {
         }
     }
 
-    fn judge_isolation(
+    fn check_isolation(
         &self,
         all: &Transactions,
         level: IsolationLevel,
@@ -263,12 +263,12 @@ impl TransactionOptions {
     }
 
     /// A history that only looks like Jepsen's long-fork test may hold any other anomaly too.
-    fn judge_unnamed_long_fork(&self, all: &Transactions, budget: &Budget) -> TransactionResult {
+    fn check_unnamed_long_fork(&self, all: &Transactions, budget: &Budget) -> TransactionResult {
         let forks = TransactionResult::new(TransactionModel::LongFork, long_fork::check(all));
         if forks.finding.verdict == Verdict::Invalid || !all.has_writes() {
             return forks;
         }
-        let strict = self.judge_isolation(all, IsolationLevel::default(), budget);
+        let strict = self.check_isolation(all, IsolationLevel::default(), budget);
         match (forks.finding.verdict, strict.finding.verdict) {
             (Verdict::Valid, Verdict::Valid) => TransactionResult {
                 order: strict.order,
@@ -280,7 +280,7 @@ impl TransactionOptions {
                     isolation: Isolation::SnapshotIsolation,
                     order: Order::Free,
                 };
-                let snapshots = self.judge_isolation(all, level.into(), budget);
+                let snapshots = self.check_isolation(all, level.into(), budget);
                 if snapshots.finding.verdict == Verdict::Invalid {
                     return snapshots;
                 }

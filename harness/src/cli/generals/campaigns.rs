@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::Instant;
 
-use perjury_generals::planted::{PLANTED, PlantedBug};
+use perjury_generals::mutants::{MUTANTS, Mutant};
 use perjury_generals::{AgreementTally, Campaign, MessageKind};
 use perjury_nemesis::catalogue::TRAITORS;
 use perjury_runner::exit;
@@ -53,10 +53,10 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
             verbose: false,
         },
     };
-    let (campaign, planted) = super::campaign(&test, protocol)?;
+    let (campaign, mutant) = super::campaign(&test, protocol)?;
     let began = Instant::now();
     let over = || args.limit.is_some_and(|limit| began.elapsed() >= limit);
-    run_once(&test, protocol, &campaign, planted, &over)
+    run_once(&test, protocol, &campaign, mutant, &over)
 }
 
 const HEADS: [&str; 7] = [
@@ -71,14 +71,14 @@ const HEADS: [&str; 7] = [
 
 /// Tries the correct protocol and each of its planted bugs, and prints a table.
 pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome {
-    let wanted = |planted: &&PlantedBug| {
-        let name = planted.info.name;
-        planted.messages == protocol.messages
-            && (planted.info.core || !args.core)
+    let wanted = |mutant: &&Mutant| {
+        let name = mutant.info.name;
+        mutant.messages == protocol.messages
+            && (mutant.info.core || !args.core)
             && (args.only.is_empty() || args.only.iter().any(|part| name.contains(part.as_str())))
     };
-    let planted: Vec<&PlantedBug> = PLANTED.iter().filter(wanted).collect();
-    if planted.is_empty() {
+    let mutants: Vec<&Mutant> = MUTANTS.iter().filter(wanted).collect();
+    if mutants.is_empty() {
         return Err(CommandError::Usage(format!(
             "no mutant of {} matches\nhint: see `perjury list mutants`",
             protocol.name
@@ -87,7 +87,7 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
     let first = args.seed.unwrap_or_else(repeat::draw_seed);
     say!(
         "mutants: {}, campaigns per mutant: {}, first seed: {first}",
-        planted.len(),
+        mutants.len(),
         args.campaigns
     );
     let _armed = InterruptGuard::new(|| say!("interrupted: the table is incomplete"))?;
@@ -97,7 +97,7 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
     }
     let correct = args.only.is_empty().then_some(None);
     let (mut rows, mut accused, mut missed) = (Vec::new(), false, 0);
-    for subject in correct.into_iter().chain(planted.into_iter().map(Some)) {
+    for subject in correct.into_iter().chain(mutants.into_iter().map(Some)) {
         let row = GeneralsRow::of(args, protocol, subject, first);
         if is_interrupted() {
             break;
@@ -129,7 +129,7 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
 /// The results of the campaigns with one planted bug, or with the correct protocol.
 struct GeneralsRow {
     protocol: &'static str,
-    planted: Option<&'static PlantedBug>,
+    mutant: Option<&'static Mutant>,
     generals: (u16, usize),
     campaigns: u32,
     found: u32,
@@ -143,15 +143,15 @@ struct GeneralsRow {
 }
 
 impl GeneralsRow {
-    fn of(args: &MatrixArgs, protocol: &Protocol, planted: Option<&'static PlantedBug>, first: u64) -> Self {
+    fn of(args: &MatrixArgs, protocol: &Protocol, mutant: Option<&'static Mutant>, first: u64) -> Self {
         let usual = match protocol.messages {
             MessageKind::Oral => (7, 2),
             MessageKind::Signed => (5, 2),
         };
-        let generals = planted.map_or(usual, |planted| (planted.generals, planted.traitors));
+        let generals = mutant.map_or(usual, |mutant| (mutant.generals, mutant.traitors));
         let mut row = GeneralsRow {
             protocol: protocol.name,
-            planted,
+            mutant,
             generals,
             campaigns: args.campaigns,
             found: 0,
@@ -169,7 +169,7 @@ impl GeneralsRow {
                 vector: false,
                 strategies: Vec::new(),
                 agreements: args.runs.unwrap_or(AGREEMENTS),
-                mistake: planted.map(|planted| planted.mistake),
+                mutation: mutant.map(|mutant| mutant.mutation),
                 seed: first.wrapping_add(u64::from(campaign)),
             };
             row.add(&campaign.run(&is_interrupted));
@@ -193,18 +193,18 @@ impl GeneralsRow {
     }
 
     fn name(&self) -> String {
-        match self.planted {
-            Some(planted) => planted.info.name.to_owned(),
+        match self.mutant {
+            Some(mutant) => mutant.info.name.to_owned(),
             None => format!("correct {}", self.protocol),
         }
     }
 
     fn cells(&self) -> Vec<String> {
-        let core = self.planted.is_some_and(|planted| planted.info.core);
+        let core = self.mutant.is_some_and(|mutant| mutant.info.core);
         let (generals, traitors) = self.generals;
         vec![
             format!("`{}`{}", self.name(), if core { " ★" } else { "" }),
-            self.planted.map_or("", |planted| planted.info.id).to_owned(),
+            self.mutant.map_or("", |mutant| mutant.info.id).to_owned(),
             format!("{} of {}", self.found, self.campaigns),
             format!("{generals} ({traitors} Byzantine)"),
             self.finding.clone(),
@@ -222,8 +222,8 @@ impl GeneralsRow {
     fn to_json(&self) -> serde_json::Value {
         serde_json::json!({
             "system": self.protocol,
-            "mutant": self.planted.map(|planted| planted.info.name),
-            "id": self.planted.map(|planted| planted.info.id),
+            "mutant": self.mutant.map(|mutant| mutant.info.name),
+            "id": self.mutant.map(|mutant| mutant.info.id),
             "campaigns": self.campaigns,
             "found": self.found,
             "generals": self.generals.0,

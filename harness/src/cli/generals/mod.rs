@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use perjury_checker::{Finding, Verdict, Witness};
 use perjury_engine::{Bundled, MAX_NODES, Target, TestSpec, verdict};
-use perjury_generals::planted::{PLANTED, PlantedBug};
-use perjury_generals::rules::Mistake;
+use perjury_generals::mutants::{MUTANTS, Mutant};
+use perjury_generals::rules::Mutation;
 use perjury_generals::{
     Agreement, AgreementOutcome as Agreed, AgreementTally, Campaign, Condition, Counterexample, MessageKind,
     Strategy,
@@ -122,8 +122,8 @@ pub fn test_command(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
             store: &args.store,
             output: args.output,
         };
-        let (campaign, planted) = campaign(&test, protocol)?;
-        let code = run_once(&test, protocol, &campaign, planted, &|| false)?;
+        let (campaign, mutant) = campaign(&test, protocol)?;
+        let code = run_once(&test, protocol, &campaign, mutant, &|| false)?;
         if code != exit::VALID {
             return Ok(code);
         }
@@ -134,7 +134,7 @@ pub fn test_command(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
 fn campaign(
     test: &GeneralsTest<'_>,
     protocol: &Protocol,
-) -> Result<(Campaign, Option<&'static PlantedBug>), CommandError> {
+) -> Result<(Campaign, Option<&'static Mutant>), CommandError> {
     let usage = |problem: String| CommandError::Usage(problem);
     if !test.target.traitors.is_empty() {
         return Err(usage(format!(
@@ -142,7 +142,7 @@ fn campaign(
             protocol.name
         )));
     }
-    let planted = find_planted_bug(test, protocol)?;
+    let mutant = find_mutant(test, protocol)?;
     let mut settings: BTreeMap<&str, &str> = test
         .spec
         .settings
@@ -152,7 +152,7 @@ fn campaign(
     let generals = test
         .spec
         .nodes
-        .unwrap_or(planted.map_or(perjury_node::testing::DEFAULT_NODES, |planted| planted.generals));
+        .unwrap_or(mutant.map_or(perjury_node::testing::DEFAULT_NODES, |mutant| mutant.generals));
     if generals > MAX_NODES {
         return Err(usage(format!(
             "--nodes is at most {MAX_NODES} for {}",
@@ -176,7 +176,7 @@ fn campaign(
     let traitors = match test.spec.nemesis.split(',').map(str::trim).collect::<Vec<_>>()[..] {
         ["none"] => 0,
         [TRAITORS] => given.map_or_else(
-            || planted.map_or(bears.clamp(1, 2), |planted| planted.traitors),
+            || mutant.map_or(bears.clamp(1, 2), |mutant| mutant.traitors),
             |given| given as usize,
         ),
         _ => {
@@ -218,28 +218,28 @@ fn campaign(
         vector,
         strategies,
         agreements,
-        mistake: planted.map(|planted| planted.mistake),
+        mutation: mutant.map(|mutant| mutant.mutation),
         seed: test.spec.seed,
     };
     match campaign.too_few() {
-        Some(why) if !test.target.exceeds_tolerance && campaign.mistake != Some(Mistake::GuardMissing) => {
+        Some(why) if !test.target.exceeds_tolerance && campaign.mutation != Some(Mutation::GuardMissing) => {
             Err(usage(format!("{why}\nhint: --unsafe runs the test anyway")))
         }
-        _ => Ok((campaign, planted)),
+        _ => Ok((campaign, mutant)),
     }
 }
 
-fn find_planted_bug(
+fn find_mutant(
     test: &GeneralsTest<'_>,
     protocol: &Protocol,
-) -> Result<Option<&'static PlantedBug>, CommandError> {
+) -> Result<Option<&'static Mutant>, CommandError> {
     let Some(name) = &test.target.mutant else {
         return Ok(None);
     };
     let name =
         perjury_node::testing::choices::mutant_of(protocol.name, name, |of| format!("add --system {of}"))?;
-    let planted = PLANTED.iter().find(|planted| planted.info.name == name);
-    planted.map(Some).ok_or_else(|| {
+    let mutant = MUTANTS.iter().find(|mutant| mutant.info.name == name);
+    mutant.map(Some).ok_or_else(|| {
         CommandError::Usage(format!("unknown mutant {name}\nhint: see `perjury list mutants`"))
     })
 }
@@ -265,10 +265,10 @@ fn run_once(
     test: &GeneralsTest<'_>,
     protocol: &Protocol,
     campaign: &Campaign,
-    planted: Option<&PlantedBug>,
+    mutant: Option<&Mutant>,
     over: &dyn Fn() -> bool,
 ) -> Outcome {
-    let record = record(test, protocol, campaign, planted)?;
+    let record = record(test, protocol, campaign, mutant)?;
     let writer = RunStore::at(&test.store.dir).create(&record)?;
     say!("run {}, seed {}", record.id, record.seed);
     let stopped = Arc::new(AtomicBool::new(false));
@@ -293,12 +293,12 @@ fn run_once(
         findings,
         failures: Vec::new(),
         coverage: Default::default(),
-        trouble: Vec::new(),
+        harness_errors: Vec::new(),
         interrupted,
         recovery: Vec::new(),
         phases: Vec::new(),
     };
-    let seen = planted.map(|_| MutantSeen {
+    let seen = mutant.map(|_| MutantSeen {
         reached: tally.agreements,
         differed: tally.failed,
     });
@@ -317,7 +317,7 @@ fn record(
     test: &GeneralsTest<'_>,
     protocol: &Protocol,
     campaign: &Campaign,
-    planted: Option<&PlantedBug>,
+    mutant: Option<&Mutant>,
 ) -> Result<TestRecord, CommandError> {
     let mut record = perjury_engine::record::of_spec(&test.spec)?;
     record.concurrency = test.spec.concurrency.total(campaign.generals);
@@ -330,7 +330,7 @@ fn record(
         .collect();
     record.nodes = campaign.generals;
     record.environment = "rounds".to_owned();
-    record.mutant = planted.map(|planted| planted.info.name.to_owned());
+    record.mutant = mutant.map(|mutant| mutant.info.name.to_owned());
     if test.spec.name.is_none() {
         record.name = format!("{}-order-{nemesis}", protocol.name);
     }

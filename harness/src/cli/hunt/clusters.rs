@@ -7,8 +7,8 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use perjury_engine::{Bundled, TestSpec};
-use perjury_external::foreign::description::Description;
-use perjury_external::foreign::{credentials, systems};
+use perjury_external::system_file::schema::SystemFile;
+use perjury_external::system_file::{credentials, systems};
 use perjury_results::{RunOutcome, plural};
 use perjury_runner::exit;
 use perjury_simulator::Shard;
@@ -59,11 +59,11 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     }
     let first_seed = args.part.choose_seed(args.seed)?;
     let defaults = options::test_defaults()?;
-    let (base, description) = base_spec(args, &defaults)?;
-    let choices = Choices::new(&args.drawn, base.clone(), &description)?;
+    let (base, system_file) = base_spec(args, &defaults)?;
+    let choices = Choices::new(&args.drawn, base.clone(), &system_file)?;
     let limit = args.limit.or(args.runs.is_none().then_some(DEFAULT_LIMIT));
     // Clusters on the same remote hosts would slow each other down unnoticed.
-    let mut jobs = args.jobs.unwrap_or(if description.is_remote() {
+    let mut jobs = args.jobs.unwrap_or(if system_file.is_remote() {
         1
     } else {
         child::default_jobs()
@@ -83,8 +83,8 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     let settings: Vec<&String> = args.drawn.settings.iter().map(|(name, _)| name).collect();
     let options = serde_json::json!({
         "system": args.drawn.system, "seed": first_seed, "runs": args.runs, "choices": choices.describe(), "settings": settings,
-        "test": shards::describe_test(&credentials::redact_spec(&base, &description)),
-        "system_file": credentials::redact_file(&description),
+        "test": shards::describe_test(&credentials::redact_spec(&base, &system_file)),
+        "system_file": credentials::redact_file(&system_file),
     });
     let create = |shard| ShardWriter::create(&args.store, ShardKind::ClusterHunt, shard, options);
     let mut writer = args.part.shard.map(create).transpose()?;
@@ -165,7 +165,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
                 Ok(scratch) => record(&mut line, scratch, &tally, &args.store),
                 Err(problem) => record_error(
                     &mut line,
-                    &credentials::redact_spec(&run.spec, &description),
+                    &credentials::redact_spec(&run.spec, &system_file),
                     problem,
                 ),
             };
@@ -201,7 +201,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
 }
 
 /// The options that every run has, and the system file. The hunt's own options override the defaults of `perjury test`.
-fn base_spec(args: &HuntArgs, defaults: &TestArgs) -> Result<(TestSpec, Description), CommandError> {
+fn base_spec(args: &HuntArgs, defaults: &TestArgs) -> Result<(TestSpec, SystemFile), CommandError> {
     let system = Bundled {
         system: args.drawn.system.clone(),
         ..spec::bundled(defaults)
@@ -215,8 +215,8 @@ fn base_spec(args: &HuntArgs, defaults: &TestArgs) -> Result<(TestSpec, Descript
     base.nemesis = args.drawn.nemesis.join(",");
     base.time_limit = args.time_limit;
     base.name = Some("hunt".to_owned());
-    let description = systems::open(&args.drawn.system, &base.settings.iter().cloned().collect(), true)?;
-    Ok((base, description))
+    let system_file = systems::open(&args.drawn.system, &base.settings.iter().cloned().collect(), true)?;
+    Ok((base, system_file))
 }
 
 /// Shortens a test's main phase to the time that is left, so that the end of the hunt never takes away its recovery and
@@ -253,7 +253,7 @@ fn record(
         RunOutcome::HarnessFailed => Some(HARNESS_ERROR.to_owned()),
         _ => None,
     };
-    line.faults = coverage.faults.values().map(|counts| counts.bit).sum();
+    line.faults = coverage.faults.values().map(|counts| counts.took_effect).sum();
     line.failovers = coverage
         .failovers
         .map_or(coverage.leader_changes, |failovers| failovers.observed);

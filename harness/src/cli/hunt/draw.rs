@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use perjury_engine::TestSpec;
-use perjury_external::foreign::description::Description;
-use perjury_external::foreign::{repertoire, targets};
+use perjury_external::system_file::schema::SystemFile;
+use perjury_external::system_file::{repertoire, targets};
 use perjury_nemesis::{TargetClass, catalogue, stream};
 use perjury_runner::Failover;
 use rand::RngExt;
@@ -45,7 +45,7 @@ pub struct Choices {
 
 impl Choices {
     /// Finds what the system and this machine support. What the user named has to be supported.
-    pub fn new(args: &DrawArgs, base: TestSpec, description: &Description) -> Result<Self, CommandError> {
+    pub fn new(args: &DrawArgs, base: TestSpec, system_file: &SystemFile) -> Result<Self, CommandError> {
         let is_free = args
             .nemesis
             .iter()
@@ -61,11 +61,11 @@ impl Choices {
         let nodes = perjury_engine::plan(&*environments::of_target(&spec.target), &spec)?.nodes;
         let workloads = match &args.workload {
             Some(name) => vec![name.clone()],
-            None => repertoire::workloads(description, nodes, &listener::events(Detail::Quiet))?,
+            None => repertoire::workloads(system_file, nodes, &listener::events(Detail::Quiet))?,
         };
         let (mut main_faults, mut other_faults) = (args.nemesis.clone(), Vec::new());
         if is_free {
-            let file = targets::for_planning(description, &spec, nodes)?;
+            let file = targets::for_planning(system_file, &spec, nodes)?;
             let own = file.defined.iter().map(|fault| &*fault.name);
             let named = args
                 .nemesis
@@ -78,7 +78,7 @@ impl Choices {
                 .chain(own)
                 .chain(named)
                 .collect();
-            let possible = repertoire::nemeses(description, &file, nodes, &names)?;
+            let possible = repertoire::nemeses(system_file, &file, nodes, &names)?;
             (main_faults, other_faults) = possible
                 .into_iter()
                 .partition(|name| MAIN_FAULTS.contains(&name.as_str()));
@@ -88,8 +88,8 @@ impl Choices {
             workloads,
             main_faults,
             other_faults,
-            reports_leader: description.reports_leader(),
-            failover: description.failover,
+            reports_leader: system_file.reports_leader(),
+            failover: system_file.failover,
         })
     }
 

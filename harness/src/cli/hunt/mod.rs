@@ -147,10 +147,10 @@ fn report_campaign(
         let unreached: Vec<&str> = unreached.into_iter().collect();
         say!("coverage marks never reached: {}", unreached.join(", "));
     }
-    if let Some((seed, trouble)) = &tally.first_trouble {
+    if let Some((seed, harness_error)) = &tally.first_harness_error {
         say!(
-            "runs without a verdict: {}; the first is seed {seed}: {trouble}",
-            tally.trouble
+            "runs without a verdict: {}; the first is seed {seed}: {harness_error}",
+            tally.harness_errors
         );
     }
     if tally.undecided > 0 {
@@ -235,7 +235,7 @@ fn report_campaign(
     }
     Ok(if !tally.is_clean() {
         exit::VIOLATION
-    } else if tally.trouble > 0 {
+    } else if tally.harness_errors > 0 {
         exit::HARNESS
     } else if is_interrupted() {
         exit::INTERRUPTED

@@ -53,7 +53,7 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
         .flat_map(|run| (0..mutants.len()).map(move |mutant| (mutant, first.wrapping_add(run))))
         .collect();
     let rows = Mutex::new(mutants.iter().map(build_row).collect::<Vec<_>>());
-    let trouble = Mutex::new(None);
+    let harness_error = Mutex::new(None);
     let next = AtomicUsize::new(0);
     let running = Children::new(defaults.check_limit);
     let told = running.clone();
@@ -78,7 +78,7 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
                         }
                         Err(error) => {
                             next.store(jobs.len(), Ordering::Relaxed);
-                            *lock(&trouble) = Some(error);
+                            *lock(&harness_error) = Some(error);
                         }
                     }
                 }
@@ -86,10 +86,10 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
         }
     });
     drop(armed);
-    if let Some(trouble) = lock(&trouble).take()
+    if let Some(harness_error) = lock(&harness_error).take()
         && !is_interrupted()
     {
-        return Err(trouble);
+        return Err(harness_error);
     }
     let rows = rows
         .into_inner()
@@ -182,7 +182,7 @@ fn build_cell(test: &TestRecord, verdict: &VerdictRecord) -> MatrixCell {
             .min();
         (
             finding.property.clone(),
-            clients.or_else(|| Some(verdict.breach.as_ref()?.at)),
+            clients.or_else(|| Some(verdict.invariant_violation.as_ref()?.at)),
         )
     });
     let failures = verdict.system_failures.first().map(|failure| {

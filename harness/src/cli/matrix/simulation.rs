@@ -37,11 +37,11 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
         );
         base.scheduler = args.scheduler;
         let correct = args.only.is_empty().then_some(None).into_iter();
-        let planted = mutants.iter().filter(|mutant| system.mutants.contains(mutant));
+        let own = mutants.iter().filter(|mutant| system.mutants.contains(mutant));
         let matrix = Matrix {
             base,
             subjects: correct
-                .chain(planted.copied().map(Some))
+                .chain(own.copied().map(Some))
                 .filter(|_| is_ours.next() == Some(true))
                 .collect(),
             campaigns: u64::from(args.campaigns),
@@ -83,9 +83,9 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
 
 /// Prints the summary, writes the page, and chooses the exit code.
 fn print_conclusion(rows: &[MatrixRow], page: Option<&Path>) -> Outcome {
-    let (correct, planted): (Vec<&MatrixRow>, Vec<&MatrixRow>) =
+    let (correct, mutated): (Vec<&MatrixRow>, Vec<&MatrixRow>) =
         rows.iter().partition(|row| row.mutant.is_none());
-    let summary = describe_summary(&planted);
+    let summary = describe_summary(&mutated);
     for line in &summary {
         say!("{line}");
     }
@@ -105,7 +105,7 @@ fn print_conclusion(rows: &[MatrixRow], page: Option<&Path>) -> Outcome {
         exit::VIOLATION
     } else if is_interrupted() {
         exit::INTERRUPTED
-    } else if planted.iter().all(|row| row.count_found() > 0) {
+    } else if mutated.iter().all(|row| row.count_found() > 0) {
         exit::VALID
     } else {
         exit::UNKNOWN

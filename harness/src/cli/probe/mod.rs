@@ -257,8 +257,8 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, CommandError> {
     } = perjury_engine::execute(&mut *environment, &record, &options)?;
     let record = environment.redact(&record);
     let promise = checks::promise_of(&*environment, &record);
-    if let Some(trouble) = summary.trouble.first() {
-        return Err(CommandError::Harness(trouble.message.clone()));
+    if let Some(harness_error) = summary.harness_errors.first() {
+        return Err(CommandError::Harness(harness_error.message.clone()));
     }
     if record.workload == "probe-add" {
         evidence.history = perjury_workloads::probe::additions_as_writes(evidence.history);
@@ -303,7 +303,7 @@ fn test_spec(args: &ProbeArgs, seed: u64) -> Result<TestSpec, CommandError> {
         .and_then(choose_workload)
         .unwrap_or("probe");
     let (env, nodes) = match systems::find(&args.system, &args.settings)? {
-        Some(description) => (EnvironmentArg::Process, description.nodes()),
+        Some(system_file) => (EnvironmentArg::Process, system_file.nodes()),
         None => (EnvironmentArg::Sim, perjury_node::testing::DEFAULT_NODES),
     };
     let (env, nodes) = (args.env.unwrap_or(env), args.nodes.unwrap_or(nodes));

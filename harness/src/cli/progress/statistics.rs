@@ -110,7 +110,7 @@ impl LiveStatistics {
                 self.now = self.now.max(*at);
                 Some(self.with_timestamp(&format!("{node} crashed: {reason}")))
             }
-            Notice::Trouble { problem, at } => {
+            Notice::HarnessError { problem, at } => {
                 self.now = self.now.max(*at);
                 Some(self.with_timestamp(&format!("harness error: {problem}")))
             }

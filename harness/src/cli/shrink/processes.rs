@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use perjury_checker::words::sanitize_lines;
 use perjury_engine::{Rerun, TestSpec};
-use perjury_external::foreign::{credentials, systems};
+use perjury_external::system_file::{credentials, systems};
 use perjury_results::{Evidence, RunFolder, RunOutcome, RunStore, TestRecord, bug_report, plural};
 use perjury_runner::exit;
 
@@ -176,25 +176,25 @@ fn base_spec(test: &TestRecord) -> Result<TestSpec, CommandError> {
 /// Whether the nodes are on other hosts. Fails if the system file or a credential is missing.
 fn is_remote(evidence: &Evidence, args: &ShrinkArgs) -> Result<bool, CommandError> {
     let mut test = evidence.test.clone();
-    if test.description.as_ref().is_none_or(|file| file.embedded) {
+    if test.system_file.as_ref().is_none_or(|file| file.embedded) {
         return Ok(false);
     }
     credentials::restore(&mut test, &args.settings)?;
-    let description = systems::open(&test.system, &test.settings, true).map_err(|error| {
+    let system_file = systems::open(&test.system, &test.settings, true).map_err(|error| {
         CommandError::Usage(format!(
             "{error}\nhint: run `shrink` in the folder in which the test ran"
         ))
     })?;
     if test
-        .description
-        .is_some_and(|stored| stored.text != description.text)
+        .system_file
+        .is_some_and(|stored| stored.text != system_file.text)
     {
         say!(
             "warning: {} has changed since the run; shrinking uses the current file",
-            description.file
+            system_file.file
         );
     }
-    Ok(description.is_remote())
+    Ok(system_file.is_remote())
 }
 
 struct Shrinker<'a> {
@@ -299,11 +299,11 @@ impl Shrinker<'_> {
             let verdict = &scratch.run.verdict;
             let kinds = verdict.failure_kinds();
             let recurred = kinds.contains(&self.kind);
-            let result = match (kinds.first(), verdict.troubles.first()) {
+            let result = match (kinds.first(), verdict.harness_errors.first()) {
                 _ if recurred => "reproduced".to_owned(),
                 (Some(other), _) => format!("another failure, \"{other}\""),
-                (None, Some(trouble)) if verdict.outcome == RunOutcome::HarnessFailed => {
-                    format!("harness error: {trouble}")
+                (None, Some(harness_error)) if verdict.outcome == RunOutcome::HarnessFailed => {
+                    format!("harness error: {harness_error}")
                 }
                 _ => "not reproduced".to_owned(),
             };

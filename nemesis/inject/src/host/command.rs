@@ -18,7 +18,7 @@ use nix::sys::wait::{WaitStatus, wait};
 use nix::unistd::{AccessFlags, Pid, access};
 use serde::{Deserialize, Serialize};
 
-use super::{keeper, spawn};
+use super::{spawn, supervisor};
 use crate::subprocess;
 
 /// The exit code of a command that could not be started, as in a shell.
@@ -169,7 +169,7 @@ fn supervise() -> io::Result<()> {
     };
     std::thread::spawn(|| {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
-        keeper::kill_all();
+        supervisor::kill_all();
         std::process::exit(0);
     });
     loop {

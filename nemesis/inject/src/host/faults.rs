@@ -11,9 +11,9 @@ use nix::sys::signal::Signal;
 
 use super::clocks::Clocks;
 use super::disk::Disk;
-use super::keeper::{LostWrites, Order, Report, kill_all};
 use super::processes;
 use super::seccomp::{Condition, Listener, Reply};
+use super::supervisor::{LostWrites, Report, SupervisorCommand, kill_all};
 use super::timed_waits::{self, TimedWait};
 
 /// How long fsyncs are held back before a crash, so that there is something to lose.
@@ -43,7 +43,7 @@ impl SharedOffset {
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     clocks: Option<Clocks>,
-    bend: Option<ClockOffset>,
+    skew: Option<ClockOffset>,
     offset: SharedOffset,
     disk: Option<Arc<Disk>>,
     intercepting: bool,
@@ -97,22 +97,22 @@ impl Faults {
     }
 
     /// Executes an order, and returns its report if it has one.
-    pub fn obey(&mut self, order: Order) -> Option<Report> {
+    pub fn obey(&mut self, order: SupervisorCommand) -> Option<Report> {
         let result = match order {
-            Order::WriteBack => {
+            SupervisorCommand::WriteBack => {
                 self.disk.as_ref()?.write_back();
                 return None;
             }
-            Order::Terminate => return None,
-            Order::FullDisk(full) => self.disk().map(|disk| Report::Refused(disk.fill(full))),
-            Order::Clock {
+            SupervisorCommand::Terminate => return None,
+            SupervisorCommand::FullDisk(full) => self.disk().map(|disk| Report::Refused(disk.fill(full))),
+            SupervisorCommand::Clock {
                 offset_ms,
                 flips_every_ms,
-            } => self.skew_clock(offset_ms, flips_every_ms).map(Report::Bent),
-            Order::SlowDisk { fsync_ms } => self
+            } => self.skew_clock(offset_ms, flips_every_ms).map(Report::Skewed),
+            SupervisorCommand::SlowDisk { fsync_ms } => self
                 .disk()
                 .map(|disk| Report::Slowed(disk.slow_down(Duration::from_millis(fsync_ms)))),
-            Order::Crash(tail) => self.disk().and_then(|disk| {
+            SupervisorCommand::Crash(tail) => self.disk().and_then(|disk| {
                 disk.stall_fsyncs();
                 std::thread::sleep(FSYNC_STALL);
                 // Who waits for an fsync dies when it fails, and must not go on from there.
@@ -147,7 +147,7 @@ impl Faults {
         let count = count?;
         let now = Instant::now();
         // Right clocks stay right.
-        self.bend = (offset_ms != 0).then_some(ClockOffset {
+        self.skew = (offset_ms != 0).then_some(ClockOffset {
             offset_ms,
             flips_every: flips_every_ms.map(Duration::from_millis),
             since: now,
@@ -159,36 +159,36 @@ impl Faults {
 
     /// Performs the work that is due.
     pub fn tick(&mut self) {
-        let (Some(bend), Some(clocks)) = (&mut self.bend, &mut self.clocks) else {
+        let (Some(skew), Some(clocks)) = (&mut self.skew, &mut self.clocks) else {
             return;
         };
-        let wanted = if bend.flips().is_multiple_of(2) {
-            bend.offset_ms
+        let wanted = if skew.flips().is_multiple_of(2) {
+            skew.offset_ms
         } else {
             0
         };
         self.offset.set(Some(wanted));
         // What cannot be bent now was told when it was tried first; what ended needs no clock.
-        if bend.scanned_at.elapsed() >= POLL_INTERVAL {
-            bend.scanned_at = Instant::now();
+        if skew.scanned_at.elapsed() >= POLL_INTERVAL {
+            skew.scanned_at = Instant::now();
             let _ = clocks.set(std::process::id(), wanted);
-        } else if wanted != bend.shown_ms {
+        } else if wanted != skew.shown_ms {
             clocks.show(wanted);
         }
-        bend.shown_ms = wanted;
+        skew.shown_ms = wanted;
     }
 
     /// The time until more work is due, capped at `most`.
     pub fn wait(&self, most: Duration) -> Duration {
-        let Some((bend, every)) = self
-            .bend
+        let Some((skew, every)) = self
+            .skew
             .as_ref()
-            .and_then(|bend| Some((bend, bend.flips_every?)))
+            .and_then(|skew| Some((skew, skew.flips_every?)))
         else {
             return most;
         };
-        (every * (bend.flips() + 1))
-            .saturating_sub(bend.since.elapsed())
+        (every * (skew.flips() + 1))
+            .saturating_sub(skew.since.elapsed())
             .min(most)
     }
 }

@@ -9,9 +9,9 @@ use crate::host::processes;
 const LISTENS: &str = "0A";
 
 /// The addresses on which a process's descendants listen. Empty if the operating system does not report them.
-pub fn of(keeper: u32) -> Vec<String> {
+pub fn of(supervisor: u32) -> Vec<String> {
     let mut found = BTreeSet::new();
-    for process in processes::list_descendants(keeper).unwrap_or_default() {
+    for process in processes::list_descendants(supervisor).unwrap_or_default() {
         let Ok(sockets) = processes::list_sockets(process) else {
             continue;
         };

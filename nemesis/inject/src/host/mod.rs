@@ -15,7 +15,6 @@ mod faults;
 pub mod guard;
 #[cfg(target_os = "linux")]
 pub mod interfaces;
-pub mod keeper;
 mod listeners;
 #[cfg(target_os = "linux")]
 pub mod namespaces;
@@ -23,6 +22,7 @@ pub mod processes;
 #[cfg(target_os = "linux")]
 mod seccomp;
 pub mod spawn;
+pub mod supervisor;
 pub mod sys;
 #[cfg(target_os = "linux")]
 mod timed_waits;
@@ -36,7 +36,7 @@ use std::time::Duration;
 /// A supervised program, local or remote. Dropping it kills the program and its descendants.
 pub trait Supervised: std::fmt::Debug + Send {
     /// Gives the keeper an order; the result is among its reports.
-    fn send_order(&mut self, order: keeper::Order) -> io::Result<()>;
+    fn send_order(&mut self, order: supervisor::SupervisorCommand) -> io::Result<()>;
 
     /// Freezes its processes, and returns their number.
     fn freeze(&self) -> io::Result<usize>;
@@ -62,13 +62,13 @@ pub trait RemoteHost {
     /// Starts a short command.
     fn run(&self, words: &[String], limit: Duration, on_exit: command::OnExit) -> io::Result<()>;
 
-    /// Starts a program under a keeper, as [`keeper::command`] does here; its output is appended to `log`.
+    /// Starts a program under a keeper, as [`supervisor::command`] does here; its output is appended to `log`.
     fn start(
         self: Arc<Self>,
         words: &[String],
         disk: Option<&Path>,
         log: File,
-        on_report: keeper::OnReport,
+        on_report: supervisor::OnReport,
     ) -> io::Result<Box<dyn Supervised>>;
 
     /// Registers a callback that gets the reason if the connection is lost.

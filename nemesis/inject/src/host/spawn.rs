@@ -11,10 +11,10 @@ use std::sync::{LazyLock, mpsc};
 use super::sys;
 use crate::subprocess;
 
-type Order = (Command, mpsc::Sender<io::Result<Child>>);
+type SpawnRequest = (Command, mpsc::Sender<io::Result<Child>>);
 
-static SPAWNER: LazyLock<Option<mpsc::Sender<Order>>> = LazyLock::new(|| {
-    let (orders, inbox) = mpsc::channel::<Order>();
+static SPAWNER: LazyLock<Option<mpsc::Sender<SpawnRequest>>> = LazyLock::new(|| {
+    let (orders, inbox) = mpsc::channel::<SpawnRequest>();
     let work = move || {
         for (mut command, reply) in inbox {
             // Whoever asked waits for the answer.

@@ -25,7 +25,7 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
 /// One line of JSON to the relay, which responds with one.
 #[derive(Serialize, Deserialize)]
-enum Order {
+enum RelayCommand {
     Forward(Node, SocketAddrV4),
     Lose(Node, u8),
 }
@@ -58,7 +58,7 @@ impl Relay {
     /// # Errors
     /// If the relay has ended.
     pub fn forward(&mut self, node: Node, port: SocketAddrV4) -> io::Result<SocketAddrV4> {
-        self.ask(&Order::Forward(node, port))
+        self.ask(&RelayCommand::Forward(node, port))
     }
 
     /// Drops this share of a node's responses from now on, and returns how many were dropped since the last call.
@@ -66,10 +66,10 @@ impl Relay {
     /// # Errors
     /// If the relay has ended.
     pub fn lose(&mut self, node: Node, percent: u8) -> io::Result<u64> {
-        self.ask(&Order::Lose(node, percent))
+        self.ask(&RelayCommand::Lose(node, percent))
     }
 
-    fn ask<T: DeserializeOwned>(&mut self, order: &Order) -> io::Result<T> {
+    fn ask<T: DeserializeOwned>(&mut self, order: &RelayCommand) -> io::Result<T> {
         let input = self.process.stdin.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
         input.write_all(format!("{}\n", json!(order)).as_bytes())?;
         let mut line = String::new();
@@ -105,7 +105,7 @@ fn serve() -> io::Result<()> {
     let mut nodes: BTreeMap<Node, SharedLosses> = BTreeMap::new();
     for line in io::stdin().lines() {
         let response = match serde_json::from_str(&line?)? {
-            Order::Forward(node, port) => {
+            RelayCommand::Forward(node, port) => {
                 let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
                 let (address, losses) = (listener.local_addr()?, Arc::clone(nodes.entry(node).or_default()));
                 std::thread::spawn(move || {
@@ -116,7 +116,7 @@ fn serve() -> io::Result<()> {
                 });
                 json!(address)
             }
-            Order::Lose(node, percent) => {
+            RelayCommand::Lose(node, percent) => {
                 let mut losses = nodes
                     .entry(node)
                     .or_default()

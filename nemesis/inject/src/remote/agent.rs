@@ -21,7 +21,7 @@ use super::protocol::{
 };
 use crate::host::command::Commands;
 use crate::host::guard::Guard;
-use crate::host::keeper::{self, KeeperHandle};
+use crate::host::supervisor::{self, SupervisorHandle};
 use crate::host::{Supervised, allowed, processes, spawn};
 use crate::net::{Net, Proxies, ports};
 
@@ -48,7 +48,7 @@ enum AgentInput {
 }
 
 struct Program {
-    keeper: KeeperHandle,
+    supervisor: SupervisorHandle,
     log: ProgramLog,
 }
 
@@ -218,9 +218,9 @@ impl Agent {
 
     fn start(&mut self, id: u64, words: &[String], disk: Option<&Path>) -> io::Result<()> {
         let file = tempfile::tempfile_in(&self.folder)?;
-        let mut command = keeper::command(None, disk)?;
+        let mut command = supervisor::command(None, disk)?;
         command.args(words).stderr(file.try_clone()?);
-        let mut kept = KeeperHandle::new(spawn_on_node(&mut self.proxies, command)?);
+        let mut kept = SupervisorHandle::new(spawn_on_node(&mut self.proxies, command)?);
         let inputs = self.inputs.clone();
         kept.forward_reports(Box::new(move |report| {
             drop(inputs.send(AgentInput::Event(id, AgentEvent::Report(report))))
@@ -228,7 +228,7 @@ impl Agent {
         self.programs.insert(
             id,
             Program {
-                keeper: kept,
+                supervisor: kept,
                 log: ProgramLog { file, sent: 0 },
             },
         );
@@ -236,7 +236,10 @@ impl Agent {
     }
 
     fn handle_control(&mut self, id: u64, control: ProgramRequest) -> io::Result<Json> {
-        let Program { keeper: kept, log } = self.programs.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
+        let Program {
+            supervisor: kept,
+            log,
+        } = self.programs.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
         match control {
             ProgramRequest::Tell(order) => kept.send_order(order).map(Json::from),
             ProgramRequest::Freeze => kept.freeze().map(Json::from),

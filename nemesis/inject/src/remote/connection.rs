@@ -18,7 +18,7 @@ use serde_json::Value as Json;
 use super::bootstrap::{self, Launcher, StartedAgent, Transport};
 use super::protocol::{AgentEvent, AgentRequest, CHUNK, LEASE, ProgramRequest, spawn_writer};
 use crate::host::command::OnExit;
-use crate::host::keeper::{OnReport, Order};
+use crate::host::supervisor::{OnReport, SupervisorCommand};
 use crate::host::{RemoteHost, Supervised};
 
 /// How long an agent that is alive may take for a request.
@@ -229,7 +229,7 @@ impl std::fmt::Debug for RemoteProgram {
 }
 
 impl Supervised for RemoteProgram {
-    fn send_order(&mut self, order: Order) -> io::Result<()> {
+    fn send_order(&mut self, order: SupervisorCommand) -> io::Result<()> {
         self.control(ProgramRequest::Tell(order))
     }
 

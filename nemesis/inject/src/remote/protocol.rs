@@ -10,7 +10,7 @@ use perjury_nemesis::{Link, Node};
 use serde::{Deserialize, Serialize};
 
 use crate::host::command::Output;
-use crate::host::keeper::{Order, Report};
+use crate::host::supervisor::{Report, SupervisorCommand};
 use crate::net::LinkFault;
 
 /// The agent's first line.
@@ -81,7 +81,7 @@ pub enum AgentRequest {
 /// A request about a running program: the methods of [`Supervised`](crate::host::Supervised).
 #[derive(Debug, Serialize, Deserialize)]
 pub enum ProgramRequest {
-    Tell(Order),
+    Tell(SupervisorCommand),
     Freeze,
     Thaw,
     Listeners,

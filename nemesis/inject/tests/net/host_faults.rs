@@ -5,12 +5,12 @@ use std::process::{ChildStdout, Stdio};
 use std::time::{Duration, Instant};
 
 use perjury_inject::host::Supervised;
-use perjury_inject::host::keeper::{self, KeeperHandle, LostWrites, Order, Report, Tail};
+use perjury_inject::host::supervisor::{self, LostWrites, Report, SupervisorCommand, SupervisorHandle, Tail};
 use tempfile::TempDir;
 
 /// A Python script under a keeper, in a directory of its own. `step(name)` in the script waits for the test.
 struct Script {
-    keeper: KeeperHandle,
+    supervisor: SupervisorHandle,
     reports: Lines<BufReader<ChildStdout>>,
     directory: TempDir,
 }
@@ -33,15 +33,15 @@ impl Script {
         let directory = tempfile::tempdir().expect("a directory");
         let data = directory.path().join("data");
         std::fs::create_dir(&data).expect("a directory");
-        let mut command = keeper::command(None, disk.then_some(&data)).expect("a command");
+        let mut command = supervisor::command(None, disk.then_some(&data)).expect("a command");
         command
             .args(["python3", "-c", &format!("{PRELUDE}{script}\nstep('end')")])
             .arg(directory.path())
             .stderr(Stdio::inherit());
-        let mut keeper = KeeperHandle::new(command.spawn().expect("started"));
-        let reports = BufReader::new(keeper.reports().expect("piped")).lines();
+        let mut supervisor = SupervisorHandle::new(command.spawn().expect("started"));
+        let reports = BufReader::new(supervisor.reports().expect("piped")).lines();
         Script {
-            keeper,
+            supervisor,
             reports,
             directory,
         }
@@ -60,14 +60,14 @@ impl Script {
         std::fs::remove_file(self.directory.path().join(step)).expect("the script waits there");
     }
 
-    fn order(&mut self, order: Order) -> Report {
-        self.keeper.send_order(order).expect("sent");
+    fn order(&mut self, order: SupervisorCommand) -> Report {
+        self.supervisor.send_order(order).expect("sent");
         Report::parse(&self.reports.next().expect("a report").expect("a line")).expect("a report")
     }
 
     fn crash(&mut self) -> LostWrites {
         self.reach("end");
-        match self.order(Order::Crash(Tail::Lost)) {
+        match self.order(SupervisorCommand::Crash(Tail::Lost)) {
             Report::Crashed(lost) => lost,
             other => panic!("{other:?}"),
         }
@@ -117,9 +117,12 @@ write('log/later', 100)"
 pub fn setup_can_be_made_durable() {
     let mut script = Script::start("write('setup'); step('ready'); write('later')", true);
     script.reach("ready");
-    script.keeper.send_order(Order::WriteBack).expect("sent");
+    script
+        .supervisor
+        .send_order(SupervisorCommand::WriteBack)
+        .expect("sent");
     // That order has no report, and the next one is carried out after it.
-    script.order(Order::SlowDisk { fsync_ms: 0 });
+    script.order(SupervisorCommand::SlowDisk { fsync_ms: 0 });
     script.resume("ready");
     script.crash();
     assert_eq!(
@@ -160,11 +163,11 @@ open('results', 'w').write(str(results))";
     for offset_ms in [3_600_000, -3_600_000] {
         let mut script = Script::start(WAITS, false);
         script.reach("ready");
-        let report = script.order(Order::Clock {
+        let report = script.order(SupervisorCommand::Clock {
             offset_ms,
             flips_every_ms: None,
         });
-        assert!(matches!(report, Report::Bent(1..)), "{report:?}");
+        assert!(matches!(report, Report::Skewed(1..)), "{report:?}");
         script.resume("ready");
         script.reach("end");
         assert_eq!(script.read("results"), "[110, True, 0, True, 0]", "{offset_ms}");

@@ -6,7 +6,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use libtest_mimic::{Completion, Trial};
-use perjury_inject::host::keeper::{self, KeeperHandle, Order, Report, Tail};
+use perjury_inject::host::supervisor::{self, Report, SupervisorCommand, SupervisorHandle, Tail};
 use perjury_inject::host::{Supervised, allowed};
 use perjury_inject::net::{Address, CLIENTS, LinkFault, Namespaces, Net, Proxies};
 use perjury_nemesis::{Link, Node, Packets};
@@ -21,7 +21,7 @@ const NODES: u16 = 3;
 
 /// Three peers in a network, and a process at the clients' side.
 struct Stage {
-    kept: Vec<KeeperHandle>,
+    kept: Vec<SupervisorHandle>,
     clients: Child,
     to_clients: ChildStdin,
     from_clients: BufReader<ChildStdout>,
@@ -57,13 +57,13 @@ impl Stage {
         stage
     }
 
-    fn start(&mut self, node: u16) -> KeeperHandle {
-        let mut command = keeper::command(None, None).expect("a command");
+    fn start(&mut self, node: u16) -> SupervisorHandle {
+        let mut command = supervisor::command(None, None).expect("a command");
         let listen = self.at[usize::from(node) - 1].listen.to_string();
         command
             .arg(std::env::current_exe().expect("this test"))
             .args([PEER, "serve", &listen]);
-        KeeperHandle::new(self.net.spawn(Node(node), command).expect("started"))
+        SupervisorHandle::new(self.net.spawn(Node(node), command).expect("started"))
     }
 
     fn wait_for(&mut self, node: u16) {
@@ -276,9 +276,9 @@ fn proxies() -> Box<dyn Net> {
 
 /// Starts a program that does not run for long, and reads what its keeper says.
 fn reports(program: &[&str]) -> Vec<Report> {
-    let mut command = keeper::command(None, None).expect("a command");
+    let mut command = supervisor::command(None, None).expect("a command");
     command.args(program).stderr(Stdio::null());
-    let mut kept = KeeperHandle::new(proxies().spawn(Node(1), command).expect("started"));
+    let mut kept = SupervisorHandle::new(proxies().spawn(Node(1), command).expect("started"));
     let reports = kept.reports().expect("piped");
     // With a daemon, the pipe ends only when that does.
     let lines = BufReader::new(reports).lines().take(1);
@@ -341,7 +341,7 @@ fn ahead(stage: &mut Stage, node: u16) -> i64 {
 }
 
 fn wall_clocks_are_bent_and_set_right(stage: &mut Stage) {
-    let clock = |offset_ms, flips_every_ms| Order::Clock {
+    let clock = |offset_ms, flips_every_ms| SupervisorCommand::Clock {
         offset_ms,
         flips_every_ms,
     };
@@ -354,7 +354,7 @@ fn wall_clocks_are_bent_and_set_right(stage: &mut Stage) {
         stage.kept[0]
             .send_order(clock(offset * 1000, None))
             .expect("told");
-        assert_eq!(report(), Report::Bent(1));
+        assert_eq!(report(), Report::Skewed(1));
         assert_eq!(ahead(stage, 1), offset);
         assert_eq!(ahead(stage, 2), 0, "the others' are right");
     }
@@ -366,11 +366,11 @@ fn wall_clocks_are_bent_and_set_right(stage: &mut Stage) {
         theirs.is_ok_and(|theirs| theirs > ours.expect("after 1970").as_millis() + 5_000)
     });
     stage.kept[0].send_order(clock(60_000, Some(50))).expect("told");
-    assert_eq!(report(), Report::Bent(2));
+    assert_eq!(report(), Report::Skewed(2));
     until("it flips", || ahead(stage, 1) == 0);
     until("it flips back", || ahead(stage, 1) == 60);
     stage.kept[0].send_order(clock(0, None)).expect("told");
-    assert_eq!(report(), Report::Bent(2));
+    assert_eq!(report(), Report::Skewed(2));
     assert_eq!(ahead(stage, 1), 0);
 }
 
@@ -379,12 +379,12 @@ fn wall_clocks_are_bent_and_set_right(stage: &mut Stage) {
 fn crash(commands: &str, tail: Tail) -> ((u64, u64), String) {
     let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str| std::fs::read_to_string(directory.path().join(name)).unwrap_or_default();
-    let mut command = keeper::command(None, Some(directory.path())).expect("a command");
+    let mut command = supervisor::command(None, Some(directory.path())).expect("a command");
     let commands = format!("cd {}; {commands}; > done; sleep 60", directory.path().display());
     command.args(["sh", "-c", &commands]);
-    let mut kept = KeeperHandle::new(proxies().spawn(Node(1), command).expect("started"));
+    let mut kept = SupervisorHandle::new(proxies().spawn(Node(1), command).expect("started"));
     until("it has written", || directory.path().join("done").exists());
-    kept.send_order(Order::Crash(tail)).expect("told");
+    kept.send_order(SupervisorCommand::Crash(tail)).expect("told");
     let reports = BufReader::new(kept.reports().expect("piped")).lines();
     let last = reports.last().expect("a report").expect("a line");
     match Report::parse(&last) {

@@ -10,8 +10,8 @@ use perjury_checker::quorum::Visibility;
 use perjury_checker::{Event, EventKind, Function, History, Options, Process, Quorum, Tag, Value, Verdict};
 use perjury_nemesis::{Link, Node, Plan, ResolvedFault};
 use perjury_results::{
-    BreachRecord, Evidence, INVARIANTS, MachineRecord, NodeLog, RecoveryRecord, RunOutcome, SCHEMA,
-    TestRecord, TracedStep, VerdictRecord, run_id,
+    Evidence, INVARIANTS, MachineRecord, NodeLog, RecoveryRecord, RunOutcome, SCHEMA, TestRecord, TracedStep,
+    VerdictRecord, ViolationRecord, run_id,
 };
 use perjury_runner::{ClusterView, FaultEffect, FaultRecord, Notice, Phase};
 use perjury_workloads::{Coverage, FaultCounts, OutcomeCounts};
@@ -92,7 +92,7 @@ pub fn test(sample: &Sample) -> TestRecord {
         expected: None,
         expected_by: None,
         spec: None,
-        description: None,
+        system_file: None,
         maelstrom: false,
         plan: Plan::default(),
         traitors: BTreeMap::new(),
@@ -361,7 +361,7 @@ fn faults(sample: &Sample) -> Vec<FaultRecord> {
             injected_at: Some(round * 5 * SECOND + 2 * SECOND),
             healed_at: Some(round * 5 * SECOND + 4 * SECOND),
             effect: FaultEffect {
-                bit: true,
+                took_effect: true,
                 links: Vec::new(),
                 evidence: "dropped 312 packets on 12 links".to_owned(),
             },
@@ -453,7 +453,7 @@ fn coverage(sample: &Sample, history: &History, faults: &[FaultRecord]) -> Cover
             "partition".to_owned(),
             FaultCounts {
                 injected: count,
-                bit: count,
+                took_effect: count,
             },
         );
         coverage.links_cut = 12;
@@ -478,7 +478,7 @@ pub fn run(sample: &Sample) -> Evidence {
         Verdict::Unknown => RunOutcome::Unknown,
     };
     let verdict = VerdictRecord {
-        breach: None,
+        invariant_violation: None,
         elections: Vec::new(),
         schema: SCHEMA,
         id: test.id.clone(),
@@ -500,7 +500,7 @@ pub fn run(sample: &Sample) -> Evidence {
             ..RecoveryRecord::default()
         }),
         system_failures: Vec::new(),
-        troubles: Vec::new(),
+        harness_errors: Vec::new(),
         harness_error_kinds: Vec::new(),
         anomalies: Vec::new(),
         availability: Default::default(),
@@ -566,7 +566,7 @@ pub fn invariant_broken() -> Evidence {
         at: ms * 1_000_000,
         text: text.to_owned(),
     };
-    let breach = BreachRecord {
+    let invariant_violation = ViolationRecord {
         property: INVARIANTS.to_owned(),
         at: 3_214_000_000,
         steps: steps.map(step).into(),
@@ -574,7 +574,7 @@ pub fn invariant_broken() -> Evidence {
     let violation = "election safety is broken at n4: n2 leads in term 4 as well";
     verdict
         .findings
-        .push(breach.to_finding(&violation, "traces (1240 steps)"));
-    verdict.breach = Some(breach);
+        .push(invariant_violation.to_finding(&violation, "traces (1240 steps)"));
+    verdict.invariant_violation = Some(invariant_violation);
     evidence
 }

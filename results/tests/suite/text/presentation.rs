@@ -5,7 +5,7 @@ use perjury_checker::models::Cell;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::{History, Options, formats};
 use perjury_results::console::SummaryOptions;
-use perjury_results::{BreachRecord, Evidence, TestRecord, TracedStep, report};
+use perjury_results::{Evidence, TestRecord, TracedStep, ViolationRecord, report};
 
 use super::*;
 
@@ -142,12 +142,12 @@ fn the_times_of_a_trace_show_its_order() {
         at,
         text: "n1: voted".to_owned(),
     };
-    let breach = BreachRecord {
+    let invariant_violation = ViolationRecord {
         property: "invariants".to_owned(),
         at: 2_000_300_000,
         steps: vec![step(2_000_100_000), step(2_000_300_000)],
     };
-    let finding = breach.to_finding(&"it voted twice", "");
+    let finding = invariant_violation.to_finding(&"it voted twice", "");
     assert_eq!(
         finding.witnesses[0].story[..2],
         ["2.0001 s  n1: voted", "2.0003 s  n1: voted"]

@@ -1,7 +1,7 @@
 //! The correct protocols bear the traitors that they promise to bear, cannot bear more, and every planted bug is found.
 
+use perjury_generals::mutants::MUTANTS;
 use perjury_generals::oral;
-use perjury_generals::planted::PLANTED;
 use perjury_generals::{AgreementTally, Campaign, Condition, MessageKind, Strategy};
 
 fn campaign(messages: MessageKind, generals: u16, traitors: usize, agreements: u64) -> Campaign {
@@ -12,7 +12,7 @@ fn campaign(messages: MessageKind, generals: u16, traitors: usize, agreements: u
         vector: false,
         strategies: Vec::new(),
         agreements,
-        mistake: None,
+        mutation: None,
         seed: 7,
     }
 }
@@ -49,12 +49,12 @@ fn exhaustive_search_fails_as_often_as_can_be_counted_by_hand() {
         ("B04", (0, 108)),
         ("B05", (0, 108)),
     ] {
-        let planted = PLANTED
+        let mutant = MUTANTS
             .iter()
-            .find(|planted| planted.info.id == id)
+            .find(|mutant| mutant.info.id == id)
             .expect("planted");
         let mut campaign = campaign(MessageKind::Oral, 4, 1, 0);
-        campaign.mistake = Some(planted.mistake);
+        campaign.mutation = Some(mutant.mutation);
         let tally = run(&campaign);
         assert_eq!((tally.exhausted_failed, tally.exhausted), expected, "{id}");
     }
@@ -113,20 +113,20 @@ fn the_number_of_messages_is_the_papers() {
 
 #[test]
 fn every_planted_bug_is_found_with_the_finding_that_it_names() {
-    for planted in PLANTED {
-        let mut campaign = campaign(planted.messages, planted.generals, planted.traitors, 2_000);
-        campaign.mistake = Some(planted.mistake);
+    for mutant in MUTANTS {
+        let mut campaign = campaign(mutant.messages, mutant.generals, mutant.traitors, 2_000);
+        campaign.mutation = Some(mutant.mutation);
         let tally = run(&campaign);
         let names: Vec<&str> = tally
             .broken
             .iter()
             .map(|broken| broken.condition.name())
             .collect();
-        let expected = planted.info.finding.split([' ', ',']).next().unwrap_or_default();
+        let expected = mutant.info.finding.split([' ', ',']).next().unwrap_or_default();
         assert!(
             names.iter().any(|name| name.starts_with(expected)),
             "{}: expected {expected}, found {names:?}",
-            planted.info.name
+            mutant.info.name
         );
     }
 }

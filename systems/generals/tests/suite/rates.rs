@@ -1,7 +1,7 @@
 //! How often traitors unmask each planted bug, held against the rates of an independent model of both protocols.
 
 use perjury_generals::exhaustive::Exhaustive;
-use perjury_generals::planted::PLANTED;
+use perjury_generals::mutants::MUTANTS;
 use perjury_generals::rules::Rules;
 use perjury_generals::{Agreement, AgreementOutcome, Condition, MessageKind, Order, Strategy};
 use perjury_nemesis::Node;
@@ -13,7 +13,7 @@ const EITHER: &[Condition] = &[Condition::Agreement, Condition::Obedience];
 /// The share of agreements that break one of these conditions, in per cent, over both orders and all sets of traitors. A single
 /// traitor tries every combination of lies; several try every strategy.
 fn failure_rate(id: &str, generals: u16, bears: usize, conditions: &[Condition]) -> f64 {
-    let bug = PLANTED.iter().find(|bug| bug.info.id == id).expect("planted");
+    let bug = MUTANTS.iter().find(|bug| bug.info.id == id).expect("planted");
     let mut outcomes = Vec::new();
     let sets = (1..1u64 << generals).filter(|set| set.count_ones() as usize <= bears);
     for (set, order) in sets.flat_map(|set| Order::BOTH.map(|order| (set, order))) {
@@ -28,7 +28,7 @@ fn failure_rate(id: &str, generals: u16, bears: usize, conditions: &[Condition])
                 .map(Node)
                 .collect(),
             rules: Rules {
-                mistake: Some(bug.mistake),
+                mutation: Some(bug.mutation),
             },
             seed: set,
         };

@@ -10,7 +10,7 @@ use super::super::types::{Trace, is_removed, newest_tag};
 use super::super::{Nwr, Settings};
 use super::siblings::Siblings;
 use crate::api::Tag;
-use crate::invariants::Breach;
+use crate::invariants::InvariantViolation;
 use crate::replica::{Lsn, NodeId};
 
 const NAME: (&str, &str) = ("Q-I5", "convergence");
@@ -106,7 +106,11 @@ impl Convergence {
         }
     }
 
-    pub(super) fn check(&self, nodes: &BTreeMap<NodeId, &Nwr>, siblings: &Siblings) -> Result<(), Breach> {
+    pub(super) fn check(
+        &self,
+        nodes: &BTreeMap<NodeId, &Nwr>,
+        siblings: &Siblings,
+    ) -> Result<(), InvariantViolation> {
         // One that left, and heard of no view since, holds what it held: nobody asks it.
         let newest_epoch = nodes.values().map(|node| node.view().epoch).max();
         let current = |node: &&&Nwr| Some(node.view().epoch) == newest_epoch;
@@ -132,7 +136,7 @@ impl Convergence {
                                 describe_version(newest_tag(&held)),
                             );
                             let what = format!("it has {mine} of {key}, but {other} has {theirs}");
-                            return Err(Breach::new(NAME, *node, what));
+                            return Err(InvariantViolation::new(NAME, *node, what));
                         }
                     }
                 }
@@ -157,7 +161,7 @@ impl Convergence {
                     kept.key,
                     describe_version(newest_tag(&held))
                 );
-                return Err(Breach::new(NAME, kept.replica, what));
+                return Err(InvariantViolation::new(NAME, kept.replica, what));
             }
         }
         Ok(())

@@ -19,7 +19,7 @@ use crate::replica::{NodeId, RequestId};
 /// The versions whose operations have completed.
 #[derive(Clone, Debug)]
 pub(super) struct Freshness {
-    judged: bool,
+    checked: bool,
     atomic: bool,
     /// How many replicas clients want to store a write, and to answer a read.
     requested_quorums: (usize, usize),
@@ -34,7 +34,7 @@ pub(super) struct Freshness {
 impl Freshness {
     pub(super) fn new(settings: &Settings) -> Self {
         Freshness {
-            judged: settings.is_strict() && settings.versions == Versioning::Counter,
+            checked: settings.is_strict() && settings.versions == Versioning::Counter,
             atomic: settings.reads == ReadMode::Abd,
             requested_quorums: (settings.w, settings.r),
             done: FxHashMap::default(),
@@ -57,7 +57,7 @@ impl Freshness {
                 ));
             }
         }
-        if !self.judged {
+        if !self.checked {
             return Ok(());
         }
         match trace {

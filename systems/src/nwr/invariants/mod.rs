@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use super::types::Trace;
 use super::{Nwr, Settings};
-use crate::invariants::{self, Breach};
+use crate::invariants::{self, InvariantViolation};
 use crate::replica::{Cluster, Lsn, NodeId};
 
 mod convergence;
@@ -30,7 +30,7 @@ mod recorded;
 mod restarts;
 mod siblings;
 
-pub use recorded::{RecordedSteps, TraceJudge};
+pub use recorded::{RecordedSteps, TraceChecker};
 
 /// Checks a cluster's invariants.
 #[derive(Clone, Debug)]
@@ -44,8 +44,16 @@ pub struct Invariants {
 }
 
 impl invariants::Invariants<Nwr> for Invariants {
-    fn observe(&mut self, node: NodeId, nwr: &Nwr, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
-        let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
+    fn observe(
+        &mut self,
+        node: NodeId,
+        nwr: &Nwr,
+        traces: &[Trace],
+        durable: Lsn,
+    ) -> Result<(), InvariantViolation> {
+        let invariant_violation = |name: (&'static str, &'static str)| {
+            move |what: String| InvariantViolation::new(name, node, what)
+        };
         self.durability.on_durable(node, durable);
         self.convergence.on_durable(node, durable);
         self.restarts.on_durable(node, durable);
@@ -53,14 +61,16 @@ impl invariants::Invariants<Nwr> for Invariants {
             self.facts.observe(node, trace)?;
             self.restarts
                 .check(node, nwr, trace, &self.siblings)
-                .map_err(breach(recorded::MONOTONE))?;
+                .map_err(invariant_violation(recorded::MONOTONE))?;
             self.durability
                 .check(node, trace)
-                .map_err(breach(durability::NAME))?;
+                .map_err(invariant_violation(durability::NAME))?;
             self.freshness
                 .check(node, trace)
-                .map_err(breach(recorded::QUORUM))?;
-            self.siblings.check(node, trace).map_err(breach(siblings::NAME))?;
+                .map_err(invariant_violation(recorded::QUORUM))?;
+            self.siblings
+                .check(node, trace)
+                .map_err(invariant_violation(siblings::NAME))?;
             self.convergence.record_trace(node, trace);
         }
         Ok(())
@@ -86,7 +96,7 @@ impl invariants::Invariants<Nwr> for Invariants {
         self.convergence.within()
     }
 
-    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Nwr>) -> Result<(), Breach> {
+    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Nwr>) -> Result<(), InvariantViolation> {
         self.convergence.check(nodes, &self.siblings)
     }
 }

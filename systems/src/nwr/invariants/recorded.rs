@@ -10,7 +10,7 @@ use super::super::types::{OperationKind, RingView, Trace};
 use super::super::{Settings, views};
 use super::placement::ReferenceRing;
 use crate::api::Tag;
-use crate::invariants::{Breach, Judge};
+use crate::invariants::{CheckTrace, InvariantViolation};
 use crate::replica::{Cluster, NodeId};
 
 pub(super) const MONOTONE: (&str, &str) = ("Q-I1", "a replica's versions never decrease");
@@ -63,8 +63,10 @@ impl RecordedSteps {
     ///
     /// # Errors
     /// The first invariant violation found.
-    pub fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
-        let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
+    pub fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
+        let invariant_violation = |name: (&'static str, &'static str)| {
+            move |what: String| InvariantViolation::new(name, node, what)
+        };
         match trace {
             Trace::Recovered { epoch, empty, .. } => {
                 self.on_stopped(node);
@@ -78,7 +80,7 @@ impl RecordedSteps {
             Trace::Wrote { key, versions, .. } => self.record_write(node, key, versions)?,
             Trace::Adopted { view, sample } => {
                 self.check_adopted(node, view, sample)
-                    .map_err(breach(PLACEMENT))?;
+                    .map_err(invariant_violation(PLACEMENT))?;
                 let renewed = view.renewed.contains(&node) && self.empty.contains(&node);
                 if renewed && self.settings.forgets_removals() {
                     self.held.remove(&node);
@@ -90,23 +92,28 @@ impl RecordedSteps {
             }
             Trace::ServedOther { epoch, mine } => {
                 let what = format!("in epoch {mine} it serves a request of epoch {epoch}");
-                return Err(Breach::new(OWN_VIEW, node, what));
+                return Err(InvariantViolation::new(OWN_VIEW, node, what));
             }
             Trace::Done { .. } => {
-                check_distinct(trace, &self.settings).map_err(breach(DISTINCT))?;
-                self.check_quorum(trace).map_err(breach(QUORUM))?;
+                check_distinct(trace, &self.settings).map_err(invariant_violation(DISTINCT))?;
+                self.check_quorum(trace).map_err(invariant_violation(QUORUM))?;
             }
             _ => {}
         }
         Ok(())
     }
 
-    fn record_write(&mut self, node: NodeId, key: &Arc<str>, versions: &[(Tag, u64)]) -> Result<(), Breach> {
+    fn record_write(
+        &mut self,
+        node: NodeId,
+        key: &Arc<str>,
+        versions: &[(Tag, u64)],
+    ) -> Result<(), InvariantViolation> {
         for (tag, digest) in versions {
             let known = *self.values.entry((Arc::clone(key), *tag)).or_insert(*digest);
             if known != *digest {
                 let what = format!("{key} has two values under {}", tag);
-                return Err(Breach::new(FUNCTION, node, what));
+                return Err(InvariantViolation::new(FUNCTION, node, what));
             }
         }
         let newest = versions.iter().map(|(tag, _)| *tag).max();
@@ -117,7 +124,7 @@ impl RecordedSteps {
         match held.insert(Arc::clone(key), newest) {
             Some(before) if before > newest => {
                 let what = format!("its version of {key} decreased from {} to {}", before, newest);
-                Err(Breach::new(MONOTONE, node, what))
+                Err(InvariantViolation::new(MONOTONE, node, what))
             }
             _ => Ok(()),
         }
@@ -252,23 +259,23 @@ fn names(nodes: &[NodeId]) -> String {
 /// Checks the traces of real processes. A kill may lose a node's newest version, so Q-I1 is checked only within an
 /// incarnation.
 #[derive(Clone, Debug)]
-pub struct TraceJudge(RecordedSteps);
+pub struct TraceChecker(RecordedSteps);
 
-impl TraceJudge {
+impl TraceChecker {
     /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
-        TraceJudge(RecordedSteps::new(
+        TraceChecker(RecordedSteps::new(
             Settings::parse(&cluster.settings).unwrap_or_default(),
         ))
     }
 }
 
-impl Judge<Trace> for TraceJudge {
-    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
+impl CheckTrace<Trace> for TraceChecker {
+    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
         self.0.observe(node, trace)
     }
 
-    fn finish(&mut self) -> Result<(), Breach> {
+    fn finish(&mut self) -> Result<(), InvariantViolation> {
         Ok(())
     }
 }

@@ -20,7 +20,7 @@ pub(super) const NAME: (&str, &str) = ("Q-I6", "acknowledged versions are not lo
 /// The siblings of each key, and their ancestry.
 #[derive(Clone, Debug)]
 pub(super) struct Siblings {
-    judged: bool,
+    checked: bool,
     settings: Settings,
     /// What each version took the place of.
     replaces: FxHashMap<(Arc<str>, Tag), Vec<Tag>>,
@@ -38,7 +38,7 @@ pub(super) struct Siblings {
 impl Siblings {
     pub(super) fn new(settings: &Settings) -> Self {
         Siblings {
-            judged: settings.versions == Versioning::Vector,
+            checked: settings.versions == Versioning::Vector,
             settings: settings.clone(),
             replaces: FxHashMap::default(),
             acknowledged: FxHashSet::default(),
@@ -63,7 +63,7 @@ impl Siblings {
     }
 
     pub(super) fn check(&mut self, node: NodeId, trace: &Trace) -> Result<(), String> {
-        if !self.judged {
+        if !self.checked {
             return Ok(());
         }
         match trace {
@@ -137,7 +137,7 @@ impl Siblings {
     /// Of a sibling that was never acknowledged nothing is promised.
     pub(super) fn lacks_version(&self, key: &Arc<str>, held: &[Version], wanted: Tag) -> bool {
         let mut tags = held.iter().map(|version| version.tag);
-        if !self.judged {
+        if !self.checked {
             return tags.all(|tag| tag < wanted);
         }
         self.acknowledged.contains(&(Arc::clone(key), wanted))

@@ -2,13 +2,13 @@
 //! proposed, and only chosen values are learned.
 //!
 //! [`Invariants`] observes a cluster from outside, across restarts. A promise or vote counts once it is durable.
-//! [`TraceJudge`] checks the invariants that need only traces, so it also works for real processes.
+//! [`TraceChecker`] checks the invariants that need only traces, so it also works for real processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::BasicPaxos;
 use super::types::{Key, Trace};
-use crate::invariants::{self, Breach, Judge};
+use crate::invariants::{self, CheckTrace, InvariantViolation};
 use crate::paxos::Ballot;
 use crate::paxos::ledger::{ACCEPTORS, AGREEMENT, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY, is_majority};
 use crate::replica::{Lsn, NodeId};
@@ -46,13 +46,13 @@ impl invariants::Invariants<BasicPaxos> for Invariants {
         paxos: &BasicPaxos,
         traces: &[Trace],
         durable: Lsn,
-    ) -> Result<(), Breach> {
-        let breach = |(name, what): Broken| Breach::new(name, node, what);
-        self.promote_durable(node, durable).map_err(breach)?;
+    ) -> Result<(), InvariantViolation> {
+        let invariant_violation = |(name, what): Broken| InvariantViolation::new(name, node, what);
+        self.promote_durable(node, durable).map_err(invariant_violation)?;
         traces
             .iter()
             .try_for_each(|trace| self.check_trace(node, paxos, trace))
-            .map_err(breach)
+            .map_err(invariant_violation)
     }
 
     fn on_stopped(&mut self, node: NodeId) {
@@ -68,13 +68,13 @@ impl invariants::Invariants<BasicPaxos> for Invariants {
         }
     }
 
-    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &BasicPaxos>) -> Result<(), Breach> {
+    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &BasicPaxos>) -> Result<(), InvariantViolation> {
         for (node, paxos) in nodes {
             for (key, instance) in paxos.instances() {
                 if let Some((_, offer)) = instance.chosen() {
                     self.ledger
                         .check_learned(key, offer.digest())
-                        .map_err(|(name, what)| Breach::new(name, *node, what))?;
+                        .map_err(|(name, what)| InvariantViolation::new(name, *node, what))?;
                 }
             }
         }
@@ -234,7 +234,7 @@ impl Invariants {
 
 /// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
-pub struct TraceJudge {
+pub struct TraceChecker {
     requested: BTreeSet<(Key, u64)>,
     proposed: BTreeMap<(Key, Ballot), u64>,
     learned: BTreeMap<Key, (NodeId, u64)>,
@@ -242,8 +242,8 @@ pub struct TraceJudge {
     nodes: BTreeSet<NodeId>,
 }
 
-impl Judge<Trace> for TraceJudge {
-    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
+impl CheckTrace<Trace> for TraceChecker {
+    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
         self.nodes.insert(node);
         match trace {
             Trace::Requested { key, value } => {
@@ -256,7 +256,7 @@ impl Judge<Trace> for TraceJudge {
                 let known = *self.proposed.entry((key.clone(), *ballot)).or_insert(*value);
                 if known != *value {
                     let what = format!("ballot {ballot} of {key} has two values");
-                    return Err(Breach::new(ONE_VALUE, node, what));
+                    return Err(InvariantViolation::new(ONE_VALUE, node, what));
                 }
                 if let Trace::VoteCounted { acceptor, .. } = trace {
                     let ballots = self.voters.entry((key.clone(), *value)).or_default();
@@ -267,7 +267,7 @@ impl Judge<Trace> for TraceJudge {
                 let (earlier, known) = *self.learned.entry(key.clone()).or_insert((node, *value));
                 if known != *value {
                     let what = format!("it learned a different value for {key} than {earlier}");
-                    return Err(Breach::new(AGREEMENT, node, what));
+                    return Err(InvariantViolation::new(AGREEMENT, node, what));
                 }
             }
             _ => {}
@@ -275,11 +275,11 @@ impl Judge<Trace> for TraceJudge {
         Ok(())
     }
 
-    fn finish(&mut self) -> Result<(), Breach> {
+    fn finish(&mut self) -> Result<(), InvariantViolation> {
         for (key, (node, value)) in &self.learned {
             if !self.requested.contains(&(key.clone(), *value)) {
                 let what = format!("it learned a value for {key} that no client requested");
-                return Err(Breach::new(VALIDITY, *node, what));
+                return Err(InvariantViolation::new(VALIDITY, *node, what));
             }
             let ballots = self.voters.get(&(key.clone(), *value));
             let most = ballots
@@ -289,7 +289,7 @@ impl Judge<Trace> for TraceJudge {
                 .max();
             if most.unwrap_or(0) <= self.nodes.len() / 2 {
                 let what = format!("it learned a value for {key} without a majority's votes in one ballot");
-                return Err(Breach::new(LEARNED, *node, what));
+                return Err(InvariantViolation::new(LEARNED, *node, what));
             }
         }
         Ok(())

@@ -3,7 +3,7 @@
 //! effect at most once, and reads see all acknowledged writes.
 //!
 //! [`Invariants`] observes a cluster from outside, across restarts. A promise or vote counts once it is durable.
-//! [`TraceJudge`] checks the invariants that need only traces, so it also works for real processes.
+//! [`TraceChecker`] checks the invariants that need only traces, so it also works for real processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use super::config::{Config, Configs};
 use super::settings::Settings;
 use super::types::{Slot, Trace};
 use crate::api::Session;
-use crate::invariants::{self, Breach, Judge};
+use crate::invariants::{self, CheckTrace, InvariantViolation};
 use crate::paxos::Ballot;
 use crate::paxos::ledger::{ACCEPTORS, AGREEMENT, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY, is_majority};
 use crate::replica::{Cluster, Lsn, NodeId, RequestId};
@@ -135,13 +135,19 @@ pub struct Invariants {
 }
 
 impl invariants::Invariants<Paxos> for Invariants {
-    fn observe(&mut self, node: NodeId, paxos: &Paxos, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
-        let breach = |(name, what): Broken| Breach::new(name, node, what);
-        self.promote_durable(node, durable).map_err(breach)?;
+    fn observe(
+        &mut self,
+        node: NodeId,
+        paxos: &Paxos,
+        traces: &[Trace],
+        durable: Lsn,
+    ) -> Result<(), InvariantViolation> {
+        let invariant_violation = |(name, what): Broken| InvariantViolation::new(name, node, what);
+        self.promote_durable(node, durable).map_err(invariant_violation)?;
         traces
             .iter()
             .try_for_each(|trace| self.check_trace(node, paxos, trace))
-            .map_err(breach)
+            .map_err(invariant_violation)
     }
 
     fn on_stopped(&mut self, node: NodeId) {
@@ -156,12 +162,12 @@ impl invariants::Invariants<Paxos> for Invariants {
         }
     }
 
-    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Paxos>) -> Result<(), Breach> {
+    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Paxos>) -> Result<(), InvariantViolation> {
         for (node, paxos) in nodes {
             let executed = paxos.machine().applied();
             if executed > 0 && self.ledger.chosen(&executed).is_none() {
                 let what = format!("it has executed up to slot {executed}, which is not chosen");
-                return Err(Breach::new(LEARNED, *node, what));
+                return Err(InvariantViolation::new(LEARNED, *node, what));
             }
         }
         Ok(())
@@ -392,17 +398,19 @@ impl Invariants {
 
 /// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
-pub struct TraceJudge {
+pub struct TraceChecker {
     executions: Executions,
     proposed: BTreeMap<(Slot, Ballot), u64>,
     learned: BTreeMap<Slot, u64>,
     leaders: BTreeMap<Ballot, NodeId>,
 }
 
-impl Judge<Trace> for TraceJudge {
-    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
-        let breach = |(name, what): Broken| Breach::new(name, node, what);
-        self.executions.check_trace(node, trace).map_err(breach)?;
+impl CheckTrace<Trace> for TraceChecker {
+    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
+        let invariant_violation = |(name, what): Broken| InvariantViolation::new(name, node, what);
+        self.executions
+            .check_trace(node, trace)
+            .map_err(invariant_violation)?;
         match trace {
             Trace::Proposed {
                 slot, ballot, value, ..
@@ -413,21 +421,21 @@ impl Judge<Trace> for TraceJudge {
                 let known = *self.proposed.entry((*slot, *ballot)).or_insert(*value);
                 if known != *value {
                     let what = format!("ballot {ballot} of slot {slot} has two values");
-                    return Err(Breach::new(ONE_VALUE, node, what));
+                    return Err(InvariantViolation::new(ONE_VALUE, node, what));
                 }
             }
             Trace::Learned { slot, value } => {
                 let known = *self.learned.entry(*slot).or_insert(*value);
                 if known != *value {
                     let what = format!("two values were learned for slot {slot}");
-                    return Err(Breach::new(AGREEMENT, node, what));
+                    return Err(InvariantViolation::new(AGREEMENT, node, what));
                 }
             }
             Trace::BecameLeader { ballot } => {
                 let known = *self.leaders.entry(*ballot).or_insert(node);
                 if known != node || ballot.node != node {
                     let what = format!("{known} and {node} lead in ballot {ballot}");
-                    return Err(Breach::new(ONE_VALUE, node, what));
+                    return Err(InvariantViolation::new(ONE_VALUE, node, what));
                 }
             }
             _ => {}
@@ -435,7 +443,7 @@ impl Judge<Trace> for TraceJudge {
         Ok(())
     }
 
-    fn finish(&mut self) -> Result<(), Breach> {
+    fn finish(&mut self) -> Result<(), InvariantViolation> {
         Ok(())
     }
 }

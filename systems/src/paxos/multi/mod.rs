@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::context::Context;
-use crate::invariants::Judge;
+use crate::invariants::CheckTrace;
 use crate::machine::StateMachine;
 use crate::replica::{Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Replica, Role, Status};
 use crate::skeleton::Loopback;
@@ -122,8 +122,8 @@ impl Replica for Paxos {
         super::members_are_nodes(Self::NAME, cluster)
     }
 
-    fn judge(_: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::TraceJudge::default()))
+    fn trace_checker(_: &Cluster) -> Option<Box<dyn CheckTrace<Trace>>> {
+        Some(Box::new(invariants::TraceChecker::default()))
     }
 
     fn recover(cluster: &Cluster, me: NodeId, durable: Durable<Record>, cx: &mut Cx) -> Self {

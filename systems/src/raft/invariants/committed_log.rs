@@ -12,7 +12,7 @@ use rustc_hash::FxHashMap;
 
 use super::NodeStep;
 use crate::digest::hash_unordered;
-use crate::invariants::Breach;
+use crate::invariants::InvariantViolation;
 use crate::raft::Raft;
 use crate::raft::config::Config;
 use crate::raft::types::{Index, Position, Term, Trace};
@@ -173,12 +173,12 @@ impl CommittedLog {
     }
 
     /// Compares every node's committed entries with the committed log.
-    pub(super) fn check_everything(&self, nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), Breach> {
+    pub(super) fn check_everything(&self, nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), InvariantViolation> {
         for (node, raft) in nodes {
             for index in raft.log().base().index + 1..=raft.commit() {
                 if let Some(entry) = raft.log().entry(index) {
                     self.relied_on("it holds", entry.at, Some(entry.digest()))
-                        .map_err(|what| Breach::new(NAME, *node, what))?;
+                        .map_err(|what| InvariantViolation::new(NAME, *node, what))?;
                 }
             }
         }

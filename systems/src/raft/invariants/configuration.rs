@@ -16,7 +16,7 @@ pub(super) struct Configuration {
     /// The configurations that are committed, by place.
     committed: BTreeMap<Index, Config>,
     /// What was compacted of each node's log, and where the configuration in force was, when it was judged last.
-    judged: NodeMap<(Index, Index)>,
+    checked: NodeMap<(Index, Index)>,
 }
 
 impl Hash for Configuration {
@@ -30,7 +30,7 @@ impl Configuration {
     pub(super) fn new(initial: Config) -> Self {
         Configuration {
             committed: BTreeMap::from([(0, initial)]),
-            judged: NodeMap::default(),
+            checked: NodeMap::default(),
         }
     }
 
@@ -50,8 +50,8 @@ impl Configuration {
             }
         }
         let place = (step.raft.log().base().index, step.raft.configs().latest_index());
-        if relevant || self.judged.get(step.node) != Some(&place) {
-            self.judged.insert(step.node, place);
+        if relevant || self.checked.get(step.node) != Some(&place) {
+            self.checked.insert(step.node, place);
             self.check_in_force(step)?;
             check_one_uncommitted(step, oracle)?;
         }

@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 
 use super::NodeStep;
 use crate::digest::hash_unordered;
-use crate::invariants::Breach;
+use crate::invariants::InvariantViolation;
 use crate::raft::Raft;
 use crate::raft::log::Log;
 use crate::raft::types::{Index, Position, Term, Trace};
@@ -80,7 +80,7 @@ impl LogMatching {
 }
 
 /// Compares every pair of logs.
-pub(super) fn check_everything(nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), Breach> {
+pub(super) fn check_everything(nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), InvariantViolation> {
     let logs: Vec<(NodeId, &Log)> = nodes.iter().map(|(node, raft)| (*node, raft.log())).collect();
     for (position, (node, one)) in logs.iter().enumerate() {
         for (other_node, other) in &logs[position + 1..] {
@@ -93,7 +93,7 @@ pub(super) fn check_everything(nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), Br
             let differs = (from..=top).find(|index| one.entry(*index) != other.entry(*index));
             if let Some(index) = differs {
                 let what = format!("its log and {other_node}'s agree at {top} and differ at {index}");
-                return Err(Breach::new(NAME, *node, what));
+                return Err(InvariantViolation::new(NAME, *node, what));
             }
         }
     }

@@ -4,7 +4,7 @@
 //! step's traces and the durable end of the node's log. The protocol itself does not use this module.
 //!
 //! Volatile state (commit index, applied index, a leader's bookkeeping) is compared only within one incarnation, and
-//! durable state across incarnations. [`TraceJudge`] checks the invariants that need only each node's traces in order,
+//! durable state across incarnations. [`TraceChecker`] checks the invariants that need only each node's traces in order,
 //! so it also works for real processes.
 
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use super::Raft;
 use super::config::Config;
 use super::types::{Index, Term, Trace};
-use crate::invariants::{self, Breach};
+use crate::invariants::{self, InvariantViolation};
 use crate::node_map::NodeMap;
 use crate::replica::{Lsn, NodeId};
 
@@ -36,7 +36,7 @@ mod votes;
 
 pub use committed_log::{CommittedEntry, CommittedLog};
 pub use parts::{ClusterHistory, NodeHistory, ObservedStep};
-pub use recorded::TraceJudge;
+pub use recorded::TraceChecker;
 
 use mirror::LogMirror;
 
@@ -143,7 +143,13 @@ pub struct Invariants {
 }
 
 impl invariants::Invariants<Raft> for Invariants {
-    fn observe(&mut self, node: NodeId, raft: &Raft, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
+    fn observe(
+        &mut self,
+        node: NodeId,
+        raft: &Raft,
+        traces: &[Trace],
+        durable: Lsn,
+    ) -> Result<(), InvariantViolation> {
         let step = NodeStep {
             node,
             raft,
@@ -153,41 +159,60 @@ impl invariants::Invariants<Raft> for Invariants {
             views: ObservedNodes::Kept(&self.views),
             lost: &self.lost,
         };
-        let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
+        let invariant_violation = |name: (&'static str, &'static str)| {
+            move |what: String| InvariantViolation::new(name, node, what)
+        };
         if traces.is_empty() {
             // Most steps: nothing of what the others judge has happened, and mostly nothing at all.
             if step.before.is_some_and(|before| before.is_still(raft, durable)) {
-                return self.monotone.check(&step).map_err(breach(monotone::NAME));
+                return self
+                    .monotone
+                    .check(&step)
+                    .map_err(invariant_violation(monotone::NAME));
             }
-            self.votes.check(&step).map_err(breach(votes::NAME))?;
-            append_only::check(&step).map_err(breach(append_only::NAME))?;
-            durable_majority::check(&step, &self.oracle, None).map_err(breach(durable_majority::NAME))?;
-            self.monotone.check(&step).map_err(breach(monotone::NAME))?;
+            self.votes
+                .check(&step)
+                .map_err(invariant_violation(votes::NAME))?;
+            append_only::check(&step).map_err(invariant_violation(append_only::NAME))?;
+            durable_majority::check(&step, &self.oracle, None)
+                .map_err(invariant_violation(durable_majority::NAME))?;
+            self.monotone
+                .check(&step)
+                .map_err(invariant_violation(monotone::NAME))?;
             self.check_node(node, raft, traces, durable);
             return Ok(());
         }
         let kinds = trace_kinds(traces);
         let any = |of: u8| kinds & of != 0;
         if any(RARE) {
-            check_no_holes(&step).map_err(breach(log_matching::NAME))?;
+            check_no_holes(&step).map_err(invariant_violation(log_matching::NAME))?;
             self.election_safety
                 .check(&step)
-                .map_err(breach(election_safety::NAME))?;
-            self.votes.check_counted(&step).map_err(breach(votes::NAME))?;
-            self.terms.check(step.traces).map_err(breach(terms::NAME))?;
-            completeness::check(&step, &self.oracle).map_err(breach(completeness::NAME))?;
+                .map_err(invariant_violation(election_safety::NAME))?;
+            self.votes
+                .check_counted(&step)
+                .map_err(invariant_violation(votes::NAME))?;
+            self.terms
+                .check(step.traces)
+                .map_err(invariant_violation(terms::NAME))?;
+            completeness::check(&step, &self.oracle).map_err(invariant_violation(completeness::NAME))?;
         }
-        self.votes.check_own(&step).map_err(breach(votes::NAME))?;
-        append_only::check(&step).map_err(breach(append_only::NAME))?;
+        self.votes
+            .check_own(&step)
+            .map_err(invariant_violation(votes::NAME))?;
+        append_only::check(&step).map_err(invariant_violation(append_only::NAME))?;
         if any(APPENDED) {
             self.log_matching
                 .check(&step)
-                .map_err(breach(log_matching::NAME))?;
+                .map_err(invariant_violation(log_matching::NAME))?;
         }
         let mut committed = None;
         if any(COMMITTED | APPLIED | ASKED) {
-            own_term::check(step.traces).map_err(breach(own_term::NAME))?;
-            committed = self.oracle.check(&step).map_err(breach(committed_log::NAME))?;
+            own_term::check(step.traces).map_err(invariant_violation(own_term::NAME))?;
+            committed = self
+                .oracle
+                .check(&step)
+                .map_err(invariant_violation(committed_log::NAME))?;
         }
         let lost_nothing = !any(RARE)
             && step
@@ -195,20 +220,26 @@ impl invariants::Invariants<Raft> for Invariants {
                 .is_some_and(|before| before.log.durable() <= raft.log().durable());
         if committed.is_some() || !lost_nothing {
             durable_majority::check(&step, &self.oracle, committed)
-                .map_err(breach(durable_majority::NAME))?;
+                .map_err(invariant_violation(durable_majority::NAME))?;
         }
-        self.monotone.check(&step).map_err(breach(monotone::NAME))?;
+        self.monotone
+            .check(&step)
+            .map_err(invariant_violation(monotone::NAME))?;
         self.configuration
             .check(&step, &self.oracle)
-            .map_err(breach(configuration::NAME))?;
+            .map_err(invariant_violation(configuration::NAME))?;
         if any(ASKED) {
-            self.reads.check(&step).map_err(breach(reads::NAME))?;
+            self.reads
+                .check(&step)
+                .map_err(invariant_violation(reads::NAME))?;
         }
         if any(APPLIED) {
             self.state_hash
                 .check(step.traces)
-                .map_err(breach(state_hash::NAME))?;
-            self.effects.check(step.traces).map_err(breach(effects::NAME))?;
+                .map_err(invariant_violation(state_hash::NAME))?;
+            self.effects
+                .check(step.traces)
+                .map_err(invariant_violation(effects::NAME))?;
         }
         self.check_node(node, raft, traces, durable);
         Ok(())
@@ -230,7 +261,7 @@ impl invariants::Invariants<Raft> for Invariants {
         self.votes.on_wiped(node);
     }
 
-    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), Breach> {
+    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), InvariantViolation> {
         log_matching::check_everything(nodes)?;
         self.oracle.check_everything(nodes)
     }

@@ -5,9 +5,9 @@
 use std::fmt;
 
 use super::{
-    Breach, Config, LogMirror, NodeStep, ObservedNode, ObservedNodes, append_only, check_no_holes,
-    committed_log, completeness, configuration, durable_majority, effects, election_safety, log_matching,
-    monotone, own_term, reads, state_hash, terms, votes,
+    Config, InvariantViolation, LogMirror, NodeStep, ObservedNode, ObservedNodes, append_only,
+    check_no_holes, committed_log, completeness, configuration, durable_majority, effects, election_safety,
+    log_matching, monotone, own_term, reads, state_hash, terms, votes,
 };
 use crate::node_map::NodeMap;
 use crate::raft::Raft;
@@ -63,8 +63,11 @@ impl<'a> ObservedStep<'a> {
     }
 }
 
-fn build_breach(node: NodeId, name: (&'static str, &'static str)) -> impl Fn(String) -> Breach {
-    move |what| Breach::new(name, node, what)
+fn build_violation(
+    node: NodeId,
+    name: (&'static str, &'static str),
+) -> impl Fn(String) -> InvariantViolation {
+    move |what| InvariantViolation::new(name, node, what)
 }
 
 impl NodeHistory {
@@ -81,18 +84,18 @@ impl NodeHistory {
     ///
     /// # Errors
     /// The first invariant violation found.
-    pub fn observe(&mut self, observed: ObservedStep<'_>) -> Result<(), Breach> {
+    pub fn observe(&mut self, observed: ObservedStep<'_>) -> Result<(), InvariantViolation> {
         let (node, lost) = (observed.node, NodeMap::default());
         let step = observed.step(ObservedNodes::Kept(&self.views), &lost);
-        check_no_holes(&step).map_err(build_breach(node, log_matching::NAME))?;
+        check_no_holes(&step).map_err(build_violation(node, log_matching::NAME))?;
         self.votes
             .check_own(&step)
-            .map_err(build_breach(node, votes::NAME))?;
-        append_only::check(&step).map_err(build_breach(node, append_only::NAME))?;
-        own_term::check(step.traces).map_err(build_breach(node, own_term::NAME))?;
+            .map_err(build_violation(node, votes::NAME))?;
+        append_only::check(&step).map_err(build_violation(node, append_only::NAME))?;
+        own_term::check(step.traces).map_err(build_violation(node, own_term::NAME))?;
         self.monotone
             .check(&step)
-            .map_err(build_breach(node, monotone::NAME))?;
+            .map_err(build_violation(node, monotone::NAME))?;
         self.votes.forget_before(node, observed.raft.term());
         self.views
             .insert(node, ObservedNode::of(observed.raft, observed.durable));
@@ -142,39 +145,41 @@ impl ClusterHistory {
         &mut self,
         observed: ObservedStep<'_>,
         owns: impl Iterator<Item = &'a NodeHistory>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let (node, lost) = (observed.node, NodeMap::default());
         let views = ObservedNodes::Gathered(owns.flat_map(|own| own.views.iter()).collect());
         let step = observed.step(views, &lost);
         self.election_safety
             .check(&step)
-            .map_err(build_breach(node, election_safety::NAME))?;
+            .map_err(build_violation(node, election_safety::NAME))?;
         self.votes
             .check_counted(&step)
-            .map_err(build_breach(node, votes::NAME))?;
+            .map_err(build_violation(node, votes::NAME))?;
         self.terms
             .check(step.traces)
-            .map_err(build_breach(node, terms::NAME))?;
+            .map_err(build_violation(node, terms::NAME))?;
         self.log_matching
             .check(&step)
-            .map_err(build_breach(node, log_matching::NAME))?;
-        completeness::check(&step, &self.oracle).map_err(build_breach(node, completeness::NAME))?;
+            .map_err(build_violation(node, log_matching::NAME))?;
+        completeness::check(&step, &self.oracle).map_err(build_violation(node, completeness::NAME))?;
         let committed = self
             .oracle
             .check(&step)
-            .map_err(build_breach(node, committed_log::NAME))?;
+            .map_err(build_violation(node, committed_log::NAME))?;
         durable_majority::check(&step, &self.oracle, committed)
-            .map_err(build_breach(node, durable_majority::NAME))?;
+            .map_err(build_violation(node, durable_majority::NAME))?;
         self.configuration
             .check(&step, &self.oracle)
-            .map_err(build_breach(node, configuration::NAME))?;
-        self.reads.check(&step).map_err(build_breach(node, reads::NAME))?;
+            .map_err(build_violation(node, configuration::NAME))?;
+        self.reads
+            .check(&step)
+            .map_err(build_violation(node, reads::NAME))?;
         self.state_hash
             .check(step.traces)
-            .map_err(build_breach(node, state_hash::NAME))?;
+            .map_err(build_violation(node, state_hash::NAME))?;
         self.effects
             .check(step.traces)
-            .map_err(build_breach(node, effects::NAME))
+            .map_err(build_violation(node, effects::NAME))
     }
 
     /// Whether checking a step with these traces needs the durable logs of other nodes.

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use super::{committed_log, effects, election_safety, own_term, state_hash, votes};
-use crate::invariants::{Breach, Judge};
+use crate::invariants::{CheckTrace, InvariantViolation};
 use crate::raft::types::{Index, Term, Trace};
 use crate::replica::{NodeId, Status};
 
 /// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
-pub struct TraceJudge {
+pub struct TraceChecker {
     election_safety: election_safety::ElectionSafety,
     applied: BTreeMap<Index, (Term, u64)>,
     counted: BTreeMap<(NodeId, Term), NodeId>,
@@ -22,29 +22,33 @@ pub struct TraceJudge {
     effects: effects::Effects,
 }
 
-impl Judge<Trace> for TraceJudge {
-    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
-        let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
+impl CheckTrace<Trace> for TraceChecker {
+    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
+        let invariant_violation = |name: (&'static str, &'static str)| {
+            move |what: String| InvariantViolation::new(name, node, what)
+        };
         match trace {
             Trace::BecameLeader { term } => {
                 self.election_safety
                     .check_elected(node, *term)
-                    .map_err(breach(election_safety::NAME))?;
+                    .map_err(invariant_violation(election_safety::NAME))?;
             }
             Trace::Voted { term, candidate } => {
                 self.cast.note_vote(node, *term, *candidate);
-                self.note_vote_seen(node, *term).map_err(breach(votes::NAME))?;
+                self.note_vote_seen(node, *term)
+                    .map_err(invariant_violation(votes::NAME))?;
             }
             Trace::VoteCounted { term, voter } => {
                 self.check_counted(*voter, *term, node)
-                    .map_err(breach(votes::NAME))?;
-                self.note_vote_seen(*voter, *term).map_err(breach(votes::NAME))?;
+                    .map_err(invariant_violation(votes::NAME))?;
+                self.note_vote_seen(*voter, *term)
+                    .map_err(invariant_violation(votes::NAME))?;
             }
             Trace::Applied { at, digest, .. } => {
                 let known = self.applied.entry(at.index).or_insert((at.term, *digest));
                 if *known != (at.term, *digest) {
                     let what = format!("two different entries were applied at {}", at.index);
-                    return Err(breach(committed_log::NAME)(what));
+                    return Err(invariant_violation(committed_log::NAME)(what));
                 }
             }
             Trace::Recovered { term, last, .. } => {
@@ -54,47 +58,52 @@ impl Judge<Trace> for TraceJudge {
                     *lost = self.cast.last_term(node);
                 }
                 for term in self.cast.find_forgotten_vote(node, (*term).max(*lost)) {
-                    self.note_vote_seen(node, term).map_err(breach(votes::NAME))?;
+                    self.note_vote_seen(node, term)
+                        .map_err(invariant_violation(votes::NAME))?;
                 }
             }
             _ => {}
         }
         let traces = std::slice::from_ref(trace);
-        own_term::check(traces).map_err(breach(own_term::NAME))?;
-        self.state_hash.check(traces).map_err(breach(state_hash::NAME))?;
-        self.effects.check(traces).map_err(breach(effects::NAME))
+        own_term::check(traces).map_err(invariant_violation(own_term::NAME))?;
+        self.state_hash
+            .check(traces)
+            .map_err(invariant_violation(state_hash::NAME))?;
+        self.effects
+            .check(traces)
+            .map_err(invariant_violation(effects::NAME))
     }
 
     // A vote that was counted must have been cast.
-    fn finish(&mut self) -> Result<(), Breach> {
+    fn finish(&mut self) -> Result<(), InvariantViolation> {
         let made_up = |(&(voter, term), &candidate): (&(NodeId, Term), &NodeId)| {
             (!self.cast.ever_voted(voter, term, candidate)).then(|| {
                 let what = format!("it counted a vote of {voter} in term {term}, which {voter} never cast");
-                Breach::new(votes::NAME, candidate, what)
+                InvariantViolation::new(votes::NAME, candidate, what)
             })
         };
         self.counted.iter().find_map(made_up).map_or(Ok(()), Err)
     }
 }
 
-impl TraceJudge {
+impl TraceChecker {
     /// Checks a node's next status. The traces between two statuses are not needed.
     ///
     /// # Errors
     /// R-I7 if the node's term decreased without a restart, or R-I8 if its applied index exceeds its commit index.
-    pub fn status(&mut self, status: &Status) -> Result<(), Breach> {
+    pub fn status(&mut self, status: &Status) -> Result<(), InvariantViolation> {
         let node = status.node;
         let earlier = self.terms.insert(node, status.term).unwrap_or(0);
         if status.term < earlier {
             let what = format!("its term decreased from {earlier} to {}", status.term);
-            return Err(Breach::new(votes::NAME, node, what));
+            return Err(InvariantViolation::new(votes::NAME, node, what));
         }
         if status.applied > status.committed {
             let what = format!(
                 "it applied {}, but its commit index is {}",
                 status.applied, status.committed
             );
-            return Err(Breach::new(super::monotone::NAME, node, what));
+            return Err(InvariantViolation::new(super::monotone::NAME, node, what));
         }
         Ok(())
     }

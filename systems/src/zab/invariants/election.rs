@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::invariants::Breach;
+use crate::invariants::InvariantViolation;
 use crate::replica::NodeId;
 use crate::zab::types::{Trace, Vote};
 
@@ -23,8 +23,13 @@ pub(super) struct Elections {
 }
 
 impl Elections {
-    pub(super) fn check(&mut self, node: NodeId, voters: &[NodeId], trace: &Trace) -> Result<(), Breach> {
-        let judged = match trace {
+    pub(super) fn check(
+        &mut self,
+        node: NodeId,
+        voters: &[NodeId],
+        trace: &Trace,
+    ) -> Result<(), InvariantViolation> {
+        let checked = match trace {
             Trace::Looking { round, vote } | Trace::RoundAdopted { round, vote } => {
                 self.own.entry((node, *round)).or_default().push(*vote);
                 Ok(())
@@ -55,7 +60,7 @@ impl Elections {
             }
             _ => Ok(()),
         };
-        judged.map_err(|what| Breach::new(NAME, node, what))
+        checked.map_err(|what| InvariantViolation::new(NAME, node, what))
     }
 
     fn check_elected(&self, round: u64, vote: Vote, agree: &BTreeSet<NodeId>) -> Result<(), String> {

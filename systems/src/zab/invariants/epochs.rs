@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use super::NodeStep;
-use crate::invariants::Breach;
+use crate::invariants::InvariantViolation;
 use crate::replica::NodeId;
 use crate::zab::types::{Epoch, Epochs, Trace, Zxid};
 
@@ -62,12 +62,12 @@ pub(super) struct EpochLeaders {
 
 impl EpochLeaders {
     /// The checks that need only traces.
-    pub(super) fn check(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
+    pub(super) fn check(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
         match trace {
             Trace::Established { epoch } => match self.established.insert(*epoch, node) {
                 Some(earlier) => {
                     let what = format!("{earlier} and {node} were both established in epoch {epoch}");
-                    Err(Breach::new(ESTABLISHED, node, what))
+                    Err(InvariantViolation::new(ESTABLISHED, node, what))
                 }
                 None => Ok(()),
             },
@@ -76,7 +76,7 @@ impl EpochLeaders {
                     let what = format!(
                         "{from}'s acceptance of epoch {epoch} was counted by both {earlier} and {node}"
                     );
-                    Err(Breach::new(NAME, node, what))
+                    Err(InvariantViolation::new(NAME, node, what))
                 }
                 _ => Ok(()),
             },

@@ -5,13 +5,13 @@
 //!
 //! "One leader" means one per established epoch, not one at a time. Volatile state is compared only within one
 //! incarnation. A state restored from a fuzzy snapshot is compared once enough of the log has been replayed to make it
-//! consistent. [`TraceJudge`] checks the invariants that need only traces, so it also works for real processes.
+//! consistent. [`TraceChecker`] checks the invariants that need only traces, so it also works for real processes.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::types::{Epochs, Trace};
 use super::{Zab, Zxid};
-use crate::invariants::{self, Breach};
+use crate::invariants::{self, InvariantViolation};
 use crate::node_map::NodeMap;
 use crate::replica::{Lsn, NodeId};
 
@@ -24,7 +24,7 @@ mod recorded;
 mod sessions;
 mod states;
 
-pub use recorded::TraceJudge;
+pub use recorded::TraceChecker;
 
 use mirror::LogMirror;
 
@@ -73,18 +73,26 @@ pub struct Invariants {
 }
 
 impl invariants::Invariants<Zab> for Invariants {
-    fn observe(&mut self, node: NodeId, zab: &Zab, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
+    fn observe(
+        &mut self,
+        node: NodeId,
+        zab: &Zab,
+        traces: &[Trace],
+        durable: Lsn,
+    ) -> Result<(), InvariantViolation> {
         let step = NodeStep {
             node,
             zab,
             traces,
             views: &self.views,
         };
-        let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
-        epochs::check(&step).map_err(breach(epochs::NAME))?;
+        let invariant_violation = |name: (&'static str, &'static str)| {
+            move |what: String| InvariantViolation::new(name, node, what)
+        };
+        epochs::check(&step).map_err(invariant_violation(epochs::NAME))?;
         if traces.is_empty() {
             self.check_node(node, zab, traces, durable)
-                .map_err(breach(mirror::NAME))?;
+                .map_err(invariant_violation(mirror::NAME))?;
             return Ok(());
         }
         for trace in traces {
@@ -94,26 +102,26 @@ impl invariants::Invariants<Zab> for Invariants {
         }
         self.epochs
             .check_adoptions(&step)
-            .map_err(breach(epochs::ADOPTION))?;
+            .map_err(invariant_violation(epochs::ADOPTION))?;
         self.oracle
             .note_proposals(&step)
-            .map_err(breach(committed_log::PRIMARY_ORDER))?;
+            .map_err(invariant_violation(committed_log::PRIMARY_ORDER))?;
         self.oracle
             .check_established(&step)
-            .map_err(breach(committed_log::COMPLETENESS))?;
+            .map_err(invariant_violation(committed_log::COMPLETENESS))?;
         let known = self.oracle.len();
         self.oracle
             .check_commits(&step)
-            .map_err(breach(committed_log::NAME))?;
-        durable::check(&step, &self.oracle, known).map_err(breach(durable::NAME))?;
+            .map_err(invariant_violation(committed_log::NAME))?;
+        durable::check(&step, &self.oracle, known).map_err(invariant_violation(durable::NAME))?;
         self.states
             .check(node, traces, &self.oracle)
-            .map_err(breach(states::NAME))?;
+            .map_err(invariant_violation(states::NAME))?;
         self.reads
             .check(node, traces, self.oracle.last())
-            .map_err(breach(sessions::BARRIER))?;
+            .map_err(invariant_violation(sessions::BARRIER))?;
         self.check_node(node, zab, traces, durable)
-            .map_err(breach(mirror::NAME))
+            .map_err(invariant_violation(mirror::NAME))
     }
 
     fn on_stopped(&mut self, node: NodeId) {
@@ -130,11 +138,11 @@ impl invariants::Invariants<Zab> for Invariants {
         self.views.remove(node);
     }
 
-    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Zab>) -> Result<(), Breach> {
+    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Zab>) -> Result<(), InvariantViolation> {
         for (node, zab) in nodes {
             self.oracle
                 .check_everything(zab)
-                .map_err(|what| Breach::new(committed_log::NAME, *node, what))?;
+                .map_err(|what| InvariantViolation::new(committed_log::NAME, *node, what))?;
         }
         Ok(())
     }

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 
 use super::{committed_log, epochs, sessions, states};
-use crate::invariants::{Breach, Judge};
+use crate::invariants::{CheckTrace, InvariantViolation};
 use crate::replica::NodeId;
 use crate::zab::types::{Epochs, Trace, Zxid};
 
 /// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
-pub struct TraceJudge {
+pub struct TraceChecker {
     epochs: epochs::EpochLeaders,
     states: states::States,
     sessions: sessions::SessionOrder,
@@ -22,26 +22,28 @@ pub struct TraceJudge {
     known: BTreeMap<NodeId, Epochs>,
 }
 
-impl Judge<Trace> for TraceJudge {
-    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
-        let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
+impl CheckTrace<Trace> for TraceChecker {
+    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
+        let invariant_violation = |name: (&'static str, &'static str)| {
+            move |what: String| InvariantViolation::new(name, node, what)
+        };
         self.epochs.check(node, trace)?;
         self.sessions.check(node, trace)?;
         self.states
             .check_trace(node, trace)
-            .map_err(breach(states::NAME))?;
+            .map_err(invariant_violation(states::NAME))?;
         match trace {
             Trace::Proposed { zxid, digest } => self
                 .proposed
                 .check_proposal(node, *zxid, *digest)
-                .map_err(breach(committed_log::PRIMARY_ORDER)),
+                .map_err(invariant_violation(committed_log::PRIMARY_ORDER)),
             Trace::Applied { zxid, digest, .. } => {
                 let known = self.applied.entry(*zxid).or_insert(*digest);
                 if known == digest {
                     return Ok(());
                 }
                 let what = format!("two different transactions were applied as {zxid}");
-                Err(breach(committed_log::NAME)(what))
+                Err(invariant_violation(committed_log::NAME)(what))
             }
             Trace::Recovered { epochs, .. } => {
                 self.known.insert(node, *epochs);
@@ -54,13 +56,13 @@ impl Judge<Trace> for TraceJudge {
                     return Ok(());
                 }
                 let what = format!("it accepted epoch {epoch} after epoch {earlier}");
-                Err(breach(epochs::NAME)(what))
+                Err(invariant_violation(epochs::NAME)(what))
             }
             _ => Ok(()),
         }
     }
 
-    fn finish(&mut self) -> Result<(), Breach> {
+    fn finish(&mut self) -> Result<(), InvariantViolation> {
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 
 use crate::api::Session;
-use crate::invariants::Breach;
+use crate::invariants::InvariantViolation;
 use crate::replica::{NodeId, RequestId};
 use crate::zab::types::{Trace, Zxid};
 
@@ -30,8 +30,8 @@ impl SessionOrder {
         self.open.retain(|(at, _), _| *at != node);
     }
 
-    pub(super) fn check(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
-        let judged = match trace {
+    pub(super) fn check(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
+        let checked = match trace {
             Trace::Recovered { .. } => {
                 self.on_stopped(node);
                 Ok(())
@@ -61,7 +61,7 @@ impl SessionOrder {
             } => self.read(node, *id, *applied, *session, *seen),
             _ => Ok(()),
         };
-        judged.map_err(|what| Breach::new(NAME, node, what))
+        checked.map_err(|what| InvariantViolation::new(NAME, node, what))
     }
 
     fn check_effect(&mut self, zxid: Zxid, session: Session) -> Result<(), String> {

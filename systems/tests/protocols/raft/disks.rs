@@ -7,13 +7,16 @@ use super::Bed;
 /// Runs a schedule with the correct Raft and with a mutant, which must break the invariant.
 fn check(mutant: &str, invariant: &str, schedule: impl Fn(Option<&str>) -> Bed) {
     let correct = schedule(None);
-    assert_eq!(correct.breach, None, "the correct Raft, in {mutant}'s schedule");
+    assert_eq!(
+        correct.invariant_violation, None,
+        "the correct Raft, in {mutant}'s schedule"
+    );
     let mutated = schedule(Some(mutant));
     assert_eq!(
         mutated.broken(),
         Some(invariant),
         "{mutant}: {:?}",
-        mutated.breach
+        mutated.invariant_violation
     );
 }
 

@@ -37,7 +37,10 @@ fn take_over(mut s: Bed) -> Bed {
 
 fn check(mutant: &str, schedule: impl Fn(Option<&str>) -> Bed) {
     let correct = schedule(None);
-    assert_eq!(correct.breach, None, "the correct Raft, in {mutant}'s schedule");
+    assert_eq!(
+        correct.invariant_violation, None,
+        "the correct Raft, in {mutant}'s schedule"
+    );
     assert_eq!(schedule(Some(mutant)).broken(), Some("R-I11"), "{mutant}");
 }
 

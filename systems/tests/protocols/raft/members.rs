@@ -18,7 +18,7 @@ fn change(s: &mut Bed, change: Reconfigure, nodes: &[u16]) {
         s.beat(1, nodes);
     }
     assert!(done(s, id), "{change:?}: {:?}", s.answers.get(&id));
-    assert_eq!(s.breach, None);
+    assert_eq!(s.invariant_violation, None);
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn a_leader_that_was_removed_steps_down_and_another_takes_over() {
     assert!(!s.leads(1));
     assert_eq!(s.replica(1).status().role, Role::Outsider);
     assert!(s.leads(2) || s.leads(3), "it was told to");
-    assert_eq!(s.breach, None);
+    assert_eq!(s.invariant_violation, None);
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn an_amnesiac_votes_again_once_it_was_removed_and_joined() {
     s.restart(2);
     s.elect(2, &[3]);
     assert!(!s.leads(2), "and is lost with its new disk");
-    assert_eq!(s.breach, None);
+    assert_eq!(s.invariant_violation, None);
 }
 
 /// It has forgotten that it voted in a later term, and would confirm a leader that is deposed.
@@ -155,7 +155,7 @@ fn what_an_amnesiac_holds_does_not_count() {
     assert_eq!(s.replica(1).commit(), before);
     assert!(!s.answers.contains_key(&id));
     s.beat(2, &[1, 3]);
-    assert_eq!(s.breach, None);
+    assert_eq!(s.invariant_violation, None);
 }
 
 /// As an amnesiac does not vote, the rest of the old configuration is no majority of it, and none of the new one's has
@@ -183,7 +183,7 @@ fn a_node_that_left_campaigns_until_its_leaving_is_committed() {
     assert_eq!(voters, [2, 3, 4]);
     assert_eq!(s.replica(1).status().role, Role::Outsider);
     assert!(s.leads(2) || s.leads(3), "it led only until it had left");
-    assert_eq!(s.breach, None);
+    assert_eq!(s.invariant_violation, None);
     s.elect(1, &[2, 3, 4]);
     assert!(!s.leads(1), "nor does it campaign any more");
 }

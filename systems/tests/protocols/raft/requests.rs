@@ -77,7 +77,7 @@ fn a_read_that_waits_for_a_leader_is_answered_by_the_next_one() {
     s.beat(2, &[3]);
     s.beat(2, &[3]);
     assert!(s.answers[&read].result.is_ok());
-    assert_eq!(s.breach, None);
+    assert_eq!(s.invariant_violation, None);
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn an_append_that_no_leader_can_have_sent_changes_nothing() {
         assert_eq!(s.replica(2).log().last(), Position::default());
         assert_eq!(s.replica(2).commit(), 0);
     }
-    assert_eq!(s.breach, None);
+    assert_eq!(s.invariant_violation, None);
 }
 
 #[test]

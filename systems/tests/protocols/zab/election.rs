@@ -103,7 +103,7 @@ fn safety_does_not_depend_on_whom_an_oracle_names() {
         bed.run(100);
         bed.start(node);
     }
-    assert_eq!(bed.breach, None);
+    assert_eq!(bed.invariant_violation, None);
     let outdated = (1..=3)
         .map(|node| bed.count_traces(node, |trace| matches!(trace, Trace::Leading)))
         .sum::<usize>();

@@ -3,7 +3,7 @@
 mod clients;
 mod election;
 mod epochs;
-mod planted;
+mod mutants;
 mod sync;
 
 use std::collections::BTreeSet;
@@ -27,7 +27,7 @@ impl Tested for Zab {
 impl Bed {
     /// No invariant broke, and all nodes that run are in the same state.
     fn assert_sound(&self) {
-        assert_eq!(self.breach, None);
+        assert_eq!(self.invariant_violation, None);
         let machines = self.replicas().map(|(_, zab)| zab.machine());
         let states: BTreeSet<_> = machines.map(|one| (one.applied(), one.hash())).collect();
         assert_eq!(states.len(), 1, "{states:?}");

@@ -159,13 +159,13 @@ impl ProcessEnvironment {
                     format!("paused {}", list_nodes(&active.hit)),
                 ));
             }
-            ResolvedFault::Clock { nodes, bend } => {
+            ResolvedFault::Clock { nodes, skew } => {
                 for node in &nodes {
                     self.watch.forget_clock(*node);
                 }
                 active.hit = nodes
                     .into_iter()
-                    .filter(|node| self.nodes.set_clock_fault(*node, id, Some(bend)))
+                    .filter(|node| self.nodes.set_clock_fault(*node, id, Some(skew)))
                     .collect();
                 result = Some(FaultEffect::new(
                     false,
@@ -249,12 +249,12 @@ impl ProcessEnvironment {
                         .report_healed(id, Err(format!("cannot resume {}", list_nodes(&stuck))));
                 }
             }
-            ResolvedFault::Clock { nodes, bend } => {
+            ResolvedFault::Clock { nodes, skew } => {
                 for &node in &nodes {
                     // A node that is down reads a right clock when it starts.
                     self.nodes.set_clock_fault(node, id, None);
                 }
-                let result = self.clock_effect(&hit, bend);
+                let result = self.clock_effect(&hit, skew);
                 self.faults.report_healed(id, Ok(result));
             }
             ResolvedFault::Kill { nodes, .. } => self.restart(id, nodes, now),
@@ -311,18 +311,18 @@ impl ProcessEnvironment {
     }
 
     /// Says how far the clocks were seen to be off.
-    fn clock_effect(&self, hit: &BTreeSet<Node>, bend: ClockFault) -> FaultEffect {
+    fn clock_effect(&self, hit: &BTreeSet<Node>, skew: ClockFault) -> FaultEffect {
         let ahead: Vec<(Node, i64)> = hit
             .iter()
             .map(|node| (*node, self.watch.wall_ahead_ms(*node)))
             .collect();
         // A drift of a few parts per million may not show in milliseconds; the node was told all the same.
-        let subtle = matches!(bend, ClockFault::Drift { rate_ppm } if rate_ppm.abs() < 10_000);
-        let bit = ahead.iter().any(|(_, ahead)| ahead.abs() > 1) || (subtle && !hit.is_empty());
+        let subtle = matches!(skew, ClockFault::Drift { rate_ppm } if rate_ppm.abs() < 10_000);
+        let took_effect = ahead.iter().any(|(_, ahead)| ahead.abs() > 1) || (subtle && !hit.is_empty());
         let words = ahead
             .iter()
             .map(|(node, ahead)| format!("{node}'s clock was off by up to {ahead} ms"));
-        FaultEffect::new(bit, words.collect::<Vec<_>>().join(", "))
+        FaultEffect::new(took_effect, words.collect::<Vec<_>>().join(", "))
     }
 
     /// Takes in what a node said, for the faults that wait for it.
@@ -496,7 +496,7 @@ fn packets_effect(hits: &[(Link, Hits)]) -> FaultEffect {
         )
     };
     FaultEffect {
-        bit: !links.is_empty(),
+        took_effect: !links.is_empty(),
         links,
         evidence,
     }

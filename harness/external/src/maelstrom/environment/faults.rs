@@ -87,7 +87,7 @@ impl MaelstromCluster {
                 let hit: u64 = links.iter().map(|(_, hits)| hits).sum();
                 let on = links.iter().filter(|(_, hits)| *hits > 0).count();
                 Ok(FaultEffect {
-                    bit: hit > 0,
+                    took_effect: hit > 0,
                     evidence: format!(
                         "messages affected: {hit}; links affected: {on} of {}",
                         links.len()

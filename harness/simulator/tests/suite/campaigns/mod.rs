@@ -60,7 +60,7 @@ pub fn never_accused(mut campaign: Campaign, unreached: usize) -> Tally {
         .map(|found| (found.seed, &found.violations))
         .collect();
     assert_eq!((tally.runs, found), (campaign.runs, Vec::new()));
-    assert_eq!(tally.first_trouble, None);
+    assert_eq!(tally.first_harness_error, None);
     let costs: Vec<_> = tally.costs.worst_medians().collect();
     println!("{} {costs:?}", campaign.swarm.base.system);
     assert_eq!(tally.costs.overspent, Vec::<String>::new());
@@ -85,8 +85,8 @@ pub fn never_accused_under(system: &str, nemeses: &[&str]) {
             setup.plan = plan(&nemesis, &planning, &mut stream(seed, "nemesis")).expect("a plan");
             let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
             assert!(outcome.is_clean(), "{name} {workload}: {:?}", outcome.violations);
-            let trouble = &outcome.summary.trouble;
-            assert!(trouble.is_empty(), "{name} {workload}: {trouble:?}");
+            let harness_error = &outcome.summary.harness_errors;
+            assert!(harness_error.is_empty(), "{name} {workload}: {harness_error:?}");
             assert_eq!(outcome.summary.recovery.len(), 5, "{name} {workload}");
         }
     }

@@ -99,16 +99,16 @@ impl SkewedProcess {
         if header != vdso.header {
             return Err(io::Error::other("not a 64-bit program"));
         }
-        let bent = SkewedProcess {
+        let skewed = SkewedProcess {
             memory,
             code: place.start + vdso.room,
             offset_ms: None,
         };
         // A child has what its parent had when it was born.
         let mut there = [0; code::LENGTH];
-        bent.memory.read_exact_at(&mut there, bent.code)?;
+        skewed.memory.read_exact_at(&mut there, skewed.code)?;
         if there[code::ENTRIES..] == code::code()[code::ENTRIES..] {
-            return Ok(Some(bent));
+            return Ok(Some(skewed));
         }
         let functions = vdso.functions.map(|function| place.start + function);
         for _ in 0..MAX_TRIES {
@@ -118,8 +118,8 @@ impl SkewedProcess {
                 functions.any(|function| (function + 1..function + JUMP_LENGTH).contains(at))
             };
             if !stopped.program_counters()?.iter().any(inside) {
-                bent.write(functions)?;
-                return Ok(Some(bent));
+                skewed.write(functions)?;
+                return Ok(Some(skewed));
             }
             drop(stopped);
             std::thread::sleep(Duration::from_millis(1));
@@ -165,7 +165,7 @@ impl SkewedProcess {
 #[derive(Debug)]
 pub struct Clocks {
     vdso: Vdso,
-    bent: BTreeMap<u32, SkewedProcess>,
+    skewed: BTreeMap<u32, SkewedProcess>,
 }
 
 impl Clocks {
@@ -177,7 +177,7 @@ impl Clocks {
     pub fn new() -> io::Result<Self> {
         Ok(Clocks {
             vdso: Vdso::new()?,
-            bent: BTreeMap::new(),
+            skewed: BTreeMap::new(),
         })
     }
 
@@ -190,18 +190,18 @@ impl Clocks {
     pub fn set(&mut self, ancestor: u32, offset_ms: i64) -> io::Result<usize> {
         loop {
             let all = processes::list_descendants(ancestor)?;
-            self.bent.retain(|process, _| all.contains(process));
+            self.skewed.retain(|process, _| all.contains(process));
             let mut new = false;
             for process in all {
-                if let Some(bent) = self.bent.get_mut(&process)
-                    && bent.show(offset_ms)?
+                if let Some(skewed) = self.skewed.get_mut(&process)
+                    && skewed.show(offset_ms)?
                 {
                     continue;
                 }
                 match SkewedProcess::new(&self.vdso, process) {
-                    Ok(Some(mut bent)) => {
-                        bent.show(offset_ms)?;
-                        self.bent.insert(process, bent);
+                    Ok(Some(mut skewed)) => {
+                        skewed.show(offset_ms)?;
+                        self.skewed.insert(process, skewed);
                         new = true;
                     }
                     Err(error) if find_vdso(process).is_ok_and(|vdso| vdso.is_some()) => return Err(error),
@@ -210,14 +210,15 @@ impl Clocks {
                 }
             }
             if !new {
-                return Ok(self.bent.len());
+                return Ok(self.skewed.len());
             }
         }
     }
 
     /// Changes the offset of the processes found by the last [`set`](Clocks::set).
     pub fn show(&mut self, offset_ms: i64) {
-        self.bent.retain(|_, bent| bent.show(offset_ms).unwrap_or(false));
+        self.skewed
+            .retain(|_, skewed| skewed.show(offset_ms).unwrap_or(false));
     }
 }
 
@@ -244,7 +245,7 @@ pub fn try_out() -> io::Result<()> {
     let _ = child.kill();
     let _ = child.wait();
     match result {
-        Ok(Some(mut bent)) => bent.show(0).map(drop),
+        Ok(Some(mut skewed)) => skewed.show(0).map(drop),
         Ok(None) => Err(io::Error::other("the test process died")),
         Err(error) => Err(io::Error::other(format!(
             "cannot write to another process's memory ({error}); to allow it, run `sudo sysctl -w \

@@ -27,7 +27,7 @@ use nix::sched::CloneFlags;
 use rustix::fs::{FallocateFlags, SeekFrom};
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_change};
 
-use super::keeper::{self, KeeperHandle, LostWrites, Report, Tail};
+use super::supervisor::{self, LostWrites, Report, SupervisorHandle, Tail};
 use super::{namespaces, spawn};
 use crate::subprocess;
 use files::Files;
@@ -304,10 +304,10 @@ impl Disk {
 /// If this machine or user cannot mount it. The error suggests a fix.
 pub fn try_out() -> io::Result<()> {
     let directory = tempfile::tempdir()?;
-    let mut command = keeper::command(None, Some(directory.path()))?;
+    let mut command = supervisor::command(None, Some(directory.path()))?;
     // It ends at the end of its input, at once.
     command.arg(subprocess::RUNNING).arg(subprocess::GUARD);
-    let mut kept = KeeperHandle::new(spawn::spawn(command)?);
+    let mut kept = SupervisorHandle::new(spawn::spawn(command)?);
     let mut lines = kept
         .reports()
         .map(BufReader::new)

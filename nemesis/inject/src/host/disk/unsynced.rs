@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::host::keeper::{LostWrites, Tail};
+use crate::host::supervisor::{LostWrites, Tail};
 
 /// The unit in which data is remembered and lost.
 const PAGE: u64 = 4096;

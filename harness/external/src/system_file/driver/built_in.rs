@@ -1,0 +1,241 @@
+//! The built-in driver: a separate process that sends the requests that a system file defines.
+
+use std::collections::HashMap;
+use std::io::{self, BufRead, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::process::ExitCode;
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::time::Duration;
+
+use super::client::TemplateClient;
+use super::meaning::{Outcome, Rules};
+use super::message::{ACCEPTS, ASK, Hello, RawExchange, Request, Response, SETUP, Welcome};
+use super::routes::{Route, Routes};
+use crate::system_file::layout::Layout;
+use crate::system_file::protocol::secrets::Secrets;
+use crate::system_file::protocol::{self, Connection, Destination, Settings};
+use crate::system_file::schema::SystemFile;
+
+/// State that all clients share.
+struct DriverState {
+    system_file: SystemFile,
+    layout: Layout,
+    routes: Routes,
+    settings: Settings,
+    protocol: protocol::Open,
+    answers: Mutex<io::Stdout>,
+}
+
+/// Runs the driver until its input ends.
+pub fn main() -> ExitCode {
+    match run() {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(why) => {
+            let _ = writeln!(std::io::stderr(), "{why}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run() -> Result<(), String> {
+    let mut lines = io::stdin().lock().lines();
+    let mut line = || match lines.next() {
+        Some(Ok(line)) => Some(line),
+        _ => None,
+    };
+    let Some(first) = line() else { return Ok(()) };
+    let hello: Hello = serde_json::from_str(&first).map_err(|error| error.to_string())?;
+    let shared = Arc::new(prepare(hello)?);
+    shared.write_message(&Welcome {
+        hello: 1,
+        ops: shared.system_file.clients.operations.keys().cloned().collect(),
+    });
+    let mut clients: HashMap<usize, mpsc::Sender<Request>> = HashMap::new();
+    while let Some(line) = line() {
+        let request: Request = serde_json::from_str(&line).map_err(|error| format!("{line}: {error}"))?;
+        let client = clients.entry(request.client).or_insert_with(|| {
+            let (orders, inbox) = mpsc::channel();
+            let shared = Arc::clone(&shared);
+            std::thread::spawn(move || serve_client(&shared, &inbox));
+            orders
+        });
+        // Its thread ends only with this one.
+        let _ = client.send(request);
+    }
+    Ok(())
+}
+
+fn prepare(hello: Hello) -> Result<DriverState, String> {
+    let told = hello
+        .system_file
+        .ok_or("the built-in driver needs a system file; only perjury itself can start it")?;
+    let system_file = SystemFile::parse_cluster(&told.file, &told.folder, &told.text, &told.settings)
+        .map_err(|problems| problems.to_string())?;
+    let clients = &system_file.clients;
+    let mut settings = Settings {
+        certificate: clients
+            .certificate
+            .as_ref()
+            .map(|file| told.folder.join(file).display().to_string()),
+        secrets: Secrets::of(&system_file, told.layout.password.as_deref()),
+        ..Settings::default()
+    };
+    for process in &told.layout.processes {
+        for (port, address) in &process.ports {
+            let real = address.direct.to_string();
+            settings
+                .announced
+                .insert(address.announced.to_string(), real.clone());
+            settings
+                .announced
+                .insert(address.listen.to_string(), real.clone());
+            settings
+                .ports
+                .insert(real, (process.node.to_string(), port.clone()));
+        }
+    }
+    let routes = Routes::new(&system_file, &told.layout)?;
+    Ok(DriverState {
+        protocol: protocol::find_by_name(&routes.scheme)?,
+        system_file,
+        layout: told.layout,
+        routes,
+        settings,
+        answers: Mutex::new(io::stdout()),
+    })
+}
+
+impl DriverState {
+    fn write_message(&self, message: &impl serde::Serialize) {
+        let Ok(mut line) = serde_json::to_string(message) else {
+            return;
+        };
+        line.push('\n');
+        let mut out = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
+        // If nobody listens, the input ends as well.
+        let _ = out.write_all(line.as_bytes()).and_then(|()| out.flush());
+    }
+}
+
+/// One client: one operation after the other.
+fn serve_client(shared: &DriverState, inbox: &mpsc::Receiver<Request>) {
+    let mut connection: Option<Box<dyn Connection>> = None;
+    let mut http: Option<Box<dyn Connection>> = None;
+    for request in inbox {
+        let mut response = match &*request.f {
+            ACCEPTS => is_listening(&request),
+            ASK => with_connection(&mut http, protocol::http::open, &shared.settings, |http| {
+                let address = request.node.trim_start_matches("http://");
+                let node = shared
+                    .layout
+                    .node_at(address)
+                    .map_or("n1".to_owned(), |node| node.to_string());
+                // While no leader is known, the node itself stands in for it in the headers.
+                let route = shared.routes.find(&node, Some(&node));
+                let to = Destination {
+                    node,
+                    url: request.node.clone(),
+                    ..route.map(|route| route.to.clone()).unwrap_or_default()
+                };
+                let limit = Duration::from_millis(request.timeout_ms);
+                Response {
+                    ok: true,
+                    raw: vec![RawExchange {
+                        got: http.exchange(&to, &request.key, limit),
+                        sent: request.key.clone(),
+                    }],
+                    ..Response::default()
+                }
+            }),
+            _ => with_connection(&mut connection, shared.protocol, &shared.settings, |connection| {
+                let Route { to, context } = match shared.routes.find(&request.node, request.leader.as_deref())
+                {
+                    Ok(route) => route,
+                    Err(why) => return not_sent(why),
+                };
+                if request.f == SETUP {
+                    return set_up(&shared.system_file, &request, to, connection);
+                }
+                let asker = TemplateClient {
+                    system_file: &shared.system_file,
+                    context,
+                    to,
+                    raw: request.raw,
+                };
+                let mut response = asker.carry_out(&request, connection);
+                let node = shared
+                    .layout
+                    .node_at(connection.last_server().unwrap_or(to.address()));
+                response.node = node
+                    .map(|node| node.to_string())
+                    .filter(|node| *node != request.node);
+                response
+            }),
+        };
+        response.id = request.id;
+        shared.write_message(&response);
+    }
+}
+
+fn not_sent(why: String) -> Response {
+    Response {
+        fail: Some(why),
+        ..Response::default()
+    }
+}
+
+/// Uses a connection, which is opened before.
+fn with_connection(
+    connection: &mut Option<Box<dyn Connection>>,
+    open: protocol::Open,
+    settings: &Settings,
+    act: impl FnOnce(&mut dyn Connection) -> Response,
+) -> Response {
+    if connection.is_none() {
+        match open(settings) {
+            Ok(opened) => *connection = Some(opened),
+            Err(why) => return not_sent(why),
+        }
+    }
+    match connection {
+        Some(connection) => act(&mut **connection),
+        None => not_sent("no connection".to_owned()),
+    }
+}
+
+/// Carries out a line of the clients' set-up.
+fn set_up(
+    system_file: &SystemFile,
+    request: &Request,
+    to: &Destination,
+    connection: &mut dyn Connection,
+) -> Response {
+    let limit = Duration::from_millis(request.timeout_ms);
+    let got = connection.exchange(to, &request.key, limit);
+    let response = match Rules::new(system_file, SETUP).classify(&got) {
+        Outcome::Failed(why) | Outcome::Indeterminate(why) | Outcome::Unreadable(why) => not_sent(why),
+        success => success.into_response(),
+    };
+    let sent = request.key.clone();
+    Response {
+        raw: vec![RawExchange { sent, got }],
+        ..response
+    }
+}
+
+/// Whether somebody listens at an address.
+fn is_listening(request: &Request) -> Response {
+    let limit = Duration::from_millis(request.timeout_ms.max(1));
+    let connected = request
+        .key
+        .parse::<SocketAddr>()
+        .map_err(|error| error.to_string())
+        .and_then(|address| TcpStream::connect_timeout(&address, limit).map_err(|error| error.to_string()));
+    match connected {
+        Ok(_) => Response {
+            ok: true,
+            ..Response::default()
+        },
+        Err(why) => not_sent(why),
+    }
+}

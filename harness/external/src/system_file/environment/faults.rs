@@ -1,0 +1,468 @@
+//! Injects and heals faults, and reports the effect that each one had.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, ResolvedFault, list_nodes};
+use perjury_runner::{FaultEffect, Input};
+
+use super::ExternalCluster;
+use super::queries::QueryPurpose;
+use crate::system_file::schema::DEFAULT_START_TIMEOUT;
+use perjury_inject::host::supervisor::{LostWrites, Report, SupervisorCommand, Tail};
+use perjury_inject::net::LinkFault;
+
+/// How often a program that was started again is asked whether it listens.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// The faults that are active.
+#[derive(Debug, Default)]
+pub(super) struct ActiveFaults {
+    active: BTreeMap<u32, ActiveFault>,
+    /// The orders that are not reported on yet, as program and fault, oldest first: a keeper reports in this order.
+    orders: Vec<(usize, u32)>,
+    pub done: Vec<Input>,
+}
+
+#[derive(Debug)]
+struct ActiveFault {
+    fault: ResolvedFault,
+    since: Instant,
+    /// The keepers' reports on their last order.
+    reports: Vec<Report>,
+    /// Healing was asked for before the keepers had reported the injection.
+    heal_next: bool,
+    /// The keepers were told to undo it.
+    healing: bool,
+    /// The effect at its injection.
+    effect: FaultEffect,
+    /// The programs that have to listen again until it is healed, and until when.
+    waiting: BTreeSet<usize>,
+    /// The programs that are started after those.
+    to_start: BTreeSet<usize>,
+    next_check: Instant,
+    deadline: Instant,
+}
+
+impl ActiveFaults {
+    /// Takes the injections and heals that ended since the last call.
+    pub fn take_finished(&mut self) -> std::vec::Drain<'_, Input> {
+        self.done.drain(..)
+    }
+
+    pub fn is_quiet(&self) -> bool {
+        self.active.is_empty()
+    }
+
+    fn awaits_reports(&self, id: u32) -> bool {
+        self.orders.iter().any(|(_, fault)| *fault == id)
+    }
+
+    /// When [`ExternalCluster::look_at_restarted`] has something to do.
+    pub fn next(&self) -> Option<Instant> {
+        let waits = |active: &&ActiveFault| !active.waiting.is_empty();
+        self.active
+            .values()
+            .filter(waits)
+            .map(|active| active.next_check)
+            .min()
+    }
+}
+
+/// The keeper's order for a fault; none if it is not up to keepers.
+fn supervisor_command(fault: &ResolvedFault) -> Option<SupervisorCommand> {
+    match fault {
+        ResolvedFault::Kill { crash, .. } => match crash {
+            Crash::Kill => None,
+            Crash::LoseUnsynced => Some(SupervisorCommand::Crash(Tail::Lost)),
+            Crash::TornWrite => Some(SupervisorCommand::Crash(Tail::Torn)),
+        },
+        ResolvedFault::Clock { skew, .. } => match *skew {
+            ClockFault::Jump { offset_ms } => Some(SupervisorCommand::Clock {
+                offset_ms,
+                flips_every_ms: None,
+            }),
+            ClockFault::Strobe { offset_ms, every_ms } => Some(SupervisorCommand::Clock {
+                offset_ms,
+                flips_every_ms: Some(every_ms),
+            }),
+            ClockFault::Drift { .. } => None,
+        },
+        ResolvedFault::Disk {
+            defect: DiskFault::Slow { fsync_ms },
+            ..
+        } => Some(SupervisorCommand::SlowDisk { fsync_ms: *fsync_ms }),
+        _ => None,
+    }
+}
+
+impl ActiveFault {
+    /// The joint result of the keepers' orders.
+    fn combine_reports(&self) -> Result<FaultEffect, String> {
+        let nodes = self.fault.nodes().map(list_nodes).unwrap_or_default();
+        let (mut skewed, mut slowed, mut lost) = (0, 0, LostWrites::default());
+        for report in &self.reports {
+            match report {
+                Report::Skewed(processes) => skewed += processes,
+                Report::Slowed(fsyncs) => slowed += fsyncs,
+                Report::Crashed(more) => lost.add(more),
+                Report::NotDone(why) => return Err(why.clone()),
+                Report::NotStarted(_) | Report::Ended { .. } | Report::Refused(_) => {}
+            }
+        }
+        let lasted = self.since.elapsed().as_secs_f64();
+        Ok(match &self.fault {
+            ResolvedFault::Clock { .. } if self.healing => FaultEffect::new(
+                self.effect.took_effect,
+                format!("{}, for {lasted:.1} s", self.effect.evidence),
+            ),
+            ResolvedFault::Clock {
+                skew: ClockFault::Jump { offset_ms } | ClockFault::Strobe { offset_ms, .. },
+                ..
+            } => FaultEffect::new(
+                skewed > 0,
+                format!("skewed the wall clock of {nodes} by {offset_ms} ms (processes: {skewed})"),
+            ),
+            ResolvedFault::Disk { .. } => FaultEffect::new(
+                slowed > 0,
+                format!("slowed down fsync on {nodes} (calls: {slowed})"),
+            ),
+            _ if self.reports.is_empty() => FaultEffect::new(false, format!("{nodes} was not running")),
+            // A store that syncs everything loses nothing, and has passed this fault.
+            _ => FaultEffect::new(lost.was_written, format!("killed {nodes}: {lost}")),
+        })
+    }
+}
+
+impl ExternalCluster {
+    /// Carries a fault out; that it is done, or why not, is among [`ActiveFaults::take_finished`] then or later.
+    pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault) {
+        if self.start_procedure(id, &fault) {
+            return;
+        }
+        let now = Instant::now();
+        let active = ActiveFault {
+            fault: fault.clone(),
+            since: now,
+            reports: Vec::new(),
+            heal_next: false,
+            healing: false,
+            effect: FaultEffect::default(),
+            waiting: BTreeSet::new(),
+            to_start: BTreeSet::new(),
+            next_check: now,
+            deadline: now,
+        };
+        self.faults.active.insert(id, active);
+        let result = match &fault {
+            ResolvedFault::Kill {
+                nodes,
+                crash: Crash::Kill,
+            } => {
+                let targets = self.programs_of(nodes);
+                if targets.len() > 1 {
+                    // A kill waits for the exit. Meanwhile the other targets would notice it and flush their logs.
+                    for &place in &targets {
+                        let _ = self.programs.freeze_program(place);
+                    }
+                }
+                let mut killed = 0;
+                for place in targets {
+                    killed += usize::from(self.kill_program(place));
+                }
+                Ok(FaultEffect::new(
+                    killed > 0,
+                    format!("killed {}", list_nodes(nodes)),
+                ))
+            }
+            ResolvedFault::Pause { nodes } => self.freeze_all(nodes),
+            ResolvedFault::Cut { links } => self
+                .impair_links(id, links, LinkFault::Cut)
+                .map(|()| FaultEffect::new(false, format!("links cut: {}", links.len()))),
+            ResolvedFault::Packets { links, packets } => self
+                .impair_links(id, links, LinkFault::Packets(*packets))
+                .map(|()| FaultEffect::new(false, format!("links with packet faults: {}", links.len()))),
+            other => match supervisor_command(other) {
+                Some(order) => return self.send_orders(id, order),
+                None => Err(format!("this {} fault is for bundled systems only", other.kind())),
+            },
+        };
+        if let (Some(active), Ok(effect)) = (self.faults.active.get_mut(&id), &result) {
+            active.effect = effect.clone();
+        }
+        self.faults.done.push(Input::Injected { id, result });
+    }
+
+    /// Has the keepers of the nodes that a fault hits do something, and goes on when all have reported.
+    fn send_orders(&mut self, id: u32, order: SupervisorCommand) {
+        let Some(nodes) = self
+            .faults
+            .active
+            .get(&id)
+            .and_then(|active| active.fault.nodes().cloned())
+        else {
+            return;
+        };
+        let mut asked = self.programs_of(&nodes);
+        asked.retain(|place| self.programs.command_supervisor(*place, order));
+        self.faults
+            .orders
+            .extend(asked.into_iter().map(|place| (place, id)));
+        if let Some(active) = self.faults.active.get_mut(&id) {
+            active.reports.clear();
+        }
+        self.all_reported(id);
+    }
+
+    /// A keeper has carried out its oldest order.
+    pub(super) fn on_reported(&mut self, place: usize, report: Report) {
+        let Some(oldest) = self.faults.orders.iter().position(|(asked, _)| *asked == place) else {
+            return;
+        };
+        let (_, id) = self.faults.orders.remove(oldest);
+        if matches!(report, Report::Crashed(_)) {
+            // The keeper itself has ended, too.
+            self.kill_program(place);
+        }
+        if let Some(active) = self.faults.active.get_mut(&id) {
+            active.reports.push(report);
+        }
+        self.all_reported(id);
+    }
+
+    /// Kills a program, and waits for no report of its keeper any more. Says whether it ran.
+    pub(super) fn kill_program(&mut self, place: usize) -> bool {
+        let ran = self.programs.kill(place);
+        let unanswered: Vec<_> = self
+            .faults
+            .orders
+            .extract_if(.., |(asked, _)| *asked == place)
+            .collect();
+        for (_, id) in unanswered {
+            self.all_reported(id);
+        }
+        ran
+    }
+
+    fn all_reported(&mut self, id: u32) {
+        if self.faults.awaits_reports(id) {
+            return;
+        }
+        let Some(active) = self.faults.active.get_mut(&id) else {
+            return;
+        };
+        let result = active.combine_reports();
+        match (&result, active.fault.clone()) {
+            // It is healed, but for nodes that have to be started again.
+            (_, ResolvedFault::Clock { .. } | ResolvedFault::Disk { .. }) if active.healing => {
+                self.report_healed(id, result)
+            }
+            _ => {
+                active.effect = result.clone().unwrap_or_default();
+                let heal = std::mem::take(&mut active.heal_next);
+                self.faults.done.push(Input::Injected { id, result });
+                if heal {
+                    self.heal(id);
+                }
+            }
+        }
+    }
+
+    /// The programs of these nodes.
+    fn programs_of(&self, nodes: &BTreeSet<Node>) -> BTreeSet<usize> {
+        nodes
+            .iter()
+            .flat_map(|node| self.programs.indexes_of_node(*node))
+            .collect()
+    }
+
+    fn freeze_all(&mut self, nodes: &BTreeSet<Node>) -> Result<FaultEffect, String> {
+        let mut frozen = 0;
+        for place in self.programs_of(nodes) {
+            frozen += self
+                .programs
+                .freeze_program(place)
+                .map_err(|error| error.to_string())?;
+        }
+        Ok(FaultEffect::new(
+            frozen > 0,
+            format!("paused {} (processes: {frozen})", list_nodes(nodes)),
+        ))
+    }
+
+    fn impair_links(&mut self, id: u32, links: &BTreeSet<Link>, how: LinkFault) -> Result<(), String> {
+        links
+            .iter()
+            .try_for_each(|link| self.net.impair_link(id, *link, how))
+    }
+
+    /// Mends a fault; that it is done, or why not, is among [`ActiveFaults::take_finished`] then or later.
+    pub(super) fn heal(&mut self, id: u32) {
+        if self.procedures.request_heal(id) {
+            return;
+        }
+        let awaits_reports = self.faults.awaits_reports(id);
+        let Some(active) = self.faults.active.get_mut(&id) else {
+            self.faults.done.push(Input::Healed {
+                id,
+                result: Ok(FaultEffect::default()),
+            });
+            return;
+        };
+        if awaits_reports {
+            active.heal_next = true;
+            return;
+        }
+        let lasted = active.since.elapsed().as_secs_f64();
+        let result = match active.fault.clone() {
+            ResolvedFault::Kill { nodes, .. } => return self.start_again(id, &nodes),
+            ResolvedFault::Clock { .. } => {
+                active.healing = true;
+                let right = SupervisorCommand::Clock {
+                    offset_ms: 0,
+                    flips_every_ms: None,
+                };
+                return self.send_orders(id, right);
+            }
+            ResolvedFault::Disk { .. } => {
+                active.healing = true;
+                return self.send_orders(id, SupervisorCommand::SlowDisk { fsync_ms: 0 });
+            }
+            ResolvedFault::Pause { nodes } => {
+                let thawed: Result<usize, _> = self
+                    .programs_of(&nodes)
+                    .into_iter()
+                    .map(|place| self.programs.thaw(place))
+                    .sum();
+                thawed
+                    .map(|count| {
+                        FaultEffect::new(
+                            count > 0,
+                            format!("paused {} for {lasted:.1} s", list_nodes(&nodes)),
+                        )
+                    })
+                    .map_err(|error| error.to_string())
+            }
+            ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => {
+                Ok(self.restore_links(id, &links))
+            }
+            _ => Ok(FaultEffect::default()),
+        };
+        self.report_healed(id, result);
+    }
+
+    fn restore_links(&mut self, id: u32, links: &BTreeSet<Link>) -> FaultEffect {
+        // Those that were there before and those that nodes made when they did not reach each other otherwise.
+        let leaks = self.net.leaks();
+        let hits: Vec<(Link, u64)> = links
+            .iter()
+            .map(|link| (*link, self.net.heal(id, *link)))
+            .collect();
+        let all: u64 = hits.iter().map(|(_, hits)| hits).sum();
+        let hit = hits.iter().filter(|(_, hits)| *hits > 0).count();
+        let mut evidence = format!("packets or chunks affected: {all}; links affected: {hit}");
+        if !leaks.is_empty() {
+            // What was cut only for some is no partition.
+            evidence = format!("some connections bypassed the fault: {}", leaks.join("; "));
+        }
+        FaultEffect {
+            took_effect: all > 0 && leaks.is_empty(),
+            links: if leaks.is_empty() { hits } else { Vec::new() },
+            evidence,
+        }
+    }
+
+    fn report_healed(&mut self, id: u32, result: Result<FaultEffect, String>) {
+        self.faults.active.remove(&id);
+        self.faults.done.push(Input::Healed { id, result });
+    }
+
+    fn start_again(&mut self, id: u32, nodes: &BTreeSet<Node>) {
+        let places = self.programs_of(nodes);
+        if let Some(active) = self.faults.active.get_mut(&id) {
+            active.deadline =
+                Instant::now() + self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+            active.to_start = places;
+        }
+        self.continue_restart(id);
+    }
+
+    /// Starts the next kind of process, or reports the heal after the last. They start in the order of the file, because a
+    /// gateway may exit without its store.
+    fn continue_restart(&mut self, id: u32) {
+        let Some(active) = self.faults.active.get_mut(&id) else {
+            return;
+        };
+        let group_of = |place: &usize| self.programs.get(*place).process.group;
+        let Some(group) = active.to_start.iter().map(group_of).min() else {
+            let lasted = active.since.elapsed().as_secs_f64();
+            let evidence = format!("{}, restarted after {lasted:.1} s", active.effect.evidence);
+            let effect = FaultEffect::new(active.effect.took_effect, evidence);
+            return self.report_healed(id, Ok(effect));
+        };
+        let to_start = std::mem::take(&mut active.to_start).into_iter();
+        (active.waiting, active.to_start) = to_start.partition(|place| group_of(place) == group);
+        active.next_check = Instant::now();
+        for place in active.waiting.clone() {
+            // Healing may be asked for twice.
+            if !self.programs.is_running(place)
+                && let Err(why) = self.programs.start(place, &mut *self.net, &self.event_sender)
+            {
+                return self.report_healed(id, Err(why));
+            }
+        }
+    }
+
+    /// Asks programs that were started again whether they listen, if it is time.
+    pub(super) fn look_at_restarted(&mut self, now: Instant) {
+        let mut asked = Vec::new();
+        for active in self.faults.active.values_mut() {
+            if !active.waiting.is_empty() && active.next_check <= now {
+                active.next_check = now + LOOK_EVERY;
+                asked.extend(active.waiting.iter().copied());
+            }
+        }
+        for place in asked {
+            let purpose = QueryPurpose::Listens { place };
+            if self.open_queries.values().any(|asked| *asked == purpose) {
+                continue;
+            }
+            let process = &self.programs.get(place).process;
+            let port = self.system_file.groups[process.group]
+                .main_port()
+                .map(str::to_owned);
+            match port {
+                Some(port) => {
+                    self.ask_if_it_listens(place, &port, purpose);
+                }
+                None => self.on_listens(place),
+            }
+        }
+        let late: Vec<u32> = self
+            .faults
+            .active
+            .iter()
+            .filter(|(_, active)| {
+                !active.waiting.is_empty() && (active.deadline <= now || self.procedures.is_interrupted)
+            })
+            .map(|(id, _)| *id)
+            .collect();
+        for id in late {
+            // That it does not serve is found out when the cluster has to recover.
+            self.continue_restart(id);
+        }
+    }
+
+    /// A program listens again, or is known to have ended.
+    pub(super) fn on_listens(&mut self, place: usize) {
+        let mut done = Vec::new();
+        for (id, active) in &mut self.faults.active {
+            if active.waiting.remove(&place) && active.waiting.is_empty() {
+                done.push(*id);
+            }
+        }
+        for id in done {
+            self.continue_restart(id);
+        }
+    }
+}

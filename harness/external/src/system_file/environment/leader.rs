@@ -1,0 +1,166 @@
+//! Finds the leader by querying the nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use minijinja::Value;
+use perjury_nemesis::Node;
+use perjury_runner::ClusterView;
+
+use super::ExternalCluster;
+use super::queries::{QueryPurpose, run_exchange};
+use crate::system_file::driver::meaning::answer_context;
+use crate::system_file::driver::message::Response;
+use crate::system_file::protocol::Exchange;
+use crate::system_file::schema::{is_true, text_of};
+
+/// How often each node is asked.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// What the nodes say about the leader.
+#[derive(Debug, Default)]
+pub(super) struct Leaders {
+    /// For each program whose last query succeeded, the leader that it named.
+    votes: BTreeMap<usize, Node>,
+    /// The named nodes, oldest claim first. A node that does not respond keeps its position, so that a deposed leader
+    /// that resumes after a pause does not look like a new one.
+    seniority: Vec<Node>,
+    next: Option<Instant>,
+}
+
+impl Leaders {
+    /// Records the leader that a program on `node` named.
+    fn record(&mut self, place: usize, node: Node, named: Option<Node>) {
+        self.votes.remove(&place);
+        self.votes.extend(named.map(|leader| (place, leader)));
+        if named != Some(node) && !self.claims().contains(&node) {
+            self.seniority.retain(|other| *other != node);
+        }
+        self.seniority
+            .extend(named.filter(|leader| !self.seniority.contains(leader)));
+    }
+
+    /// The node that most programs name; of several, the one with the newest claim.
+    fn current(&self) -> Option<Node> {
+        let votes = |node: &Node| self.votes.values().filter(|named| *named == node).count();
+        self.seniority
+            .iter()
+            .copied()
+            .filter(|node| votes(node) > 0)
+            .max_by_key(votes)
+    }
+
+    /// All nodes that are named as a leader.
+    pub fn claims(&self) -> Vec<Node> {
+        let named: BTreeSet<Node> = self.votes.values().copied().collect();
+        named.into_iter().collect()
+    }
+
+    /// The time of the next query.
+    pub fn next(&self) -> Option<Instant> {
+        self.next
+    }
+}
+
+impl ExternalCluster {
+    /// Asks all nodes who leads, if it is time.
+    pub(super) fn ask_who_leads(&mut self, now: Instant) {
+        if !self.system_file.reports_leader() || self.leaders.next.is_some_and(|next| next > now) {
+            return;
+        }
+        self.leaders.next = Some(now + POLL_INTERVAL);
+        let system_file = Arc::clone(&self.system_file);
+        for (group, kind) in system_file.groups.iter().enumerate() {
+            let Some(leader) = &kind.leader else { continue };
+            for place in self.programs.indexes_of_group(group) {
+                let purpose = QueryPurpose::Leader { place };
+                if !self.programs.is_well(place) {
+                    self.leaders.votes.remove(&place);
+                } else if !self.open_queries.values().any(|asked| *asked == purpose) {
+                    // What cannot be asked now was checked when the cluster came up.
+                    let _ = self.ask_action(place, leader, POLL_INTERVAL * 5, purpose);
+                }
+            }
+        }
+    }
+
+    /// Takes an answer to that question.
+    pub(super) fn record_leader_answer(&mut self, place: usize, response: &Response) {
+        let process = &self.programs.get(place).process;
+        let (node, group) = (process.node, process.group);
+        let Exchange::Answered(reply) = run_exchange(response) else {
+            self.leaders.votes.remove(&place);
+            return;
+        };
+        let meaning = self.system_file.groups[group]
+            .leader
+            .as_ref()
+            .and_then(|leader| leader.meaning.as_ref());
+        let value = match meaning {
+            Some(meaning) => meaning.evaluate(&answer_context(reply)).unwrap_or_default(),
+            // A program says it by its end, or by a word.
+            None if reply.error.is_some() => Value::from(false),
+            None if reply.text.trim().is_empty() => Value::from(true),
+            None => Value::from(reply.text.trim()),
+        };
+        let leads_itself = is_true(&value) && matches!(&*text_of(&value), "true" | "True" | "yes" | "1");
+        let named = self.node_named(&text_of(&value)).or(leads_itself.then_some(node));
+        self.leaders.record(place, node, named);
+    }
+
+    /// The node that a name or an address means.
+    fn node_named(&self, word: &str) -> Option<Node> {
+        let means = |address: &perjury_inject::net::Address| {
+            [address.listen, address.announced, address.direct]
+                .iter()
+                .any(|one| word == one.to_string() || word.ends_with(&format!("//{one}")))
+        };
+        self.layout
+            .processes
+            .iter()
+            .find(|process| process.name == word || process.ports.values().any(means))
+            .map(|process| process.node)
+    }
+
+    /// How the cluster looks from outside.
+    pub(super) fn view(&self) -> ClusterView {
+        let up = self.programs.running_nodes();
+        // The others go on naming a leader that was killed. Terms are unknown from outside.
+        let leader = self.leaders.current().filter(|node| up.contains(node));
+        ClusterView {
+            leader: leader.map(|node| (node, 0)),
+            up,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deposed_leader_that_still_claims_to_lead_is_not_a_new_leader() {
+        let (n1, n2, n3) = (Node(1), Node(2), Node(3));
+        let mut leaders = Leaders::default();
+        leaders.record(0, n1, Some(n1));
+        leaders.record(1, n2, Some(n2));
+        assert_eq!(leaders.current(), Some(n2));
+        leaders.votes.remove(&0);
+        leaders.record(0, n1, Some(n1));
+        assert_eq!(leaders.current(), Some(n2));
+        leaders.record(2, n3, Some(n1));
+        assert_eq!(leaders.current(), Some(n1), "two of three name it");
+    }
+
+    #[test]
+    fn a_node_that_stepped_down_can_lead_again() {
+        let (n1, n2) = (Node(1), Node(2));
+        let mut leaders = Leaders::default();
+        leaders.record(0, n1, Some(n1));
+        leaders.record(1, n2, Some(n2));
+        leaders.record(0, n1, None);
+        leaders.record(0, n1, Some(n1));
+        assert_eq!(leaders.current(), Some(n1));
+    }
+}

@@ -1,0 +1,108 @@
+//! The log files of nodes and drivers, without the run's credentials.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use crate::system_file::protocol::secrets::Secrets;
+
+/// How long the last output of a program is waited for. A process that it left behind can keep the pipe open.
+const DRAIN_LIMIT: Duration = Duration::from_millis(500);
+
+/// How much of a log's end is shown.
+const LAST_BYTES: u64 = 600;
+const LAST_LINES: usize = 6;
+
+/// One log file.
+#[derive(Debug)]
+pub(super) struct Log {
+    path: PathBuf,
+    secrets: Arc<Secrets>,
+    filter: Option<JoinHandle<()>>,
+}
+
+impl Log {
+    pub fn new(folder: &Path, name: &str, secrets: &Arc<Secrets>) -> Self {
+        Log {
+            path: folder.join(format!("{name}.log")),
+            secrets: Arc::clone(secrets),
+            filter: None,
+        }
+    }
+
+    /// Where a program writes its output. With credentials it is a pipe, so that they never reach the file.
+    pub fn open(&mut self) -> io::Result<File> {
+        let mut file = OpenOptions::new().create(true).append(true).open(&self.path)?;
+        if self.secrets.is_empty() {
+            return Ok(file);
+        }
+        let (reader, writer) = io::pipe()?;
+        let secrets = Arc::clone(&self.secrets);
+        self.filter = Some(std::thread::spawn(move || {
+            for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
+                // A full disk must not block the program.
+                let _ = file.write_all((secrets.redact(&String::from_utf8_lossy(&line)) + "\n").as_bytes());
+            }
+        }));
+        Ok(OwnedFd::from(writer).into())
+    }
+
+    /// The file, once the output of a program that has ended is in it.
+    pub fn complete_path(&self) -> &Path {
+        self.drain();
+        &self.path
+    }
+
+    /// How many bytes the file has.
+    pub fn length(&self) -> u64 {
+        std::fs::metadata(&self.path).map_or(0, |file| file.len())
+    }
+
+    fn drain(&self) {
+        let deadline = Instant::now() + DRAIN_LIMIT;
+        while self.filter.as_ref().is_some_and(|filter| !filter.is_finished()) && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(2));
+        }
+    }
+
+    /// The end of the log of a program that has ended: at most `bytes`, and nothing before the offset `from`.
+    pub fn tail(&self, bytes: u64, from: u64) -> String {
+        use std::io::{Read, Seek, SeekFrom};
+
+        self.drain();
+        let read = || -> io::Result<String> {
+            let mut file = File::open(&self.path)?;
+            let length = file.metadata()?.len();
+            file.seek(SeekFrom::Start(length.saturating_sub(bytes).max(from)))?;
+            let mut bytes = Vec::new();
+            file.read_to_end(&mut bytes)?;
+            Ok(String::from_utf8_lossy(&bytes).into_owned())
+        };
+        read().unwrap_or_default()
+    }
+
+    /// The last lines of a program that has ended, indented.
+    pub fn last_lines(&self) -> String {
+        let text = self.tail(LAST_BYTES, 0);
+        let lines: Vec<&str> = text
+            .lines()
+            .map(str::trim_end)
+            .filter(|line| !line.is_empty())
+            .collect();
+        let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
+        last.iter()
+            .map(|line| format!("    {line}"))
+            .collect::<Vec<_>>()
+            .join("\n")
+    }
+}
+
+impl Drop for Log {
+    fn drop(&mut self) {
+        self.drain();
+    }
+}

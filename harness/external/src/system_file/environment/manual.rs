@@ -1,0 +1,308 @@
+//! Single operations and faults outside a test, for examining a cluster.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use perjury_checker::words::sanitize;
+use perjury_inject::net::NetworkKind;
+use perjury_nemesis::{Node, ResolvedFault};
+use perjury_runner::{FaultEffect, Input};
+use serde_json::Value as Json;
+
+use super::ExternalCluster;
+use super::queries::{QueryPurpose, is_affirmative, text_of_answer};
+use crate::system_file::driver::message::{Request, Response};
+use crate::system_file::schema::DEFAULT_START_TIMEOUT;
+use perjury_engine::StartError;
+
+/// The client that examines.
+const FIRST_MANUAL_CLIENT: usize = 1 << 21;
+
+/// How long a `watch` listens.
+const LISTEN_MS: u64 = 500;
+
+/// How long a driver may take beyond the timeout of a request.
+const RESPONSE_GRACE: Duration = Duration::from_secs(2);
+
+/// How long a fault may take to be injected or healed, beyond the start timeout.
+const FAULT_LIMIT: Duration = Duration::from_secs(60);
+
+const READY_PAUSE: Duration = Duration::from_millis(100);
+
+const MAX_VERSION_CHARS: usize = 200;
+
+impl ExternalCluster {
+    /// Performs one operation as a client would, and returns the response with the raw exchange.
+    ///
+    /// # Errors
+    /// If a program ended meanwhile, or the driver is gone.
+    pub fn run_operation(
+        &mut self,
+        node: Node,
+        f: &str,
+        key: &str,
+        arguments: [Json; 3],
+        limit: Duration,
+    ) -> Result<Response, StartError> {
+        let [value, old, new] = arguments;
+        let request = Request {
+            id: self.register_query(QueryPurpose::Waited),
+            client: FIRST_MANUAL_CLIENT + usize::from(node.0),
+            node: self.layout.client_node(&self.system_file, node).to_string(),
+            leader: self.known_leader().map(|leader| leader.to_string()),
+            f: f.to_owned(),
+            key: key.to_owned(),
+            value,
+            old,
+            new,
+            timeout_ms: limit.as_millis() as u64,
+            listen_ms: (f == "watch").then_some(LISTEN_MS),
+            raw: self.clients.is_none(),
+        };
+        let driver = self.clients.as_mut().unwrap_or(&mut self.asker);
+        driver
+            .send(&request)
+            .map_err(|error| StartError::new(format!("cannot send a request to the driver: {error}")))?;
+        let limit = limit + RESPONSE_GRACE;
+        let mut response = self.wait_at_most(request.id, limit)?.unwrap_or_else(|| {
+            let mut why = format!("the driver did not respond within {} s", limit.as_secs());
+            let last = self.driver_logs[usize::from(self.clients.is_some())].last_lines();
+            if !last.is_empty() {
+                why += &format!("; its last output:\n{last}");
+            }
+            Response {
+                info: Some(why),
+                ..Response::default()
+            }
+        });
+        response.node.get_or_insert(request.node);
+        Ok(response)
+    }
+
+    /// Injects a fault, or heals it if `fault` is `None`, and waits for the result.
+    ///
+    /// # Errors
+    /// If a program ended meanwhile, and the fault does not explain that.
+    pub fn apply_fault(
+        &mut self,
+        id: u32,
+        fault: Option<ResolvedFault>,
+    ) -> Result<Result<FaultEffect, String>, StartError> {
+        let deadline = Instant::now() + FAULT_LIMIT + self.system_file.start_timeout.unwrap_or_default();
+        match fault {
+            Some(fault) => self.inject(id, fault),
+            None => self.heal(id),
+        }
+        while let Ok(event) = self
+            .events
+            .recv_timeout(deadline.saturating_duration_since(Instant::now()))
+        {
+            for input in self
+                .on_event(event)
+                .into_iter()
+                .chain(self.faults.take_finished())
+            {
+                match input {
+                    Input::Injected { id: done, result } | Input::Healed { id: done, result }
+                        if done == id =>
+                    {
+                        return Ok(result);
+                    }
+                    Input::NodeDied { node, reason } => {
+                        return Err(StartError::new(format!("{node} failed: {reason}")));
+                    }
+                    Input::HarnessError(error) => return Err(StartError::new(error.message)),
+                    _ => {}
+                }
+            }
+        }
+        Ok(Err("it did not end in time".to_owned()))
+    }
+
+    /// Whether Ctrl-C was pressed during a fault.
+    pub fn is_interrupted(&self) -> bool {
+        self.procedures.is_interrupted
+    }
+
+    /// Each pattern of `corrupt`, and whether it matches a file of any process that it is for.
+    pub fn corrupt_patterns(&self) -> Vec<(String, bool)> {
+        let mut patterns = Vec::new();
+        for (group, kind) in self.system_file.groups.iter().enumerate() {
+            for pattern in &kind.corrupt {
+                let mut processes = self
+                    .layout
+                    .processes
+                    .iter()
+                    .filter(|process| process.group == group);
+                let has_files = processes.any(|process| !pattern.find_files(&process.data).is_empty());
+                patterns.push((pattern.glob.clone(), has_files));
+            }
+        }
+        patterns
+    }
+
+    /// The name and the last lines of output of each program of a node.
+    pub fn last_output(&self, node: Node) -> Vec<(String, String)> {
+        let programs = self
+            .programs
+            .iter()
+            .filter(|program| program.process.node == node);
+        programs
+            .map(|program| (program.process.name.clone(), program.log.last_lines()))
+            .collect()
+    }
+
+    /// The command that runs a program on the clients' side of the network, if the nodes cannot be reached from outside.
+    pub fn client_shell(&self) -> Option<String> {
+        let client = self.asker.id();
+        let is_separate = |kind: &str| {
+            let of = |process: &str| std::fs::read_link(format!("/proc/{process}/ns/{kind}")).ok();
+            of(&client.to_string()) != of("self")
+        };
+        let user = if is_separate("user") {
+            " --user --preserve-credentials"
+        } else {
+            ""
+        };
+        (self.net.name() == NetworkKind::Namespaces.name())
+            .then(|| format!("nsenter --target {client} --net{user}"))
+    }
+
+    /// The operations that the driver or the system file supports.
+    pub fn operations(&self) -> &[String] {
+        &self.clients.as_ref().unwrap_or(&self.asker).operations
+    }
+
+    /// The workload that the driver was started for.
+    pub fn workload(&self) -> &str {
+        &self.workload
+    }
+
+    /// How many requests were sent outside a test; it makes keys unique.
+    pub fn queries_sent(&self) -> u64 {
+        self.next_question
+    }
+
+    /// Kills a node.
+    pub fn kill(&mut self, node: Node) {
+        for place in self.programs.indexes_of_node(node) {
+            self.programs.kill(place);
+        }
+    }
+
+    /// Restarts killed nodes in the order of the first start: one kind of process after the other.
+    ///
+    /// # Errors
+    /// If a program does not come up.
+    pub fn restart_nodes(&mut self, nodes: &[Node]) -> Result<(), StartError> {
+        let mut earlier = Vec::new();
+        for group in 0..self.system_file.groups.len() {
+            let mut places = self.programs.indexes_of_group(group);
+            places.retain(|place| nodes.contains(&self.programs.get(*place).process.node));
+            if places.is_empty() {
+                continue;
+            }
+            let deadline = Instant::now() + self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+            for place in earlier {
+                while !self.passes_ready_check(place)? && Instant::now() < deadline {
+                    std::thread::sleep(READY_PAUSE);
+                }
+            }
+            for place in &places {
+                self.programs
+                    .start(*place, &mut *self.net, &self.event_sender)
+                    .map_err(StartError::new)?;
+            }
+            places.iter().try_for_each(|place| self.await_again(*place))?;
+            earlier = places;
+        }
+        Ok(())
+    }
+
+    /// The name of a program that fails its `ready` check. One whose data a fault has damaged does not count.
+    ///
+    /// # Errors
+    /// If a program ended meanwhile.
+    pub fn first_unready(&mut self) -> Result<Option<String>, StartError> {
+        for place in 0..self.layout.processes.len() {
+            if !self.programs.get(place).is_damaged && !self.passes_ready_check(place)? {
+                return Ok(Some(self.programs.get(place).process.name.clone()));
+            }
+        }
+        Ok(None)
+    }
+
+    fn passes_ready_check(&mut self, place: usize) -> Result<bool, StartError> {
+        let system_file = std::sync::Arc::clone(&self.system_file);
+        let Some(ready) = &system_file.groups[self.programs.get(place).process.group].ready else {
+            return Ok(true);
+        };
+        let id = self
+            .ask_action(place, ready, Duration::from_secs(2), QueryPurpose::Waited)
+            .map_err(StartError::new)?;
+        Ok(is_affirmative(Some(ready), &self.wait_for(id)?).is_ok())
+    }
+
+    /// Pauses or resumes a node.
+    ///
+    /// # Errors
+    /// If its processes cannot be found.
+    pub fn freeze_node(&mut self, node: Node, frozen: bool) -> io::Result<()> {
+        for place in self.programs.indexes_of_node(node) {
+            if frozen {
+                self.programs.freeze_program(place)?;
+            } else {
+                self.programs.thaw(place)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Queries the nodes for the leader, once.
+    ///
+    /// # Errors
+    /// If a program ended meanwhile.
+    pub fn query_leader(&mut self) -> Result<Vec<Node>, StartError> {
+        let system_file = std::sync::Arc::clone(&self.system_file);
+        for (group, kind) in system_file.groups.iter().enumerate() {
+            let Some(leader) = &kind.leader else { continue };
+            for place in self.programs.indexes_of_group(group) {
+                let id = self
+                    .ask_action(place, leader, Duration::from_secs(2), QueryPurpose::Waited)
+                    .map_err(StartError::new)?;
+                let response = self.wait_for(id)?;
+                self.record_leader_answer(place, &response);
+            }
+        }
+        Ok(self.leaders.claims())
+    }
+
+    /// The result of `version` on the first node of each kind of process that has one, or why there is none.
+    ///
+    /// # Errors
+    /// If a program ended meanwhile.
+    pub fn query_version(&mut self) -> Result<Result<Option<String>, String>, StartError> {
+        let system_file = std::sync::Arc::clone(&self.system_file);
+        let mut versions = Vec::new();
+        for (group, kind) in system_file.groups.iter().enumerate() {
+            let place = self.programs.indexes_of_group(group).into_iter().next();
+            let Some((query, place)) = kind.version.as_ref().zip(place) else {
+                continue;
+            };
+            let text = match self.ask_action(place, query, Duration::from_secs(5), QueryPurpose::Waited) {
+                Ok(id) => text_of_answer(query, &self.wait_for(id)?),
+                Err(problem) => Err(problem),
+            };
+            match text.map(|text| sanitize(&self.secrets.redact(&text), MAX_VERSION_CHARS)) {
+                Ok(text) => versions.push(text),
+                Err(problem) => return Ok(Err(self.secrets.redact(&format!("`version` failed: {problem}")))),
+            }
+        }
+        Ok(Ok((!versions.is_empty()).then(|| versions.join("; "))))
+    }
+
+    /// Connections between nodes that a partition would not cut.
+    pub fn leaking_connections(&mut self) -> Vec<String> {
+        self.net.leaks()
+    }
+}

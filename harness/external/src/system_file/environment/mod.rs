@@ -1,0 +1,471 @@
+//! The cluster of an external system: it starts the programs, performs the runner's actions, and reports events to the runner.
+//!
+//! One thread owns the runner and the programs. Other threads read the output of drivers and programs, and put it into one queue.
+
+mod calls;
+mod directories;
+mod faults;
+mod inspection;
+mod leader;
+mod logs;
+mod manual;
+mod procedures;
+mod programs;
+mod queries;
+mod readiness;
+mod responses;
+mod run;
+mod setup;
+mod start;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, Sender};
+
+use perjury_nemesis::Node;
+use perjury_runner::HarnessErrorKind;
+
+use super::driver::message::{DriverConfig, Hello, Response};
+use super::driver::{Driver, DriverOutput, EmbeddedDriver, SendRequest};
+use super::layout::Layout;
+use super::protocol::secrets::Secrets;
+use super::schema::{SystemFile, required_keys, split_command};
+use directories::Modes;
+use faults::ActiveFaults;
+pub use inspection::Inspection;
+use leader::Leaders;
+use logs::Log;
+use perjury_engine::event_loop::Interrupter;
+use perjury_engine::{Events, StartError};
+use perjury_inject::host::command::Commands;
+use perjury_inject::host::guard::Guard;
+use perjury_inject::host::supervisor::Report;
+use perjury_inject::net::relay::Relay;
+use perjury_inject::net::{Address, Net};
+use perjury_inject::subprocess;
+use programs::Programs;
+use queries::QueryPurpose;
+
+/// The configuration of an external cluster.
+#[derive(Debug)]
+pub struct ExternalConfig {
+    /// The system file.
+    pub system_file: SystemFile,
+    /// How many nodes there are.
+    pub nodes: u16,
+    /// The clients' workload.
+    pub workload: String,
+    /// Where the nodes' logs go; created if it is missing.
+    pub folder: PathBuf,
+    /// Whether the plan has disk faults, which need a separate file system.
+    pub disks: bool,
+    /// Whether there will be clock faults, for which timed waits have to be intercepted.
+    pub clocks: bool,
+    /// Whether there will be a rolling upgrade, so that nodes start with their first release.
+    pub upgrades: bool,
+    /// Whether responses will be dropped, so that clients have to connect through a relay.
+    pub relay: bool,
+    /// The program to start as supervisor and driver; `None` for the current executable. Tests set it, because theirs is another.
+    pub program: Option<PathBuf>,
+    /// Where progress is reported.
+    pub progress: Events,
+    /// A client in this process, instead of the one in the file.
+    pub client: Option<Arc<dyn EmbeddedDriver>>,
+}
+
+impl ExternalConfig {
+    /// A cluster for reads and writes, without disk or clock faults.
+    pub fn new(system_file: SystemFile, nodes: u16, folder: PathBuf) -> Self {
+        ExternalConfig {
+            system_file,
+            nodes,
+            workload: "register".to_owned(),
+            folder,
+            disks: false,
+            clocks: false,
+            upgrades: false,
+            relay: false,
+            program: None,
+            progress: Events::default(),
+            client: None,
+        }
+    }
+}
+
+enum LoopEvent {
+    /// A driver, or a program that was asked something, answered.
+    Answered(Response),
+    /// A driver or a host is gone.
+    Silent {
+        what: &'static str,
+        kind: HarnessErrorKind,
+        why: String,
+    },
+    /// A keeper said what became of a program.
+    Reported {
+        place: usize,
+        /// Which of its starts it is about.
+        start: u64,
+        report: Report,
+    },
+    /// The thread of a fault needs the cluster for a moment.
+    Call(Box<dyn FnOnce(&mut ExternalCluster) + Send>),
+    /// The user wants it to end.
+    Interrupted,
+}
+
+/// A running cluster. Dropping it kills all of its programs and removes their data.
+pub struct ExternalCluster {
+    system_file: Arc<SystemFile>,
+    layout: Layout,
+    workload: String,
+    progress: Events,
+    // Drivers and programs end before the network that they are in.
+    embedded: Option<SendRequest>,
+    clients: Option<Driver>,
+    asker: Driver,
+    relay: Option<Relay>,
+    /// Of the built-in driver, and of the user's.
+    driver_logs: [Log; 2],
+    secrets: Arc<Secrets>,
+    programs: Programs,
+    commands: Commands,
+    net: Box<dyn Net>,
+    events: Receiver<LoopEvent>,
+    event_sender: Sender<LoopEvent>,
+    open_queries: HashMap<u64, QueryPurpose>,
+    next_question: u64,
+    faults: ActiveFaults,
+    procedures: procedures::Procedures,
+    /// The pending attempts that went to another node than the runner chose, because of its role.
+    rerouted: HashMap<u64, Node>,
+    held: responses::HeldResponses,
+    crash_signatures: BTreeMap<Node, String>,
+    leaders: Leaders,
+    readiness: readiness::Readiness,
+    /// The programs of which it was said that they are waited for.
+    announced_waits: BTreeSet<usize>,
+    /// When the length of the nodes' output is next recorded.
+    next_sample_ns: u64,
+    responses: calls::ResponseState,
+    /// Kills what is left and removes the data, so it is dropped last.
+    _guard: Guard,
+}
+
+impl ExternalCluster {
+    /// Starts everything and waits until it is ready.
+    ///
+    /// # Errors
+    /// If the machine lacks a required resource, or the system does not start. No process is left running.
+    pub fn start(config: ExternalConfig, net: Box<dyn Net>) -> Result<Self, StartError> {
+        let mut cluster = Self::prepare(config, net)?;
+        if let Some(driver) = &cluster.clients {
+            check_operations(&driver.operations, &cluster.system_file, &cluster.workload)?;
+        }
+        cluster.bring_up()?;
+        Ok(cluster)
+    }
+
+    /// Prepares the cluster without starting its programs.
+    ///
+    /// # Errors
+    /// If the machine lacks a required resource.
+    pub fn prepare(config: ExternalConfig, mut net: Box<dyn Net>) -> Result<Self, StartError> {
+        let cannot = |what: &str, error: std::io::Error| StartError::new(format!("{what}: {error}"));
+        let ExternalConfig {
+            system_file,
+            nodes,
+            workload,
+            folder,
+            disks,
+            clocks,
+            upgrades,
+            relay,
+            program,
+            progress,
+            client,
+        } = config;
+        if let Some(missing) = system_file.missing_programs().first() {
+            return Err(StartError::new(missing.to_string()));
+        }
+        perjury_inject::host::processes::raise_descriptor_limit();
+        let mut guard = Guard::start(program.as_deref())
+            .map_err(|error| cannot("cannot start the cleanup process", error))?;
+        let modes = Modes::of(&system_file);
+        let data = directories::create_root(modes.root, &mut guard)
+            .map_err(|error| cannot("cannot create the data directory", error))?;
+        std::fs::create_dir_all(&folder).map_err(|error| cannot("cannot create the log directory", error))?;
+        let layout = Layout::new(&system_file, nodes, &data, &mut *net)
+            .map_err(|error| cannot("cannot allocate ports", error))?;
+        directories::create(&layout.shared, modes.data)
+            .map_err(|error| cannot("cannot create the data directory", error))?;
+        let secrets = Arc::new(Secrets::of(&system_file, layout.password.as_deref()));
+        let failed = |why: String| StartError::new(secrets.redact(&why));
+        let mut programs = Programs::new(
+            &system_file,
+            &layout,
+            &folder,
+            disks,
+            clocks,
+            program.clone(),
+            &secrets,
+        )
+        .map_err(failed)?;
+        for place in (0..layout.processes.len()).filter(|_| upgrades) {
+            programs.use_release(&system_file, place, 0).map_err(failed)?;
+        }
+        let mut client_layout = layout.clone();
+        let relay = relay.then(|| start_relay(&mut *net, program.as_deref(), &mut client_layout));
+        let relay = relay
+            .transpose()
+            .map_err(|error| cannot("cannot start the relay", error))?;
+        let (happened, events) = mpsc::channel();
+        for host in (1..=nodes).filter_map(|node| net.remote_host(Node(node))) {
+            let happened = happened.clone();
+            host.on_loss(Box::new(move |why| {
+                drop(happened.send(LoopEvent::Silent {
+                    what: "a host",
+                    kind: HarnessErrorKind::HostLost,
+                    why,
+                }))
+            }));
+        }
+        let hello = Hello {
+            hello: 1,
+            nodes: addresses(&client_layout, |address| address.direct.to_string()),
+            workload: workload.clone(),
+            system_file: None,
+        };
+        let hear = |what: &'static str| {
+            let (happened, secrets, kills) = (happened.clone(), Arc::clone(&secrets), programs.kills.clone());
+            move |said| {
+                let event = match said {
+                    DriverOutput::Answer(response) => {
+                        LoopEvent::Answered(responses::screen(response, &secrets, &kills))
+                    }
+                    DriverOutput::Silent(why) => LoopEvent::Silent {
+                        what,
+                        kind: HarnessErrorKind::DriverFailed,
+                        why: secrets.redact(&why),
+                    },
+                };
+                // It fails only if the run is over.
+                let _ = happened.send(event);
+            }
+        };
+        let mut built_in = perjury_inject::host::spawn::this_program(program.as_deref())
+            .map_err(|error| cannot("cannot start the clients", error))?;
+        built_in.arg(subprocess::CLIENTS);
+        let mut logs = ["clients", "driver"].map(|name| Log::new(&folder, name, &secrets));
+        let told = Hello {
+            system_file: Some(Box::new(DriverConfig {
+                file: system_file.file.clone(),
+                folder: system_file.folder.clone(),
+                text: system_file.text.clone(),
+                settings: system_file.settings.clone(),
+                layout: client_layout.clone(),
+            })),
+            ..hello.clone()
+        };
+        let asker = start_driver(
+            &mut *net,
+            built_in,
+            &told,
+            &mut logs[0],
+            hear("the built-in driver"),
+        )
+        .map_err(|error| error.reword(|why| secrets.redact(&format!("the built-in driver: {why}"))))?;
+        let embedded = client.map(|client| client.start(&hello, Arc::new(hear("the client"))));
+        let clients = match system_file.clients.driver.as_ref().filter(|_| embedded.is_none()) {
+            Some(text) => {
+                let context = client_layout.client_context(
+                    &system_file,
+                    layout.client_node(&system_file, Node(1)),
+                    None,
+                );
+                let words =
+                    split_command(&system_file.render(text, &context).map_err(failed)?).map_err(failed)?;
+                let mut command = Command::new(&words[0]);
+                command.args(&words[1..]).current_dir(&system_file.folder);
+                let driver = start_driver(&mut *net, command, &hello, &mut logs[1], hear("the driver"));
+                let driver = driver
+                    .map_err(|error| error.reword(|why| secrets.redact(&format!("the driver: {why}"))))?;
+                guard.watch(driver.id());
+                Some(driver)
+            }
+            None => None,
+        };
+        Ok(ExternalCluster {
+            system_file: Arc::new(system_file),
+            layout,
+            workload,
+            progress,
+            embedded,
+            clients,
+            asker,
+            relay,
+            procedures: Default::default(),
+            rerouted: HashMap::new(),
+            driver_logs: logs,
+            secrets,
+            programs,
+            commands: Commands::new(program),
+            net,
+            events,
+            event_sender: happened,
+            open_queries: HashMap::new(),
+            next_question: 0,
+            faults: ActiveFaults::default(),
+            held: Default::default(),
+            crash_signatures: BTreeMap::new(),
+            leaders: Leaders::default(),
+            readiness: Default::default(),
+            announced_waits: BTreeSet::new(),
+            next_sample_ns: 0,
+            responses: Default::default(),
+            _guard: guard,
+        })
+    }
+
+    /// The command of each program, for display.
+    pub fn commands(&self) -> Vec<(String, String)> {
+        let lines = self.programs.lines().into_iter();
+        lines
+            .map(|(name, line)| (name, self.secrets.redact(&line)))
+            .collect()
+    }
+
+    /// The credentials of this run.
+    pub fn secrets(&self) -> &Arc<Secrets> {
+        &self.secrets
+    }
+
+    /// Writes the generated password, if there is one, to a file that only this user can read and that is deleted with the data.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn write_password(&self) -> std::io::Result<Option<PathBuf>> {
+        let Some(password) = &self.layout.password else {
+            return Ok(None);
+        };
+        let path = self.layout.shared.with_file_name("password");
+        directories::write_private(&path, password)?;
+        Ok(Some(path))
+    }
+
+    /// A handle that interrupts the run.
+    pub fn interrupter(&self) -> Interrupter {
+        Interrupter::from_sender(self.event_sender.clone(), || LoopEvent::Interrupted)
+    }
+
+    /// Where the nodes' ports are, as clients reach them.
+    pub fn client_addresses(&self) -> BTreeMap<String, BTreeMap<String, String>> {
+        addresses(&self.layout, |address| address.direct.to_string())
+    }
+
+    /// The node that is currently known to lead.
+    fn known_leader(&self) -> Option<Node> {
+        self.view().leader.map(|(node, _)| node)
+    }
+}
+
+impl std::fmt::Debug for ExternalCluster {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ForeignCluster")
+            .field("layout", &self.layout)
+            .field("programs", &self.programs)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Drop for ExternalCluster {
+    fn drop(&mut self) {
+        drop(self.clients.take());
+        self.programs.kill_all();
+    }
+}
+
+/// Starts the relay, and points the clients' addresses in `layout` at it.
+fn start_relay(
+    net: &mut dyn Net,
+    program: Option<&std::path::Path>,
+    layout: &mut Layout,
+) -> std::io::Result<Relay> {
+    let mut relay = Relay::start(net, program)?;
+    for process in &mut layout.processes {
+        for address in process.ports.values_mut() {
+            address.direct = relay.forward(process.node, address.direct)?;
+        }
+    }
+    Ok(relay)
+}
+
+/// Starts a driver. If it does not come up, the error has the end of its log.
+fn start_driver(
+    net: &mut dyn Net,
+    mut command: Command,
+    hello: &Hello,
+    log: &mut Log,
+    hear: impl Fn(DriverOutput) + Send + 'static,
+) -> Result<Driver, StartError> {
+    command.stderr(
+        log.open()
+            .map_err(|error| StartError::new(format!("cannot open its log: {error}")))?,
+    );
+    Driver::start(net, command, hello, hear).map_err(|error| match log.last_lines() {
+        last if last.is_empty() => error,
+        last => error.reword(|why| format!("{why}\nits last output:\n{last}")),
+    })
+}
+
+fn addresses(
+    layout: &Layout,
+    show: impl Fn(&Address) -> String,
+) -> BTreeMap<String, BTreeMap<String, String>> {
+    let mut nodes: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
+    for process in &layout.processes {
+        let ports = process
+            .ports
+            .iter()
+            .map(|(name, address)| (name.clone(), show(address)));
+        nodes.entry(process.node.to_string()).or_default().extend(ports);
+    }
+    nodes
+}
+
+/// The operations of a workload that are not among those of a driver.
+pub fn missing_operations<'a>(known: &[String], system_file: &'a SystemFile, workload: &str) -> Vec<&'a str> {
+    // Drivers are asked to read a list as they are to read a register.
+    let is_built_in = system_file.own_workload(workload).is_none();
+    let asked = system_file.operations_of(workload).into_iter();
+    asked
+        .map(|key| {
+            if key == "members" && is_built_in {
+                "read"
+            } else {
+                key
+            }
+        })
+        .filter(|key| !known.iter().any(|known| known == key))
+        .collect()
+}
+
+/// A driver has to know what clients will ask of it.
+fn check_operations(known: &[String], system_file: &SystemFile, workload: &str) -> Result<(), StartError> {
+    let missing = |workload: &str| missing_operations(known, system_file, workload);
+    if missing(workload).is_empty() {
+        return Ok(());
+    }
+    let mut names = perjury_workloads::all().map(|entry| entry.name);
+    let served = names.find(|name| !required_keys(name).is_empty() && missing(name).is_empty());
+    Err(StartError::new(format!(
+        "the driver supports {}, but the workload {workload} also needs {}{}",
+        known.join(", "),
+        missing(workload).join(", "),
+        served
+            .map(|name| format!(": try --workload {name}"))
+            .unwrap_or_default()
+    )))
+}

@@ -1,0 +1,262 @@
+//! Faults that take several steps. Each runs on a thread of its own, as straight-line code that asks the event loop to do each
+//! step. When the cluster is gone, every step fails, and so the thread ends.
+
+mod defined;
+mod disk;
+mod membership;
+mod steps;
+mod upgrade;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::mpsc::{self, Sender};
+
+use perjury_inject::host::command::Running;
+use perjury_nemesis::{DiskFault, ExternalFault, Node, ResolvedFault};
+use perjury_runner::{FaultEffect, Input};
+
+use super::ExternalCluster;
+use crate::system_file::driver::message::Response;
+use steps::Steps;
+
+type Outcome = Result<FaultEffect, String>;
+
+/// A fault of one node.
+trait Procedure: Send {
+    fn inject(&mut self, steps: &Steps) -> Outcome;
+
+    /// It is also called after `inject` has failed, and again if it fails itself.
+    fn heal(&mut self, steps: &Steps) -> Outcome;
+}
+
+/// The procedures that are under way.
+#[derive(Debug, Default)]
+pub(super) struct Procedures {
+    active: BTreeMap<u32, Active>,
+    /// By query, who waits for its response.
+    waiting: BTreeMap<u64, Sender<Response>>,
+    /// The clients of the built-in driver that are busy, each with its query.
+    clients: BTreeMap<usize, u64>,
+    /// The local commands that are running, by query.
+    pub commands: BTreeMap<u64, Running>,
+    /// Whether the user has pressed Ctrl-C.
+    pub is_interrupted: bool,
+    /// The node whose removal or addition is not confirmed yet.
+    changing: Option<Node>,
+    /// The nodes that are not members.
+    removed: BTreeSet<Node>,
+    /// The node that is being upgraded.
+    upgrading: Option<Node>,
+}
+
+#[derive(Debug)]
+struct Active {
+    heal: Sender<()>,
+    is_healing: bool,
+    /// Whether requests to other nodes may fail because of it.
+    is_disruptive: bool,
+}
+
+impl Procedures {
+    /// Signals a procedure to heal. Returns false if no procedure has this id.
+    pub fn request_heal(&mut self, id: u32) -> bool {
+        self.active.get_mut(&id).is_some_and(|active| {
+            active.is_healing = true;
+            active.heal.send(()).is_ok()
+        })
+    }
+
+    /// Reserves a client for a query until its response is delivered.
+    pub fn free_client(&mut self, query: u64) -> usize {
+        let client = (0..)
+            .find(|client| !self.clients.contains_key(client))
+            .unwrap_or_default();
+        self.clients.insert(client, query);
+        client
+    }
+
+    /// After Ctrl-C, kills a query's command, whose end is then delivered, or stops waiting for its request.
+    fn abandon_if_interrupted(&mut self, query: u64) {
+        if !self.is_interrupted {
+            return;
+        }
+        if let Some(command) = self.commands.get(&query) {
+            command.kill();
+        } else if let Some(waiting) = self.waiting.remove(&query) {
+            let _ = waiting.send(Response {
+                fail: Some("interrupted".to_owned()),
+                ..Response::default()
+            });
+        }
+    }
+
+    pub fn deliver(&mut self, response: Response) {
+        self.clients.retain(|_, query| *query != response.id);
+        self.commands.remove(&response.id);
+        if let Some(waiting) = self.waiting.remove(&response.id) {
+            // Its thread waits for nothing else.
+            let _ = waiting.send(response);
+        }
+    }
+}
+
+impl ExternalCluster {
+    /// Starts the procedure of a fault, and returns whether it has one.
+    pub(super) fn start_procedure(&mut self, id: u32, fault: &ResolvedFault) -> bool {
+        let build = |node: Node| -> Option<Box<dyn Procedure>> {
+            Some(match *fault {
+                ResolvedFault::Leave { .. } => Box::new(membership::Removal::new(
+                    node,
+                    self.system_file.membership.clone()?,
+                )),
+                ResolvedFault::Disk {
+                    defect: DiskFault::Full,
+                    ..
+                } => Box::new(disk::FullDisk::new(node)),
+                ResolvedFault::External { action, .. } => match action {
+                    ExternalFault::Defined { name, .. } => {
+                        let table = self.system_file.faults.iter().find(|table| table.name == name)?;
+                        Box::new(defined::Defined::new(node, table.clone()))
+                    }
+                    ExternalFault::Corrupt { damage, seed } => {
+                        Box::new(disk::Corrupt::new(node, damage, seed))
+                    }
+                    ExternalFault::LoseResponses { percent } => Box::new(LoseResponses { node, percent }),
+                    ExternalFault::Upgrade { release } => Box::new(upgrade::Upgrade::new(node, release)),
+                },
+                _ => return None,
+            })
+        };
+        let nodes = fault.nodes().into_iter().flatten();
+        let procedures: Vec<_> = nodes.filter_map(|node| build(*node)).collect();
+        if procedures.is_empty() {
+            return false;
+        }
+        let (heal, heal_requests) = mpsc::channel();
+        let is_disruptive = !matches!(fault, ResolvedFault::Leave { .. });
+        self.procedures.active.insert(
+            id,
+            Active {
+                heal,
+                is_healing: false,
+                is_disruptive,
+            },
+        );
+        let steps = Steps::new(id, self.event_sender.clone(), Arc::clone(&self.system_file));
+        std::thread::spawn(move || run(id, procedures, &steps, &heal_requests));
+        true
+    }
+
+    /// Redacts the texts of a procedure's outcome, which quote commands and responses.
+    fn redact_outcome(&self, outcome: Outcome) -> Outcome {
+        let effect = outcome.map_err(|why| self.secrets.redact(&why))?;
+        Ok(FaultEffect::new(
+            effect.took_effect,
+            self.secrets.redact(&effect.evidence),
+        ))
+    }
+}
+
+/// Injects a fault into all its nodes, and heals it when that is asked for.
+fn run(
+    id: u32,
+    mut procedures: Vec<Box<dyn Procedure>>,
+    steps: &Steps,
+    heal_requests: &mpsc::Receiver<()>,
+) -> Result<(), String> {
+    let injected = at_once(&mut procedures, |procedure| procedure.inject(steps));
+    // It has failed only if it failed everywhere.
+    let result = match injected.iter().all(Result::is_err) {
+        true => combine(injected),
+        false => combine(
+            injected
+                .into_iter()
+                .map(|outcome| outcome.or_else(|why| Ok(FaultEffect::new(false, why))))
+                .collect(),
+        ),
+    };
+    steps.call(move |cluster| {
+        let result = cluster.redact_outcome(result);
+        cluster.faults.done.push(Input::Injected { id, result });
+    })?;
+    while !procedures.is_empty() && heal_requests.recv().is_ok() {
+        let healed = at_once(&mut procedures, |procedure| procedure.heal(steps));
+        let mut outcomes = healed.iter();
+        procedures.retain(|_| outcomes.next().is_some_and(Result::is_err));
+        steps.call(move |cluster| {
+            let result = cluster.redact_outcome(combine(healed));
+            if result.is_ok() {
+                cluster.procedures.active.remove(&id);
+            }
+            cluster.faults.done.push(Input::Healed { id, result });
+        })?;
+    }
+    Ok(())
+}
+
+fn at_once(
+    procedures: &mut [Box<dyn Procedure>],
+    step: impl Fn(&mut dyn Procedure) -> Outcome + Sync,
+) -> Vec<Outcome> {
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = procedures
+            .iter_mut()
+            .map(|procedure| scope.spawn(|| step(&mut **procedure)))
+            .collect();
+        threads
+            .into_iter()
+            .map(|thread| {
+                thread
+                    .join()
+                    .unwrap_or_else(|_| Err("the fault's thread panicked".to_owned()))
+            })
+            .collect()
+    })
+}
+
+fn combine(outcomes: Vec<Outcome>) -> Outcome {
+    let effects: Vec<FaultEffect> = outcomes.into_iter().collect::<Result<_, _>>()?;
+    let evidence: Vec<&str> = effects
+        .iter()
+        .map(|effect| effect.evidence.as_str())
+        .filter(|text| !text.is_empty())
+        .collect();
+    Ok(FaultEffect::new(
+        effects.iter().any(|effect| effect.took_effect),
+        evidence.join("; "),
+    ))
+}
+
+struct LoseResponses {
+    node: Node,
+    percent: u8,
+}
+
+impl LoseResponses {
+    fn set(&self, steps: &Steps, percent: u8) -> Result<u64, String> {
+        let node = self.node;
+        steps.call(move |cluster| {
+            let relay = cluster
+                .relay
+                .as_mut()
+                .ok_or("the clients do not connect through the relay")?;
+            relay
+                .lose(node, percent)
+                .map_err(|error| format!("the relay: {error}"))
+        })?
+    }
+}
+
+impl Procedure for LoseResponses {
+    fn inject(&mut self, steps: &Steps) -> Outcome {
+        self.set(steps, self.percent).map(|_| FaultEffect::default())
+    }
+
+    fn heal(&mut self, steps: &Steps) -> Outcome {
+        let dropped = self.set(steps, 0)?;
+        Ok(FaultEffect::new(
+            dropped > 0,
+            format!("responses of {} dropped: {dropped}", self.node),
+        ))
+    }
+}

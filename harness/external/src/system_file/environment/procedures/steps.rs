@@ -1,0 +1,405 @@
+//! The steps that procedures are made of. Each blocks the procedure's thread, never the event loop.
+
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::time::{Duration, Instant};
+
+use minijinja::{Value, context};
+use perjury_nemesis::Node;
+use perjury_runner::Input;
+use perjury_workloads::Gap;
+
+use crate::system_file::driver::meaning::{answer_context, reports_error};
+use crate::system_file::driver::message::{Request, Response, SETUP};
+use crate::system_file::environment::queries::{QueryPurpose, is_affirmative, run_exchange};
+use crate::system_file::environment::{ExternalCluster, LoopEvent};
+use crate::system_file::protocol::http::is_http;
+use crate::system_file::protocol::{Exchange, Reply, abbreviate};
+use crate::system_file::schema::{
+    CLIENT_PREFIX, DEFAULT_START_TIMEOUT, LocatedTemplate, SystemFile, unprotect_request,
+};
+
+const GONE: &str = "the run has ended";
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const MAX_QUOTED_CHARS: usize = 200;
+
+/// How long a step that may be abandoned still gets after Ctrl-C.
+const INTERRUPT_GRACE: Duration = Duration::from_secs(2);
+
+/// A procedure's handle to the cluster.
+#[derive(Clone)]
+pub(super) struct Steps {
+    id: u32,
+    events: Sender<LoopEvent>,
+    pub system_file: Arc<SystemFile>,
+    may_abandon: bool,
+}
+
+/// Why a line of a script did not succeed.
+pub(super) struct LineError {
+    pub why: String,
+    /// Whether it timed out, or the server failed while handling it.
+    pub may_still_act: bool,
+    /// Whether it is a command that ran, and so may have done a part of its work.
+    pub may_have_acted: bool,
+    /// The number of lines before it that succeeded.
+    pub lines_done: usize,
+}
+
+impl From<String> for LineError {
+    fn from(why: String) -> Self {
+        LineError {
+            why,
+            may_still_act: false,
+            may_have_acted: false,
+            lines_done: 0,
+        }
+    }
+}
+
+impl Steps {
+    pub fn new(id: u32, events: Sender<LoopEvent>, system_file: Arc<SystemFile>) -> Self {
+        Steps {
+            id,
+            events,
+            system_file,
+            may_abandon: false,
+        }
+    }
+
+    /// The same, but a command or request that hangs is abandoned after Ctrl-C.
+    pub fn interruptible(&self) -> Self {
+        Steps {
+            may_abandon: true,
+            ..self.clone()
+        }
+    }
+
+    /// Runs a function in the event loop.
+    pub fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut ExternalCluster) -> T + Send + 'static,
+    ) -> Result<T, String> {
+        let (sender, result) = mpsc::channel();
+        let event = LoopEvent::Call(Box::new(move |cluster| drop(sender.send(call(cluster)))));
+        self.events.send(event).map_err(|_| GONE)?;
+        result.recv().map_err(|_| GONE.to_owned())
+    }
+
+    /// Waits until a condition holds, and returns whether it did in time.
+    pub fn wait_until(
+        &self,
+        limit: Duration,
+        holds: impl Fn(&mut ExternalCluster) -> bool + Clone + Send + 'static,
+    ) -> Result<bool, String> {
+        let began = Instant::now();
+        while !self.call(holds.clone())? {
+            if began.elapsed() >= limit {
+                return Ok(false);
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(true)
+    }
+
+    pub fn is_healing(&self) -> Result<bool, String> {
+        let id = self.id;
+        self.call(move |cluster| {
+            cluster
+                .procedures
+                .active
+                .get(&id)
+                .is_none_or(|active| active.is_healing)
+        })
+    }
+
+    /// Whether no other fault is active that could make a request fail. Procedures that are healing do not count, since they
+    /// may be waiting for the same.
+    pub fn is_calm(&self) -> Result<bool, String> {
+        self.call(|cluster| {
+            cluster.faults.is_quiet()
+                && cluster
+                    .procedures
+                    .active
+                    .values()
+                    .all(|other| other.is_healing || !other.is_disruptive)
+        })
+    }
+
+    pub fn start_timeout(&self) -> Duration {
+        self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
+    }
+
+    /// The programs of a node.
+    pub fn places(&self, node: Node) -> Result<Vec<usize>, String> {
+        self.call(move |cluster| cluster.programs.indexes_of_node(node))
+    }
+
+    /// The node's program of a role; by default its first.
+    pub fn place(&self, node: Node, role: Option<&str>) -> Result<usize, String> {
+        let group = role.and_then(|role| self.system_file.group_named(role));
+        let find = move |cluster: &mut ExternalCluster| {
+            let mut places = cluster.programs.indexes_of_node(node).into_iter();
+            places.find(|place| group.is_none_or(|group| cluster.programs.get(*place).process.group == group))
+        };
+        self.call(find)?
+            .ok_or_else(|| format!("{node} does not have the role {}", role.unwrap_or_default()))
+    }
+
+    fn for_each(
+        &self,
+        node: Node,
+        act: impl Fn(&mut ExternalCluster, usize) + Send + 'static,
+    ) -> Result<(), String> {
+        self.call(move |cluster| {
+            cluster
+                .programs
+                .indexes_of_node(node)
+                .into_iter()
+                .for_each(|place| act(cluster, place))
+        })
+    }
+
+    pub fn kill(&self, node: Node) -> Result<(), String> {
+        self.for_each(node, |cluster, place| {
+            cluster.kill_program(place);
+            cluster.programs.get(place).log.complete_path();
+        })
+    }
+
+    /// Until [`Steps::end_excuse`], the node may exit and log errors.
+    pub fn begin_excuse(&self, node: Node) -> Result<(), String> {
+        self.for_each(node, |cluster, place| {
+            cluster.programs.get_mut(place).begin_excuse()
+        })
+    }
+
+    pub fn end_excuse(&self, node: Node) -> Result<(), String> {
+        self.for_each(node, |cluster, place| {
+            cluster.programs.get_mut(place).end_excuse()
+        })
+    }
+
+    /// Excuses the node for the rest of the run.
+    pub fn mark_damaged(&self, node: Node) -> Result<(), String> {
+        self.for_each(node, |cluster, place| {
+            let program = cluster.programs.get_mut(place);
+            program.begin_excuse();
+            program.is_damaged = true;
+            program.end_excuse();
+        })?;
+        self.report(Input::NodeDamaged(node))
+    }
+
+    /// Passes an input to the runner, without the credentials that it may quote.
+    pub fn report(&self, mut input: Input) -> Result<(), String> {
+        self.call(move |cluster| {
+            if let Input::HealUnconfirmed(text)
+            | Input::HealIncomplete(text)
+            | Input::Gap(Gap { message: text, .. }) = &mut input
+            {
+                *text = cluster.secrets.redact(text);
+            }
+            cluster.faults.done.push(input);
+        })
+    }
+
+    /// Reports to the runner that the node stays down.
+    pub fn retire(&self, node: Node) -> Result<(), String> {
+        self.mark_damaged(node)?;
+        self.report(Input::NodeRetired(node))
+    }
+
+    /// How a program of the node exited by itself, with its last line of output, if one has within `limit`.
+    pub fn exit_within(&self, node: Node, limit: Duration) -> Result<Option<String>, String> {
+        let exit = move |cluster: &mut ExternalCluster| {
+            let mut places = cluster.programs.indexes_of_node(node).into_iter();
+            places.find_map(|place| cluster.programs.get(place).exit.clone())
+        };
+        self.wait_until(limit, move |cluster| exit(cluster).is_some())?;
+        Ok(self.call(exit)?.map(|how| {
+            let (first, last) = (how.lines().next().unwrap_or_default(), how.lines().skip(1).last());
+            last.map_or(first.to_owned(), |last| {
+                format!("{first}: {}", abbreviate(last, MAX_QUOTED_CHARS))
+            })
+        }))
+    }
+
+    /// Starts the node's programs that are not running, and waits until each listens or has exited.
+    pub fn start(&self, node: Node) -> Result<(), String> {
+        let deadline = Instant::now() + self.start_timeout();
+        for place in self.places(node)? {
+            let port = self.call(move |cluster| {
+                if !cluster.programs.is_running(place) {
+                    cluster
+                        .programs
+                        .start(place, &mut *cluster.net, &cluster.event_sender)?;
+                }
+                let group = &cluster.system_file.groups[cluster.programs.get(place).process.group];
+                Ok::<_, String>(
+                    group
+                        .main_port()
+                        .map(str::to_owned)
+                        .or(group.ports.first().cloned()),
+                )
+            })??;
+            let Some(port) = port else { continue };
+            // A node that never listens is found out when the cluster has to recover.
+            while Instant::now() < deadline && self.call(move |cluster| cluster.programs.is_running(place))? {
+                let port = port.clone();
+                if self
+                    .ask(move |cluster| Ok(cluster.ask_if_it_listens(place, &port, QueryPurpose::Procedure)))?
+                    .ok
+                {
+                    break;
+                }
+                std::thread::sleep(POLL_INTERVAL);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a program runs and passes its `ready` check, if it has one.
+    pub fn is_ready(&self, place: usize) -> Result<bool, String> {
+        let (is_well, group) = self.call(move |cluster| {
+            (
+                cluster.programs.is_well(place),
+                cluster.programs.get(place).process.group,
+            )
+        })?;
+        let Some(ready) = self.system_file.groups[group].ready.clone().filter(|_| is_well) else {
+            return Ok(is_well);
+        };
+        let check = ready.clone();
+        let response = self.ask(move |cluster| {
+            cluster.ask_action(place, &check, Duration::from_secs(5), QueryPurpose::Procedure)
+        })?;
+        Ok(is_affirmative(Some(&ready), &response).is_ok())
+    }
+
+    fn ask(
+        &self,
+        send: impl FnOnce(&mut ExternalCluster) -> Result<u64, String> + Send + 'static,
+    ) -> Result<Response, String> {
+        let (sender, response) = mpsc::channel();
+        let query = self.call(move |cluster| {
+            send(cluster).inspect(|query| drop(cluster.procedures.waiting.insert(*query, sender)))
+        })??;
+        loop {
+            match response.recv_timeout(INTERRUPT_GRACE) {
+                Ok(response) => return Ok(response),
+                Err(RecvTimeoutError::Disconnected) => return Err(GONE.to_owned()),
+                Err(RecvTimeoutError::Timeout) if self.may_abandon => {
+                    self.call(move |cluster| cluster.procedures.abandon_if_interrupted(query))?
+                }
+                Err(RecvTimeoutError::Timeout) => {}
+            }
+        }
+    }
+
+    /// Runs a script at the program `via`, with the variables of the program `subject` and `more`. Returns the last response.
+    pub fn run_script(
+        &self,
+        script: &[LocatedTemplate],
+        subject: usize,
+        via: usize,
+        more: &Value,
+        limit: Duration,
+    ) -> Result<Reply, LineError> {
+        let own = self.call(move |cluster| cluster.programs.get(subject).context.clone())?;
+        let mut reply = Reply::default();
+        for (index, template) in script.iter().enumerate() {
+            let previous = if index == 0 {
+                context! {}
+            } else {
+                answer_context(&reply)
+            };
+            let line = self
+                .system_file
+                .render(template, &context! { ..more.clone(), ..own.clone(), ..previous })
+                .map_err(|why| LineError {
+                    lines_done: index,
+                    ..why.into()
+                })?;
+            reply = self.run_line(via, line, limit).map_err(|error| LineError {
+                why: format!(
+                    "`{}` at {}:{} failed ({})",
+                    template.key,
+                    self.system_file.file,
+                    template.line,
+                    abbreviate(&error.why, MAX_QUOTED_CHARS)
+                ),
+                lines_done: index,
+                ..error
+            })?;
+        }
+        Ok(reply)
+    }
+
+    /// Runs a command, an HTTP request, or a request through the client protocol.
+    pub fn run_line(&self, place: usize, line: String, limit: Duration) -> Result<Reply, LineError> {
+        let statement = line
+            .strip_prefix(CLIENT_PREFIX)
+            .map(|statement| statement.trim().to_owned());
+        let is_command = statement.is_none() && !is_http(&line);
+        let response = self.ask(move |cluster| match statement {
+            Some(statement) => {
+                let (node, system_file) = (cluster.programs.get(place).process.node, &cluster.system_file);
+                let context = cluster
+                    .layout
+                    .client_context(system_file, node, cluster.known_leader());
+                // A URL that needs an unknown leader cannot be rendered, and the request is then not sent.
+                let url = system_file
+                    .clients
+                    .url
+                    .as_ref()
+                    .and_then(|url| url.template.fill(&context).ok());
+                let scheme = url.as_deref().and_then(|url| url.split("://").next());
+                let request = Request {
+                    node: node.to_string(),
+                    leader: cluster.known_leader().map(|leader| leader.to_string()),
+                    f: SETUP.to_owned(),
+                    key: unprotect_request(&statement, scheme.unwrap_or_default()),
+                    timeout_ms: limit.as_millis() as u64,
+                    ..Request::default()
+                };
+                Ok(cluster.ask_question(place, QueryPurpose::Procedure, request))
+            }
+            None => cluster.ask_line(place, &line, limit, QueryPurpose::Procedure),
+        })?;
+        match run_exchange(&response) {
+            Exchange::Answered(reply)
+                if response.ok && reply.error.is_none() && !reports_error(&reply.json) =>
+            {
+                Ok(reply.clone())
+            }
+            Exchange::Answered(reply) => {
+                let is_command = is_command && reply.status != 0;
+                let why = match is_command {
+                    true => format!(
+                        "exit code {} {}",
+                        reply.status,
+                        reply
+                            .error
+                            .as_deref()
+                            .unwrap_or_default()
+                            .lines()
+                            .last()
+                            .unwrap_or_default()
+                    ),
+                    false => reply.summary_line(MAX_QUOTED_CHARS),
+                };
+                Err(LineError {
+                    may_still_act: !is_command && reply.status >= 500,
+                    may_have_acted: is_command,
+                    ..why.into()
+                })
+            }
+            Exchange::NotDone(why) => Err(why.clone().into()),
+            Exchange::Unknown(why) => Err(LineError {
+                may_still_act: true,
+                ..response.fail.clone().unwrap_or_else(|| why.clone()).into()
+            }),
+        }
+    }
+}

@@ -1,0 +1,363 @@
+//! Starts, pauses and kills the programs of all nodes, including their child processes.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+use std::time::Instant;
+
+use minijinja::Value;
+use perjury_nemesis::Node;
+
+use super::LoopEvent;
+use super::inspection::Evidence;
+use super::logs::Log;
+use super::responses::Kills;
+use crate::system_file::layout::{Layout, Process};
+use crate::system_file::protocol::secrets::Secrets;
+use crate::system_file::schema::{SystemFile, protect, split_command};
+use perjury_inject::host::Supervised;
+use perjury_inject::host::supervisor::{self, Report, SupervisorCommand, SupervisorHandle};
+use perjury_inject::net::Net;
+
+/// A program of a node.
+#[derive(Debug)]
+pub(super) struct Program {
+    /// Where it belongs.
+    pub process: Process,
+    /// The context of its templates.
+    pub context: Value,
+    command: Vec<String>,
+    // It ends before its log is drained.
+    supervisor: Option<Box<dyn Supervised>>,
+    pub log: Log,
+    /// Its assertions, and the parts of its output that are not checked.
+    pub evidence: Evidence,
+    /// The number of active faults that may make it exit.
+    pub may_exit: u32,
+    /// Whether a fault has damaged its node's data, so that it may exit at any time.
+    pub is_damaged: bool,
+    /// How it exited by itself, if it has not been started since.
+    pub exit: Option<String>,
+    /// What its keeper has said about a full disk: the number of reports, and of writes that failed.
+    pub refusals: (u64, u64),
+    frozen: bool,
+    started: Instant,
+    starts: u64,
+}
+
+/// All programs, in the order in which they are started.
+#[derive(Debug)]
+pub(super) struct Programs {
+    all: Vec<Program>,
+    folder: PathBuf,
+    /// Whether their disks are to be broken.
+    disks: bool,
+    /// Whether their clocks are to be skewed.
+    clocks: bool,
+    this: Option<PathBuf>,
+    pub kills: Kills,
+}
+
+impl Programs {
+    pub fn new(
+        system_file: &SystemFile,
+        layout: &Layout,
+        logs: &Path,
+        disks: bool,
+        clocks: bool,
+        this: Option<PathBuf>,
+        secrets: &Arc<Secrets>,
+    ) -> Result<Self, String> {
+        let mut all = Vec::new();
+        for process in &layout.processes {
+            let group = &system_file.groups[process.group];
+            let context = layout.build_context(system_file, process);
+            let line = group
+                .start
+                .template
+                .fill(&context)
+                .map_err(|why| format!("{}:{}: `start`: {why}", system_file.file, group.start.line))?;
+            all.push(Program {
+                process: process.clone(),
+                context,
+                command: split_command(&line)?,
+                evidence: Evidence::new(group, &process.data),
+                may_exit: 0,
+                is_damaged: false,
+                exit: None,
+                refusals: (0, 0),
+                log: Log::new(logs, &process.name, secrets),
+                supervisor: None,
+                frozen: false,
+                started: Instant::now(),
+                starts: 0,
+            });
+        }
+        Ok(Programs {
+            all,
+            folder: system_file.folder.clone(),
+            disks,
+            clocks,
+            this,
+            kills: Kills::default(),
+        })
+    }
+
+    /// Names and commands, for display.
+    pub fn lines(&self) -> Vec<(String, String)> {
+        let line = |program: &Program| (program.process.name.clone(), program.command_line());
+        self.all.iter().map(line).collect()
+    }
+
+    pub fn get(&self, place: usize) -> &Program {
+        &self.all[place]
+    }
+
+    pub fn get_mut(&mut self, place: usize) -> &mut Program {
+        &mut self.all[place]
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Program> {
+        self.all.iter()
+    }
+
+    /// Changes variables of a program's templates, for its next start.
+    pub fn set_variables(
+        &mut self,
+        system_file: &SystemFile,
+        place: usize,
+        variables: Value,
+    ) -> Result<(), String> {
+        let program = &mut self.all[place];
+        program.context = minijinja::context! { ..variables, ..program.context.clone() };
+        let start = &system_file.groups[program.process.group].start;
+        program.command = split_command(&system_file.render(start, &program.context)?)?;
+        Ok(())
+    }
+
+    /// Selects the release with this index for a program's next start, and returns it if the program has one.
+    pub fn use_release(
+        &mut self,
+        system_file: &SystemFile,
+        place: usize,
+        index: usize,
+    ) -> Result<Option<String>, String> {
+        let release = system_file
+            .releases_of(self.all[place].process.group)
+            .into_iter()
+            .nth(index);
+        if let Some(release) = &release {
+            self.set_variables(
+                system_file,
+                place,
+                minijinja::context! { release => protect(release) },
+            )?;
+        }
+        Ok(release)
+    }
+
+    /// Whether it runs or is paused.
+    pub fn is_running(&self, place: usize) -> bool {
+        self.all[place].is_running()
+    }
+
+    /// Whether a fault allows any running program to exit by itself.
+    pub fn may_any_exit(&self) -> bool {
+        let may_exit = |program: &Program| program.may_exit > 0 || program.is_damaged;
+        self.all
+            .iter()
+            .any(|program| program.supervisor.is_some() && may_exit(program))
+    }
+
+    /// The indexes of the programs of one kind of process.
+    pub fn indexes_of_group(&self, group: usize) -> Vec<usize> {
+        self.indexes_where(|program| program.process.group == group)
+    }
+
+    /// The indexes of a node's programs.
+    pub fn indexes_of_node(&self, node: Node) -> Vec<usize> {
+        self.indexes_where(|program| program.process.node == node)
+    }
+
+    fn indexes_where(&self, which: impl Fn(&Program) -> bool) -> Vec<usize> {
+        (0..self.all.len())
+            .filter(|place| which(&self.all[*place]))
+            .collect()
+    }
+
+    /// Starts a program.
+    pub fn start(
+        &mut self,
+        place: usize,
+        net: &mut dyn Net,
+        happened: &Sender<LoopEvent>,
+    ) -> Result<(), String> {
+        let program = &mut self.all[place];
+        let name = &program.process.name;
+        let cannot = |error: std::io::Error| format!("cannot start {name}: {error}");
+        let log = program.log.open().map_err(cannot)?;
+        self.kills.finish(place);
+        let disk = self.disks.then_some(&*program.process.data);
+        let steady_clock = (!self.clocks).then(|| supervisor::STEADY_CLOCK.to_owned());
+        let variables = program
+            .evidence
+            .prepare_start(program.log.length())
+            .map_err(cannot)?;
+        let words: Vec<String> = steady_clock
+            .into_iter()
+            .chain(variables)
+            .chain(program.command.clone())
+            .collect();
+        let (happened, start) = (happened.clone(), program.starts + 1);
+        // Sending fails only if the run is over.
+        let on_report =
+            Box::new(move |report| drop(happened.send(LoopEvent::Reported { place, start, report })));
+        let kept = match net.remote_host(program.process.node) {
+            Some(host) => host.start(&words, disk, log, on_report).map_err(cannot)?,
+            None => {
+                let mut command = supervisor::command(self.this.as_deref(), disk).map_err(cannot)?;
+                command.args(&words).current_dir(&self.folder).stderr(log);
+                let mut kept =
+                    SupervisorHandle::new(net.spawn(program.process.node, command).map_err(cannot)?);
+                kept.forward_reports(on_report);
+                Box::new(kept)
+            }
+        };
+        program.supervisor = Some(kept);
+        program.exit = None;
+        program.frozen = false;
+        program.started = Instant::now();
+        program.starts += 1;
+        Ok(())
+    }
+
+    /// Kills a program and its child processes; returns whether it was running.
+    pub fn kill(&mut self, place: usize) -> bool {
+        self.kills.begin(place);
+        let ran = self.all[place].supervisor.take().is_some();
+        self.kills.finish(place);
+        ran
+    }
+
+    pub fn kill_all(&mut self) {
+        for place in 0..self.all.len() {
+            self.kill(place);
+        }
+    }
+
+    /// Sends a command to a program's supervisor; returns whether it has one.
+    pub fn command_supervisor(&mut self, place: usize, order: SupervisorCommand) -> bool {
+        let kept = self.all[place].supervisor.as_mut();
+        if kept.is_some() && matches!(order, SupervisorCommand::Crash(_) | SupervisorCommand::Terminate) {
+            self.kills.begin(place);
+        }
+        kept.is_some_and(|kept| kept.send_order(order).is_ok())
+    }
+
+    /// Makes everything durable that the programs have written so far.
+    pub fn write_back(&mut self) {
+        for place in 0..self.all.len() {
+            self.command_supervisor(place, SupervisorCommand::WriteBack);
+        }
+    }
+
+    /// Pauses a program and its child processes; returns the number of processes.
+    pub fn freeze_program(&mut self, place: usize) -> std::io::Result<usize> {
+        let program = &mut self.all[place];
+        let Some(kept) = &program.supervisor else {
+            return Ok(0);
+        };
+        program.frozen = true;
+        kept.freeze()
+    }
+
+    pub fn thaw(&mut self, place: usize) -> std::io::Result<usize> {
+        let program = &mut self.all[place];
+        program.frozen = false;
+        program.supervisor.as_ref().map_or(Ok(0), |kept| kept.thaw())
+    }
+
+    /// Whether this report is of the program that runs now, and not of one that was killed.
+    pub fn is_current(&self, place: usize, start: u64) -> bool {
+        self.all[place].supervisor.is_some() && self.all[place].starts == start
+    }
+
+    /// Whether it is able to respond.
+    pub fn is_well(&self, place: usize) -> bool {
+        let program = &self.all[place];
+        program.supervisor.is_some() && !program.frozen
+    }
+
+    /// The nodes all of whose programs run.
+    pub fn running_nodes(&self) -> Vec<Node> {
+        let nodes: BTreeSet<Node> = self.all.iter().map(|program| program.process.node).collect();
+        let runs = |node: &Node| {
+            self.all
+                .iter()
+                .all(|program| program.process.node != *node || program.supervisor.is_some())
+        };
+        nodes.into_iter().filter(runs).collect()
+    }
+
+    /// Describes how a program exited, with its last output and the likely error in the system file.
+    pub fn describe_exit(&self, place: usize, report: &Report) -> String {
+        let program = &self.all[place];
+        if let Report::NotStarted(why) = report {
+            return format!("cannot run {}: {why}", program.command[0]);
+        }
+        let last = program.log.last_lines();
+        let mut text = format!("{report} after {:.1} s", program.started.elapsed().as_secs_f64());
+        if let Report::Ended { left, .. } = report
+            && *left > 0
+        {
+            text += &format!(
+                " and left {left} process{} running\nhint: the `start` command must stay in the foreground, not daemonize",
+                if *left == 1 { "" } else { "es" }
+            );
+        }
+        let taken = [
+            "address already in use",
+            "address in use",
+            "eaddrinuse",
+            "port is already",
+        ];
+        if taken.iter().any(|words| last.to_lowercase().contains(words)) {
+            let ports: Vec<&str> = program.process.ports.keys().map(String::as_str).collect();
+            let port = ports.first().copied().unwrap_or("http");
+            text += &format!(
+                ": its address is already in use\n\
+                 hint: with a fixed or default port, all nodes try to bind the same one; pass {{{{ {port}.port }}}} as the \
+                 port and {{{{ {port}.listen.host }}}} as the address in `start`"
+            );
+        }
+        if !last.is_empty() {
+            text += &format!("\nits last output:\n{last}");
+        }
+        text
+    }
+}
+
+impl Program {
+    /// Whether it runs or is paused.
+    pub fn is_running(&self) -> bool {
+        self.supervisor.is_some()
+    }
+
+    /// The command line, for display.
+    pub fn command_line(&self) -> String {
+        self.command
+            .iter()
+            .map(|word| shlex::try_quote(word).map_or_else(|_| word.clone(), |quoted| quoted.into_owned()))
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+
+    /// The addresses that it actually listens on.
+    pub fn listeners(&self) -> Vec<String> {
+        self.supervisor
+            .as_ref()
+            .map(|kept| kept.listeners())
+            .unwrap_or_default()
+    }
+}

@@ -1,0 +1,274 @@
+//! Queries to the nodes outside the history: whether they are listening, ready, or the leader.
+
+use std::sync::mpsc::RecvTimeoutError;
+use std::time::{Duration, Instant};
+
+use super::{ExternalCluster, LoopEvent};
+use crate::system_file::driver::meaning::answer_context;
+use crate::system_file::driver::message::{ACCEPTS, ASK, RawExchange, Request, Response};
+use crate::system_file::protocol::{Exchange, Reply, http};
+use crate::system_file::schema::{RequestTemplate, is_true, split_command, text_of, unprotect};
+use perjury_engine::StartError;
+use perjury_inject::host::command::Output;
+
+/// Questions have numbers of their own, beyond those of clients' attempts.
+pub(super) const FIRST_QUERY_ID: u64 = 1 << 63;
+
+/// Who asks them: nobody whom the runner knows. Each program has its own.
+const FIRST_QUERY_CLIENT: usize = 1 << 20;
+
+const FIRST_PROCEDURE_CLIENT: usize = 1 << 22;
+
+/// How long a program may take at least that is asked something: some take a second only to start.
+const PROGRAM_LIMIT: Duration = Duration::from_secs(10);
+
+/// The purpose of a question.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum QueryPurpose {
+    /// Somebody waits for it.
+    Waited,
+    /// Whether a program leads.
+    Leader { place: usize },
+    /// Whether a program is ready again after a heal.
+    Ready { place: usize },
+    /// Whether a program listens again, for the end of a fault.
+    Listens { place: usize },
+    /// The thread of a fault waits for it.
+    Procedure,
+}
+
+impl ExternalCluster {
+    /// Asks; the answer comes as [`LoopEvent::Answered`] under this number.
+    pub(super) fn ask_question(&mut self, place: usize, purpose: QueryPurpose, request: Request) -> u64 {
+        let id = self.register_query(purpose);
+        // A client handles one request at a time, and a fault's request may hang.
+        let client = match purpose {
+            QueryPurpose::Procedure => FIRST_PROCEDURE_CLIENT + self.procedures.free_client(id),
+            _ => FIRST_QUERY_CLIENT + place,
+        };
+        let request = Request {
+            id,
+            client,
+            ..request
+        };
+        if let Err(error) = self.asker.send(&request) {
+            self.answered_here(id, Exchange::NotDone(error.to_string()));
+        }
+        id
+    }
+
+    pub(super) fn register_query(&mut self, purpose: QueryPurpose) -> u64 {
+        self.next_question += 1;
+        let id = FIRST_QUERY_ID + self.next_question;
+        self.open_queries.insert(id, purpose);
+        id
+    }
+
+    fn answered_here(&self, id: u64, got: Exchange) {
+        // This end is listened to as long as the cluster lives.
+        let _ = self
+            .event_sender
+            .send(LoopEvent::Answered(to_response(id, String::new(), got)));
+    }
+
+    /// Whether anybody listens at one of a program's ports, the one that clients ask first.
+    pub(super) fn ask_if_it_listens(&mut self, place: usize, port: &str, purpose: QueryPurpose) -> u64 {
+        let address = self.programs.get(place).process.ports.get(port);
+        let request = Request {
+            f: ACCEPTS.to_owned(),
+            key: address.map_or_else(String::new, |address| address.direct.to_string()),
+            timeout_ms: 1_000,
+            ..Request::default()
+        };
+        self.ask_question(place, purpose, request)
+    }
+
+    /// Carries out a line of a program's description: a request by HTTP, or another program.
+    pub(super) fn ask_line(
+        &mut self,
+        place: usize,
+        line: &str,
+        limit: Duration,
+        purpose: QueryPurpose,
+    ) -> Result<u64, String> {
+        let process = &self.programs.get(place).process;
+        if http::is_http(line) {
+            let port = self.system_file.groups[process.group].main_port();
+            let address = port.and_then(|port| process.ports.get(port));
+            let request = Request {
+                f: ASK.to_owned(),
+                node: address.map_or_else(String::new, |address| format!("http://{}", address.direct)),
+                key: unprotect(line),
+                timeout_ms: limit.as_millis() as u64,
+                ..Request::default()
+            };
+            return Ok(self.ask_question(place, purpose, request));
+        }
+        let least = if purpose == QueryPurpose::Procedure {
+            limit
+        } else {
+            PROGRAM_LIMIT
+        };
+        self.ask_program(place, line, limit.max(least), purpose)
+    }
+
+    /// Runs another program at a program's place; its end is the answer.
+    fn ask_program(
+        &mut self,
+        place: usize,
+        line: &str,
+        limit: Duration,
+        purpose: QueryPurpose,
+    ) -> Result<u64, String> {
+        let words = split_command(line)?;
+        let id = self.register_query(purpose);
+        let (happened, line) = (self.event_sender.clone(), unprotect(line));
+        let on_exit = Box::new(
+            move |Output {
+                      code,
+                      timed_out,
+                      stdout: text,
+                      stderr,
+                  }| {
+                let got = match code {
+                    Some(code) => Exchange::Answered(Reply {
+                        status: i64::from(code),
+                        json: serde_json::from_str(&text).unwrap_or_default(),
+                        error: (code != 0).then(|| stderr.trim().to_owned()),
+                        text,
+                        ..Reply::default()
+                    }),
+                    None if !timed_out => Exchange::Unknown("the command was killed".to_owned()),
+                    None => Exchange::Unknown(format!(
+                        "the command was still running after {} s",
+                        limit.as_secs()
+                    )),
+                };
+                // This end is listened to as long as the cluster lives.
+                let _ = happened.send(LoopEvent::Answered(to_response(id, line, got)));
+            },
+        );
+        let node = self.programs.get(place).process.node;
+        let started = match self.net.remote_host(node) {
+            Some(host) => host.run(&words, limit, on_exit),
+            None => {
+                let folder = &self.system_file.folder;
+                let spawn = &mut |command| self.net.spawn(node, command);
+                self.commands
+                    .start(&words, folder, limit, spawn, on_exit)
+                    .map(|running| {
+                        if purpose == QueryPurpose::Procedure {
+                            self.procedures.commands.insert(id, running);
+                        }
+                    })
+            }
+        };
+        if let Err(error) = started {
+            self.open_queries.remove(&id);
+            return Err(format!("{}: {error}", words[0]));
+        }
+        Ok(id)
+    }
+
+    /// Fills in an action of a program's description, and carries it out.
+    pub(super) fn ask_action(
+        &mut self,
+        place: usize,
+        action: &RequestTemplate,
+        limit: Duration,
+        purpose: QueryPurpose,
+    ) -> Result<u64, String> {
+        let context = self.programs.get(place).context.clone();
+        let line = action.text.template.fill(&context)?;
+        self.ask_line(place, line.trim(), limit, purpose)
+    }
+
+    /// Waits for an answer. Whatever else happens meanwhile is bad news: a program ended.
+    pub(super) fn wait_for(&mut self, id: u64) -> Result<Response, StartError> {
+        Ok(self.wait_at_most(id, Duration::MAX)?.unwrap_or_default())
+    }
+
+    /// The same, but returns `None` after the limit.
+    pub(super) fn wait_at_most(&mut self, id: u64, limit: Duration) -> Result<Option<Response>, StartError> {
+        let began = Instant::now();
+        loop {
+            match self.events.recv_timeout(limit.saturating_sub(began.elapsed())) {
+                Ok(LoopEvent::Answered(response)) if response.id == id => {
+                    self.open_queries.remove(&id);
+                    return Ok(Some(response));
+                }
+                Err(RecvTimeoutError::Timeout) => {
+                    self.open_queries.remove(&id);
+                    return Ok(None);
+                }
+                Ok(LoopEvent::Answered(_)) => {}
+                Ok(LoopEvent::Call(call)) => call(self),
+                Ok(LoopEvent::Reported { place, start, report }) => {
+                    if self.programs.is_current(place, start) && self.programs.get(place).is_damaged {
+                        self.programs.kill(place);
+                    } else if self.programs.is_current(place, start) {
+                        let name = &self.programs.get(place).process.name;
+                        let how = self.programs.describe_exit(place, &report);
+                        return Err(StartError::new(format!("{name} failed: {how}")));
+                    }
+                }
+                Ok(LoopEvent::Silent { what, why, .. }) => {
+                    return Err(StartError::new(format!("{what}: {why}")));
+                }
+                Ok(LoopEvent::Interrupted) => return Err(StartError::new("interrupted".to_owned())),
+                Err(RecvTimeoutError::Disconnected) => {
+                    return Err(StartError::new(
+                        "lost contact with the nodes and the driver".to_owned(),
+                    ));
+                }
+            }
+        }
+    }
+}
+
+fn to_response(id: u64, sent: String, got: Exchange) -> Response {
+    Response {
+        id,
+        ok: true,
+        raw: vec![RawExchange { sent, got }],
+        ..Response::default()
+    }
+}
+
+/// What a node's answer to one of its actions comes to, and why it says no.
+pub(super) fn is_affirmative(action: Option<&RequestTemplate>, response: &Response) -> Result<(), String> {
+    match run_exchange(response) {
+        Exchange::Answered(reply) => match action.and_then(|action| action.meaning.as_ref()) {
+            Some(meaning) => match meaning.evaluate(&answer_context(reply)) {
+                Ok(value) if is_true(&value) => Ok(()),
+                Ok(value) => Err(format!("{} is {value}", meaning.source())),
+                Err(why) => Err(why),
+            },
+            None => match &reply.error {
+                None => Ok(()),
+                Some(error) if error.is_empty() => Err(format!("exit code {}", reply.status)),
+                Some(error) => Err(format!("{error} {}", reply.text.trim()).trim_end().to_owned()),
+            },
+        },
+        Exchange::NotDone(why) | Exchange::Unknown(why) => Err(why.clone()),
+    }
+}
+
+/// The first line of a node's answer, or of the value of the action's expression.
+pub(super) fn text_of_answer(action: &RequestTemplate, response: &Response) -> Result<String, String> {
+    is_affirmative(None, response)?;
+    let text = match (run_exchange(response), &action.meaning) {
+        (Exchange::Answered(reply), Some(meaning)) => text_of(&meaning.evaluate(&answer_context(reply))?),
+        (Exchange::Answered(reply), None) => reply.text.clone(),
+        _ => String::new(),
+    };
+    let line = text.trim().lines().next();
+    line.map(str::to_owned)
+        .ok_or_else(|| "the result is empty".to_owned())
+}
+
+/// The result of a question by HTTP or to a program.
+pub(super) fn run_exchange(response: &Response) -> &Exchange {
+    static NOTHING: Exchange = Exchange::Unknown(String::new());
+    response.raw.last().map_or(&NOTHING, |raw| &raw.got)
+}

@@ -1,0 +1,202 @@
+//! Connects the cluster to the event loop: sends requests to drivers, and turns responses and other events into runner inputs.
+
+use std::time::{Duration, Instant};
+
+use perjury_checker::Value;
+use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
+use perjury_inject::host::supervisor::Report;
+use perjury_nemesis::ResolvedFault;
+use perjury_runner::{Attempt, ClusterView, DRIVER_TIMEOUT, HarnessError, Input, Notice};
+
+use super::queries::{FIRST_QUERY_ID, QueryPurpose};
+use super::{ExternalCluster, Inspection, LoopEvent, calls};
+use crate::system_file::driver::message::{Request, Response};
+
+/// How long a driver may take to report an operation beyond its time-out.
+const GRACE: Duration = Duration::from_millis(500);
+
+impl ExternalCluster {
+    /// Runs a test to its end: passes inputs to `step`, performs its actions, reports notices to `listener`, and stops the
+    /// cluster. Returns what the nodes' own output shows.
+    pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Inspection {
+        event_loop::run(&mut self, step, listener);
+        let unreadable = self.responses.unreadable.finish();
+        Inspection {
+            unreadable,
+            ..self.inspect()
+        }
+    }
+
+    /// Handles anything but the response to a client's attempt.
+    pub(super) fn on_event(&mut self, event: LoopEvent) -> Option<Input> {
+        match event {
+            LoopEvent::Answered(response) => match self.open_queries.remove(&response.id)? {
+                QueryPurpose::Leader { place } => self.record_leader_answer(place, &response),
+                QueryPurpose::Ready { place } => return self.record_readiness(place, &response),
+                QueryPurpose::Listens { place } if response.ok => self.on_listens(place),
+                QueryPurpose::Procedure => self.procedures.deliver(response),
+                QueryPurpose::Listens { .. } | QueryPurpose::Waited => {}
+            },
+            LoopEvent::Silent { what, kind, why } => {
+                let message = format!("{what} stopped responding: {why}");
+                return Some(Input::HarnessError(HarnessError::new(kind, message)));
+            }
+            LoopEvent::Reported { place, start, .. } if !self.programs.is_current(place, start) => {}
+            LoopEvent::Reported {
+                place,
+                report: Report::Refused(writes),
+                ..
+            } => {
+                let (reports, total) = &mut self.programs.get_mut(place).refusals;
+                (*reports, *total) = (*reports + 1, *total + writes);
+            }
+            LoopEvent::Reported { place, report, .. } if report.is_end() => {
+                return self.on_exit(place, &report);
+            }
+            LoopEvent::Reported { place, report, .. } => self.on_reported(place, report),
+            LoopEvent::Call(call) => call(self),
+            LoopEvent::Interrupted => {
+                self.procedures.is_interrupted = true;
+                return Some(Input::Interrupt);
+            }
+        }
+        None
+    }
+
+    fn on_response(&mut self, response: Response, inbox: &mut Inbox) {
+        let attempt = response.id;
+        let rerouted = self.rerouted.remove(&attempt);
+        if let Some(call) = inbox.take_pending(attempt) {
+            let responder = response.node.as_deref().and_then(|node| node.parse().ok());
+            let answer = self.conclude(&call, response);
+            let answer = self.secrets.mask_answer(&call, answer);
+            inbox.push(match responder.or(rerouted) {
+                Some(node) => Input::Redirected {
+                    attempt,
+                    node,
+                    answer,
+                },
+                None => Input::Answer { attempt, answer },
+            });
+        }
+    }
+
+    fn on_exit(&mut self, place: usize, report: &Report) -> Option<Input> {
+        let reason = self.programs.describe_exit(place, report);
+        self.on_listens(place);
+        self.kill_program(place);
+        let program = self.programs.get_mut(place);
+        program.exit = Some(reason.clone());
+        let (name, node) = (&program.process.name, program.process.node);
+        if program.may_exit > 0 {
+            return None;
+        }
+        if program.is_damaged {
+            let how = reason.lines().next().unwrap_or_default();
+            self.progress.note(format_args!(
+                "{name} stays down, which is no failure, since its data was damaged: {how}"
+            ));
+            return Some(Input::NodeRetired(node));
+        }
+        if let Some(signature) = program.crash_signature(report) {
+            self.crash_signatures.entry(node).or_insert(signature);
+        }
+        let reason = if *name == node.to_string() {
+            reason
+        } else {
+            format!("{name}: {reason}")
+        };
+        Some(Input::NodeDied { node, reason })
+    }
+}
+
+impl Cluster for ExternalCluster {
+    fn send(&mut self, attempt: Attempt, inbox: &mut Inbox) {
+        let id = attempt.id;
+        let Some(call) = self.adapt_probe(attempt.call, id) else {
+            return inbox.answer(id, calls::success(Value::Nil));
+        };
+        let node = self.layout.client_node(&self.system_file, attempt.node);
+        if node != attempt.node {
+            self.rerouted.insert(id, node);
+        }
+        let request = Request {
+            id,
+            client: attempt.client,
+            node: node.to_string(),
+            ..self.request_for(&call, attempt.timeout_ms)
+        };
+        // A request that the driver does not take times out like one that it does not respond to.
+        let _ = match &mut self.embedded {
+            Some(send) => send(request),
+            None => self.clients.as_mut().unwrap_or(&mut self.asker).send(&request),
+        };
+        inbox.await_answer(id, call, Duration::from_millis(attempt.timeout_ms) + GRACE);
+    }
+
+    fn inject_fault(&mut self, id: u32, fault: ResolvedFault, _: &mut Inbox) {
+        self.inject(id, fault);
+    }
+
+    fn heal_fault(&mut self, id: u32, _: &mut Inbox) {
+        self.heal(id);
+    }
+
+    fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant> {
+        let now = Instant::now();
+        self.ask_who_leads(now);
+        self.look_at_restarted(now);
+        self.poll_readiness(now, inbox);
+        while let Some(response) = self.held.release(now, &self.programs.kills) {
+            self.on_response(response, inbox);
+        }
+        for input in self.faults.take_finished().collect::<Vec<_>>() {
+            if matches!(input, Input::Healed { .. }) {
+                self.reset_readiness_after_heal(inbox);
+            }
+            inbox.push(input);
+        }
+        [
+            self.sample_output(inbox),
+            self.leaders.next(),
+            self.faults.next(),
+            self.readiness.next,
+            self.held.next(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+    }
+
+    fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool {
+        let Ok(event) = self.events.recv_timeout(wait) else {
+            return false;
+        };
+        match event {
+            LoopEvent::Answered(response) if response.id < FIRST_QUERY_ID => {
+                if response.unframed_since.is_some() && self.programs.may_any_exit() {
+                    self.held.hold(response);
+                } else {
+                    self.on_response(response, inbox);
+                }
+            }
+            event => self
+                .on_event(event)
+                .into_iter()
+                .for_each(|input| inbox.push(input)),
+        }
+        true
+    }
+
+    fn current_view(&mut self) -> ClusterView {
+        self.view()
+    }
+
+    fn begin_recovery(&mut self, inbox: &mut Inbox) {
+        self.reset_readiness(Duration::ZERO, inbox);
+    }
+
+    fn timeout_error(&self) -> &'static str {
+        DRIVER_TIMEOUT
+    }
+}

@@ -1,0 +1,140 @@
+//! `setup` under `[node]` and `[client]`: each line runs once for the cluster, on a node that accepts it.
+
+use std::time::{Duration, Instant};
+
+use perjury_nemesis::Node;
+
+use super::ExternalCluster;
+use super::queries::QueryPurpose;
+use super::start::REQUEST_LIMIT;
+use crate::system_file::driver::message::{NO_LEADER, Request, SETUP};
+use crate::system_file::schema::LocatedTemplate;
+use perjury_engine::StartError;
+
+/// How long only the first node is tried. It may just be slow to start, and files rely on it going first.
+const HEAD_START: Duration = Duration::from_secs(3);
+
+fn lines_of(script: &str) -> Vec<String> {
+    let lines = script.lines().map(str::trim).filter(|line| !line.is_empty());
+    lines.map(str::to_owned).collect()
+}
+
+impl ExternalCluster {
+    /// Runs the `setup` of a kind of process.
+    pub(super) fn set_up_nodes(
+        &mut self,
+        setup: &LocatedTemplate,
+        places: &[usize],
+        deadline: Instant,
+    ) -> Result<(), StartError> {
+        let Some(first) = places.first() else {
+            return Ok(());
+        };
+        let script = lines_of(&self.fill_text(*first, setup)?);
+        let mut scripts = vec![(*first, script.clone())];
+        // Lines about `others` mean something else on each node, so they cannot move halfway through.
+        if !setup.template.uses("others") {
+            for place in &places[1..] {
+                let lines = self.fill_text(*place, setup).map(|text| lines_of(&text));
+                scripts.extend(
+                    lines
+                        .ok()
+                        .filter(|lines| lines.len() == script.len())
+                        .map(|lines| (*place, lines)),
+                );
+            }
+        }
+        let mut current = 0;
+        for index in 0..script.len() {
+            let began = Instant::now();
+            let mut reason = String::new();
+            loop {
+                let (place, lines) = &scripts[current];
+                let Err(why) = self.carry_out(*place, &lines[index], "setup")? else {
+                    break;
+                };
+                if current == 0 || reason.is_empty() {
+                    reason = format!("could not be set up: {}: {why}", lines[index]);
+                }
+                self.wait_on(*first, deadline, |_| reason.clone())?;
+                if began.elapsed() >= HEAD_START {
+                    current = (current + 1) % scripts.len();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs the clients' `setup` through their protocol.
+    pub(super) fn set_up_clients(&mut self, deadline: Instant) -> Result<(), StartError> {
+        let Some(setup) = self.system_file.clients.setup.clone() else {
+            return Ok(());
+        };
+        let (mut node, mut done) = (Node(1), 0);
+        let mut reasons = vec![String::new(); usize::from(self.layout.nodes)];
+        // The first node that can render the script decides how many lines it has.
+        let mut length = None;
+        while length != Some(done) {
+            if self.system_file.clients.uses_leader {
+                self.query_leader()?;
+            }
+            let leader = self.known_leader();
+            let context = self.layout.client_context(&self.system_file, node, leader);
+            let why = match self
+                .system_file
+                .render(&setup, &context)
+                .map(|text| lines_of(&text))
+            {
+                Ok(lines) if *length.get_or_insert(lines.len()) != lines.len() => String::new(),
+                Ok(lines) if lines.is_empty() => break,
+                Ok(lines) => match self.send_setup(node, leader, &lines[done])? {
+                    None => {
+                        done += 1;
+                        continue;
+                    }
+                    Some(why) => format!("{}: {why}", lines[done]),
+                },
+                Err(_) if self.system_file.clients.uses_leader && leader.is_none() => NO_LEADER.to_owned(),
+                Err(why) if node == Node(1) => return Err(StartError::new(why)),
+                Err(_) => String::new(),
+            };
+            reasons[usize::from(node.0) - 1] = why;
+            self.wait_on(0, deadline, |_| {
+                format!("could not be set up: {}", by_node(&reasons))
+            })?;
+            node = Node(node.0 % self.layout.nodes + 1);
+        }
+        Ok(())
+    }
+
+    /// Sends one line, and returns the error if it did not succeed.
+    fn send_setup(
+        &mut self,
+        node: Node,
+        leader: Option<Node>,
+        line: &str,
+    ) -> Result<Option<String>, StartError> {
+        let request = Request {
+            node: node.to_string(),
+            leader: leader.map(|leader| leader.to_string()),
+            f: SETUP.to_owned(),
+            key: line.to_owned(),
+            timeout_ms: REQUEST_LIMIT.as_millis() as u64,
+            ..Request::default()
+        };
+        let id = self.ask_question(0, QueryPurpose::Waited, request);
+        let response = self.wait_for(id)?;
+        Ok((!response.ok).then(|| response.fail.unwrap_or_default()))
+    }
+}
+
+/// The first node's error, and those of the other nodes where they differ: a standby's error hides the primary's.
+fn by_node(reasons: &[String]) -> String {
+    let mut text = reasons[0].clone();
+    for (index, reason) in reasons.iter().enumerate() {
+        if !reason.is_empty() && !reasons[..index].contains(reason) && index > 0 {
+            text += &format!("; on n{}: {reason}", index + 1);
+        }
+    }
+    text
+}

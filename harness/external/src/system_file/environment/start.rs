@@ -1,0 +1,265 @@
+//! Starts a cluster: writes files, starts programs, runs `setup`, and waits until the nodes are ready.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use super::ExternalCluster;
+use super::directories::{self, Modes};
+use super::queries::{QueryPurpose, is_affirmative};
+use crate::system_file::protocol::http;
+use crate::system_file::schema::{DEFAULT_START_TIMEOUT, LocatedTemplate, unprotect};
+use perjury_engine::StartError;
+
+/// The pause before something is tried again that did not succeed.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long nothing is said of what is waited for.
+const QUIET_PERIOD: Duration = Duration::from_secs(5);
+
+/// How long an answer to a line of the set-up is waited for.
+pub(super) const REQUEST_LIMIT: Duration = Duration::from_secs(10);
+
+fn cannot(path: &Path, error: std::io::Error) -> StartError {
+    StartError::new(format!("{}: {error}", path.display()))
+}
+
+impl ExternalCluster {
+    /// Starts one kind of process after the other, and waits until all are ready.
+    ///
+    /// # Errors
+    /// If the system does not start. The message names the likely error in the system file.
+    pub fn bring_up(&mut self) -> Result<(), StartError> {
+        self.start_groups()
+            .map_err(|error| error.reword(|message| self.secrets.redact(message)))
+    }
+
+    fn start_groups(&mut self) -> Result<(), StartError> {
+        let system_file = std::sync::Arc::clone(&self.system_file);
+        let patience = system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+        for (group, kind) in system_file.groups.iter().enumerate() {
+            let places = self.programs.indexes_of_group(group);
+            let deadline = Instant::now() + patience;
+            for place in &places {
+                self.write_files(*place)?;
+                if let Some(init) = &kind.init {
+                    let line = self.fill_text(*place, init)?;
+                    if let Err(why) = self.carry_out(*place, &line, "init")? {
+                        let name = &self.programs.get(*place).process.name;
+                        return Err(self.error_at(init.line, &format!("`init` of {name}: {line}: {why}")));
+                    }
+                }
+            }
+            for place in &places {
+                self.programs
+                    .start(*place, &mut *self.net, &self.event_sender)
+                    .map_err(StartError::new)?;
+            }
+            for place in &places {
+                self.await_listener(*place, deadline)?;
+            }
+            if let Some(setup) = &kind.setup {
+                self.set_up_nodes(setup, &places, deadline)?;
+            }
+            for place in &places {
+                let Some(ready) = &kind.ready else { continue };
+                loop {
+                    let id = self
+                        .ask_action(*place, ready, Duration::from_secs(2), QueryPurpose::Waited)
+                        .map_err(|why| self.error_at(ready.text.line, &format!("`ready`: {why}")))?;
+                    let response = self.wait_for(id)?;
+                    match is_affirmative(Some(ready), &response) {
+                        Ok(()) => break,
+                        Err(why) => {
+                            self.wait_on(*place, deadline, |_| {
+                                format!(
+                                    "is not ready: the check `{}` failed: {why}",
+                                    ready.text.template.source()
+                                )
+                            })?;
+                        }
+                    }
+                }
+            }
+        }
+        self.set_up_clients(Instant::now() + patience)?;
+        if system_file.durable_setup {
+            self.programs.write_back();
+        }
+        Ok(())
+    }
+
+    fn error_at(&self, line: usize, what: &str) -> StartError {
+        StartError::new(format!("{}:{line}: {what}", self.system_file.file))
+    }
+
+    /// A program's text, filled in.
+    pub(super) fn fill_text(&self, place: usize, text: &LocatedTemplate) -> Result<String, StartError> {
+        text.template
+            .fill(&self.programs.get(place).context)
+            .map_err(|why| self.error_at(text.line, &format!("`{}`: {why}", text.key)))
+    }
+
+    fn write_files(&mut self, place: usize) -> Result<(), StartError> {
+        let process = self.programs.get(place).process.clone();
+        let host = self.net.remote_host(process.node);
+        let created = match &host {
+            Some(host) => host.create_dir(&process.data),
+            None => directories::create(&process.data, Modes::of(&self.system_file).data),
+        };
+        created.map_err(|error| cannot(&process.data, error))?;
+        if host.is_some() {
+            let data = process.data.to_string_lossy();
+            let mode = Modes::of(&self.system_file).data;
+            let line = format!("chmod {mode:o} {}", shlex::try_quote(&data).unwrap_or_default());
+            let restricted = self
+                .carry_out(place, &line, "data")
+                .map_err(|error| error.message)
+                .and_then(|result| result);
+            // A minimal container has no `chmod`, which matters only if the directory will hold a password.
+            if let Err(why) = restricted
+                && self.system_file.uses_password()
+            {
+                return Err(StartError::new(format!("{}: {line}: {why}", process.name)));
+            }
+        }
+        self.write_configuration(place)
+    }
+
+    /// Writes a program's `file` entries.
+    pub(super) fn write_configuration(&self, place: usize) -> Result<(), StartError> {
+        let host = self.net.remote_host(self.programs.get(place).process.node);
+        let create_dir = |path: &Path| match &host {
+            Some(host) => host.create_dir(path),
+            None => std::fs::create_dir_all(path),
+        };
+        for (file, content) in self.fill_files(place)? {
+            if let Some(folder) = file.parent() {
+                create_dir(folder).map_err(|error| cannot(folder, error))?;
+            }
+            let written = match &host {
+                Some(host) => host.write_file(&file, content.as_bytes(), 0o666),
+                None => std::fs::write(&file, content),
+            };
+            written.map_err(|error| cannot(&file, error))?;
+        }
+        Ok(())
+    }
+
+    /// The files of a program, filled in.
+    fn fill_files(&self, place: usize) -> Result<Vec<(PathBuf, String)>, StartError> {
+        let process = &self.programs.get(place).process;
+        let files = self.system_file.groups[process.group].files.iter();
+        files
+            .map(|(path, content)| {
+                // A relative one is the process's own.
+                let file = process.data.join(self.fill_text(place, path)?);
+                Ok((file, unprotect(&self.fill_text(place, content)?)))
+            })
+            .collect()
+    }
+
+    /// The files that are written on the first node, for display.
+    ///
+    /// # Errors
+    /// If a template cannot be rendered.
+    pub fn first_files(&self) -> Result<Vec<(PathBuf, String)>, StartError> {
+        let places = self.programs.indexes_of_node(perjury_nemesis::Node(1));
+        let files: Result<Vec<_>, StartError> =
+            places.into_iter().map(|place| self.fill_files(place)).collect();
+        let files = files?.into_iter().flatten();
+        Ok(files
+            .map(|(path, content)| (path, self.secrets.redact(&content)))
+            .collect())
+    }
+
+    /// Waits until a program that was started again listens.
+    pub(super) fn await_again(&mut self, place: usize) -> Result<(), StartError> {
+        let patience = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+        self.await_listener(place, Instant::now() + patience)
+    }
+
+    /// Waits until a program listens at one of its ports: some open only when the cluster was set up.
+    fn await_listener(&mut self, place: usize, deadline: Instant) -> Result<(), StartError> {
+        let ports: Vec<String> = self.programs.get(place).process.ports.keys().cloned().collect();
+        if ports.is_empty() {
+            return Ok(());
+        }
+        loop {
+            for port in &ports {
+                let id = self.ask_if_it_listens(place, port, QueryPurpose::Waited);
+                if self.wait_for(id)?.ok {
+                    return Ok(());
+                }
+            }
+            self.wait_on(place, deadline, |cluster| cluster.explain_not_listening(place))?;
+        }
+    }
+
+    /// Explains why a running program does not listen where it was told to.
+    fn explain_not_listening(&self, place: usize) -> String {
+        let program = self.programs.get(place);
+        let given: Vec<String> = program
+            .process
+            .ports
+            .iter()
+            .map(|(name, address)| format!("{name} = {}", address.listen))
+            .collect();
+        let real = program.listeners();
+        let given = given.join(", ");
+        if real.is_empty() {
+            return format!("is not listening yet ({given})");
+        }
+        format!(
+            "is not listening yet ({given}); its open ports are {}. If it ignores its port, check how `start` passes the port to it",
+            real.join(", ")
+        )
+    }
+
+    /// Waits a little for a program, says after a while for what, and gives up if it is too late.
+    pub(super) fn wait_on(
+        &mut self,
+        place: usize,
+        deadline: Instant,
+        why: impl FnOnce(&Self) -> String,
+    ) -> Result<(), StartError> {
+        let patience = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+        let left = deadline.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            let name = &self.programs.get(place).process.name;
+            return Err(StartError::timeout(format!(
+                "{name} exceeded its start timeout of {1} s: it {0}\n\
+                 hint: if it needs more time, set start_timeout = \"2m\" under [node]",
+                why(self),
+                patience.as_secs()
+            )));
+        }
+        if left + QUIET_PERIOD < patience && self.announced_waits.insert(place) {
+            self.progress.note(format_args!(
+                "waiting: {} {}",
+                self.programs.get(place).process.name,
+                self.secrets.redact(&why(self))
+            ));
+        }
+        std::thread::sleep(RETRY_PAUSE);
+        Ok(())
+    }
+
+    /// Carries out a line of a program's set-up, and says why it did not succeed.
+    pub(super) fn carry_out(
+        &mut self,
+        place: usize,
+        line: &str,
+        key: &str,
+    ) -> Result<Result<(), String>, StartError> {
+        let limit = if http::is_http(line) {
+            REQUEST_LIMIT
+        } else {
+            self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
+        };
+        let id = self
+            .ask_line(place, line, limit, QueryPurpose::Waited)
+            .map_err(|why| StartError::new(format!("`{key}`: {why}")))?;
+        let response = self.wait_for(id)?;
+        Ok(is_affirmative(None, &response))
+    }
+}

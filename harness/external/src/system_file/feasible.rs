@@ -1,0 +1,219 @@
+//! Finds the faults that this machine can inject into an external system, and starts the network that they need.
+
+use std::io;
+use std::path::Path;
+
+use perjury_engine::{Error, Events, Result, UnsupportedFaults};
+use perjury_nemesis::{FaultSort, Nemesis, Packets, Plan, kinds};
+use perjury_results::TestRecord;
+
+use crate::system_file::schema::SystemFile;
+use crate::system_file::targets;
+use perjury_inject::host::allowed;
+use perjury_inject::net::{self, LinkFault, Net, NetworkKind};
+use perjury_inject::remote::{HostTarget, Hosts};
+
+/// Whether a plan has network faults.
+pub fn breaks_links(plan: &Plan) -> bool {
+    plan.kinds()
+        .iter()
+        .any(|kind| [kinds::PARTITION, kinds::PACKETS].contains(kind))
+}
+
+/// Whether a plan has disk faults.
+pub fn breaks_disks(plan: &Plan) -> bool {
+    plan.kinds().contains(kinds::DISK)
+}
+
+/// Connects to the hosts of a description, and copies its files there.
+fn connect(system_file: &SystemFile, nodes: u16, events: &Events) -> io::Result<Hosts> {
+    let targets = system_file
+        .targets(nodes)
+        .map_err(|problem| io::Error::other(problem.to_string()))?;
+    let names: Vec<&str> = targets.iter().map(|target| target.name.as_str()).collect();
+    events.note(format_args!("connecting to {}", names.join(", ")));
+    let hosts = Hosts::connect(&targets, &system_file.folder)?;
+    let files: Vec<_> = system_file
+        .placement
+        .copy
+        .iter()
+        .map(|path| system_file.folder.join(path))
+        .collect();
+    if !files.is_empty() {
+        hosts.upload(&files)?;
+    }
+    Ok(hosts)
+}
+
+/// The network for a cluster without network faults: the named kind, or else direct connections.
+///
+/// # Errors
+/// If this machine does not allow it, or the hosts cannot be reached.
+pub fn network_without_faults(
+    system_file: &SystemFile,
+    nodes: u16,
+    kind: Option<&str>,
+    events: &Events,
+) -> Result<Box<dyn Net>> {
+    match kind.and_then(NetworkKind::find_by_name) {
+        Some(_) if system_file.is_remote() => Err(Error::Usage(format!(
+            "--network does not apply to {}: its nodes are on other hosts",
+            system_file.file
+        ))),
+        None if system_file.is_remote() => Ok(Box::new(
+            connect(system_file, nodes, events).map_err(Error::usage)?,
+        )),
+        kind => net::start(kind.unwrap_or(NetworkKind::Loopback), nodes, 0).map_err(Error::usage),
+    }
+}
+
+/// The kind of network that a record asks for.
+pub fn chosen_network(record: &TestRecord) -> Option<NetworkKind> {
+    NetworkKind::find_by_name(record.system_file.as_ref()?.network.as_deref()?)
+}
+
+/// Starts the network of a test. If it is not the best kind, a note says why.
+///
+/// # Errors
+/// If this machine does not allow it.
+pub fn start_network(
+    record: &TestRecord,
+    system_file: &SystemFile,
+    events: &Events,
+) -> io::Result<Box<dyn Net>> {
+    if system_file.is_remote() {
+        let mut hosts = connect(system_file, record.nodes, events)?;
+        if breaks_links(&record.plan) {
+            hosts.start_proxies(record.seed)?;
+        }
+        return Ok(Box::new(hosts));
+    }
+    match chosen_network(record) {
+        Some(kind) => net::start(kind, record.nodes, record.seed),
+        None if breaks_links(&record.plan) => {
+            let (net, reason) = net::best_available(record.nodes, record.seed)?;
+            reason.into_iter().for_each(|reason| events.note(reason));
+            Ok(net)
+        }
+        None => net::start(NetworkKind::Loopback, record.nodes, record.seed),
+    }
+}
+
+/// Results of earlier probes of the machine: some takes a while, and several sorts of faults need it.
+#[derive(Default)]
+struct ProbeCache {
+    /// Whether the nodes are on other hosts.
+    remote: bool,
+    net: Option<Box<dyn Net>>,
+    clocks: Option<Result<(), String>>,
+    disks: Option<Result<(), String>>,
+}
+
+impl ProbeCache {
+    /// Asks other hosts what they allow, if the faults depend on it.
+    fn on_hosts(targets: &[HostTarget], folder: &Path, nemesis: &Nemesis) -> io::Result<Self> {
+        let wants = |kind| nemesis.parts().iter().any(|part| part.kind() == kind);
+        let mut tried = ProbeCache {
+            remote: true,
+            ..ProbeCache::default()
+        };
+        if wants(kinds::CLOCK) || wants(kinds::DISK) {
+            let hosts = Hosts::connect(targets, folder)?;
+            tried.clocks = wants(kinds::CLOCK).then(|| hosts.try_clocks());
+            tried.disks = wants(kinds::DISK).then(|| hosts.try_disks());
+        }
+        Ok(tried)
+    }
+
+    fn link_obstacle(&mut self, network: Option<NetworkKind>, how: LinkFault) -> Option<String> {
+        if self.remote {
+            return how.refusal_by_proxies();
+        }
+        if self.net.is_none() {
+            let started = match network {
+                Some(kind) => net::start(kind, 1, 0),
+                None => net::best_available(1, 0).map(|(net, _)| net),
+            };
+            match started {
+                Ok(net) => self.net = Some(net),
+                Err(why) => return Some(why.to_string()),
+            }
+        }
+        self.net.as_ref()?.unsupported_reason(how)
+    }
+
+    /// Why a sort of faults cannot be had; none if it can.
+    fn why_not(&mut self, part: FaultSort, network: Option<NetworkKind>) -> Option<String> {
+        let calm = Packets::default();
+        let packets = match part {
+            FaultSort::Kill
+            | FaultSort::Pause
+            | FaultSort::Membership
+            | FaultSort::Corrupt(_)
+            | FaultSort::LostResponse
+            | FaultSort::Upgrade
+            | FaultSort::Defined(_) => return None,
+            FaultSort::ClockJump | FaultSort::ClockStrobe => {
+                return self.clocks.get_or_insert_with(allowed::clocks).clone().err();
+            }
+            FaultSort::ClockDrift => {
+                return Some(
+                    "clock drift is for bundled systems only: the timers of other programs run on the kernel's clock".to_owned(),
+                );
+            }
+            FaultSort::DiskLoseUnsynced
+            | FaultSort::DiskTornWrite
+            | FaultSort::DiskSlow
+            | FaultSort::DiskFull => {
+                return self.disks.get_or_insert_with(allowed::disks).clone().err();
+            }
+            FaultSort::PacketsDelay => Packets { delay_ms: 1, ..calm },
+            FaultSort::PacketsLoss => Packets {
+                loss_percent: 1,
+                ..calm
+            },
+            FaultSort::PacketsDuplicate => Packets {
+                duplicate_percent: 1,
+                ..calm
+            },
+            FaultSort::PacketsReorder => Packets {
+                reorder_percent: 1,
+                ..calm
+            },
+            _ if part.kind() == kinds::PARTITION => return self.link_obstacle(network, LinkFault::Cut),
+            _ => return Some("external systems do not support it".to_owned()),
+        };
+        self.link_obstacle(network, LinkFault::Packets(packets))
+    }
+}
+
+/// The requested faults that cannot be injected into an external system here, each with the reason.
+///
+/// # Errors
+/// If the hosts cannot be reached.
+pub fn unsupported_faults(
+    nemesis: &Nemesis,
+    network: Option<NetworkKind>,
+    system_file: &SystemFile,
+    nodes: u16,
+) -> Result<UnsupportedFaults> {
+    let targets = system_file
+        .targets(nodes)
+        .map_err(|problem| Error::Usage(problem.to_string()))?;
+    let mut tried = if system_file.is_remote() {
+        ProbeCache::on_hosts(&targets, &system_file.folder, nemesis)?
+    } else {
+        ProbeCache::default()
+    };
+    let sorts = nemesis.parts().into_iter();
+    // `disk` and `all` keep the faults that they have always had.
+    let names_full_disk = nemesis
+        .entries()
+        .iter()
+        .any(|entry| entry.parts == [FaultSort::DiskFull]);
+    let mut why_not = |sort| match sort {
+        FaultSort::DiskFull if !names_full_disk => Some("disk-full has to be named".to_owned()),
+        _ => targets::obstacle(system_file, nodes, sort).or_else(|| tried.why_not(sort, network)),
+    };
+    Ok(sorts.filter_map(|sort| Some((sort, why_not(sort)?))).collect())
+}

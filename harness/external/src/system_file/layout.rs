@@ -1,0 +1,444 @@
+//! The layout of a cluster: the processes of each node, and the variables of their templates.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Read};
+use std::net::SocketAddrV4;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use minijinja::Value;
+use minijinja::value::{Enumerator, Object, ObjectRepr};
+use perjury_nemesis::Node;
+use serde::{Deserialize, Serialize};
+
+use super::schema::{SystemFile, protect};
+use perjury_inject::net::{Address, Net};
+
+/// A process of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Process {
+    /// The index of its kind of process in the system file.
+    pub group: usize,
+    /// The node that it runs on.
+    pub node: Node,
+    /// Its name: `n1`, or `redis1` where there are several kinds.
+    pub name: String,
+    /// Its index among the processes of its kind, from 1.
+    pub index: u16,
+    /// Its directory.
+    pub data: PathBuf,
+    /// Its ports by name.
+    pub ports: BTreeMap<String, Address>,
+}
+
+/// All processes of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Layout {
+    /// How many nodes there are.
+    pub nodes: u16,
+    /// The processes, kind by kind.
+    pub processes: Vec<Process>,
+    /// A directory for all of them.
+    pub shared: PathBuf,
+    /// The value of `{{ password }}`, if it was generated.
+    #[serde(default)]
+    pub password: Option<String>,
+}
+
+/// A random password that starts with a letter and needs no quoting in a shell, URL, SQL or YAML.
+fn generate_password() -> io::Result<String> {
+    let mut bytes = [0; 16];
+    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+    Ok(format!("p{:032x}", u128::from_be_bytes(bytes)))
+}
+
+impl Layout {
+    /// Gives every process of every node its directory and its ports.
+    ///
+    /// # Errors
+    /// If the network cannot allocate their addresses.
+    pub fn new(system_file: &SystemFile, nodes: u16, data: &Path, net: &mut dyn Net) -> io::Result<Self> {
+        let folders: Vec<PathBuf> = (1..=nodes)
+            .map(|node| {
+                net.remote_host(Node(node))
+                    .as_ref()
+                    .map_or(data, |host| host.folder())
+                    .to_owned()
+            })
+            .collect();
+        Self::build(system_file, &folders, data, &mut |node, port| {
+            net.address(node, port)
+        })
+    }
+
+    /// A layout with placeholder addresses, to render templates before anything is started.
+    pub(crate) fn placeholder(system_file: &SystemFile, data: &Path) -> io::Result<Self> {
+        let at = SocketAddrV4::new(std::net::Ipv4Addr::LOCALHOST, 0);
+        let address = Address {
+            listen: at,
+            announced: at,
+            direct: at,
+        };
+        let folders = vec![data.to_owned(); usize::from(system_file.nodes())];
+        Self::build(system_file, &folders, data, &mut |_, _| Ok(address))
+    }
+
+    fn build(
+        system_file: &SystemFile,
+        folders: &[PathBuf],
+        data: &Path,
+        address: &mut dyn FnMut(Node, &str) -> io::Result<Address>,
+    ) -> io::Result<Self> {
+        let nodes = folders.len() as u16;
+        let mut processes = Vec::new();
+        let several = system_file.groups.len() > 1;
+        for (group, kind) in system_file.groups.iter().enumerate() {
+            for (index, node) in (1..).zip(kind.nodes(nodes)) {
+                let name = if several {
+                    format!("{}{index}", kind.name)
+                } else {
+                    node.to_string()
+                };
+                let mut ports = BTreeMap::new();
+                for port in &kind.ports {
+                    ports.insert(port.clone(), address(node, port)?);
+                }
+                processes.push(Process {
+                    group,
+                    node,
+                    data: folders[usize::from(node.0) - 1].join(&name),
+                    name,
+                    index,
+                    ports,
+                });
+            }
+        }
+        Ok(Layout {
+            nodes,
+            processes,
+            shared: data.join("shared"),
+            password: system_file
+                .generates_password()
+                .then(generate_password)
+                .transpose()?,
+        })
+    }
+
+    /// The processes of a node.
+    pub fn processes_of(&self, node: Node) -> impl Iterator<Item = &Process> {
+        self.processes.iter().filter(move |process| process.node == node)
+    }
+
+    /// The node that has this address, in any of its forms.
+    pub fn node_at(&self, address: &str) -> Option<Node> {
+        let address: SocketAddrV4 = address.replace("localhost:", "127.0.0.1:").parse().ok()?;
+        let find = |form: fn(&Address) -> SocketAddrV4| {
+            let has = |process: &&Process| process.ports.values().any(|port| form(port) == address);
+            self.processes.iter().find(has).map(|process| process.node)
+        };
+        find(|port| port.direct)
+            .or_else(|| find(|port| port.announced))
+            .or_else(|| find(|port| port.listen))
+    }
+
+    /// The context of a process's templates.
+    pub fn build_context(&self, system_file: &SystemFile, process: &Process) -> Value {
+        let mut context = self.shared_context(system_file, process.group, Viewpoint::ByNodes);
+        let others = self
+            .processes
+            .iter()
+            .filter(|other| other.group == process.group && other.node != process.node);
+        context.insert("others".into(), self.list(others, Viewpoint::ByNodes));
+        context.extend(self.process_fields(process, Viewpoint::ByNodes));
+        context.insert("shared".into(), self.shared.display().to_string().into());
+        if let Some(release) = system_file.releases_of(process.group).pop() {
+            context.insert("release".into(), protect(&release).into());
+        }
+        if system_file.membership.is_some() {
+            context.insert("members".into(), self.members(process.group, &BTreeSet::new()));
+            context.insert("joining".into(), false.into());
+        }
+        Value::from_pairs(context)
+    }
+
+    /// The value of `{{ members }}`: the processes of one kind, without those on these nodes.
+    pub fn members(&self, group: usize, without: &BTreeSet<Node>) -> Value {
+        let members = self
+            .processes
+            .iter()
+            .filter(|one| one.group == group && !without.contains(&one.node));
+        self.list(members, Viewpoint::ByNodes)
+    }
+
+    /// The names and ports of a process, as `{{ via }}` has them.
+    pub fn peer(&self, process: &Process) -> Value {
+        Value::from_pairs(self.process_fields(process, Viewpoint::ByNodes))
+    }
+
+    /// The node that takes the client requests for `node`: itself, unless its role has no clients.
+    pub fn client_node(&self, system_file: &SystemFile, node: Node) -> Node {
+        let serves = |process: &&Process| system_file.serves_clients(&system_file.groups[process.group]);
+        let nodes: Vec<Node> = self
+            .processes
+            .iter()
+            .filter(serves)
+            .map(|process| process.node)
+            .collect();
+        match nodes.is_empty() || nodes.contains(&node) {
+            true => node,
+            false => nodes[usize::from(node.0) % nodes.len()],
+        }
+    }
+
+    /// The context of clients' templates for this node.
+    pub fn client_context(&self, system_file: &SystemFile, node: Node, leader: Option<Node>) -> Value {
+        let asked = system_file.client_port();
+        let group = system_file
+            .groups
+            .iter()
+            .position(|group| asked.is_some_and(|port| group.ports.contains(port)));
+        let role = system_file
+            .clients
+            .role
+            .as_ref()
+            .and_then(|role| system_file.group_named(role));
+        let mut context = self.shared_context(system_file, role.or(group).unwrap_or(0), Viewpoint::ByClients);
+        if let Some(process) = self.processes_of(node).next() {
+            context.extend(self.process_fields(process, Viewpoint::ByClients));
+        }
+        context.insert("name".into(), node.to_string().into());
+        let leader = leader.filter(|_| system_file.clients.uses_leader);
+        if let Some(process) = leader.and_then(|leader| self.processes_of(leader).next()) {
+            let mut fields = self.process_fields(process, Viewpoint::ByClients);
+            fields.insert("name".into(), process.node.to_string().into());
+            context.insert("leader".into(), Value::from_pairs(fields));
+        }
+        Value::from_pairs(context)
+    }
+
+    /// The settings, every kind of process as a list, and `all`: those of one kind.
+    fn shared_context(
+        &self,
+        system_file: &SystemFile,
+        group: usize,
+        seen: Viewpoint,
+    ) -> BTreeMap<String, Value> {
+        let mut lists: BTreeMap<String, Value> = system_file
+            .settings
+            .iter()
+            .map(|(name, value)| (name.clone(), Value::from(value.as_str())))
+            .collect();
+        if let Some(password) = &self.password {
+            lists.insert("password".into(), password.as_str().into());
+        }
+        let of = |group: usize| self.processes.iter().filter(move |one| one.group == group);
+        if system_file.groups.len() > 1 {
+            for (place, kind) in system_file.groups.iter().enumerate() {
+                lists.insert(kind.name.clone(), self.list(of(place), seen));
+            }
+        }
+        lists.insert("all".into(), self.list(of(group), seen));
+        lists
+    }
+
+    fn list<'a>(&self, processes: impl Iterator<Item = &'a Process>, seen: Viewpoint) -> Value {
+        let nodes = processes.map(|process| Value::from_pairs(self.process_fields(process, seen)));
+        Value::from_object(NodeList(nodes.collect()))
+    }
+
+    /// The names of a process, with all ports of its node.
+    fn process_fields(&self, process: &Process, seen: Viewpoint) -> BTreeMap<String, Value> {
+        let mut fields = BTreeMap::from([
+            ("name".to_owned(), Value::from(process.name.as_str())),
+            ("index".to_owned(), Value::from(process.index)),
+            ("data".to_owned(), Value::from(process.data.display().to_string())),
+        ]);
+        for (name, address) in self.processes_of(process.node).flat_map(|process| &process.ports) {
+            let shown = match seen {
+                Viewpoint::ByNodes => address.announced,
+                Viewpoint::ByClients => address.direct,
+            };
+            let port = Port {
+                shown,
+                listen: address.listen,
+            };
+            fields.insert(name.clone(), Value::from_object(port));
+        }
+        fields
+    }
+}
+
+/// The side from which an address is seen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Viewpoint {
+    ByNodes,
+    ByClients,
+}
+
+/// An address in a template: `{{ http }}`, `{{ http.port }}`, `{{ http.listen.host }}`.
+#[derive(Debug)]
+struct Port {
+    shown: SocketAddrV4,
+    listen: SocketAddrV4,
+}
+
+impl Object for Port {
+    fn repr(self: &Arc<Self>) -> ObjectRepr {
+        ObjectRepr::Plain
+    }
+
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        match key.as_str()? {
+            "host" => Some(self.shown.ip().to_string().into()),
+            "port" => Some(self.shown.port().into()),
+            "listen" => Some(Value::from_object(Port {
+                shown: self.listen,
+                listen: self.listen,
+            })),
+            _ => None,
+        }
+    }
+
+    fn render(self: &Arc<Self>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.shown)
+    }
+}
+
+/// A list of nodes; `{{ all.http }}` is the list of what each has under that name.
+#[derive(Debug)]
+struct NodeList(Vec<Value>);
+
+impl Object for NodeList {
+    fn repr(self: &Arc<Self>) -> ObjectRepr {
+        ObjectRepr::Seq
+    }
+
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        match key.as_usize() {
+            Some(index) => self.0.get(index).cloned(),
+            None => attribute_of_each(&self.0, key.as_str()?),
+        }
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        Enumerator::Seq(self.0.len())
+    }
+}
+
+/// What each of them has under a name.
+fn attribute_of_each(values: &[Value], name: &str) -> Option<Value> {
+    let values = values.iter().map(|value| value.get_attr(name).ok());
+    let values: Option<Vec<Value>> = values
+        .map(|value| value.filter(|value| !value.is_undefined()))
+        .collect();
+    values.map(|values| Value::from_object(CommaList(values)))
+}
+
+/// A list that is written with commas.
+#[derive(Debug)]
+struct CommaList(Vec<Value>);
+
+impl Object for CommaList {
+    fn repr(self: &Arc<Self>) -> ObjectRepr {
+        ObjectRepr::Seq
+    }
+
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        match key.as_usize() {
+            Some(index) => self.0.get(index).cloned(),
+            None => attribute_of_each(&self.0, key.as_str()?),
+        }
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        Enumerator::Seq(self.0.len())
+    }
+
+    fn render(self: &Arc<Self>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (place, value) in self.0.iter().enumerate() {
+            let comma = if place == 0 { "" } else { "," };
+            write!(f, "{comma}{value}")?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system_file::schema::Template;
+    use perjury_inject::net::LoopbackNet;
+
+    #[test]
+    fn a_port_is_known_to_all_processes_of_its_node() {
+        let text = r#"
+            [node.store]
+            start = "store {{ tcp.port }}"
+            [node.gate]
+            start = "gate {{ http.listen }} {{ tcp.host }}:{{ tcp.port }}"
+            [client]
+            read = "GET /{{ key }}"
+        "#;
+        let system_file = SystemFile::parse("x.toml", Path::new("/"), text, &BTreeMap::new()).expect("well");
+        let layout =
+            Layout::new(&system_file, 2, Path::new("/d"), &mut LoopbackNet::default()).expect("ports");
+        let gate = layout.processes.iter().find(|process| process.name == "gate2");
+        let gate = gate.expect("the second node has one");
+        let start = &system_file.groups[gate.group].start.template;
+        let filled = start
+            .fill(&layout.build_context(&system_file, gate))
+            .expect("filled");
+        let tcp = layout.processes[1].ports["tcp"].announced;
+        assert_eq!(filled, format!("gate {} {tcp}", gate.ports["http"].listen));
+    }
+
+    #[test]
+    fn templates_know_where_everybody_is() {
+        let text = r#"
+            [node]
+            start = "x {{ raft.listen }} {{ http.port }} {{ data }}"
+            [client]
+            read = "GET /{{ key }}"
+        "#;
+        let system_file = SystemFile::parse("x.toml", Path::new("/"), text, &BTreeMap::new()).expect("well");
+        let layout =
+            Layout::new(&system_file, 3, Path::new("/d"), &mut LoopbackNet::default()).expect("ports");
+        let second = &layout.processes[1];
+        let port = |node: usize, name: &str| layout.processes[node].ports[name].listen;
+        let filled = |text: &str| {
+            let context = layout.build_context(&system_file, second);
+            Template::parse(text).expect("a template").fill(&context)
+        };
+        for (text, expected) in [
+            ("{{ name }} {{ index }} {{ data }}", "n2 2 /d/n2".to_owned()),
+            (
+                "{{ raft }} {{ raft.listen.host }}",
+                format!("{} 127.0.0.1", port(1, "raft")),
+            ),
+            (
+                "{{ others.http }} {{ all|length }}",
+                format!("{},{} 3", port(0, "http"), port(2, "http")),
+            ),
+            ("{{ all.http.port }}", {
+                let ports = [0, 1, 2].map(|node| port(node, "http").port().to_string());
+                ports.join(",")
+            }),
+            (
+                "{{ all[0].http }} {{ all|each('{name}={raft.port}', ' ') }}",
+                format!(
+                    "{} n1={} n2={} n3={}",
+                    port(0, "http"),
+                    port(0, "raft").port(),
+                    port(1, "raft").port(),
+                    port(2, "raft").port()
+                ),
+            ),
+        ] {
+            assert_eq!(filled(text), Ok(expected), "{text}");
+        }
+        let problem = filled("{{ all.grpc }}").expect_err("there is none");
+        assert!(problem.contains("all.grpc"), "{problem}");
+    }
+}

@@ -1,0 +1,20 @@
+//! External systems: a system file defines how to run them, and drivers send their client operations.
+
+mod checker;
+pub mod credentials;
+pub mod driver;
+pub mod environment;
+pub mod failed_writes;
+pub mod feasible;
+pub mod layout;
+pub mod protocol;
+pub mod repertoire;
+pub mod schema;
+mod system;
+pub mod systems;
+pub mod targets;
+pub mod try_system;
+mod unreadable;
+pub mod workloads;
+
+pub use system::{CUSTOM_WORKLOAD, CustomWorkload, ExternalSystem};

@@ -1,0 +1,90 @@
+//! Finds the programs that a system file starts and that are not installed.
+
+use std::path::Path;
+
+use super::check_tables::is_request;
+use super::{LocatedTemplate, Problem, SystemFile, protect, split_command};
+use crate::system_file::layout::Layout;
+
+/// Stands for the data directory, which does not exist yet.
+const DATA: &str = "/perjury-data";
+
+impl SystemFile {
+    /// Reports the programs in `start` that are not installed; for other hosts, the files in `copy` that do not exist.
+    pub fn missing_programs(&self) -> Vec<Problem> {
+        self.missing_in_release(usize::MAX)
+    }
+
+    /// The same for the release with this index, or the last one.
+    pub fn missing_in_release(&self, release: usize) -> Vec<Problem> {
+        if self.is_remote() {
+            let missing = self
+                .placement
+                .copy
+                .iter()
+                .filter(|path| !self.folder.join(path).exists());
+            return missing
+                .map(|path| self.problem_at(None, format!("`copy` lists {path}, which does not exist")))
+                .collect();
+        }
+        let Ok(layout) = Layout::placeholder(self, Path::new(DATA)) else {
+            return Vec::new();
+        };
+        let has_init = self.groups.iter().any(|group| group.init.is_some());
+        let missing = self.groups.iter().enumerate().filter_map(|(index, group)| {
+            let process = layout.processes.iter().find(|process| process.group == index)?;
+            // A template or a quote that is wrong is reported when the cluster starts.
+            let mut context = layout.build_context(self, process);
+            if let Some(release) = self.releases_of(index).get(release) {
+                context = minijinja::context! { release => protect(release), ..context };
+            }
+            let words: Vec<String> = split_command(&group.start.template.fill(&context).ok()?).ok()?;
+            let program = program_of(&words)?;
+            let is_literal = group.start.template.source().contains(program);
+            // `file` and `init` can still create it.
+            let may_be_created =
+                program.starts_with(DATA) || program.contains('/') && has_init && !is_literal;
+            let here = may_be_created || self.has_program(program);
+            let install = self.install.as_ref();
+            let how = install.map_or(String::new(), |how| format!("\nhint: to install it: {how}"));
+            let what = format!("`start` runs {program}, which was not found{how}");
+            (!here).then(|| self.problem_at(Some(group.start.line), what))
+        });
+        missing.collect()
+    }
+
+    /// The same for a line of a fault or of `[membership]` that names its program literally.
+    pub fn missing_in_script(&self, line: &LocatedTemplate) -> Option<Problem> {
+        let source = line.template.source();
+        let literal = match source.split_once('{') {
+            Some((before, _)) => before.rsplit_once(' ')?.0,
+            None => source,
+        };
+        let words = split_command(literal).ok()?;
+        let program = program_of(&words).filter(|_| !self.is_remote() && !is_request(line))?;
+        let may_be_created = program.contains('/') && self.groups.iter().any(|group| group.init.is_some());
+        let what = format!("`{}` runs {program}, which was not found", line.key);
+        (!may_be_created && !self.has_program(program)).then(|| self.problem_at(Some(line.line), what))
+    }
+
+    /// Whether a command of this file can run the program on this machine.
+    pub(crate) fn has_program(&self, program: &str) -> bool {
+        if program.contains('/') {
+            return self.folder.join(program).exists();
+        }
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+    }
+}
+
+/// The program of a command; none if `env` may change where it is looked up.
+fn program_of(words: &[String]) -> Option<&str> {
+    let (first, rest) = words.split_first()?;
+    if Path::new(first).file_name()? != "env" {
+        return Some(first);
+    }
+    let word = rest
+        .iter()
+        .find(|word| !word.contains('=') || word.starts_with('-') || word.starts_with("PATH="))?;
+    (!word.contains('=') && !word.starts_with('-')).then_some(word)
+}

@@ -1,0 +1,413 @@
+//! The environment of an external system: it validates a test against the system file, and runs it on a [`ExternalCluster`].
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use perjury_checker::quorum::Promise;
+use perjury_checker::transactions::Order;
+use perjury_checker::{Finding, History};
+use perjury_engine::record::{runner_options, short_name};
+use perjury_engine::repeat::duration_arg;
+use perjury_engine::{
+    Environment, Error, ExecutedTest, Expectation, MAX_NODES, Profile, Result, RunContext, StartError,
+    Target, TestSpec, UnsupportedFaults, checks, timing,
+};
+use perjury_inject::net::NetworkKind;
+use perjury_inject::remote::LEASE;
+use perjury_nemesis::{Nemesis, TargetClass, kinds, list_nodes};
+use perjury_results::{SystemFileRecord, TestRecord};
+use perjury_runner::{External, Failover, FinishedTest, Runner};
+use perjury_workloads::defined::DefinedWorkload;
+use perjury_workloads::{Gap, GapKind, Workload, guarantees_of};
+
+use super::driver::EmbeddedDriver;
+use super::environment::{ExternalCluster, ExternalConfig};
+use super::schema::{DEFAULT_SCRIPT_TIMEOUT, DEFAULT_START_TIMEOUT, SystemFile};
+use super::{checker, credentials, failed_writes, feasible, repertoire, systems, targets, workloads};
+
+/// Builds a workload that is not in the catalogue.
+pub type CustomWorkload = Box<dyn Fn() -> Box<dyn Workload>>;
+
+/// The name of every such workload in a record.
+pub const CUSTOM_WORKLOAD: &str = "custom";
+
+const HEALING_MARGIN: Duration = Duration::from_secs(5);
+
+/// A system that a system file describes.
+#[derive(Default)]
+pub struct ExternalSystem {
+    /// A client in this process, instead of the one in the file.
+    pub client: Option<Arc<dyn EmbeddedDriver>>,
+    /// A workload instead of a named one.
+    pub workload: Option<CustomWorkload>,
+}
+
+impl ExternalSystem {
+    /// The system file of a record.
+    fn system_file(&self, record: &TestRecord) -> Result<SystemFile> {
+        let is_embedded = record.system_file.as_ref().is_some_and(|stored| stored.embedded);
+        if is_embedded && self.client.is_none() && self.workload.is_none() {
+            return Err(needs_its_program(record));
+        }
+        let mut system_file = parse_stored(record)?;
+        system_file.clients.embedded = self.client.is_some();
+        Ok(system_file)
+    }
+
+    fn runner(&self, record: &TestRecord, system_file: &SystemFile) -> Result<Runner> {
+        let mut options = runner_options(record);
+        options.external = Some(runner_knowledge(record, system_file));
+        options.checks_writes = true;
+        options.start_limit_ms = options.start_limit_ms.max(start_timeout_ms(system_file));
+        checks::runner_of(self, record, options)
+    }
+
+    fn start(
+        &self,
+        record: &TestRecord,
+        system_file: SystemFile,
+        context: &RunContext<'_>,
+    ) -> Result<ExternalCluster, StartError> {
+        let net = feasible::start_network(record, &system_file, context.events)
+            .map_err(|error| StartError::new(error.to_string()))?;
+        let remedy = match system_file.is_remote() || self.client.is_some() {
+            true => "",
+            false => ", or use --network namespaces",
+        };
+        let config = ExternalConfig {
+            workload: record.workload.clone(),
+            disks: feasible::breaks_disks(&record.plan),
+            clocks: record.plan.kinds().contains(kinds::CLOCK),
+            upgrades: record.plan.kinds().contains(kinds::UPGRADE),
+            relay: record.plan.kinds().contains(kinds::LOST_RESPONSE),
+            client: self.client.clone(),
+            progress: context.events.clone(),
+            ..ExternalConfig::new(system_file, record.nodes, context.logs.clone())
+        };
+        let mut cluster = ExternalCluster::start(config, net)?;
+        let leaks = match feasible::breaks_links(&record.plan) {
+            true => cluster.leaking_connections(),
+            false => Vec::new(),
+        };
+        if leaks.is_empty() {
+            return Ok(cluster);
+        }
+        Err(StartError::new(format!(
+            "cannot inject partitions, because nodes connect to each other without going through the proxies: {}\n\
+             hint: use {{{{ port }}}} as the peer address{remedy}",
+            leaks.join("; ")
+        )))
+    }
+}
+
+impl Environment for ExternalSystem {
+    fn describe(&self, spec: &TestSpec, expected: Expectation, record: &mut TestRecord) -> Result<Profile> {
+        let system = spec.target.name();
+        let mut system_file = systems::open(system, &record.settings, self.client.is_none())?;
+        system_file.clients.embedded = self.client.is_some();
+        let mut network = match spec.target {
+            Target::External { network, .. } => network,
+            _ => None,
+        };
+        reject_impossible(spec, &system_file, network.is_some())?;
+        if system_file.clients.embedded && !system_file.is_remote() {
+            // This process cannot enter the nodes' network namespaces.
+            network = Some(NetworkKind::Proxies.name());
+        }
+        record.nodes = system_file.cluster_size(spec.nodes).map_err(Error::usage)?;
+        record.workload = match (&self.workload, spec.workload.as_deref()) {
+            (Some(_), _) => CUSTOM_WORKLOAD,
+            (None, None) => repertoire::default_workload(&system_file, record.nodes, network, expected)?,
+            (None, given) => workloads::choose_workload(&system_file, given, expected)?,
+        }
+        .to_owned();
+        system.clone_into(&mut record.system);
+        "process".clone_into(&mut record.environment);
+        record.system_file = Some(SystemFileRecord {
+            file: system_file.file.clone(),
+            folder: system_file.folder.display().to_string(),
+            text: system_file.text.clone(),
+            promise: system_file.promise,
+            isolation: system_file.isolation.map(|level| level.to_string()),
+            properties: match expected.property {
+                Some(property) => vec![property],
+                None => system_file.properties.clone(),
+            },
+            version: None,
+            network: network.map(str::to_owned),
+            embedded: self.client.is_some() || self.workload.is_some(),
+        });
+        // A lost host has to be noticed before its node is blamed for not serving.
+        let lease_ms = if system_file.is_remote() {
+            2 * LEASE.as_millis() as u64
+        } else {
+            0
+        };
+        Ok(Profile {
+            short_name: short_name(system),
+            failover: Some(system_file.failover),
+            reports_leader: system_file.reports_leader(),
+            least_recovery_limit_ms: start_timeout_ms(&system_file).max(lease_ms),
+            file: Some(targets::for_planning(&system_file, spec, record.nodes)?),
+            drift_limit_ppm: None,
+        })
+    }
+
+    fn unsupported_faults(&self, record: &TestRecord, nemesis: &Nemesis) -> Result<UnsupportedFaults> {
+        feasible::unsupported_faults(
+            nemesis,
+            feasible::chosen_network(record),
+            &self.system_file(record)?,
+            record.nodes,
+        )
+    }
+
+    fn validate(&self, record: &TestRecord) -> Result<()> {
+        let system_file = self.system_file(record)?;
+        targets::validate_plan(&system_file, record.nodes, &record.plan)?;
+        targets::validate_programs(&system_file, &record.plan)?;
+        checker::validate(&system_file, &record.workload).map_err(Error::Usage)?;
+        self.runner(record, &system_file).map(drop)
+    }
+
+    fn run(&mut self, record: &TestRecord, context: &mut RunContext<'_>) -> Result<ExecutedTest> {
+        let system_file = self.system_file(record)?;
+        let runner = self.runner(record, &system_file)?;
+        if let Some(timing) = describe_timing(record, &system_file) {
+            context.events.note(timing);
+        }
+        let plural = if record.nodes == 1 { "" } else { "s" };
+        context.events.note(format_args!(
+            "starting {}, {} node{plural}{}",
+            system_file.name,
+            record.nodes,
+            describe_roles(&system_file)
+        ));
+        let started = self.start(record, system_file.clone(), context);
+        let (version, cluster) = match started.and_then(|mut cluster| Ok((cluster.query_version()?, cluster)))
+        {
+            Ok(started) => started,
+            Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
+        };
+        let system_version = version.unwrap_or_else(|problem| {
+            context.events.note(format_args!("warning: {problem}"));
+            None
+        });
+        let (mut finished, inspection) = context.drive(runner, cluster.interrupter(), |step, listener| {
+            cluster.run(step, listener)
+        });
+        finished.coverage.add_gaps(inspection.gaps);
+        inspection
+            .unreadable
+            .add_gaps(&mut finished.failures, &mut finished.coverage);
+        let own = run_own_checker(&system_file, &record.workload, &mut finished, context.check_limit);
+        let own_anomaly = own.as_ref().and_then(checker::anomaly);
+        Ok(ExecutedTest {
+            environment_findings: inspection
+                .findings
+                .into_iter()
+                .chain(own)
+                .map(|finding| credentials::redact_finding(finding, &system_file))
+                .collect(),
+            anomalies: inspection.anomalies.into_iter().chain(own_anomaly).collect(),
+            crash_signatures: inspection.crash_signatures,
+            system_version,
+            ..ExecutedTest::of(finished)
+        })
+    }
+
+    fn promise(&self, record: &TestRecord) -> Promise {
+        let declared = record.system_file.as_ref().and_then(|file| file.promise);
+        declared.unwrap_or_default()
+    }
+
+    fn workload(
+        &self,
+        record: &TestRecord,
+        options: perjury_workloads::Options,
+    ) -> Result<Box<dyn Workload>> {
+        let is_embedded = record.system_file.as_ref().is_some_and(|file| file.embedded);
+        match &self.workload {
+            Some(build) => Ok(build()),
+            None if is_embedded && record.workload == CUSTOM_WORKLOAD => Err(needs_its_program(record)),
+            None => perjury_workloads::build(&record.workload, &options).or_else(|unknown| {
+                let system_file = parse_stored(record)?;
+                let table = system_file
+                    .own_workload(&record.workload)
+                    .ok_or_else(|| Error::usage(unknown))?;
+                Ok(Box::new(DefinedWorkload::new(
+                    &table.operations,
+                    &table.finals,
+                    &options,
+                )))
+            }),
+        }
+    }
+
+    fn explain(&self, record: &TestRecord, history: &History) -> Option<Finding> {
+        // The explanation relies on the unique values of the named workloads.
+        let stored = record
+            .system_file
+            .as_ref()
+            .filter(|_| self.workload.is_none() && perjury_workloads::find(&record.workload).is_some())?;
+        failed_writes::find(history, &stored.file)
+    }
+
+    fn redact(&self, record: &TestRecord) -> TestRecord {
+        credentials::redact(record)
+    }
+}
+
+/// Runs the file's checker, unless the history lacks the final reads that it relies on.
+fn run_own_checker(
+    system_file: &SystemFile,
+    workload: &str,
+    finished: &mut FinishedTest,
+    limit: Duration,
+) -> Option<Finding> {
+    let table = system_file
+        .workloads
+        .iter()
+        .find(|table| table.name == workload)?;
+    let needs_final_reads = !table.finals.is_empty() || system_file.own_workload(workload).is_none();
+    if needs_final_reads && !finished.has_final_reads {
+        let message = "the file's checker was not run, because the final reads are incomplete";
+        finished.coverage.add_gaps([Gap::new(GapKind::CutShort, message)]);
+        return None;
+    }
+    checker::check(system_file, workload, &finished.history, limit)
+}
+
+fn parse_stored(record: &TestRecord) -> Result<SystemFile> {
+    let stored = record
+        .system_file
+        .as_ref()
+        .ok_or_else(|| Error::usage("the run has no system file"))?;
+    SystemFile::parse_cluster(
+        &stored.file,
+        Path::new(&stored.folder),
+        &stored.text,
+        &record.settings,
+    )
+    .map_err(Error::usage)
+}
+
+fn needs_its_program(record: &TestRecord) -> Error {
+    Error::Usage(format!(
+        "this run used a client or workload that is part of a Rust test\nhint: repeat it with: {}",
+        record.command
+    ))
+}
+
+fn start_timeout_ms(system_file: &SystemFile) -> u64 {
+    system_file.start_timeout.unwrap_or_default().as_millis() as u64
+}
+
+/// How long the last faults may take to heal. It outlasts a restart, so that a node that never listens again fails to recover.
+fn healing_ms(system_file: &SystemFile) -> u64 {
+    let faults = system_file
+        .faults
+        .iter()
+        .map(|fault| fault.timeout * (fault.action.len() + 2 * fault.undo.len()) as u32);
+    let membership = system_file.membership.iter().map(|_| 3 * DEFAULT_SCRIPT_TIMEOUT);
+    let restarts = system_file
+        .groups
+        .iter()
+        .filter(|group| !group.corrupt.is_empty() || !group.releases.is_empty());
+    let longest = faults
+        .chain(membership)
+        .chain(restarts.map(|_| DEFAULT_SCRIPT_TIMEOUT))
+        .max();
+    (longest.unwrap_or_default()
+        + system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
+        + HEALING_MARGIN)
+        .as_millis() as u64
+}
+
+/// ` (storage: n1, n2; gateway: n3)`, or nothing for a file without roles.
+fn describe_roles(system_file: &SystemFile) -> String {
+    let roles = system_file.groups.iter().map(|role| {
+        format!(
+            "{}: {}",
+            role.name,
+            list_nodes(&role.nodes(system_file.nodes()).collect())
+        )
+    });
+    match system_file.has_roles {
+        true => format!(" ({})", roles.collect::<Vec<_>>().join("; ")),
+        false => String::new(),
+    }
+}
+
+/// Rejects what this system or machine cannot do.
+fn reject_impossible(spec: &TestSpec, system_file: &SystemFile, names_network: bool) -> Result<()> {
+    let system = spec.target.name();
+    let problem = if let Some(missing) = system_file.missing_programs().first() {
+        missing.to_string()
+    } else if spec.nodes.is_some_and(|nodes| nodes > MAX_NODES) {
+        format!("--nodes is at most {MAX_NODES} for an external system")
+    } else if system_file.is_remote() && names_network {
+        format!(
+            "--network does not apply to {system}: its nodes are on other hosts, whose links get proxies when faults need them"
+        )
+    } else if spec.fault_target == Some(TargetClass::Leader) && !system_file.reports_leader() {
+        format!(
+            "--target leader does not apply to {system}: its file does not say how to find the leader\n\
+             hint: add under [node]: leader = [\"GET /status\", \"json.leader == json.id\"]"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Error::Usage(problem))
+}
+
+/// What the runner has to know of an external system.
+fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
+    let promise = record.external_promise().unwrap_or_default();
+    let level = record
+        .isolation_level()
+        .filter(|_| guarantees_of(&record.workload).transactional);
+    External {
+        reports_leader: system_file.reports_leader(),
+        // A probe has a partition of its own length, and measures what happens in that time.
+        failover: if record.workload.starts_with("probe") {
+            Failover::Never
+        } else {
+            system_file.failover
+        },
+        always_available: promise == Promise::Eventual,
+        pins_clients: level.map_or(promise == Promise::Sequential, |level| {
+            level.order() == Order::Session
+        }),
+        convergence_ms: timing::convergence(record).unwrap_or_default().as_millis() as u64,
+        healing_ms: healing_ms(system_file),
+        waits: record.waits.clone(),
+        has_ready_check: system_file.groups.iter().any(|group| group.ready.is_some()),
+        probes_with_writes: record.workload == "queue",
+        has_own_operations: perjury_workloads::find(&record.workload).is_none(),
+        roles: system_file
+            .groups
+            .iter()
+            .filter(|_| system_file.has_roles)
+            .map(|role| role.nodes(record.nodes).collect())
+            .collect(),
+        max_outage_ms: system_file.max_outage.map(|limit| limit.as_millis() as u64),
+    }
+}
+
+/// Why the test may take as long as its time limit, if its faults wait for the system.
+fn describe_timing(record: &TestRecord, system_file: &SystemFile) -> Option<String> {
+    record.waits.first()?;
+    let time = |ms: u64| duration_arg(Duration::from_secs(ms.div_ceil(1_000)));
+    let basis = match (system_file.failover, system_file.reports_leader()) {
+        (Failover::WithinMs(ms), _) => format!("the file says that it takes {}", time(ms)),
+        (_, true) => "set `failover` under [node] if it takes longer".to_owned(),
+        (_, false) => "`leader` or `failover` under [node] shortens the wait".to_owned(),
+    };
+    Some(format!(
+        "timing: at most {}, because each long fault waits up to {} for a failover ({basis})",
+        time(record.time_limit_ms),
+        time(system_file.failover.wait_limit_ms(system_file.reports_leader())),
+    ))
+}

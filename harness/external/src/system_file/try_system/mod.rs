@@ -1,0 +1,408 @@
+//! `perjury try`: checks that a cluster responds as its system file says.
+//!
+//! A wrong system file causes false positives or hides violations. This module sends the operations, prints the raw exchanges,
+//! and kills and pauses nodes to check how errors and timeouts are classified. It reports a mistake only for what a correct file
+//! cannot cause, and lists what it could not check.
+
+mod availability;
+mod faults;
+mod markers;
+mod messaging;
+mod registers;
+mod report;
+mod tables;
+mod transactions;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::{Duration, Instant};
+
+use perjury_nemesis::Node;
+use perjury_workloads::kafka::{COMPACTED, LOG_TXN};
+use serde_json::{Value as Json, json};
+
+use super::driver::meaning::history_result;
+use super::driver::message::{PRECONDITION, RawExchange};
+use super::environment::ExternalCluster;
+use super::protocol::{Exchange, abbreviate};
+use super::schema::{DEFAULT_START_TIMEOUT, OPERATIONS, SystemFile};
+use markers::Marker;
+use perjury_engine::StartError;
+pub use report::Report;
+
+/// The timeout of a request to a healthy cluster.
+const LIMIT: Duration = Duration::from_secs(10);
+
+/// The pause before the nodes are asked again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// How long a replica may take to show a write.
+const LAG_LIMIT: Duration = Duration::from_secs(2);
+
+/// After this many timeouts in a row, a healthy cluster is not examined further.
+const MAX_TIMEOUTS: u32 = 3;
+
+/// The longest part of a response that is shown.
+const MAX_SHOWN_CHARS: usize = 300;
+
+const TIMEOUT_HINT: &str = "check that clients use the right port and protocol, and that the nodes reach each other. If the \
+                            cluster needs longer to form, add a `ready` check under [node]";
+
+/// Why an examination ended early.
+#[derive(Debug)]
+pub enum TrialError {
+    /// The cluster is gone.
+    Cluster(StartError),
+    /// Requests time out. This has been reported as a mistake.
+    Unresponsive,
+    /// The output cannot be written.
+    Output(io::Error),
+}
+
+impl From<StartError> for TrialError {
+    fn from(error: StartError) -> Self {
+        TrialError::Cluster(error)
+    }
+}
+
+impl From<io::Error> for TrialError {
+    fn from(error: io::Error) -> Self {
+        TrialError::Output(error)
+    }
+}
+
+type Result<T> = std::result::Result<T, TrialError>;
+
+/// How a response was classified.
+#[derive(Clone, Debug, PartialEq)]
+enum Answer {
+    Ok(Json),
+    Failed(String),
+    Unknown(String),
+}
+
+impl Answer {
+    fn is_ok(&self) -> bool {
+        matches!(self, Answer::Ok(_))
+    }
+
+    /// Whether the system evaluated the request and declined it, as with a lock that is held.
+    fn is_declined(&self) -> bool {
+        matches!(self, Answer::Failed(why) if why == PRECONDITION || why == COMPACTED)
+    }
+}
+
+/// What is known about a request besides its classification.
+#[derive(Clone, Debug)]
+struct Sent {
+    raw: Vec<RawExchange>,
+    is_read: bool,
+    handled_by: Node,
+    timed_out: bool,
+}
+
+/// An examination of a running cluster.
+pub struct Trial<'a, 'o> {
+    system_file: &'a SystemFile,
+    cluster: ExternalCluster,
+    nodes: Vec<Node>,
+    report: &'a mut Report<'o>,
+    last: Sent,
+    /// The operations that were sent and shown.
+    tried: BTreeSet<String>,
+    /// A node that accepts writes.
+    serving: Node,
+    /// Requests to that node that timed out in a row.
+    timeouts: u32,
+    has_shown_log: bool,
+    /// The number of leaders that the healthy cluster reported.
+    leaders: usize,
+    /// The first kind of write that was found to work.
+    marker: Option<Marker<'a>>,
+    /// The messages that were dequeued in search of a marker.
+    dequeued: Vec<Json>,
+    /// Whether the cluster has recovered from every fault so far.
+    is_healthy: bool,
+    faults_tried: u32,
+}
+
+impl<'a, 'o> Trial<'a, 'o> {
+    /// An examination of `cluster`, whose results go to `report`.
+    pub fn new(
+        system_file: &'a SystemFile,
+        cluster: ExternalCluster,
+        nodes: u16,
+        report: &'a mut Report<'o>,
+    ) -> Self {
+        Trial {
+            system_file,
+            cluster,
+            nodes: (1..=nodes).map(Node).collect(),
+            report,
+            last: Sent {
+                raw: Vec::new(),
+                is_read: false,
+                handled_by: Node(1),
+                timed_out: false,
+            },
+            tried: BTreeSet::new(),
+            serving: Node(1),
+            timeouts: 0,
+            has_shown_log: false,
+            leaders: 0,
+            marker: None,
+            dequeued: Vec::new(),
+            is_healthy: true,
+            faults_tried: 0,
+        }
+    }
+
+    /// Runs the checks, and adds their results to the report.
+    ///
+    /// # Errors
+    /// If the examination ends early.
+    pub fn run(mut self) -> Result<()> {
+        self.await_first_response()?;
+        self.try_leader()?;
+        self.try_registers()?;
+        self.try_transactions()?;
+        self.try_messaging()?;
+        self.try_own_workloads()?;
+        self.try_remaining_operations()?;
+        if self.marker.is_none() {
+            self.show_log()?;
+        }
+        self.try_pauses_and_kills()?;
+        for leak in self.cluster.leaking_connections() {
+            self.report.mistake(&format!(
+                "{leak}: a partition would not affect this connection\n\
+                 hint: give peers a node's advertised address, such as {{{{ raft }}}}, not its listen address"
+            ))?;
+        }
+        self.try_tables()?;
+        self.try_output()
+    }
+
+    fn has_operation(&self, f: &str) -> bool {
+        self.cluster.operations().iter().any(|one| one == f)
+    }
+
+    /// Whether the file's own workloads send this operation. It may then mean anything, whatever its name.
+    fn is_own(&self, f: &str) -> bool {
+        let mut tables = self.system_file.workloads.iter();
+        tables.any(|table| table.operations.iter().any(|own| own == f))
+    }
+
+    fn start_timeout(&self) -> Duration {
+        self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
+    }
+
+    /// All nodes, beginning with the one that last accepted a write.
+    fn serving_first(&self) -> Vec<Node> {
+        let mut nodes = self.nodes.clone();
+        nodes.sort_by_key(|node| *node != self.serving);
+        nodes
+    }
+
+    /// Sends a request. The arguments are `value`, `old` and `new`.
+    fn send(
+        &mut self,
+        node: Node,
+        f: &str,
+        key: &str,
+        arguments: [Json; 3],
+        limit: Duration,
+    ) -> Result<Answer> {
+        let began = Instant::now();
+        let argument = arguments[0].clone();
+        let response = self.cluster.run_operation(node, f, key, arguments, limit)?;
+        let answer = match (response.ok, response.fail) {
+            // A test accepts other spellings of a value, such as "1".
+            (true, _) if matches!(f, "read" | "members" | "txn") && !self.is_own(f) => {
+                Answer::Ok(history_result(f, &argument, &response.value).unwrap_or(response.value))
+            }
+            (true, _) => Answer::Ok(response.value),
+            (false, Some(why)) => Answer::Failed(why),
+            (false, None) => Answer::Unknown(response.info.unwrap_or_default()),
+        };
+        let handled_by = response.node.and_then(|name| name.parse().ok());
+        self.last = Sent {
+            raw: response.raw,
+            is_read: matches!(f, "read" | "members" | "dequeue"),
+            handled_by: handled_by
+                .filter(|node| self.nodes.contains(node))
+                .unwrap_or(node),
+            // A driver's timer may fire a little early.
+            timed_out: !answer.is_ok() && began.elapsed() >= limit * 9 / 10,
+        };
+        Ok(answer)
+    }
+
+    /// Sends a request to a healthy cluster, and ends the examination if requests keep timing out.
+    fn ask_with(&mut self, node: Node, f: &str, key: &str, arguments: [Json; 3]) -> Result<Answer> {
+        let answer = self.send(node, f, key, arguments, LIMIT)?;
+        self.tried.insert(f.to_owned());
+        if !self.last.timed_out {
+            self.timeouts = 0;
+        } else if node == self.serving {
+            self.timeouts += 1;
+        }
+        if self.timeouts >= MAX_TIMEOUTS {
+            return self.give_up(f, &answer);
+        }
+        Ok(answer)
+    }
+
+    fn ask(&mut self, node: Node, f: &str, key: &str, value: Json) -> Result<Answer> {
+        self.ask_with(node, f, key, [value, Json::Null, Json::Null])
+    }
+
+    /// Asks one node after the other, for as long as they reject the request and `patience` lasts.
+    fn ask_any(&mut self, f: &str, key: &str, value: &Json, patience: Duration) -> Result<Answer> {
+        let deadline = Instant::now() + patience;
+        loop {
+            self.refresh_leader()?;
+            let mut answer = Answer::Unknown(String::new());
+            for node in self.serving_first() {
+                answer = self.ask(node, f, key, value.clone())?;
+                if answer.is_ok() {
+                    self.serving = self.last.handled_by;
+                }
+                if !matches!(answer, Answer::Failed(_)) || answer.is_declined() {
+                    return Ok(answer);
+                }
+            }
+            if Instant::now() >= deadline {
+                return Ok(answer);
+            }
+            std::thread::sleep(RETRY_PAUSE);
+        }
+    }
+
+    /// Repeats a read for a little while if its result is not the expected one, since the node may lag.
+    fn read_until(
+        &mut self,
+        f: &str,
+        key: &str,
+        value: &Json,
+        is_expected: impl Fn(&Json) -> bool,
+    ) -> Result<Answer> {
+        let deadline = Instant::now() + LAG_LIMIT;
+        loop {
+            match self.ask_any(f, key, value, LAG_LIMIT)? {
+                Answer::Ok(result) if !is_expected(&result) && Instant::now() < deadline => {
+                    std::thread::sleep(RETRY_PAUSE);
+                }
+                answer => return Ok(answer),
+            }
+        }
+    }
+
+    /// Shows the last request, its response, and how that was classified.
+    fn show_exchange(&mut self, what: &str, answer: &Answer) -> Result<()> {
+        self.report.line(what)?;
+        for raw in &self.last.raw {
+            // Before it is shortened, which could leave half of a credential.
+            let sent = self.cluster.secrets().redact(&raw.sent);
+            self.report
+                .line(&format!("    → {}", abbreviate(&sent, MAX_SHOWN_CHARS)))?;
+            self.report
+                .line(&format!("    ← {}", describe_response(&raw.got)))?;
+        }
+        let meaning = match answer {
+            Answer::Ok(Json::Null) if self.last.is_read => "succeeded: no value".to_owned(),
+            Answer::Ok(Json::Null) => "succeeded".to_owned(),
+            Answer::Ok(value) => format!("succeeded: {value}"),
+            Answer::Failed(why) => format!("definitely failed: {why}"),
+            Answer::Unknown(why) => format!("indeterminate: {why}"),
+        };
+        Ok(self.report.line(&format!("    = {meaning}"))?)
+    }
+
+    /// Reports a mistake that the last request showed. `hint` is about its response, so it does not apply if there was none.
+    fn report_response(&mut self, what: &str, hint: &str) -> Result<()> {
+        let is_unanswered = matches!(
+            self.last.raw.last().map(|raw| &raw.got),
+            Some(Exchange::NotDone(_) | Exchange::Unknown(_))
+        );
+        if self.last.timed_out {
+            self.report
+                .mistake(&format!("{what}: the request timed out\nhint: {TIMEOUT_HINT}"))?;
+            return self.show_log();
+        }
+        Ok(match hint.is_empty() || is_unanswered {
+            true => self.report.mistake(what),
+            false => self.report.mistake(&format!("{what}\nhint: {hint}")),
+        }?)
+    }
+
+    fn report_failure(&mut self, f: &str) -> Result<()> {
+        self.report_response(&format!("`{f}` did not succeed on a healthy cluster"), "")
+    }
+
+    /// Shows the end of the log of the node that handled the last request, once.
+    fn show_log(&mut self) -> Result<()> {
+        if std::mem::replace(&mut self.has_shown_log, true) {
+            return Ok(());
+        }
+        for (process, lines) in self.cluster.last_output(self.last.handled_by) {
+            self.report.line(&match lines.is_empty() {
+                true => format!("{process} has printed nothing"),
+                false => format!("the last output of {process}:\n{lines}"),
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Sends the operations that no check has used, for example because their counterpart is missing.
+    fn try_remaining_operations(&mut self) -> Result<()> {
+        for f in self.cluster.operations().to_vec() {
+            if self.tried.contains(&f) {
+                continue;
+            }
+            if !OPERATIONS.iter().any(|known| known.key == f) {
+                self.report.skip(&format!("`{f}`, which no workload uses"))?;
+                continue;
+            }
+            let key = format!("try-{f}");
+            let answer = match f.as_str() {
+                "cas" => self.ask_with(self.serving, &f, &key, [Json::Null, json!(1), json!(2)])?,
+                LOG_TXN => self.ask_any(&f, "", &json!([["send", key, 1]]), LAG_LIMIT)?,
+                "poll" => self.ask_any(&f, &key, &json!(0), LAG_LIMIT)?,
+                "read" | "members" | "delete" | "dequeue" => {
+                    self.ask_any(&f, &key, &Json::Null, LAG_LIMIT)?
+                }
+                _ => self.ask_any(&f, &key, &json!(1), LAG_LIMIT)?,
+            };
+            self.show_exchange(&format!("`{f}` on {key}"), &answer)?;
+            // These may be refused for a key that nothing has prepared.
+            let needs_key = matches!(
+                f.as_str(),
+                "cas" | "delete" | "dequeue" | "poll" | "watch" | "release"
+            );
+            if answer.is_ok() || answer.is_declined() || needs_key && !self.last.timed_out {
+                self.report.skip(&format!(
+                    "the effect of `{f}`: an operation that it needs is missing or did not work"
+                ))?;
+            } else {
+                self.report_failure(&f)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn last_status(&self) -> Option<i64> {
+        match &self.last.raw.last()?.got {
+            Exchange::Answered(reply) if reply.status > 0 => Some(reply.status),
+            _ => None,
+        }
+    }
+}
+
+fn describe_response(exchange: &Exchange) -> String {
+    match exchange {
+        Exchange::Answered(reply) => reply.summary_line(MAX_SHOWN_CHARS),
+        Exchange::NotDone(why) => format!("nothing was sent: {why}"),
+        Exchange::Unknown(why) => format!("no response: {why}"),
+    }
+}

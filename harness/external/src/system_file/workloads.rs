@@ -1,0 +1,140 @@
+//! Chooses the workload of an external system by the operations that its file has.
+
+use perjury_engine::{Error, Expectation, Result, validate_isolation};
+use perjury_results::implied_promise;
+use perjury_workloads::{Guarantees, Needs, Property, UnknownWorkload, guarantees_of};
+
+use super::schema::{OPERATIONS, SystemFile, required_keys};
+
+/// The workloads that are chosen without being named, strictest first.
+pub const USUAL: [&str; 13] = [
+    "txn-append",
+    "cas",
+    "register",
+    "append",
+    "set",
+    "counter",
+    "delete",
+    "queue",
+    "kafka",
+    "kafka-txn",
+    "watch",
+    "lock",
+    "unique-ids",
+];
+
+/// Whether a system file defines the operations of a workload.
+pub fn serves_workload(system_file: &SystemFile, workload: &str) -> bool {
+    let operations = &system_file.clients.operations;
+    let asked = system_file.operations_of(workload);
+    !asked.is_empty()
+        && (system_file.clients.has_driver() || asked.iter().all(|key| operations.contains_key(*key)))
+}
+
+/// The requested workload, or else the strictest one whose operations the system file defines.
+///
+/// # Errors
+/// If the workload cannot run on this system. The message has the lines to add, if operations are missing.
+pub fn choose_workload<'a>(
+    system_file: &'a SystemFile,
+    given: Option<&'a str>,
+    expected: Expectation,
+) -> Result<&'a str> {
+    let name = find_workload(system_file, given, expected)?;
+    if expected.registers.is_none() || guarantees_of(name) != Guarantees::MESSAGING {
+        return Ok(name);
+    }
+    let properties = Property::ALL
+        .into_iter()
+        .filter(|property| property.workload() == name);
+    let hint = match properties.map(Property::name).collect::<Vec<_>>().join(" or ") {
+        none if none.is_empty() => "omit --expect".to_owned(),
+        names => format!("use --expect {names}"),
+    };
+    Err(Error::Usage(format!(
+        "the workload {name} does not check the consistency model given to --expect\nhint: {hint}"
+    )))
+}
+
+fn find_workload<'a>(
+    system_file: &'a SystemFile,
+    given: Option<&'a str>,
+    expected: Expectation,
+) -> Result<&'a str> {
+    let stated = system_file.isolation.filter(|_| expected.registers.is_none());
+    let isolation = expected.isolation.or(stated);
+    let promise = expected
+        .registers
+        .or(system_file.promise)
+        .unwrap_or_else(|| implied_promise(isolation));
+    let is_fair = |name: &str| guarantees_of(name).suits_external(promise, isolation);
+    let implied = isolation.map(|_| "txn-append");
+    let implied = implied.filter(|name| expected.isolation.is_some() || serves_workload(system_file, name));
+    let implied = expected.property.map(|property| property.workload()).or(implied);
+    if let Some(name) = given.filter(|name| system_file.own_workload(name).is_some()) {
+        return Ok(name);
+    }
+    let Some(name) = given.or(implied) else {
+        if system_file.clients.has_driver() {
+            // Only a running driver lists its operations; see `repertoire::default_workload`.
+            return Ok("register");
+        }
+        let fit = USUAL
+            .into_iter()
+            .find(|name| serves_workload(system_file, name) && is_fair(name));
+        let own = system_file
+            .workloads
+            .iter()
+            .find(|table| !table.operations.is_empty());
+        return fit.or(own.map(|table| table.name.as_str())).ok_or_else(|| {
+            Error::Usage(format!(
+                "{} does not define the operations of any workload\n\
+                 hint: the simplest workload, register, needs `read` and `write` under [client]",
+                system_file.file
+            ))
+        });
+    };
+    if perjury_workloads::find(name).is_some_and(|row| row.needs == Needs::MaelstromNode) {
+        return Err(Error::Usage(format!(
+            "the workload {name} needs a Maelstrom node (--maelstrom); neither a system file nor a driver can express its operations"
+        )));
+    }
+    if let Some(level) = isolation.filter(|_| guarantees_of(name).transactional) {
+        validate_isolation(name, level)?;
+    }
+    if serves_workload(system_file, name) && !is_fair(name) {
+        return Err(Error::Usage(format!(
+            "the workload {name} checks a stronger guarantee than the one declared or expected for {}, so a correct system \
+             could fail\n\
+             hint: use --workload register, or --expect linearizable",
+            system_file.file
+        )));
+    }
+    let Some(row) = perjury_workloads::find(name) else {
+        let own = system_file
+            .workloads
+            .iter()
+            .filter(|table| !table.operations.is_empty());
+        let own: String = own.map(|table| format!(", {}", table.name)).collect();
+        return Err(Error::Usage(format!("{}{own}", UnknownWorkload(name.to_owned()))));
+    };
+    if serves_workload(system_file, name) || row.needs == Needs::MaelstromOperations {
+        return Ok(name);
+    }
+    let lines: Vec<String> = OPERATIONS
+        .iter()
+        .filter(|asked| required_keys(name).contains(&asked.key))
+        .filter(|asked| !system_file.clients.operations.contains_key(asked.key))
+        .map(|asked| format!("\n  {:7} = {}", asked.key, asked.example))
+        .collect();
+    Err(Error::Usage(if lines.is_empty() {
+        format!("the workload {name} is for bundled systems only")
+    } else {
+        format!(
+            "{}: the workload {name} needs operations that the file does not define\n\
+             hint: add these under [client], adapted to your system:{}",
+            system_file.file,
+            lines.concat()
+        )
+    }))
+}

@@ -1,0 +1,125 @@
+//! `perjury try`: validates a system file against a running cluster.
+
+use clap::Args;
+use perjury_engine::Expectation;
+use perjury_results::plural;
+use perjury_runner::exit;
+
+use super::args::NetworkArg;
+use super::interrupt::{InterruptGuard, is_interrupted};
+use super::listener::{self, Detail};
+use super::parse::setting;
+use super::repeat::{program_invocation, shell_quote};
+use super::{CommandError, Outcome};
+use perjury_external::system_file::environment::{ExternalCluster, ExternalConfig};
+use perjury_external::system_file::try_system::{Report, Trial, TrialError};
+use perjury_external::system_file::{feasible, repertoire, targets};
+use perjury_nemesis::FaultSort;
+
+/// The options of `try`.
+#[derive(Debug, Args)]
+pub struct TryArgs {
+    /// Path to a system file. Also accepts the name of an external system from `perjury list systems`.
+    pub system: String,
+    /// Number of nodes. Default: the number in the system file, or 3.
+    #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=15))]
+    pub nodes: Option<u16>,
+    /// Network between an external system's nodes.
+    #[arg(long, env = "PERJURY_NETWORK", value_enum, default_value = "auto")]
+    pub network: NetworkArg,
+    /// Set a variable of the system file. Replaces {{ NAME }} in the file. Can be repeated.
+    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_parser = setting)]
+    pub settings: Vec<(String, String)>,
+}
+
+/// Shows what would be run, runs it, asks everything once, and names mistakes. Exits 0 if there are none.
+pub fn try_command(args: &TryArgs) -> Outcome {
+    let system_file = super::systems::find(&args.system, &args.settings)?.ok_or_else(|| {
+        CommandError::Usage(format!(
+            "{} is a bundled system and has no system file\nhint: give the path to a system file, such as ./mykv.toml",
+            args.system
+        ))
+    })?;
+    let logs = tempfile::Builder::new().prefix("perjury-logs-").tempdir()?;
+    let nodes = system_file
+        .cluster_size(args.nodes)
+        .map_err(CommandError::usage)?;
+    let network = args.network.name();
+    // A file without a complete workload can still be tried.
+    let workload = repertoire::default_workload(&system_file, nodes, network, Expectation::default());
+    let progress = listener::events(Detail::Quiet);
+    let net = feasible::network_without_faults(&system_file, nodes, network, &progress)?;
+    let mut config = ExternalConfig {
+        progress,
+        upgrades: targets::obstacle(&system_file, nodes, FaultSort::Upgrade).is_none(),
+        ..ExternalConfig::new(system_file.clone(), nodes, logs.path().to_owned())
+    };
+    if let Ok(workload) = workload {
+        workload.clone_into(&mut config.workload);
+    }
+    let mut cluster = ExternalCluster::prepare(config, net).map_err(CommandError::usage)?;
+    let mut out = super::stdout::lock();
+    let mut report = Report::new(&mut out, cluster.secrets().clone());
+    for problem in system_file.direct_calls() {
+        report.mistake(&problem.to_string())?;
+    }
+    show_commands(&cluster, &mut report)?;
+    let began = std::time::Instant::now();
+    cluster.bring_up().map_err(CommandError::usage)?;
+    report.ok(&format!(
+        "the cluster is ready after {:.1} s",
+        began.elapsed().as_secs_f64()
+    ))?;
+    let interrupter = cluster.interrupter();
+    let _armed = InterruptGuard::new(move || interrupter.interrupt())?;
+    let tried = Trial::new(&system_file, cluster, nodes, &mut report).run();
+    match tried {
+        _ if is_interrupted() => return Ok(exit::INTERRUPTED),
+        Ok(()) | Err(TrialError::Unresponsive) => {}
+        Err(TrialError::Cluster(error)) => return Err(CommandError::usage(error)),
+        Err(TrialError::Output(error)) => return Err(error.into()),
+    }
+    let skipped = match report.skipped() {
+        0 => String::new(),
+        count => format!(", {} skipped", plural(count as u64, "check")),
+    };
+    if report.mistakes() > 0 {
+        let mistakes = plural(report.mistakes() as u64, "mistake");
+        report.line(&format!("\n{mistakes} in {}{skipped}", system_file.file))?;
+        return Ok(exit::USAGE);
+    }
+    report.line(&format!(
+        "\nno mistake found{skipped}; next: {}",
+        next_command(args)
+    ))?;
+    Ok(exit::VALID)
+}
+
+fn show_commands(cluster: &ExternalCluster, report: &mut Report<'_>) -> Result<(), CommandError> {
+    report.line("these commands run as your user:")?;
+    for (name, line) in cluster.commands() {
+        report.line(&format!("  {name}: {line}"))?;
+    }
+    for (file, content) in cluster.first_files().map_err(CommandError::usage)? {
+        report.line(&format!("with {}:", file.display()))?;
+        for line in content.lines().filter(|line| !line.trim().is_empty()) {
+            report.line(&format!("    {line}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// A test of the same cluster.
+fn next_command(args: &TryArgs) -> String {
+    let mut words = vec![
+        program_invocation("test"),
+        format!("--system {}", shell_quote(&args.system)),
+    ];
+    words.extend(args.nodes.map(|nodes| format!("--nodes {nodes}")));
+    words.extend(args.network.name().map(|network| format!("--network {network}")));
+    for (name, value) in &args.settings {
+        words.push(format!("--set {}", shell_quote(&format!("{name}={value}"))));
+    }
+    words.push("--nemesis kill,pause".to_owned());
+    words.join(" ")
+}

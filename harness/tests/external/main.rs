@@ -1,0 +1,376 @@
+//! Systems that others wrote, as their authors would test them: described in a file, examined, broken and judged.
+
+mod containers;
+mod files;
+mod library;
+mod own_checks;
+mod own_faults;
+mod power;
+mod recovery;
+mod routing;
+mod search;
+mod store;
+mod try_system;
+mod verdicts;
+
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Command, ExitCode, Output, Stdio};
+use std::time::{Duration, Instant};
+
+use libtest_mimic::{Arguments, Failed, Trial};
+use perjury_external::system_file::environment::{ExternalCluster, ExternalConfig};
+use perjury_external::system_file::schema::SystemFile;
+use perjury_inject::net::LoopbackNet;
+use perjury_nemesis::{ClockFault, Crash, Node, ResolvedFault};
+use perjury_runner::{Action, Input};
+
+fn main() -> ExitCode {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if arguments.first().is_some_and(|first| first == store::STORE) {
+        return store::main(&arguments[1..]);
+    }
+    let mut trials = vec![
+        Trial::test("a_good_store_passes_while_its_nodes_die_and_freeze", passes),
+        Trial::test("a_store_that_loses_writes_is_convicted", convicted),
+        Trial::test("a_description_is_checked_before_anything_starts", checked),
+        Trial::test("what_a_workload_lacks_is_said_with_the_line_to_add", lacking),
+        Trial::test("a_good_description_stands_the_examination", stands),
+        Trial::test("no_program_outlives_a_control_node_that_is_killed", outlived),
+        Trial::test(
+            "a_fault_that_is_healed_while_it_is_injected_is_undone",
+            healed_at_once,
+        ),
+        Trial::test(
+            "a_driver_that_lacks_operations_is_told_a_workload_that_it_serves",
+            driver_lacking,
+        ),
+        Trial::test("faults_that_overlap_at_a_node_are_each_reported", overlapping),
+    ];
+    trials.extend(library::trials());
+    trials.extend(own_checks::trials());
+    trials.extend(own_faults::trials());
+    trials.extend(search::trials());
+    trials.extend(power::trials());
+    trials.extend(try_system::trials());
+    trials.extend(files::trials());
+    trials.extend(recovery::trials());
+    trials.extend(routing::trials());
+    trials.extend(verdicts::trials());
+    trials.extend(MISTAKES.iter().map(|mistake| {
+        let name = format!("examined: {}", mistake.name);
+        Trial::test(name, || named(mistake))
+    }));
+    if cfg!(target_os = "linux") {
+        trials.extend([
+            Trial::test("containers: a good store passes", containers::passes),
+            Trial::test("containers: what cannot be done is refused", containers::refuses),
+        ]);
+    }
+    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+}
+
+/// A mistake in a store or its description, and the words that name it.
+struct Mistake {
+    name: &'static str,
+    /// What the store does.
+    store: &'static str,
+    /// What is written instead in the description.
+    written: (&'static str, &'static str),
+    words: &'static str,
+}
+
+const MISTAKES: &[Mistake] = &[
+    Mistake {
+        name: "an error that is taken for an answer",
+        store: "hides-errors",
+        written: ("", ""),
+        words: "ok = \"not json.failure\"",
+    },
+    Mistake {
+        name: "a time-out that is called not done",
+        store: "relays",
+        written: ("[client]", "[client]\nfail = \"status == 504\""),
+        words: "`fail` matches too many errors",
+    },
+    Mistake {
+        name: "one address for listening and calling",
+        store: "none",
+        written: ("{{ all.http }}", "{{ all.http.listen }}"),
+        words: "a partition would not affect",
+    },
+    Mistake {
+        name: "reads from a cache",
+        store: "reads-a-cache",
+        written: ("", ""),
+        words: "stale reads in",
+    },
+    Mistake {
+        name: "a compare-and-set that always succeeds",
+        store: "always-swaps",
+        written: ("", ""),
+        words: "a compare-and-set always succeeds",
+    },
+    Mistake {
+        name: "an action of one part",
+        store: "none",
+        written: (", \"json.swapped\"]", "]"),
+        words: "a list of two",
+    },
+    Mistake {
+        name: "a node that ignores its port",
+        store: "ignores-its-port",
+        written: ("[node]", "[node]\npatience = \"1s\""),
+        words: "ignores its port",
+    },
+    Mistake {
+        name: "a port by number",
+        store: "none",
+        written: ("{{ http.listen }}", "127.0.0.1:8080"),
+        words: "pass {{ http.listen }}",
+    },
+    Mistake {
+        name: "a program that becomes a daemon",
+        store: "becomes-a-daemon",
+        written: ("", ""),
+        words: "must stay in the foreground",
+    },
+    Mistake {
+        name: "a program that takes the same port on every node",
+        store: "takes-one-port",
+        written: ("", ""),
+        words: "its address is already in use",
+    },
+];
+
+/// Writes the description of a store into a folder.
+fn write(folder: &Path, text: &str) -> Result<(), Failed> {
+    std::fs::write(folder.join("mykv.toml"), text)?;
+    Ok(())
+}
+
+fn described(mistake: &str) -> Result<String, Failed> {
+    Ok(store::system_file(&std::env::current_exe()?, mistake))
+}
+
+fn perjury(folder: &Path, arguments: &[&str]) -> Result<(Option<i32>, String), Failed> {
+    let Output {
+        status,
+        stdout,
+        stderr,
+    } = Command::new(env!("CARGO_BIN_EXE_perjury"))
+        .args(arguments)
+        .current_dir(folder)
+        .output()?;
+    let told = String::from_utf8_lossy(&stdout) + String::from_utf8_lossy(&stderr);
+    Ok((status.code(), told.into_owned()))
+}
+
+fn expect(found: (Option<i32>, String), code: i32, words: &[&str]) -> Result<(), Failed> {
+    let (status, told) = found;
+    if status == Some(code) && words.iter().all(|word| told.contains(word)) {
+        return Ok(());
+    }
+    Err(format!("it exits with {status:?}, not {code}, or does not say all of {words:?}:\n{told}").into())
+}
+
+/// A test of this store.
+fn test(mistake: &str, more: &[&str]) -> Result<(Option<i32>, String), Failed> {
+    let folder = tempfile::tempdir()?;
+    let file = described(mistake)?.replace("[node]", "[node]\nfailover = \"never\"");
+    write(folder.path(), &file)?;
+    let usual = ["test", "--system", "./mykv.toml", "--rate", "100", "--seed", "7"];
+    perjury(folder.path(), &[&usual, more].concat())
+}
+
+fn passes() -> Result<(), Failed> {
+    let more = [
+        "--nemesis",
+        "kill,pause",
+        "--interval",
+        "1s",
+        "--time-limit",
+        "8s",
+    ];
+    expect(test("none", &more)?, 0, &["linearizable"])
+}
+
+fn convicted() -> Result<(), Failed> {
+    let more = [
+        "--workload",
+        "register",
+        "--time-limit",
+        "60s",
+        "--stop-on-violation",
+    ];
+    let found = test("loses-writes", &more)?;
+    expect(found, 1, &["Expected: registers are linearizable"])
+}
+
+fn checked() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let good = described("none")?;
+    for (from, to, words) in [
+        (
+            "ready ",
+            "redy ",
+            "mykv.toml:3: unknown key `redy` in [node]; did you mean `ready`?",
+        ),
+        ("write =", "wriet =", "did you mean `write`?"),
+        ("{{ all.http }}", "{{ all.htpp }}", "did you mean {{ http }}?"),
+        ("json.value", "jsn.value", "did you mean json?"),
+        ("json.value", "json.[", "mykv.toml:6: `read`"),
+        ("GET /health\"", "GET /health", "mykv.toml:3"),
+    ] {
+        write(folder.path(), &good.replacen(from, to, 1))?;
+        expect(
+            perjury(folder.path(), &["test", "--system", "./mykv.toml"])?,
+            254,
+            &[words],
+        )?;
+    }
+    Ok(())
+}
+
+fn lacking() -> Result<(), Failed> {
+    let found = test("none", &["--workload", "set"])?;
+    expect(
+        found,
+        254,
+        &["members = [\"GET /set/{{ key }}\", \"json\"]", "add "],
+    )
+}
+
+fn driver_lacking() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let welcome = r#"read hello; echo '{"hello":1,"ops":["read","add"]}'; read end"#;
+    std::fs::write(folder.path().join("driver.sh"), welcome)?;
+    let good = described("none")?;
+    let (nodes, _) = good.split_once("[client]").ok_or("no clients")?;
+    write(
+        folder.path(),
+        &format!("{nodes}[client]\ndriver = \"sh driver.sh\""),
+    )?;
+    let found = perjury(
+        folder.path(),
+        &["test", "--system", "./mykv.toml", "-w", "register"],
+    )?;
+    expect(found, 255, &["register also needs write: try --workload set"])
+}
+
+fn clock_jump() -> ResolvedFault {
+    ResolvedFault::Clock {
+        nodes: [Node(1)].into(),
+        skew: ClockFault::Jump { offset_ms: 5_000 },
+    }
+}
+
+fn healed_at_once() -> Result<(), Failed> {
+    let actions = vec![
+        Action::Inject {
+            id: 1,
+            fault: clock_jump(),
+        },
+        Action::Heal { id: 1 },
+    ];
+    assert_eq!(reports_on(actions)?, ["injected 1", "healed 1"]);
+    Ok(())
+}
+
+fn overlapping() -> Result<(), Failed> {
+    let inject = |id, fault| Action::Inject { id, fault };
+    let kill = ResolvedFault::Kill {
+        nodes: [Node(1)].into(),
+        crash: Crash::Kill,
+    };
+    for second in [clock_jump(), kill] {
+        assert_eq!(
+            reports_on(vec![inject(2, clock_jump()), inject(1, second)])?,
+            ["injected 2", "injected 1"]
+        );
+    }
+    Ok(())
+}
+
+/// Has a cluster of one node carry out these actions all at once, and returns what it reports of faults.
+fn reports_on(mut asked: Vec<Action>) -> Result<Vec<String>, Failed> {
+    let folder = tempfile::tempdir()?;
+    let system_file = SystemFile::parse(
+        "mykv.toml",
+        folder.path(),
+        &described("none")?,
+        &Default::default(),
+    )?;
+    let config = ExternalConfig {
+        program: Some(env!("CARGO_BIN_EXE_perjury").into()),
+        ..ExternalConfig::new(system_file, 1, folder.path().to_owned())
+    };
+    let mut reported = Vec::new();
+    let expected = asked.len();
+    asked.push(Action::Wake(20_000_000_000));
+    let mut step = |_: u64, input: Input, actions: &mut Vec<Action>| {
+        match input {
+            Input::Started => actions.append(&mut asked),
+            Input::Injected { id, .. } => reported.push(format!("injected {id}")),
+            Input::Healed { id, .. } => reported.push(format!("healed {id}")),
+            Input::Woke => actions.push(Action::Finish),
+            _ => {}
+        }
+        if reported.len() == expected {
+            actions.push(Action::Finish);
+        }
+    };
+    ExternalCluster::start(config, Box::new(LoopbackNet::default()))?.run(&mut step, &mut |_| {});
+    Ok(reported)
+}
+
+fn tried(mistake: &str, written: (&str, &str)) -> Result<(Option<i32>, String), Failed> {
+    let folder = tempfile::tempdir()?;
+    write(
+        folder.path(),
+        &described(mistake)?.replacen(written.0, written.1, 1),
+    )?;
+    perjury(folder.path(), &["try", "./mykv.toml"])
+}
+
+fn stands() -> Result<(), Failed> {
+    expect(tried("none", ("", ""))?, 0, &["no mistake found", "n1 leads"])
+}
+
+fn outlived() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    // No mistake, but a word by which the nodes' processes are found, wherever they listen.
+    let word = format!("known-by-{}", std::process::id());
+    write(folder.path(), &described(&word)?)?;
+    let mut control = Command::new(env!("CARGO_BIN_EXE_perjury"))
+        .args(["cluster", "--system", "./mykv.toml"])
+        .current_dir(folder.path())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()?;
+    let lines = BufReader::new(control.stdout.take().ok_or("no output")?).lines();
+    let up = lines.take(3).map_while(Result::ok).count();
+    let running = || -> std::io::Result<usize> {
+        let listed = Command::new("ps").args(["-A", "-o", "args"]).output()?;
+        let listed = String::from_utf8_lossy(&listed.stdout).into_owned();
+        Ok(listed.lines().filter(|line| line.contains(&word)).count())
+    };
+    let before = running()?;
+    control.kill()?;
+    control.wait()?;
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while running()? > 0 && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    match (up, before, running()?) {
+        (3, 3.., 0) => Ok(()),
+        (up, before, after) => {
+            Err(format!("{up} nodes were up, of {before} processes, and {after} outlived them").into())
+        }
+    }
+}
+
+fn named(mistake: &Mistake) -> Result<(), Failed> {
+    let words = [mistake.words];
+    expect(tried(mistake.store, mistake.written)?, 254, &words)
+}

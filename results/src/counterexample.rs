@@ -1,0 +1,43 @@
+//! The text of a counterexample, shared by the terminal, JUnit, GitHub and the HTML report.
+
+use perjury_checker::verdict::StoryLine;
+use perjury_checker::words::{Timing, predicate};
+use perjury_checker::{Finding, Operation};
+
+use crate::record::TestRecord;
+use crate::times::TimeFormat;
+use crate::{names, words};
+
+/// The story of a finding's first witness, without what the finding's own sentence says.
+pub(crate) fn counterexample_lines(finding: &Finding, test: &TestRecord) -> Vec<String> {
+    let Some(witness) = finding.witnesses.first() else {
+        return Vec::new();
+    };
+    let alike = words::common_prefix_length(&witness.operations);
+    let times = TimeFormat::for_witness(witness);
+    let lines = witness.lines().map(|line| match line {
+        StoryLine::Operation(operation) => {
+            describe_operation(operation, names::client_of(operation.process, test), alike, times)
+        }
+        StoryLine::Argument(sentence) => names::rename_processes(sentence, test),
+    });
+    lines.filter(|line| !finding.sentence.contains(line)).collect()
+}
+
+/// An operation as a sentence, with its id and invocation time.
+pub(crate) fn describe_operation(
+    operation: &Operation,
+    client: u64,
+    alike: usize,
+    times: TimeFormat,
+) -> String {
+    let at = match times.is_timed() {
+        true => format!(" at {}", times.time(operation.invoked.time)),
+        false => String::new(),
+    };
+    format!(
+        "#{}{at}: client {client} {}",
+        operation.id,
+        predicate(operation, Timing::Latency, alike)
+    )
+}
