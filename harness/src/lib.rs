@@ -55,6 +55,7 @@ pub use api::error::{Error, ErrorKind, Result};
 pub use api::operation::{Operation, Response, Step};
 pub use api::recorder::{Invocation, Recorder};
 pub use api::report::Report;
+pub use api::search::HuntReport;
 pub use api::test::Test;
 pub use api::workload::Workload;
 /// The checkers: histories, models and findings.

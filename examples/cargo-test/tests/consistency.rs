@@ -87,3 +87,22 @@ fn a_hot_key_survives_pauses() -> perjury::Result<()> {
     test.run()?.assert_valid();
     Ok(())
 }
+
+/// A hunt varies the faults and the load by itself. Shrinking then reduces a failure to the faults that it needs.
+#[test]
+fn a_hunt_finds_the_stale_reads_and_shrinks_them() -> perjury::Result<()> {
+    let test = || Ok::<_, perjury::Error>(mykv()?.set("reads", "local"));
+    let hunt = test()?
+        .nemesis("partition-one")
+        .interval(Duration::from_secs(1))
+        .time_limit(Duration::from_secs(5))
+        .hunt(Duration::from_secs(8))?;
+    let [failure, ..] = hunt.failures() else {
+        panic!("{hunt}")
+    };
+    let smaller = test()?.shrink(failure, Duration::from_secs(24))?;
+    let smaller = smaller.expect("the failure recurs");
+    smaller.assert_invalid();
+    assert!(smaller.history().faults.len() <= failure.history().faults.len());
+    Ok(())
+}

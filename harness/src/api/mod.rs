@@ -6,5 +6,6 @@ pub mod error;
 pub mod operation;
 pub mod recorder;
 pub mod report;
+pub mod search;
 pub mod test;
 pub mod workload;

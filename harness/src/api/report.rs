@@ -7,6 +7,8 @@ use perjury_checker::{Finding, History, Verdict};
 use perjury_results::{Evidence, RunFolder, console};
 use perjury_runner::exit;
 
+use super::error::{Error, Result};
+
 /// The verdict of a test, with its evidence. `Display` gives the summary that `perjury test` prints.
 #[must_use = "a report proves nothing until its verdict is checked, as by `assert_valid`"]
 pub struct Report {
@@ -15,14 +17,32 @@ pub struct Report {
     pub(crate) exit_code: u8,
 }
 
+pub(super) fn verdict_of(exit_code: u8) -> Verdict {
+    match exit_code {
+        exit::VALID => Verdict::Valid,
+        exit::VIOLATION => Verdict::Invalid,
+        _ => Verdict::Unknown,
+    }
+}
+
 impl Report {
+    /// The report of a stored run.
+    pub(super) fn read(folder: RunFolder) -> Result<Self> {
+        let evidence = folder.read_evidence().map_err(Error::harness)?;
+        let exit_code = evidence
+            .verdict
+            .as_ref()
+            .map_or(exit::UNKNOWN, |verdict| verdict.exit_code);
+        Ok(Report {
+            folder,
+            evidence,
+            exit_code,
+        })
+    }
+
     /// Invalid if a violation is proven. Valid if every property holds and the test covered enough. Otherwise unknown.
     pub fn verdict(&self) -> Verdict {
-        match self.exit_code {
-            exit::VALID => Verdict::Valid,
-            exit::VIOLATION => Verdict::Invalid,
-            _ => Verdict::Unknown,
-        }
+        verdict_of(self.exit_code)
     }
 
     /// Passes only if the verdict is valid.

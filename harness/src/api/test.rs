@@ -45,6 +45,36 @@ pub struct Test {
     check_limit: Duration,
     client: Option<Arc<dyn EmbeddedDriver>>,
     workload: Option<SharedWorkload>,
+    pub(super) chosen: Chosen,
+}
+
+/// Which options the user has set, of those that have a default in the spec. A hunt varies the others.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Chosen {
+    pub nemesis: bool,
+    pub rate: bool,
+    pub concurrency: bool,
+}
+
+/// A test whose options are valid and complete.
+pub(super) struct Setup {
+    pub spec: TestSpec,
+    pub store: PathBuf,
+    pub check_limit: Duration,
+    pub client: Option<Arc<dyn EmbeddedDriver>>,
+    pub workload: Option<SharedWorkload>,
+}
+
+impl Setup {
+    pub fn environment(&self) -> Box<dyn Environment> {
+        match self.spec.target {
+            Target::Maelstrom { .. } => Box::new(MaelstromNodes),
+            _ => Box::new(ExternalSystem {
+                client: self.client.clone(),
+                workload: self.workload.clone().map(SharedWorkload::into_builder),
+            }),
+        }
+    }
 }
 
 impl Test {
@@ -83,6 +113,7 @@ impl Test {
             check_limit: cargo_test::CHECK_LIMIT,
             client: None,
             workload: None,
+            chosen: Chosen::default(),
         }
     }
 
@@ -94,7 +125,7 @@ impl Test {
 
     /// The faults to inject, comma-separated: `partition`, `kill`, `pause`, `clock`, `packets`, `disk`. Default: none.
     pub fn nemesis(mut self, faults: impl Into<String>) -> Self {
-        self.spec.nemesis = faults.into();
+        (self.spec.nemesis, self.chosen.nemesis) = (faults.into(), true);
         self
     }
 
@@ -134,13 +165,13 @@ impl Test {
 
     /// The number of concurrent clients. Default: 10.
     pub fn concurrency(mut self, clients: u32) -> Self {
-        self.spec.concurrency = clients.into();
+        (self.spec.concurrency, self.chosen.concurrency) = (clients.into(), true);
         self
     }
 
     /// Operations per second, of all clients together; 0 for no limit. Default: 200.
     pub fn rate(mut self, per_second: f64) -> Self {
-        self.spec.rate = per_second;
+        (self.spec.rate, self.chosen.rate) = (per_second, true);
         self
     }
 
@@ -193,6 +224,26 @@ impl Test {
     /// # Errors
     /// If the test is invalid or the harness fails. A violation is not an error.
     pub fn run(self) -> Result<Report> {
+        let setup = self.into_setup()?;
+        let options = RunOptions {
+            store: setup.store.clone(),
+            check_limit: setup.check_limit,
+            events: Events::new(print_event),
+        };
+        let run = perjury_engine::run(&mut *setup.environment(), &setup.spec, &options)
+            .map_err(Error::of_engine)?;
+        let report = Report {
+            folder: run.folder,
+            evidence: run.evidence,
+            exit_code: run.summary.exit_code,
+        };
+        match report.exit_code {
+            exit::HARNESS => Err(Error::harness(report)),
+            _ => Ok(report),
+        }
+    }
+
+    pub(super) fn into_setup(self) -> Result<Setup> {
         let mut spec = self.spec;
         spec.seed = match self.seed {
             Some(seed) => seed,
@@ -206,11 +257,7 @@ impl Test {
             .transpose()
             .map_err(|problem: String| Error::usage(problem))?;
         spec.expected_by = spec.expect.map(|_| "Test::expect".to_owned());
-        spec.rerun = Rerun::Program(format!(
-            "PERJURY_SEED={} {}",
-            spec.seed,
-            cargo_test::test_command()
-        ));
+        spec.rerun = rerun(spec.seed, &cargo_test::test_command());
         if spec.nodes == Some(0) {
             return Err(Error::usage("a cluster needs at least one node"));
         }
@@ -219,33 +266,20 @@ impl Test {
                 "`expect` does not apply to a custom workload, whose `check` decides what is checked",
             ));
         }
-        let mut environment: Box<dyn Environment> = match spec.target {
-            Target::Maelstrom { .. } if self.client.is_some() || self.workload.is_some() => {
-                return Err(Error::usage(
-                    "a Maelstrom node takes neither a client nor a custom workload",
-                ));
-            }
-            Target::Maelstrom { .. } => Box::new(MaelstromNodes),
-            _ => Box::new(ExternalSystem {
-                client: self.client,
-                workload: self.workload.map(SharedWorkload::into_builder),
-            }),
-        };
-        let options = RunOptions {
+        if matches!(spec.target, Target::Maelstrom { .. })
+            && (self.client.is_some() || self.workload.is_some())
+        {
+            return Err(Error::usage(
+                "a Maelstrom node takes neither a client nor a custom workload",
+            ));
+        }
+        Ok(Setup {
+            spec,
             store: self.store.unwrap_or_else(cargo_test::store),
             check_limit: self.check_limit,
-            events: Events::new(print_event),
-        };
-        let run = perjury_engine::run(&mut *environment, &spec, &options).map_err(Error::of_engine)?;
-        let report = Report {
-            folder: run.folder,
-            evidence: run.evidence,
-            exit_code: run.summary.exit_code,
-        };
-        match report.exit_code {
-            exit::HARNESS => Err(Error::harness(report)),
-            _ => Ok(report),
-        }
+            client: self.client,
+            workload: self.workload,
+        })
     }
 }
 
@@ -266,18 +300,25 @@ fn existing(path: &Path) -> Result<String> {
         .ok_or_else(|| problem(&"the path is not valid UTF-8"))
 }
 
+pub(super) fn rerun(seed: u64, test_command: &str) -> Rerun {
+    Rerun::Program(format!("PERJURY_SEED={seed} {test_command}"))
+}
+
+pub(super) fn print_event(event: Event<'_>) {
+    match event {
+        Event::Started(record, _) => print_line(&format!(
+            "run {}, seed {}; repeat it with: {}",
+            record.id, record.seed, record.command
+        )),
+        Event::Note(line) => print_line(line),
+        _ => {}
+    }
+}
+
 #[allow(
     clippy::print_stderr,
     reason = "the test harness captures only what the macros print"
 )]
-fn print_event(event: Event<'_>) {
-    let line = match event {
-        Event::Started(record, _) => format!(
-            "run {}, seed {}; repeat it with: {}",
-            record.id, record.seed, record.command
-        ),
-        Event::Note(line) => line.to_owned(),
-        _ => return,
-    };
-    eprintln!("{}", sanitize_lines(&line));
+pub(super) fn print_line(line: &str) {
+    eprintln!("{}", sanitize_lines(line));
 }

@@ -13,8 +13,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use perjury_engine::{Event, Events, RunOptions, TestSpec};
 use perjury_inject::host::spawn;
-use perjury_results::{Evidence, RunFolder, RunStore, Scratch, TestRecord, VerdictRecord};
 use perjury_runner::exit;
+use perjury_search::{FinishedRun, Launcher};
 use serde::{Deserialize, Serialize};
 
 use super::interrupt::InterruptGuard;
@@ -33,19 +33,10 @@ struct Job {
 /// A child's result: a run, or a variant of [`CommandError`].
 #[derive(Serialize, Deserialize)]
 enum Reply {
-    Stored(Box<ChildRun>),
+    Stored(Box<FinishedRun>),
     Unstored { code: u8, problem: String },
     Usage(String),
     Harness(String),
-}
-
-/// A run that a child has stored.
-#[derive(Serialize, Deserialize)]
-pub struct ChildRun {
-    /// Relative to the store, whose path need not be UTF-8.
-    folder: PathBuf,
-    pub test: TestRecord,
-    pub verdict: VerdictRecord,
 }
 
 /// The main function of a child.
@@ -61,7 +52,7 @@ pub fn main(store: PathBuf) -> Outcome {
     Ok(exit::VALID)
 }
 
-fn run_job(store: PathBuf) -> Result<ChildRun, CommandError> {
+fn run_job(store: PathBuf) -> Result<FinishedRun, CommandError> {
     let Job { spec, check_limit } =
         serde_json::from_reader(std::io::stdin().lock()).map_err(CommandError::harness)?;
     // The guard outlives the cluster, so that an interrupt does not end the check of its history.
@@ -80,47 +71,7 @@ fn run_job(store: PathBuf) -> Result<ChildRun, CommandError> {
     };
     let run = perjury_engine::run(&mut *environments::of_target(&spec.target), &spec, &options)?;
     ci::publish_run(&run.evidence);
-    let folder = run
-        .folder
-        .path()
-        .strip_prefix(&options.store)
-        .map_err(CommandError::harness)?;
-    Ok(ChildRun {
-        folder: folder.to_owned(),
-        test: run.evidence.test,
-        verdict: run
-            .evidence
-            .verdict
-            .ok_or_else(|| CommandError::harness("the run has no verdict"))?,
-    })
-}
-
-/// A run that is deleted when it is dropped, unless it was kept.
-pub struct ScratchRun {
-    pub run: ChildRun,
-    store: Scratch,
-}
-
-impl ScratchRun {
-    fn folder(&self) -> RunFolder {
-        RunFolder::at(self.store.path().join(&self.run.folder))
-    }
-
-    /// Reads the run's history, faults and logs.
-    pub fn evidence(&self) -> Result<Evidence, CommandError> {
-        Ok(self.folder().read_evidence()?)
-    }
-
-    /// Moves the run into a store.
-    pub fn keep(self, store: &Path) -> Result<RunFolder, CommandError> {
-        Ok(RunStore::at(store).adopt(&self.folder())?)
-    }
-}
-
-/// How many clusters run at once by default: a cluster mostly waits, but its start and its check do not.
-pub fn default_jobs() -> u16 {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    (cores / 2).clamp(2, 8) as u16
+    FinishedRun::new(run, &options.store)
 }
 
 /// The tests in progress, by process id.
@@ -145,44 +96,15 @@ impl Children {
         }
     }
 
-    /// Has every test heal its faults, stop, and check its history so far. No further test starts.
-    pub fn interrupt(&self) {
-        let mut running = self.lock();
-        if std::mem::replace(&mut running.interrupted, true) {
-            // A second signal would end them without a verdict.
-            return;
-        }
-        for process in &running.processes {
-            // It is taken off the list before it is reaped, so its id has not been reused.
-            let _ = i32::try_from(*process).map(|process| kill(Pid::from_raw(process), Signal::SIGINT));
-        }
-    }
-
-    /// Whether [`Self::interrupt`] was called.
-    pub fn are_interrupted(&self) -> bool {
-        self.lock().interrupted
-    }
-
     /// Runs a test, which stores its run in `store`.
     ///
     /// # Errors
     /// The error that the same test would have had in this process. [`CommandError::Unkept`] still has its exit code.
-    pub fn run(&self, spec: &TestSpec, store: &Path) -> Result<ChildRun, CommandError> {
+    pub fn run(&self, spec: &TestSpec, store: &Path) -> Result<FinishedRun, CommandError> {
         self.wait_for(command(store)?, spec)
     }
 
-    /// Like [`Self::run`], but the run is not kept, and not reported to the CI job.
-    pub fn try_run(&self, spec: &TestSpec, store: &Path) -> Result<ScratchRun, CommandError> {
-        let store = RunStore::at(store).scratch()?;
-        let mut command = command(store.path())?;
-        command
-            .env_remove("GITHUB_STEP_SUMMARY")
-            .env_remove("GITHUB_ACTIONS");
-        let run = self.wait_for(command, spec)?;
-        Ok(ScratchRun { run, store })
-    }
-
-    fn wait_for(&self, command: Command, spec: &TestSpec) -> Result<ChildRun, CommandError> {
+    fn wait_for(&self, command: Command, spec: &TestSpec) -> Result<FinishedRun, CommandError> {
         let job = Job {
             spec: spec.clone(),
             check_limit: self.check_limit,
@@ -222,6 +144,34 @@ impl Children {
 
     fn lock(&self) -> MutexGuard<'_, Running> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Launcher for Children {
+    /// Like [`Self::run`], but the run is not reported to the CI job.
+    fn launch(&self, spec: &TestSpec, store: &Path) -> Result<FinishedRun, CommandError> {
+        let mut command = command(store)?;
+        command
+            .env_remove("GITHUB_STEP_SUMMARY")
+            .env_remove("GITHUB_ACTIONS");
+        self.wait_for(command, spec)
+    }
+
+    /// Has every test heal its faults, stop, and check its history so far. No further test starts.
+    fn interrupt(&self) {
+        let mut running = self.lock();
+        if std::mem::replace(&mut running.interrupted, true) {
+            // A second signal would end them without a verdict.
+            return;
+        }
+        for process in &running.processes {
+            // It is taken off the list before it is reaped, so its id has not been reused.
+            let _ = i32::try_from(*process).map(|process| kill(Pid::from_raw(process), Signal::SIGINT));
+        }
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.lock().interrupted
     }
 }
 

@@ -1,6 +1,5 @@
 //! Run files, which `hunt`, `test --env sim` and `shrink` write, and `replay` and `--plan` read.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use perjury_node::testing::{PLAN, serialize_case};
@@ -92,21 +91,7 @@ fn parse(path: &Path, text: &str) -> Result<ReplayCase, CommandError> {
 
 /// Writes a run to a file.
 pub fn write(path: &Path, case: &ReplayCase) -> Result<(), CommandError> {
-    replace(path, &serialize_case(case)?)
-}
-
-/// Writes a file. An existing one keeps its contents if that fails.
-pub fn replace(path: &Path, content: &[u8]) -> Result<(), CommandError> {
-    let write = || match std::fs::symlink_metadata(path) {
-        Ok(existing) if existing.is_file() => {
-            let mut file = tempfile::NamedTempFile::new_in(path.with_file_name("."))?;
-            file.write_all(content)?;
-            file.as_file().set_permissions(existing.permissions())?;
-            file.persist(path).map(drop).map_err(|error| error.error)
-        }
-        _ => std::fs::write(path, content),
-    };
-    write().map_err(|error| CommandError::Harness(format!("{}: {error}", path.display())))
+    perjury_search::replace_file(path, &serialize_case(case)?)
 }
 
 /// The command that replays what is at a path.

@@ -11,7 +11,7 @@ fn root() -> PathBuf {
 }
 
 /// Each crate's folder, and the other crates that it may depend on.
-const STANDS_ON: [(&str, &str); 15] = [
+const STANDS_ON: [(&str, &str); 16] = [
     ("checker", ""),
     ("nemesis", ""),
     ("nemesis/inject", "nemesis"),
@@ -23,6 +23,7 @@ const STANDS_ON: [(&str, &str); 15] = [
         "harness/external",
         "checker engine inject nemesis results runner workloads",
     ),
+    ("harness/search", "engine external nemesis results runner"),
     ("systems", ""),
     ("systems/generals", "nemesis systems"),
     ("systems/mining", ""),
@@ -37,7 +38,7 @@ const STANDS_ON: [(&str, &str); 15] = [
     ),
     (
         "harness",
-        "checker engine external generals inject mining nemesis node results runner simulator systems workloads",
+        "checker engine external generals inject mining nemesis node results runner search simulator systems workloads",
     ),
 ];
 
@@ -275,6 +276,7 @@ fn the_engine_and_its_environments_leave_printing_to_their_callers() {
     for folder in [
         "harness/engine",
         "harness/external",
+        "harness/search",
         "harness/bundled/src/testing",
     ] {
         sources(&root().join(folder), &mut files);

@@ -1,9 +1,7 @@
 //! `perjury hunt`: runs many seeds, of a bundled system in deterministic simulation.
 
 pub mod clusters;
-mod draw;
 mod shard;
-mod tally;
 
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};

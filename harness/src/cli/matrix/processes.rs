@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use perjury_engine::{Bundled, Target, TestSpec};
 use perjury_results::{RunOutcome, TestRecord, VerdictRecord};
 use perjury_runner::exit;
+use perjury_search::Launcher;
 use perjury_systems::replica::MutantInfo;
 use serde::{Deserialize, Serialize};
 

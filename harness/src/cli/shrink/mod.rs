@@ -1,8 +1,6 @@
 //! `perjury shrink` and `perjury likelihood`: minimise a failing run, and estimate when its failure became likely.
 
-mod case;
 mod processes;
-mod search;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use perjury_engine::TestSpec;
+use perjury_engine::{Environment, Events, Result, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::{repertoire, targets};
 use perjury_nemesis::{TargetClass, catalogue, stream};
@@ -10,14 +10,10 @@ use perjury_runner::Failover;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
-use crate::cli::args::DrawArgs;
-use crate::cli::listener::{self, Detail};
-use crate::cli::{CommandError, environments};
-
 /// The faults that expose most known bugs. Every run has at least one of them.
 const MAIN_FAULTS: [&str; 3] = ["kill", "partition", "pause"];
 
-/// The other faults of `--nemesis all`, besides the file's own.
+/// The other faults of `--nemesis all`, besides custom faults.
 const OTHER_FAULTS: [&str; 7] = [
     "packets",
     "clock",
@@ -36,6 +32,7 @@ const RUN_SECONDS: u64 = 30;
 pub struct Choices {
     /// The options that every run has.
     base: TestSpec,
+    /// Empty if every run has the default workload.
     workloads: Vec<String>,
     main_faults: Vec<String>,
     other_faults: Vec<String>,
@@ -44,31 +41,45 @@ pub struct Choices {
 }
 
 impl Choices {
-    /// Finds what the system and this machine support. What the user named has to be supported.
-    pub fn new(args: &DrawArgs, base: TestSpec, system_file: &SystemFile) -> Result<Self, CommandError> {
-        let is_free = args
+    /// Finds what the system and this machine support. What `base` names has to be supported.
+    ///
+    /// # Errors
+    /// If it is not.
+    pub fn new(
+        environment: &dyn Environment,
+        base: TestSpec,
+        system_file: &SystemFile,
+        events: &Events,
+    ) -> Result<Self> {
+        let nemeses: Vec<String> = base
             .nemesis
+            .split(',')
+            .map(|name| name.trim().to_owned())
+            .collect();
+        let is_free = nemeses
             .iter()
             .any(|name| [catalogue::SWARM, "all"].contains(&name.as_str()));
         let spec = TestSpec {
             settings: base.settings.clone(),
             nodes: base.nodes,
-            workload: args.workload.clone(),
-            nemesis: args.nemesis.join(","),
+            workload: base.workload.clone(),
+            nemesis: base.nemesis.clone(),
             time_limit: base.time_limit,
             ..TestSpec::new(base.target.clone(), 0)
         };
-        let nodes = perjury_engine::plan(&*environments::of_target(&spec.target), &spec)?.nodes;
-        let workloads = match &args.workload {
+        let planned = perjury_engine::plan(environment, &spec)?;
+        let nodes = planned.nodes;
+        let workloads = match &base.workload {
             Some(name) => vec![name.clone()],
-            None => repertoire::workloads(system_file, nodes, &listener::events(Detail::Quiet))?,
+            // A client or a workload in this process does not say which operations it has.
+            None if planned.system_file.is_some_and(|file| file.embedded) => Vec::new(),
+            None => repertoire::workloads(system_file, nodes, events)?,
         };
-        let (mut main_faults, mut other_faults) = (args.nemesis.clone(), Vec::new());
+        let (mut main_faults, mut other_faults) = (nemeses.clone(), Vec::new());
         if is_free {
             let file = targets::for_planning(system_file, &spec, nodes)?;
             let own = file.defined.iter().map(|fault| &*fault.name);
-            let named = args
-                .nemesis
+            let named = nemeses
                 .iter()
                 .map(String::as_str)
                 .filter(|name| ![catalogue::SWARM, "all"].contains(name));
@@ -104,10 +115,10 @@ impl Choices {
     }
 
     /// The test for a seed.
-    pub fn draw(&self, seed: u64) -> TestSpec {
+    pub fn test_for(&self, seed: u64) -> TestSpec {
         let rng = &mut stream(seed, "hunt");
         // A hunt has only dozens of runs, so consecutive seeds go through all pairs of a workload and a main fault.
-        let (workloads, mains) = (self.workloads.len() as u64, self.main_faults.len() as u64);
+        let (workloads, mains) = (self.workloads.len().max(1) as u64, self.main_faults.len() as u64);
         let workload = seed % workloads;
         let first = &self.main_faults[((seed / workloads % mains + workload) % mains) as usize];
         let further = self
@@ -123,7 +134,7 @@ impl Choices {
         );
 
         let mut test = TestSpec {
-            workload: Some(self.workloads[workload as usize].clone()),
+            workload: self.workloads.get(workload as usize).cloned(),
             nemesis: faults.join(","),
             seed,
             ..self.base.clone()
@@ -182,7 +193,7 @@ mod tests {
         for count in 1..=4 {
             let choices = choices(&["cas", "set", "watch", "lock"][..count]);
             let pair = |seed| {
-                let test = choices.draw(seed);
+                let test = choices.test_for(seed);
                 (test.workload, test.nemesis.split(',').next().map(str::to_owned))
             };
             let pairs: BTreeSet<_> = (1_000..1_000 + 3 * count as u64).map(pair).collect();
@@ -194,7 +205,7 @@ mod tests {
     fn a_target_is_never_forced_on_the_files_own_faults_or_an_unknown_leader() {
         let choices = choices(&["cas"]);
         let aimed: Vec<_> = (0..500)
-            .map(|seed| choices.draw(seed))
+            .map(|seed| choices.test_for(seed))
             .filter(|test| test.fault_target.is_some())
             .collect();
         assert!(aimed.len() > 20);

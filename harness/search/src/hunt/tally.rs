@@ -1,21 +1,16 @@
-//! Adds up the runs of a hunt on real clusters, and reports its result.
+//! Adds up the runs of a hunt on real clusters.
 
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use perjury_checker::words::sanitize_lines;
-use perjury_results::{RunOutcome, plural};
+use perjury_engine::repeat;
+use perjury_results::{RunFolder, RunOutcome, plural};
 use perjury_runner::exit;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::interrupt::is_interrupted;
-use crate::cli::store::StoreArg;
-use crate::cli::{Outcome, ci, repeat, stdout};
-
 /// The kind of a run that had a harness error.
-pub const HARNESS_ERROR: &str = "harness error";
+pub(super) const HARNESS_ERROR: &str = "harness error";
 
 /// What a hunt remembers of a run. It is also the run's line in a shard's file.
 #[derive(Serialize, Deserialize)]
@@ -24,17 +19,17 @@ pub struct RunLine {
     /// Shards of earlier builds lack it.
     workload: Option<String>,
     outcome: RunOutcome,
-    pub operations: u64,
-    pub faults: u64,
-    pub failovers: u64,
-    /// The kind of failure, or [`HARNESS_ERROR`].
-    pub kind: Option<String>,
+    pub(super) operations: u64,
+    pub(super) faults: u64,
+    pub(super) failovers: u64,
+    /// The kind of failure, or `HARNESS_ERROR`.
+    pub(super) kind: Option<String>,
     /// Set for the first run of its kind.
-    pub kept: Option<KeptRun>,
+    pub(super) kept: Option<KeptRun>,
 }
 
 impl RunLine {
-    pub fn new(seed: u64, workload: Option<String>, outcome: RunOutcome) -> Self {
+    pub(super) fn new(seed: u64, workload: Option<String>, outcome: RunOutcome) -> Self {
         RunLine {
             seed,
             workload,
@@ -49,7 +44,7 @@ impl RunLine {
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct KeptRun {
+pub(super) struct KeptRun {
     pub headline: String,
     pub again: String,
     /// The id and folder of the run; `None` if it did not start or could not be stored.
@@ -63,6 +58,7 @@ struct Group {
     first: KeptRun,
 }
 
+/// The results of the runs so far.
 #[derive(Default)]
 pub struct Tally {
     /// Whether each workload had a run that was decided.
@@ -75,6 +71,7 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// Counts a run.
     pub fn add(&mut self, line: RunLine) {
         if let Some(workload) = line.workload {
             *self.decided.entry(workload).or_default() |=
@@ -99,7 +96,7 @@ impl Tally {
         }
     }
 
-    pub fn has_kind(&self, kind: &str) -> bool {
+    pub(super) fn has_kind(&self, kind: &str) -> bool {
         self.groups.contains_key(kind)
     }
 
@@ -108,13 +105,12 @@ impl Tally {
         undecided.map(|(workload, _)| workload.as_str()).collect()
     }
 
-    fn exit_code(&self) -> u8 {
+    /// Valid only if each workload had a valid run, and no run failed.
+    pub fn exit_code(&self) -> u8 {
         if self.count(RunOutcome::Invalid) > 0 {
             exit::VIOLATION
         } else if self.count(RunOutcome::HarnessFailed) > 0 {
             exit::HARNESS
-        } else if is_interrupted() {
-            exit::INTERRUPTED
         } else if self.count(RunOutcome::Valid) == 0 || !self.undecided_workloads().is_empty() {
             exit::UNKNOWN
         } else {
@@ -122,14 +118,16 @@ impl Tally {
         }
     }
 
-    pub fn count(&self, outcome: RunOutcome) -> u64 {
+    pub(super) fn count(&self, outcome: RunOutcome) -> u64 {
         self.outcomes.get(&outcome).copied().unwrap_or(0)
     }
 
+    /// The number of runs.
     pub fn runs(&self) -> u64 {
         self.outcomes.values().sum()
     }
 
+    /// The totals in one line.
     pub fn summary(&self, elapsed: Duration) -> String {
         format!(
             "{} in {}; {}, {}, {}; {} undecided, {} failed",
@@ -142,74 +140,69 @@ impl Tally {
             self.count(RunOutcome::Invalid),
         )
     }
-}
 
-/// Prints the result, and returns the exit code.
-pub fn report(tally: &Tally, elapsed: Duration, store: &StoreArg, as_json: bool) -> Outcome {
-    let (valid, failed) = (tally.count(RunOutcome::Valid), tally.count(RunOutcome::Invalid));
-    let undecided = tally.undecided_workloads();
-    let conclusion = match (failed, valid) {
-        (0, 0) if tally.runs() == 0 => "unknown: no run finished".to_owned(),
-        (0, 0) => format!("unknown: none of {} was decided", plural(tally.runs(), "run")),
-        (0, _) if !undecided.is_empty() => {
-            format!("unknown: no run of {} was decided", undecided.join(" or "))
+    /// The result in one line.
+    pub fn conclusion(&self) -> String {
+        let (valid, failed) = (self.count(RunOutcome::Valid), self.count(RunOutcome::Invalid));
+        let (undecided, runs) = (self.undecided_workloads(), plural(self.runs(), "run"));
+        match (failed, valid) {
+            (0, 0) if self.runs() == 0 => "unknown: no run finished".to_owned(),
+            (0, 0) => format!("unknown: none of {runs} was decided"),
+            (0, _) if !undecided.is_empty() => {
+                format!("unknown: no run of {} was decided", undecided.join(" or "))
+            }
+            (0, _) => format!("no violation in {runs}, of which {valid} decided"),
+            _ => format!("{failed} of {runs} failed"),
         }
-        (0, _) => format!(
-            "no violation in {}, of which {valid} decided",
-            plural(tally.runs(), "run")
-        ),
-        _ => format!("{failed} of {} failed", plural(tally.runs(), "run")),
-    };
-    say!("{}", tally.summary(elapsed));
-    ci::add(&format!("### hunt: {conclusion}\n\n{}\n", tally.summary(elapsed)));
-    let mut out = stdout::lock();
-    if as_json {
-        writeln!(out, "{}", to_json(tally))?;
-    } else {
-        for (kind, Group { runs, seed, first }) in &tally.groups {
-            let mut text = format!(
+    }
+
+    /// Some lines for each kind of failure. `shrink` returns the command that shrinks the run with an id, if there is one.
+    pub fn describe_failures(&self, shrink: &dyn Fn(&str) -> Option<String>) -> String {
+        let mut text = String::new();
+        for (kind, Group { runs, seed, first }) in &self.groups {
+            text += &format!(
                 "{kind}: {}, first with seed {seed}\n  {}\n  rerun: {}\n",
                 plural(*runs, "run"),
                 first.headline,
                 first.again
             );
             if let Some((id, folder)) = &first.stored {
-                if kind != HARNESS_ERROR {
-                    text += &format!(
-                        "  shrink: {} {id}{}\n",
-                        repeat::program_invocation("shrink"),
-                        store.as_given()
-                    );
+                if let Some(command) = shrink(id).filter(|_| kind != HARNESS_ERROR) {
+                    text += &format!("  shrink: {command}\n");
                 }
                 text += &format!("  saved in {}\n", folder.display());
             }
-            write!(out, "{}", sanitize_lines(&text))?;
         }
-        writeln!(out, "{conclusion}")?;
+        text
     }
-    Ok(tally.exit_code())
-}
 
-/// The fields have the names of those of a simulated hunt.
-fn to_json(tally: &Tally) -> serde_json::Value {
-    let describe = |(kind, Group { runs, seed, first }): (&String, &Group)| {
-        let (id, folder) = first.stored.clone().unzip();
+    /// The stored run of each kind of violation.
+    pub fn failures(&self) -> impl Iterator<Item = RunFolder> {
+        let failures = self.groups.iter().filter(|(kind, _)| *kind != HARNESS_ERROR);
+        failures.filter_map(|(_, group)| Some(RunFolder::at(&group.first.stored.as_ref()?.1)))
+    }
+
+    /// The result as JSON. The fields have the names of those of a simulated hunt.
+    pub fn to_json(&self) -> serde_json::Value {
+        let describe = |(kind, Group { runs, seed, first }): (&String, &Group)| {
+            let (id, folder) = first.stored.clone().unzip();
+            serde_json::json!({
+                "seed": seed, "runs": runs, "property": kind, "violations": [first.headline],
+                "run": id, "folder": folder, "again": first.again,
+            })
+        };
+        let failures = self.groups.iter().filter(|(kind, _)| *kind != HARNESS_ERROR);
         serde_json::json!({
-            "seed": seed, "runs": runs, "property": kind, "violations": [first.headline],
-            "run": id, "folder": folder, "again": first.again,
+            "runs": self.runs(),
+            "failed": self.count(RunOutcome::Invalid),
+            "undecided": self.count(RunOutcome::Unknown),
+            "undecided_workloads": self.undecided_workloads(),
+            "operations": self.operations,
+            "failovers": self.failovers,
+            "found": failures.map(describe).collect::<Vec<_>>(),
+            "harness_error": self.groups.get_key_value(HARNESS_ERROR).map(describe),
         })
-    };
-    let failures = tally.groups.iter().filter(|(kind, _)| *kind != HARNESS_ERROR);
-    serde_json::json!({
-        "runs": tally.runs(),
-        "failed": tally.count(RunOutcome::Invalid),
-        "undecided": tally.count(RunOutcome::Unknown),
-        "undecided_workloads": tally.undecided_workloads(),
-        "operations": tally.operations,
-        "failovers": tally.failovers,
-        "found": failures.map(describe).collect::<Vec<_>>(),
-        "harness_error": tally.groups.get_key_value(HARNESS_ERROR).map(describe),
-    })
+    }
 }
 
 #[cfg(test)]

@@ -15,8 +15,11 @@ const MIN_GAP_MS: u64 = 2_000;
 /// A test's faults, length and load.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Case {
+    /// The faults.
     pub plan: Plan,
+    /// The length of the main phase.
     pub time_limit_ms: u64,
+    /// The number of clients.
     pub concurrency: usize,
     /// 0 for the workload's default.
     pub keys: usize,
@@ -284,7 +287,7 @@ fn aim_at_leader(fault: &mut Fault, leader: Node, nodes: u16) {
 }
 
 #[cfg(test)]
-pub mod tests {
+pub(super) mod tests {
     use perjury_nemesis::{Nemesis, Options, stream};
 
     use super::*;

@@ -1,0 +1,91 @@
+//! How a search runs its tests.
+
+use std::path::{Path, PathBuf};
+
+use perjury_engine::{Error, Result, StoredRun, TestSpec};
+use perjury_results::{Evidence, RunFolder, RunStore, Scratch, TestRecord, VerdictRecord};
+use serde::{Deserialize, Serialize};
+
+/// Runs tests, several at a time.
+pub trait Launcher: Sync {
+    /// Runs a test and stores it in `store`, a temporary folder.
+    ///
+    /// # Errors
+    /// If the test has no stored verdict. [`Error::Unkept`] still has its exit code.
+    fn launch(&self, spec: &TestSpec, store: &Path) -> Result<FinishedRun>;
+
+    /// Ends the search: no further test starts, and those in progress may end early.
+    fn interrupt(&self);
+
+    /// Whether [`Self::interrupt`] was called.
+    fn is_interrupted(&self) -> bool;
+}
+
+/// A run that was stored.
+#[derive(Serialize, Deserialize)]
+pub struct FinishedRun {
+    /// Relative to the store, whose path need not be UTF-8.
+    folder: PathBuf,
+    /// What was tested.
+    pub test: TestRecord,
+    /// Its verdict.
+    pub verdict: VerdictRecord,
+}
+
+impl FinishedRun {
+    /// The result of a run in `store`.
+    ///
+    /// # Errors
+    /// If it is not in that store, or has no verdict.
+    pub fn new(run: StoredRun, store: &Path) -> Result<Self> {
+        let folder = run.folder.path().strip_prefix(store).map_err(Error::harness)?;
+        Ok(FinishedRun {
+            folder: folder.to_owned(),
+            test: run.evidence.test,
+            verdict: run
+                .evidence
+                .verdict
+                .ok_or_else(|| Error::harness("the run has no verdict"))?,
+        })
+    }
+}
+
+/// A run that is deleted when it is dropped, unless it was kept.
+pub(crate) struct ScratchRun {
+    pub run: FinishedRun,
+    store: Scratch,
+}
+
+impl ScratchRun {
+    /// Runs a test in a temporary folder of `store`.
+    pub fn launch(launcher: &dyn Launcher, spec: &TestSpec, store: &Path) -> Result<Self> {
+        let store = RunStore::at(store).scratch()?;
+        let run = launcher.launch(spec, store.path())?;
+        Ok(ScratchRun { run, store })
+    }
+
+    fn folder(&self) -> RunFolder {
+        RunFolder::at(self.store.path().join(&self.run.folder))
+    }
+
+    /// Reads the run's history, faults and logs.
+    pub fn evidence(&self) -> Result<Evidence> {
+        Ok(self.folder().read_evidence()?)
+    }
+
+    /// Moves the run into a store.
+    pub fn keep(self, store: &Path) -> Result<RunFolder> {
+        Ok(RunStore::at(store).adopt(&self.folder())?)
+    }
+}
+
+/// How many clusters run at once by default. A cluster mostly waits, but its start and its check do not. Clusters on the same
+/// remote hosts would slow each other down unnoticed.
+pub fn default_jobs(is_remote: bool) -> u16 {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    if is_remote {
+        1
+    } else {
+        (cores / 2).clamp(2, 8) as u16
+    }
+}

@@ -1,0 +1,398 @@
+//! Shrinks a failed run on real processes: reruns smaller cases, and measures how often the result fails.
+
+mod case;
+mod reduce;
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use perjury_engine::{Error, Events, Result, TestSpec, repeat};
+use perjury_results::{Evidence, RunFolder, RunOutcome, RunStore, TestRecord, bug_report, plural};
+
+use crate::files::replace_file;
+use crate::launcher::{Launcher, ScratchRun};
+pub use case::Case;
+use case::Moment;
+use reduce::{Trials, search};
+
+/// The rate comes from fresh runs, since those that selected the case were the lucky ones.
+const MEASURED_RUNS: usize = 10;
+
+/// The file in a run's folder to which its shrunk plan is written by default.
+pub const PLAN_FILE: &str = "shrunk.json";
+
+/// How to shrink a run.
+pub struct Options {
+    /// From [`base_spec`].
+    pub base: TestSpec,
+    /// Settings that the runs need, but that no printed command may show.
+    pub credentials: Vec<(String, String)>,
+    /// Where a failing run of the result is kept.
+    pub store: PathBuf,
+    /// The file for the plan. The bug report is written beside it, as `.md`.
+    pub output: PathBuf,
+    /// How many clusters run at once.
+    pub jobs: u16,
+    /// How long shrinking may take.
+    pub limit: Duration,
+}
+
+/// The result of shrinking.
+pub struct Shrunk {
+    /// The kind of failure that had to recur.
+    pub kind: String,
+    /// The case of the run.
+    pub original: Case,
+    /// The smallest case that failed, or else the original.
+    pub best: Case,
+    /// The number of runs.
+    pub runs: u64,
+    /// How many runs measured the rate of the result.
+    pub tries: usize,
+    /// How many of them failed.
+    pub hits: usize,
+    /// A failing run of the result, unless the failure never recurred.
+    pub example: Option<Evidence>,
+    /// The first failing run of the measurement.
+    pub kept: Option<RunFolder>,
+    /// The bug report. `None` if the failure did not recur and an earlier result was left in place.
+    pub bug_report: Option<PathBuf>,
+    /// The command that runs the result.
+    pub command: String,
+}
+
+impl Shrunk {
+    /// How often the result fails, such as `7 of 10 runs`.
+    pub fn rate(&self) -> String {
+        match self.tries {
+            0 => "not measured".to_owned(),
+            tries => format!("{} of {}", self.hits, plural(tries as u64, "run")),
+        }
+    }
+}
+
+/// The kind of failure that shrinking a run preserves; `None` if the run has no violation.
+pub fn failure_kind(evidence: &Evidence) -> Option<String> {
+    evidence.verdict.as_ref()?.failure_kinds().into_iter().next()
+}
+
+/// The run's spec without the options that generate faults. It has no credentials.
+pub fn base_spec(test: &TestRecord) -> Option<TestSpec> {
+    let mut spec = TestSpec::of_record(test)?;
+    (spec.interval, spec.fault_target, spec.fault_role) = (None, None, None);
+    // That nemesis also chooses the Byzantine nodes.
+    if test.traitors.is_empty() {
+        "none".clone_into(&mut spec.nemesis);
+    }
+    spec.name = Some("shrink".to_owned());
+    Some(spec)
+}
+
+/// Shrinks a run, and writes the plan and the bug report. Progress goes to `events` as notes.
+///
+/// # Errors
+/// If the run has no violation, or if a test or a file failed before the failure had recurred.
+pub fn shrink(
+    evidence: &Evidence,
+    options: &Options,
+    launcher: &dyn Launcher,
+    events: &Events,
+) -> Result<Shrunk> {
+    let Some((verdict, kind)) = evidence.verdict.as_ref().zip(failure_kind(evidence)) else {
+        return Err(Error::usage(
+            "this run has no violation, so there is nothing to shrink",
+        ));
+    };
+    let original = Case::of(evidence);
+    let ran = Duration::from_nanos(verdict.ran_ns + verdict.checked_ns);
+    let mut shrinker = Shrinker {
+        options,
+        kind,
+        launcher,
+        events,
+        jobs: options.jobs.into(),
+        began: Instant::now(),
+        overhead: ran.saturating_sub(Duration::from_millis(original.time_limit_ms)),
+        first_seed: evidence.test.seed,
+        runs: 0,
+        replaces_result: options.output.is_file(),
+        best: original.clone(),
+        example: None,
+        candidates: Vec::new(),
+        error: None,
+    };
+    shrinker.save()?;
+    events.note(format_args!(
+        "shrinking \"{}\" for up to {}, {} at a time\nfrom {}",
+        shrinker.kind,
+        repeat::duration_arg(options.limit),
+        plural(options.jobs.into(), "cluster"),
+        describe(&original)
+    ));
+    let is_complete = search(&original, Moment::of(evidence), &mut shrinker).is_some();
+    if !is_complete && shrinker.error.is_none() && !launcher.is_interrupted() {
+        events.note("out of time; a longer limit may give a smaller case");
+    }
+    let (hits, tries, kept) = shrinker.measure();
+    match shrinker.error.take() {
+        // The exit code of a run that could not be stored is not that of shrinking.
+        Some(Error::Unkept { problem, .. }) if shrinker.example.is_none() => {
+            return Err(Error::Harness(problem));
+        }
+        Some(error) if shrinker.example.is_none() => return Err(error),
+        Some(error) => events.note(format_args!("error: {error}")),
+        None => {}
+    }
+    let seed = shrinker.example.as_ref().unwrap_or(evidence).test.seed;
+    let [command, portable_command] = [&options.output, Path::new("plan.json")]
+        .map(|plan| shrinker.spec(&shrinker.best, plan, seed).command());
+    let shrunk = Shrunk {
+        bug_report: shrinker.save()?.then(|| options.output.with_extension("md")),
+        kind: shrinker.kind,
+        original,
+        best: shrinker.best,
+        runs: shrinker.runs,
+        tries,
+        hits,
+        example: shrinker.example,
+        kept,
+        command,
+    };
+    if let Some(file) = &shrunk.bug_report {
+        let example = shrunk.example.as_ref().unwrap_or(evidence);
+        let text = bug_report::render(
+            example,
+            &plan_json(&shrunk.best)?,
+            &portable_command,
+            &shrunk.rate(),
+        );
+        replace_file(file, text.as_bytes())?;
+        events.note(format_args!(
+            "to   {}, in {}",
+            describe(&shrunk.best),
+            plural(shrunk.runs, "run")
+        ));
+    }
+    Ok(shrunk)
+}
+
+struct Shrinker<'a> {
+    options: &'a Options,
+    /// The kind of failure that has to recur.
+    kind: String,
+    launcher: &'a dyn Launcher,
+    events: &'a Events,
+    jobs: usize,
+    began: Instant,
+    /// What a run takes besides its main phase.
+    overhead: Duration,
+    first_seed: u64,
+    runs: u64,
+    /// Whether the output file existed before.
+    replaces_result: bool,
+    best: Case,
+    /// A failing run of the best case.
+    example: Option<Evidence>,
+    /// A failing run of each candidate that had one.
+    candidates: Vec<(Case, ScratchRun)>,
+    error: Option<Error>,
+}
+
+impl Shrinker<'_> {
+    fn spec(&self, case: &Case, plan: &Path, seed: u64) -> TestSpec {
+        TestSpec {
+            concurrency: (case.concurrency as u32).into(),
+            keys: Some(case.keys as u32)
+                .filter(|keys| *keys > 0)
+                .or(self.options.base.keys),
+            time_limit: Some(Duration::from_millis(case.time_limit_ms)),
+            plan: Some(plan.to_owned()),
+            seed,
+            ..self.options.base.clone()
+        }
+    }
+
+    /// Writes the best case to the output file, unless that would replace an earlier result by a case that never failed.
+    fn save(&self) -> Result<bool> {
+        let may_write = self.example.is_some() || !self.replaces_result;
+        if may_write {
+            write_plan(&self.options.output, &self.best)?;
+        }
+        Ok(may_write)
+    }
+
+    /// Runs cases at once from plan files that are not kept.
+    fn try_batch(&mut self, cases: &[&Case]) -> Option<Vec<Option<ScratchRun>>> {
+        let prepare = || {
+            let folder = RunStore::at(&self.options.store).scratch()?;
+            let mut planned = Vec::new();
+            for (index, case) in cases.iter().enumerate() {
+                let plan = folder.path().join(format!("{index}.json"));
+                write_plan(&plan, case)?;
+                planned.push((*case, plan));
+            }
+            Ok((folder, planned))
+        };
+        let (_folder, planned) = prepare().map_err(|error| self.error = Some(error)).ok()?;
+        self.run_batch(&planned)
+    }
+
+    fn expected_time(&self, case: &Case) -> Duration {
+        Duration::from_millis(case.time_limit_ms) + self.overhead
+    }
+
+    /// Runs cases at once, each with its plan file. Returns the runs in which the failure recurred, or `None` after an interrupt or an error.
+    fn run_batch(&mut self, cases: &[(&Case, PathBuf)]) -> Option<Vec<Option<ScratchRun>>> {
+        let began = Instant::now();
+        let results: Vec<_> = std::thread::scope(|scope| {
+            let start = |(number, (case, plan)): (u64, &(&Case, PathBuf))| {
+                let mut spec = self.spec(case, plan, self.first_seed.wrapping_add(number));
+                spec.settings.extend_from_slice(&self.options.credentials);
+                let (launcher, store) = (self.launcher, &self.options.store);
+                scope.spawn(move || ScratchRun::launch(launcher, &spec, store))
+            };
+            let threads: Vec<_> = (self.runs..).zip(cases).map(start).collect();
+            threads
+                .into_iter()
+                .map(|thread| {
+                    thread
+                        .join()
+                        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+                })
+                .collect()
+        });
+        if self.launcher.is_interrupted() {
+            return None;
+        }
+        self.runs += cases.len() as u64;
+        let longest_ms = cases
+            .iter()
+            .map(|(case, _)| case.time_limit_ms)
+            .max()
+            .unwrap_or(0);
+        self.overhead =
+            (self.overhead + began.elapsed().saturating_sub(Duration::from_millis(longest_ms))) / 2;
+        let mut recurrences = Vec::new();
+        for (result, (case, _)) in results.into_iter().zip(cases) {
+            let scratch = result.map_err(|error| self.error = Some(error)).ok()?;
+            let verdict = &scratch.run.verdict;
+            let kinds = verdict.failure_kinds();
+            let recurred = kinds.contains(&self.kind);
+            let result = match (kinds.first(), verdict.harness_errors.first()) {
+                _ if recurred => "reproduced".to_owned(),
+                (Some(other), _) => format!("another failure, \"{other}\""),
+                (None, Some(harness_error)) if verdict.outcome == RunOutcome::HarnessFailed => {
+                    format!("harness error: {harness_error}")
+                }
+                _ => "not reproduced".to_owned(),
+            };
+            self.events.note(format_args!(
+                "{:>5} s  {}: {result}",
+                self.began.elapsed().as_secs(),
+                describe(case)
+            ));
+            recurrences.push(recurred.then_some(scratch));
+        }
+        Some(recurrences)
+    }
+
+    /// Runs the best case as often as time allows. Returns the failures, the runs, and the stored run of the first failure.
+    fn measure(&mut self) -> (usize, usize, Option<RunFolder>) {
+        let (best, mut hits, mut tries, mut kept) = (self.best.clone(), 0, 0, None);
+        while tries < MEASURED_RUNS && self.error.is_none() && !self.launcher.is_interrupted() {
+            if tries == 0 {
+                self.events.note(format_args!("measuring how often it fails"));
+            } else if self.began.elapsed() + self.expected_time(&best) > self.options.limit {
+                break;
+            }
+            let cases = vec![&best; self.jobs.min(MEASURED_RUNS - tries)];
+            let Ok(is_saved) = self.save().map_err(|error| self.error = Some(error)) else {
+                break;
+            };
+            let runs = match is_saved {
+                true => self.run_batch(
+                    &cases
+                        .iter()
+                        .map(|case| (*case, self.options.output.clone()))
+                        .collect::<Vec<_>>(),
+                ),
+                false => self.try_batch(&cases),
+            };
+            let Some(runs) = runs else { break };
+            tries += runs.len();
+            for scratch in runs.into_iter().flatten() {
+                hits += 1;
+                if kept.is_none() {
+                    self.example = scratch.evidence().ok().or(self.example.take());
+                    // The rerun command of a kept run names its plan file, which has to stay.
+                    let keep = is_saved.then(|| scratch.keep(&self.options.store));
+                    kept = keep.and_then(|kept| kept.map_err(|error| self.error = Some(error)).ok());
+                }
+            }
+        }
+        (hits, tries, kept)
+    }
+}
+
+impl Trials for Shrinker<'_> {
+    fn width(&self) -> usize {
+        self.jobs
+    }
+
+    fn run(&mut self, cases: &[&Case]) -> Option<Vec<bool>> {
+        let measuring = self.expected_time(&self.best) * MEASURED_RUNS.div_ceil(self.jobs) as u32;
+        let batch = cases.iter().map(|case| self.expected_time(case)).max()?;
+        if self.error.is_some()
+            || self.began.elapsed() + batch + measuring.min(self.options.limit / 2) > self.options.limit
+        {
+            return None;
+        }
+        let runs = self.try_batch(cases)?;
+        let recurred = runs.iter().map(Option::is_some).collect();
+        let failed = cases
+            .iter()
+            .zip(runs)
+            .filter_map(|(case, run)| Some(((*case).clone(), run?)));
+        self.candidates.extend(failed);
+        Some(recurred)
+    }
+
+    fn accept(&mut self, case: &Case) {
+        self.events.note(format_args!("best so far: {}", describe(case)));
+        self.best = case.clone();
+        let run = self.candidates.drain(..).find(|(candidate, _)| candidate == case);
+        self.example = run.and_then(|(_, run)| run.evidence().ok());
+        // A process that is killed leaves its best case so far, but not in place of a finished result.
+        if !self.replaces_result {
+            self.error = self.save().err();
+        }
+    }
+}
+
+fn describe(case: &Case) -> String {
+    let keys = match case.keys {
+        0 => String::new(),
+        keys => format!(", {}", plural(keys as u64, "key")),
+    };
+    format!(
+        "{}, {:.1} s, {}{keys}",
+        plural(case.fault_ids().len() as u64, "fault"),
+        case.time_limit_ms as f64 / 1e3,
+        plural(case.concurrency as u64, "client")
+    )
+}
+
+/// The plan with one step on each line.
+fn plan_json(case: &Case) -> Result<String> {
+    let lines = case
+        .plan
+        .steps
+        .iter()
+        .map(|step| Ok(format!("\n  {}", serde_json::to_string(step)?)));
+    let lines = lines.collect::<std::io::Result<Vec<_>>>()?;
+    Ok(format!("{{\"steps\": [{}\n]}}\n", lines.join(",")))
+}
+
+fn write_plan(path: &Path, case: &Case) -> Result<()> {
+    replace_file(path, plan_json(case)?.as_bytes())
+}

@@ -1,0 +1,255 @@
+//! Hunting and shrinking, with the clusters driven from this process.
+
+use std::fmt;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use perjury_checker::Verdict;
+use perjury_checker::words::sanitize_lines;
+use perjury_engine::{Events, Rerun, RunOptions, Target, TestSpec, cargo_test};
+use perjury_external::system_file::schema::SystemFile;
+use perjury_external::system_file::systems;
+use perjury_nemesis::catalogue::SWARM;
+use perjury_runner::exit;
+use perjury_search::hunt::{Choices, Event, Hunt};
+use perjury_search::{FinishedRun, Launcher, default_jobs, shrink};
+
+use super::error::{Error, Result};
+use super::report::{Report, verdict_of};
+use super::test::{Setup, Test, print_event, print_line, rerun};
+
+impl Test {
+    /// Runs many short tests for up to `limit`, several at a time, as `perjury hunt` does. Each has its own seed, from which it
+    /// chooses faults, timing and load. Options that you have set apply to every run; [`Test::nemesis`] gives the faults to
+    /// choose from. The first run of each kind of failure is kept.
+    ///
+    /// A [`Client`](crate::Client) serves several clusters at once, so it has to keep what belongs to one in its connections.
+    ///
+    /// ```no_run
+    /// use std::time::Duration;
+    ///
+    /// # fn main() -> perjury::Result<()> {
+    /// let test = || perjury::Test::from_file("tests/mykv.toml");
+    /// let hunt = test()?.hunt(Duration::from_secs(600))?;
+    /// for failure in hunt.failures() {
+    ///     if let Some(smaller) = test()?.shrink(failure, Duration::from_secs(600))? {
+    ///         println!("{smaller}");
+    ///     }
+    /// }
+    /// hunt.assert_valid();
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// If the test is invalid, has a custom workload or has no system file, or if a run had a harness error and none had a violation.
+    pub fn hunt(self, limit: Duration) -> Result<HuntReport> {
+        let (chosen, setup) = (self.chosen, into_search(self)?);
+        let Some(system_file) = open_system_file(&setup)? else {
+            return Err(Error::usage(
+                "`hunt` needs a system file; for a Maelstrom node, use `run`",
+            ));
+        };
+        let mut base = setup.spec.clone();
+        base.name = Some("hunt".to_owned());
+        if !chosen.nemesis {
+            SWARM.clone_into(&mut base.nemesis);
+        }
+        let choices = Choices::new(
+            &*setup.environment(),
+            base,
+            &system_file,
+            &Events::new(print_event),
+        )
+        .map_err(Error::of_engine)?;
+        let (given, command) = (&setup.spec, cargo_test::test_command());
+        let tests = (0..u64::MAX).map(|index| {
+            let test = choices.test_for(given.seed.wrapping_add(index));
+            TestSpec {
+                rate: if chosen.rate { given.rate } else { test.rate },
+                concurrency: if chosen.concurrency {
+                    given.concurrency
+                } else {
+                    test.concurrency
+                },
+                interval: given.interval.or(test.interval),
+                rerun: rerun(test.seed, &command),
+                ..test
+            }
+        });
+        print_line(&format!(
+            "hunt with seeds from {}; repeat it with: {}",
+            given.seed,
+            given.command()
+        ));
+        let hunt = Hunt {
+            system_file: &system_file,
+            store: &setup.store,
+            limit: Some(limit),
+            jobs: None,
+        };
+        let began = Instant::now();
+        let tally = hunt.run(tests, &Threads::new(&setup), &mut |event| {
+            if let Event::Note(line) = event {
+                print_line(&line);
+            }
+        });
+        let tally = tally.map_err(Error::of_engine)?;
+        let (summary, failures) = (tally.summary(began.elapsed()), tally.describe_failures(&|_| None));
+        let text = sanitize_lines(&format!("{summary}\n{failures}{}", tally.conclusion()));
+        if tally.exit_code() == exit::HARNESS {
+            return Err(Error::harness(text));
+        }
+        Ok(HuntReport {
+            verdict: verdict_of(tally.exit_code()),
+            runs: tally.runs(),
+            failures: tally.failures().map(Report::read).collect::<Result<_>>()?,
+            text,
+        })
+    }
+
+    /// Looks for fewer faults, less time and less load with which a failure recurs, for up to about `limit`, as `perjury shrink`
+    /// does. This test supplies the settings and the client; the other options are those of `failure`.
+    ///
+    /// Returns a failing run of the smallest case, or `None` if the failure did not recur in a final measurement. The plan and a
+    /// bug report are written to `shrunk.json` and `shrunk.md`, beside the HTML report of `failure`.
+    ///
+    /// # Errors
+    /// If `failure` is not a run of the same system with a violation, the test has a custom workload, or the harness fails.
+    pub fn shrink(self, failure: &Report, limit: Duration) -> Result<Option<Report>> {
+        let setup = into_search(self)?;
+        let is_of_this_test =
+            |spec: &TestSpec| spec.target == setup.spec.target && matches!(spec.rerun, Rerun::Program(_));
+        let Some(base) = shrink::base_spec(&failure.evidence.test).filter(is_of_this_test) else {
+            return Err(Error::usage(
+                "the report to shrink is not from a run of this test's system",
+            ));
+        };
+        let options = shrink::Options {
+            base: TestSpec {
+                settings: setup.spec.settings.clone(),
+                ..base
+            },
+            credentials: Vec::new(),
+            store: setup.store.clone(),
+            output: failure.folder.path().join(shrink::PLAN_FILE),
+            jobs: default_jobs(open_system_file(&setup)?.is_some_and(|file| file.is_remote())),
+            limit,
+        };
+        let shrunk = shrink::shrink(
+            &failure.evidence,
+            &options,
+            &Threads::new(&setup),
+            &Events::new(print_event),
+        )
+        .map_err(Error::of_engine)?;
+        print_line(&format!("reproduced: {}", shrunk.rate()));
+        shrunk.kept.map(Report::read).transpose()
+    }
+}
+
+fn into_search(test: Test) -> Result<Setup> {
+    let setup = test.into_setup()?;
+    // Its state would carry over from one cluster to another, and its check could then fail a correct system.
+    if setup.workload.is_some() {
+        return Err(Error::usage(
+            "a custom workload serves one run, so `hunt` and `shrink` need a named workload",
+        ));
+    }
+    Ok(setup)
+}
+
+/// `None` for a Maelstrom node.
+fn open_system_file(setup: &Setup) -> Result<Option<SystemFile>> {
+    let Target::External { system, .. } = &setup.spec.target else {
+        return Ok(None);
+    };
+    let settings = setup.spec.settings.iter().cloned().collect();
+    systems::open(system, &settings, setup.client.is_none())
+        .map(Some)
+        .map_err(Error::of_engine)
+}
+
+/// Runs each test on the calling thread, because a client cannot move to another process.
+struct Threads<'a> {
+    setup: &'a Setup,
+    is_interrupted: AtomicBool,
+}
+
+impl<'a> Threads<'a> {
+    fn new(setup: &'a Setup) -> Self {
+        Threads {
+            setup,
+            is_interrupted: AtomicBool::new(false),
+        }
+    }
+}
+
+impl Launcher for Threads<'_> {
+    fn launch(&self, spec: &TestSpec, store: &Path) -> perjury_engine::Result<FinishedRun> {
+        let options = RunOptions {
+            store: store.to_owned(),
+            check_limit: self.setup.check_limit,
+            events: Events::default(),
+        };
+        FinishedRun::new(
+            perjury_engine::run(&mut *self.setup.environment(), spec, &options)?,
+            store,
+        )
+    }
+
+    fn interrupt(&self) {
+        self.is_interrupted.store(true, Ordering::Relaxed);
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.is_interrupted.load(Ordering::Relaxed)
+    }
+}
+
+/// The result of [`Test::hunt`]. `Display` gives the summary that `perjury hunt` prints.
+#[derive(Debug)]
+#[must_use = "a report proves nothing until its verdict is checked, as by `assert_valid`"]
+pub struct HuntReport {
+    verdict: Verdict,
+    runs: u64,
+    failures: Vec<Report>,
+    text: String,
+}
+
+impl HuntReport {
+    /// Invalid if any run has a violation. Valid if each workload has a valid run. Otherwise unknown.
+    pub fn verdict(&self) -> Verdict {
+        self.verdict
+    }
+
+    /// Passes only if the verdict is valid.
+    ///
+    /// # Panics
+    /// If it is invalid or unknown, with each kind of failure and the command that repeats it.
+    #[track_caller]
+    pub fn assert_valid(&self) {
+        assert!(
+            self.verdict == Verdict::Valid,
+            "the verdict is {}, not valid\n{self}",
+            self.verdict
+        );
+    }
+
+    /// The first run of each kind of failure.
+    pub fn failures(&self) -> &[Report] {
+        &self.failures
+    }
+
+    /// The number of runs.
+    pub fn runs(&self) -> u64 {
+        self.runs
+    }
+}
+
+impl fmt::Display for HuntReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
