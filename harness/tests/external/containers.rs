@@ -33,7 +33,7 @@ fn test(replaced: (&str, &str), options: &str) -> Result<(Option<i32>, String), 
     )
 }
 
-/// Runs a command on the store with one replacement in its description, and checks that nothing is left on the hosts.
+/// Runs a command on the store with one replacement in its system file, and checks that nothing is left on the hosts.
 fn run(replaced: (&str, &str), line: &str) -> Result<(Option<i32>, String), Failed> {
     let temporary = tempfile::tempdir()?;
     let folder = temporary.path();

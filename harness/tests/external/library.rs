@@ -134,7 +134,7 @@ fn messaging() -> Result<(), Failed> {
     Ok(())
 }
 
-/// Every other send returns no offset, which makes its outcome unknown.
+/// Every other send returns no offset, which makes its outcome indeterminate.
 fn wrong_shapes() -> Result<(), Failed> {
     let (folder, lists) = (tempfile::tempdir()?, Mutex::new(BTreeMap::new()));
     let client = move |_: Node, operation: Operation| {
@@ -162,7 +162,8 @@ fn concurrent() -> Result<(), Failed> {
     };
     std::thread::scope(|scope| {
         for thread in [(); 4].map(|()| scope.spawn(run)) {
-            // Clusters with the same ports do not start, or answer each other's clients. A busy machine may cover too little.
+            // Clusters with the same ports would fail to start, or serve each other's clients. On a busy machine, the verdict
+            // may be unknown.
             assert_ne!(thread.join().expect("no panic")?, Verdict::Invalid);
         }
         Ok(())

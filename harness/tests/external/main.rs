@@ -1,4 +1,4 @@
-//! Systems that others wrote, as their authors would test them: described in a file, examined, broken and judged.
+//! End-to-end tests of external systems: system files, `perjury try`, fault injection and verdicts.
 
 mod containers;
 mod files;
@@ -70,12 +70,12 @@ fn main() -> ExitCode {
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
 
-/// A mistake in a store or its description, and the words that name it.
+/// A bug in the test store or an error in its system file, and the message that reports it.
 struct Mistake {
     name: &'static str,
-    /// What the store does.
+    /// The store's `MISTAKE` argument.
     store: &'static str,
-    /// What is written instead in the description.
+    /// A replacement in the system file, as (old, new).
     written: (&'static str, &'static str),
     words: &'static str,
 }
@@ -143,7 +143,7 @@ const MISTAKES: &[Mistake] = &[
     },
 ];
 
-/// Writes the description of a store into a folder.
+/// Writes a system file into a folder.
 fn write(folder: &Path, text: &str) -> Result<(), Failed> {
     std::fs::write(folder.join("mykv.toml"), text)?;
     Ok(())
@@ -174,7 +174,7 @@ fn expect(found: (Option<i32>, String), code: i32, words: &[&str]) -> Result<(),
     Err(format!("it exits with {status:?}, not {code}, or does not say all of {words:?}:\n{told}").into())
 }
 
-/// A test of this store.
+/// Runs `perjury test` on the test store with this bug.
 fn test(mistake: &str, more: &[&str]) -> Result<(Option<i32>, String), Failed> {
     let folder = tempfile::tempdir()?;
     let file = described(mistake)?.replace("[node]", "[node]\nfailover = \"never\"");
@@ -292,7 +292,7 @@ fn overlapping() -> Result<(), Failed> {
     Ok(())
 }
 
-/// Has a cluster of one node carry out these actions all at once, and returns what it reports of faults.
+/// Performs these actions at once on a one-node cluster, and returns the injections and heals that it reports.
 fn reports_on(mut asked: Vec<Action>) -> Result<Vec<String>, Failed> {
     let folder = tempfile::tempdir()?;
     let system_file = SystemFile::parse(
@@ -339,7 +339,7 @@ fn stands() -> Result<(), Failed> {
 
 fn outlived() -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
-    // No mistake, but a word by which the nodes' processes are found, wherever they listen.
+    // Not a bug's name, but a unique argument that identifies the nodes' processes in `ps`.
     let word = format!("known-by-{}", std::process::id());
     write(folder.path(), &described(&word)?)?;
     let mut control = Command::new(env!("CARGO_BIN_EXE_perjury"))

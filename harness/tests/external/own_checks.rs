@@ -1,4 +1,4 @@
-//! Log patterns, assertions and own checkers: what their verdicts need as evidence, and the kinds of their violations.
+//! Log patterns, assertions and custom checkers: the evidence that their verdicts need, and the kinds of their violations.
 
 use libtest_mimic::{Failed, Trial};
 use serde_json::{Value as Json, json};

@@ -1,4 +1,4 @@
-//! The evidence that real processes give of recovery, and the cases in which the harness is to blame for its absence.
+//! Recovery of real processes, and the cases in which a failure to recover is not the system's fault.
 
 use std::path::Path;
 
@@ -59,7 +59,7 @@ fn run(folder: &Path, fault: &str, at_ms: u64, more: &[&str]) -> Result<(i32, Ve
     let failures = list(&verdict["system_failures"]).map(|failure| failure["kind"].clone());
     let kinds = failures.chain(list(&verdict["coverage"]["gap_kinds"]));
     let mut kinds: Vec<String> = kinds.filter_map(|kind| Some(kind.as_str()?.to_owned())).collect();
-    // An overloaded machine turns a missed deadline into an unknown result.
+    // An overloaded machine turns a missed deadline into an unknown verdict.
     kinds.extend(
         text("test.json")?
             .contains("\"overload\"")

@@ -70,7 +70,7 @@ fn found_and_shrunk() -> Result<(), Failed> {
     )?;
     assert_eq!(stored_runs(folder)?, 1);
 
-    // As an earlier build stored it.
+    // Remove the spec, to imitate a run stored by an earlier version.
     let path = folder.join("results/runs/latest/test.json");
     let mut record: serde_json::Value = serde_json::from_slice(&std::fs::read(&path)?)?;
     let spec = record
@@ -125,7 +125,7 @@ fn shards() -> Result<(), Failed> {
     )?;
     expect(perjury(folder, &["merge"])?, 2, &["missing shards: 2"])?;
     expect(
-        // The end of the hunt shortens this run, which is decided all the same.
+        // The hunt's time limit shortens this run, which is still valid.
         hunt(folder, "--nemesis none --runs 2 --shard 2/2 --for 3s")?,
         0,
         &["seed 2,"],
@@ -138,7 +138,7 @@ fn shards() -> Result<(), Failed> {
 fn unlike_shards() -> Result<(), Failed> {
     let file = described("none")?.replace("start  = \"", "start  = \"env S={{ sync }} T={{ api_token }} ");
     let changed = file.replace("S=", "SYNC=");
-    // No run fits into one second, so shards that merge are undecided.
+    // No run fits into one second, so the verdict of a successful merge is unknown.
     let shard = "--nemesis none --for 1s --shard";
     for (text, options, code) in [
         (&file, "sync=always,api_token=hunter-2 --jobs 1", 2),

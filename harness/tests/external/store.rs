@@ -1,6 +1,6 @@
-//! A store that others could have written, with the mistakes that are asked for: `store ADDRESS STATE PEERS MISTAKE`.
+//! A small HTTP key-value store with a selectable bug: `store ADDRESS STATE PEERS MISTAKE`.
 //!
-//! All nodes share one file, and change it under a lock: without a mistake, they are linearizable however they die.
+//! All nodes share one file and change it under a lock, so without a bug the store is linearizable under any crashes.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -65,7 +65,7 @@ pub fn main(arguments: &[String]) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Answers a request; none at the end of the connection.
+/// Serves one request; `None` at the end of the connection.
 fn serve(node: &Node, stream: &TcpStream) -> Option<()> {
     let mut reader = BufReader::new(stream);
     let mut first = String::new();
@@ -151,7 +151,7 @@ impl Node {
         (200, format!("{{\"swapped\":{swapped}}}"))
     }
 
-    /// Changes what all nodes share, if `change` says that it did.
+    /// Applies `change` to the shared state under the lock, and saves the state if it returns true.
     fn change(&self, change: impl FnOnce(&mut Values) -> bool) -> Values {
         let lock = std::fs::File::create(self.state.with_extension("lock")).expect("a lock");
         let _held = Flock::lock(lock, FlockArg::LockExclusive).expect("the lock");
@@ -166,7 +166,7 @@ impl Node {
         values
     }
 
-    /// What it saw when it first looked for a key.
+    /// The cache, which keeps the first value that it saw for each key.
     fn cached(&self, key: &str) -> Values {
         let mut cache = self.cache.lock().expect("nobody panics");
         if !cache.contains_key(key)
@@ -182,7 +182,7 @@ impl Node {
         up.count() * 2 > self.peers.len()
     }
 
-    /// Asks the first node, and gives up early: the answer is no proof.
+    /// Forwards a request to the first node. After a short timeout it returns 504, although the request may still take effect.
     fn relay(&self, method: &str, path: &str, body: &str) -> (u16, String) {
         let ask = || -> std::io::Result<String> {
             let mut stream = TcpStream::connect(&self.peers[0])?;
@@ -210,7 +210,7 @@ impl Node {
     }
 }
 
-/// A description of this store.
+/// The system file for this store.
 pub fn system_file(program: &Path, mistake: &str) -> String {
     let program = program.display();
     format!(

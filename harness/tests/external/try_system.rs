@@ -1,4 +1,4 @@
-//! `perjury try` blames wrong files and only those, and the cluster that runs is the one that was asked for.
+//! `perjury try` rejects exactly the incorrect system files, and the cluster starts with the requested options.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The habits of real clusters are not violations, and a run has one verdict.
+//! Normal behaviour of real clusters is not a violation, and `test` and `check` agree on the verdict.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};

@@ -67,8 +67,8 @@ pub fn check(history: &History, messages: &Messages, goals: &EfficiencyGoals) ->
     build_finding(history, "efficiency", verdict, sentence + ".")
 }
 
-/// For each acknowledged element, how long after that some read still lacked it, sorted. Elements that a node's last read
-/// lacked are only counted.
+/// The sorted stable latencies: for each element, the time from its acknowledgement to the last read that lacked it. Also
+/// returns the number of elements left out because a node's last read lacked them.
 fn stable_latencies(history: &History) -> (Vec<Duration>, usize) {
     let succeeded = |f: Function| {
         let fits =

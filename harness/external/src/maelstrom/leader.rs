@@ -16,7 +16,7 @@ pub struct LeaderHint {
 }
 
 impl LeaderHint {
-    /// Observes a node's answer, and names the leader in a follower's rejection.
+    /// Observes a node's response, and adds the likely leader to a follower's rejection.
     pub fn apply(&mut self, now_ns: u64, phase: Phase, node: Node, answer: &mut Answer) {
         match answer {
             Answer::Ok { .. } => {

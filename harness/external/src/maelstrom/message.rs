@@ -85,7 +85,7 @@ pub fn kind_of(fields: &RawFields) -> Option<String> {
 
 /// A value as JSON text.
 pub fn to_raw(value: &impl Serialize) -> Box<RawValue> {
-    // Only a map whose keys are not strings cannot be written.
+    // Serialization fails only for a map with non-string keys.
     to_raw_value(value).unwrap_or_default()
 }
 

@@ -1,7 +1,7 @@
 //! Nodes' names in messages.
 //!
 //! With `--node-count`, Maelstrom counts from `n0`, and programs rely on it: they make `n0` their leader, or index an array by
-//! the number. Histories and plans count from `n1`. So the last node is `n0` to the programs, and all others have one name only.
+//! the number. Histories and plans count from `n1`. So programs know the last node as `n0`, and all other names are the same.
 
 use perjury_nemesis::Node;
 
@@ -24,7 +24,7 @@ impl Names {
         self.at((node.0 - self.first) % self.nodes)
     }
 
-    /// A node's name in reports, with its other one if it has two.
+    /// A node's name in reports, with its name in messages if that differs.
     pub fn describe(self, node: Node) -> String {
         match self.of(node) {
             name if name == node.to_string() => name,
@@ -32,7 +32,7 @@ impl Names {
         }
     }
 
-    /// The node that programs mean by a name.
+    /// The node that has this name in messages.
     pub fn find(self, name: &str) -> Option<Node> {
         let number: u16 = name.strip_prefix('n')?.parse().ok()?;
         (number.checked_sub(self.first)? < self.nodes).then_some(Node(if number == 0 {

@@ -13,10 +13,10 @@ use rand_chacha::ChaCha8Rng;
 use super::message::Message;
 use perjury_inject::net::LinkFault;
 
-/// Messages that are kept for the report at most.
+/// The maximum number of messages kept for the report.
 const MAX_MESSAGES: usize = 2_000_000;
 
-/// How long a message is held back that others are to overtake, at most.
+/// The maximum extra delay of a reordered message.
 const OVERTAKEN_NS: u64 = 50_000_000;
 
 /// Some duplicates come up to this much later, when the protocol has long moved on.
@@ -217,7 +217,7 @@ impl Network {
         self.under_way.peek().map(|Reverse(next)| next.at)
     }
 
-    /// A message that has arrived.
+    /// Removes the next message, if it has arrived.
     pub fn pop_arrived(&mut self, now: u64) -> Option<Message> {
         if self.next()? > now {
             return None;
@@ -231,7 +231,7 @@ impl Network {
     }
 }
 
-/// The fate of one message, and the extra delay of it or its copy.
+/// Chooses at random what happens to a message, and the extra delay of it or its duplicate.
 fn draw_fate(packets: Packets, rng: &mut ChaCha8Rng) -> Option<(Fate, u64)> {
     let mut percent = |share: u8| rng.random_range(0..100) < share;
     if percent(packets.loss_percent) {
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn packets_are_lost_doubled_and_held_back_as_often_as_asked() {
+    fn packets_are_lost_duplicated_and_reordered_at_the_configured_rates() {
         let packets = Packets {
             delay_ms: 0,
             loss_percent: 20,

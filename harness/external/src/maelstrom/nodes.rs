@@ -29,7 +29,7 @@ pub const DATA: &str = "PERJURY_DATA";
 pub enum NodeOutput {
     /// It wrote a line.
     Line(String),
-    /// It writes no more.
+    /// Its standard output was closed.
     Ended,
 }
 
@@ -116,7 +116,7 @@ impl Nodes {
             }
             hear(start, NodeOutput::Ended);
         });
-        // A node that does not read, being frozen or busy, must not hold up the others.
+        // A paused or busy node that does not read must not block the others.
         let (input, lines) = mpsc::channel::<String>();
         let mut pipe = process.stdin.take();
         std::thread::spawn(move || {
@@ -140,12 +140,12 @@ impl Nodes {
     /// Writes a line to a node's standard input. The line is dropped if the node is not running.
     pub fn write_line(&mut self, node: Node, line: String) {
         if let Some(running) = self.get(node) {
-            // It fails only if the node has ended.
+            // Sending fails only if the node has exited.
             let _ = running.input.send(line);
         }
     }
 
-    /// Whether this is the newest start of a node that runs.
+    /// Whether `start` identifies the node's running process.
     pub fn is_current(&self, node: Node, start: u64) -> bool {
         let place = usize::from(node.0) - 1;
         self.running[place].is_some() && self.starts[place] == start
@@ -172,7 +172,7 @@ impl Nodes {
         killpg(Pid::from_raw(running.process.id().cast_signed()), signal).is_ok()
     }
 
-    /// The nodes that run.
+    /// The running nodes.
     pub fn running_nodes(&self) -> Vec<Node> {
         let runs = |(place, running): (usize, &Option<NodeProcess>)| {
             running.as_ref().map(|_| Node(place as u16 + 1))

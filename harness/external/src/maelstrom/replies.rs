@@ -11,7 +11,7 @@ use perjury_runner::{Answer, Input};
 use super::dialect::MALFORMED;
 use super::message::{Message, codes, definite_error};
 
-/// Characters of a reply that are quoted.
+/// The maximum number of characters quoted from a reply.
 const QUOTED_CHARS: usize = 300;
 
 /// The problem of a reply that cannot be matched to a request.
@@ -56,7 +56,7 @@ impl MalformedReplies {
         }
     }
 
-    /// How many there were.
+    /// The number of malformed replies.
     pub fn count(&self) -> u64 {
         self.count
     }

@@ -17,7 +17,7 @@ type Stored = Box<RawValue>;
 /// Values by the JSON of their keys.
 type Store = BTreeMap<String, Stored>;
 
-/// Replicas of the store in which the last writer wins.
+/// The number of replicas of `lww-kv`.
 const REPLICAS: usize = 3;
 
 /// All services.
@@ -31,14 +31,14 @@ pub struct Services {
     rng: ChaCha8Rng,
 }
 
-/// A store whose clients each see all changes in one order, but some of them late.
+/// A sequentially consistent store: all clients see the writes in one order, but may lag.
 #[derive(Debug, Default)]
 struct SequentialStore {
     now: Store,
-    /// Key → its values, each with the number of the change that made it.
+    /// For each key, its values with the numbers of the writes that set them.
     past: BTreeMap<String, Vec<(u64, Stored)>>,
     changes: u64,
-    /// Client → up to which change it has seen.
+    /// For each client, the number of the latest write that it has seen.
     seen: BTreeMap<String, u64>,
 }
 
@@ -92,7 +92,7 @@ impl Services {
         self.last_writer.fill(latest);
     }
 
-    /// Any replica answers, and what two of them hold is compared only now and then.
+    /// Serves a request from a random replica. Replicas converge only through occasional random read repair.
     fn last_writer_wins(&mut self, kind: &str, asked: &RawFields) -> RawFields {
         let (one, other) = (
             self.rng.random_range(0..REPLICAS),
@@ -136,7 +136,7 @@ impl SequentialStore {
                 let value = self.now.get(&key).cloned().unwrap_or_default();
                 self.past.entry(key).or_default().push((self.changes, value));
             }
-            // It saw the newest state to change it, or to say that it cannot.
+            // A write or compare-and-set observes the latest state, even if it fails.
             *seen = self.changes;
             return answer;
         }
@@ -169,7 +169,7 @@ fn read(value: Option<&Stored>) -> RawFields {
     response
 }
 
-/// Carries out a write or a compare-and-set, and says whether it changed anything.
+/// Applies a write or a compare-and-set. Returns the reply, and whether the store changed.
 fn apply_change(store: &mut Store, asked: &RawFields) -> (RawFields, bool) {
     let kind = &*kind_of(asked).unwrap_or_default();
     let field = |name: &str| asked.get(name).cloned().unwrap_or_default();
@@ -215,7 +215,7 @@ mod tests {
     fn ask(services: &mut Services, service: &str, from: &str, asked: Value) -> Value {
         let asked = to_fields(asked.as_object().expect("a body").clone());
         let mut answer = services.answer_request(service, from, &asked);
-        // Its words are for people.
+        // Tests do not depend on the wording of errors.
         answer.remove("text");
         serde_json::to_value(answer).expect("JSON")
     }
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_compare_and_set_compares_and_creates_only_if_asked_to() {
+    fn compare_and_set_creates_a_key_only_with_create_if_not_exists() {
         for service in ["lin-kv", "seq-kv"] {
             let mut services = Services::new(ChaCha8Rng::seed_from_u64(1));
             let mut cas = |from: i64, to: i64, create: bool| {
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sequential_store_is_late_for_others_but_never_goes_back() {
+    fn sequential_reads_may_be_stale_but_are_monotonic() {
         let mut services = Services::new(ChaCha8Rng::seed_from_u64(2));
         let mut late = 0;
         let mut last = 0;

@@ -23,7 +23,7 @@ pub const DEFAULT_WORKLOAD: &str = "lin-kv";
 const DEFAULT_NODES: u16 = 5;
 const MAX_NODES: u16 = 50;
 
-/// The faults that a network of JSON lines, and any process, can have.
+/// The fault kinds that Maelstrom nodes support.
 const FAULTS: [&str; 4] = [kinds::PARTITION, kinds::KILL, kinds::PAUSE, kinds::PACKETS];
 
 /// Nodes that speak Maelstrom's protocol.
@@ -162,7 +162,7 @@ fn build_config(record: &TestRecord) -> Result<MaelstromConfig> {
         })?;
     let here = Path::new(&command[0]);
     if here.is_file() {
-        // A bare name would be looked for among the installed programs only.
+        // A bare name would be looked up only in `PATH`.
         let path =
             std::path::absolute(here).map_err(|error| usage(format!("{}: {error}", here.display())))?;
         command[0] = path.display().to_string();

@@ -8,14 +8,14 @@ use perjury_nemesis::Node;
 /// The shape of the graph of neighbours.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Topology {
-    /// Rows of equal length; everybody knows those beside, above and below.
+    /// A square grid, in which each node is linked to those beside, above and below it.
     #[default]
     Grid,
-    /// One after the other.
+    /// A chain.
     Line,
-    /// Everybody knows everybody.
+    /// Every node is linked to every other.
     Total,
-    /// Everybody has so many children.
+    /// A tree with N children per node.
     Tree(usize),
 }
 
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn shapes_are_what_they_are_called() {
+    fn topologies_have_the_expected_neighbours() {
         assert_eq!(neighbours(Topology::Line, 5, 1), [2]);
         assert_eq!(neighbours(Topology::Line, 5, 3), [2, 4]);
         assert_eq!(neighbours(Topology::Total, 4, 2), [1, 3, 4]);
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_is_reached_both_ways() {
+    fn topologies_are_connected_and_symmetric() {
         let shapes = ["grid", "line", "total", "tree2", "tree3", "tree4"];
         for shape in shapes.map(|name| name.parse::<Topology>().expect("a shape")) {
             for nodes in 1..=15 {

@@ -78,7 +78,7 @@ pub fn check(
     Some(finding.with_evidence(history.operations.len() as u64, witness.into_iter().collect()))
 }
 
-/// The kind of violation in a finding of [`check`]. The checker's headline separates one kind from another.
+/// The kind of violation in a finding of [`check`]. The checker's headline is its signature.
 pub fn anomaly(finding: &Finding) -> Option<Anomaly> {
     (finding.verdict == Verdict::Invalid).then(|| Anomaly {
         property: finding.property.clone(),
@@ -87,7 +87,7 @@ pub fn anomaly(finding: &Finding) -> Option<Anomaly> {
     })
 }
 
-/// The checker's verdict and at least one line of its output, or why it has none.
+/// The checker's verdict and at least one line of its output, or why there is no verdict.
 pub(super) fn run(
     system_file: &SystemFile,
     table: &WorkloadTable,
@@ -157,7 +157,7 @@ pub(super) fn run(
 /// The lines of standard error that the checker does not also write when it succeeds.
 ///
 /// Many interpreters exit with 1 after an uncaught exception, like a checker that found a violation, and all of them report it on
-/// standard error. Control runs, which are made only as needed, tell warnings and progress messages from such a report.
+/// standard error. Control runs, which are made only as needed, distinguish warnings and progress messages from such a report.
 fn unexplained_errors(
     mut errors: Vec<String>,
     mut controls: impl Iterator<Item = Output>,

@@ -29,7 +29,7 @@ pub fn redact(record: &TestRecord) -> TestRecord {
         .values_mut()
         .for_each(|value| *value = secrets.redact_value(value));
     stored.text = secrets.redact(&system_file.text);
-    // `check` reads the file's own workloads from the stored text.
+    // `check` reads custom workloads from the stored text.
     let is_intact = stored.text == system_file.text
         || parse(stored, &stored.text, &record.settings)
             .is_some_and(|read| workloads(&read) == workloads(&system_file));
@@ -50,7 +50,7 @@ fn workloads(system_file: &SystemFile) -> Vec<(&String, &[String], &[String])> {
         .collect()
 }
 
-/// A spec as it is stored and shown. `description` was read with its settings.
+/// A spec as it is stored and shown. `system_file` must have been parsed with the spec's settings.
 pub fn redact_spec(spec: &TestSpec, system_file: &SystemFile) -> TestSpec {
     let secrets = Secrets::of(system_file, None);
     let mut spec = spec.clone();

@@ -8,7 +8,7 @@ use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value
 
 const MAX_WITNESSES: usize = 10;
 
-/// A key and a value of it.
+/// A key and one of its values.
 type Entry<'h> = (Option<&'h Key>, &'h Value);
 
 /// The finding about such writes, if there are any. `file` is the system file.
@@ -87,7 +87,7 @@ fn elements(value: &Value) -> &[Value] {
     }
 }
 
-/// Increments and deletes are left out: a read cannot tell which of them it saw.
+/// Increments and deletes are left out: a read does not identify which of them it saw.
 fn written_by(write: &Operation) -> Vec<Entry<'_>> {
     let key = write.key.as_ref();
     match (&write.f, &write.argument) {

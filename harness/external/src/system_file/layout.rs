@@ -218,7 +218,7 @@ impl Layout {
         Value::from_pairs(context)
     }
 
-    /// The settings, every kind of process as a list, and `all`: those of one kind.
+    /// The variables shared by all processes: the settings, a list for each kind of process, and `all`, the list for `group`.
     fn shared_context(
         &self,
         system_file: &SystemFile,
@@ -306,7 +306,7 @@ impl Object for Port {
     }
 }
 
-/// A list of nodes; `{{ all.http }}` is the list of what each has under that name.
+/// A list of nodes. `{{ all.http }}` is the list of their `http` attributes.
 #[derive(Debug)]
 struct NodeList(Vec<Value>);
 
@@ -327,7 +327,7 @@ impl Object for NodeList {
     }
 }
 
-/// What each of them has under a name.
+/// The attribute `name` of each value; `None` if any lacks it.
 fn attribute_of_each(values: &[Value], name: &str) -> Option<Value> {
     let values = values.iter().map(|value| value.get_attr(name).ok());
     let values: Option<Vec<Value>> = values
@@ -336,7 +336,7 @@ fn attribute_of_each(values: &[Value], name: &str) -> Option<Value> {
     values.map(|values| Value::from_object(CommaList(values)))
 }
 
-/// A list that is written with commas.
+/// A list that renders with commas.
 #[derive(Debug)]
 struct CommaList(Vec<Value>);
 
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn templates_know_where_everybody_is() {
+    fn templates_can_use_the_addresses_of_all_nodes() {
         let text = r#"
             [node]
             start = "x {{ raft.listen }} {{ http.port }} {{ data }}"

@@ -1,4 +1,4 @@
-//! Responses that the system file or its driver could not interpret. The system reported no error, so they are no violation,
+//! Responses that the system file or its driver could not interpret. The system reported no error, so they are not violations,
 //! but nothing in them was checked.
 
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use perjury_runner::Failure;
 use perjury_workloads::{Coverage, Gap, GapKind};
 
-/// An odd response during a fault is tolerated: one for this many successes.
+/// One unreadable response is tolerated per this many successes, since faults can cause some.
 const SUCCESSES_PER_ERROR: u64 = 10;
 
 /// Why a response could not be interpreted.
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_odd_responses_are_tolerated_but_no_systematic_one() {
+    fn a_few_unreadable_responses_are_tolerated_unless_systematic() {
         let odd = Unreadable::from(String::new());
         assert_eq!(outcome(&vec![odd.clone(); 11], 0, Vec::new()), (0, 0));
         assert_eq!(outcome(&vec![odd.clone(); 12], 0, Vec::new()), (0, 1));

@@ -6,7 +6,7 @@ use perjury_workloads::{Guarantees, Needs, Property, UnknownWorkload, guarantees
 
 use super::schema::{OPERATIONS, SystemFile, required_keys};
 
-/// The workloads that are chosen without being named, strictest first.
+/// The candidates for the default workload, strictest first.
 pub const USUAL: [&str; 13] = [
     "txn-append",
     "cas",

@@ -27,7 +27,7 @@ pub fn encode(call: &Call) -> Body {
     }
 }
 
-/// Decodes the result of a call, or says what the reply should have held.
+/// Decodes the result of a call. The error describes the expected reply.
 pub fn decode(call: &Call, reply: &Body) -> Result<Value, &'static str> {
     // Many languages write an empty map or list as null.
     let map = |field| reply.get(field).filter(|map| map.is_object() || map.is_null());

@@ -37,10 +37,10 @@ pub enum Dialect {
     RwRegister,
 }
 
-/// The beginning of the error of an operation whose reply does not follow the protocol.
+/// The prefix of the error for a reply that violates the protocol.
 pub const MALFORMED: &str = "malformed reply: ";
 
-/// The key that probes ask for, where keys are numbers.
+/// The numeric key that probes use.
 const PROBE: i64 = 1_000_000_000;
 
 impl Dialect {
@@ -110,7 +110,7 @@ impl Dialect {
         // Many languages write an empty list as null.
         let or_empty = |set| if set == Value::Nil { Vec::new().into() } else { set };
         let result = match (self, asked) {
-            // A probe only asks whether the node serves.
+            // A probe only checks that the node is available.
             _ if &*call.key == PROBE_KEY => Ok(Value::Nil),
             (Dialect::Kafka, _) => kafka::decode(call, said),
             (Dialect::ListAppend | Dialect::RwRegister, _) => {
@@ -150,13 +150,13 @@ fn is_register_value(value: &Value) -> bool {
     matches!(value, Value::Int(_) | Value::Nil)
 }
 
-/// Keys are numbers for most nodes that others wrote.
+/// Most Maelstrom nodes expect numeric keys.
 fn encode_key(key: &str) -> i64 {
     let digits = key.trim_start_matches(|letter: char| !letter.is_ascii_digit());
     digits.parse().unwrap_or(PROBE)
 }
 
-/// A value as histories have it; what they cannot have is its text.
+/// Converts JSON to a history value. A value that a history cannot represent becomes its JSON text.
 fn read(value: &Json) -> Value {
     if let Json::Array(items) = value {
         return items.iter().map(read).collect::<Vec<_>>().into();
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_are_the_messages_of_the_workload() {
+    fn calls_are_encoded_as_maelstrom_requests() {
         let cas = call("cas", "k12", vec![Value::Int(1), Value::Int(2)].into());
         let asked = |dialect: Dialect, call: &Call| Json::from(dialect.build_request(call));
         assert_eq!(
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn replies_to_polls_and_transactions_are_decoded_or_called_malformed() {
+    fn poll_and_transaction_replies_are_decoded_or_rejected_as_malformed() {
         let poll = (
             Dialect::Kafka,
             call("poll", "", read(&json!([["k1", 2], ["k2", 0]]))),
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_done_surely_not_done_or_unknown() {
+    fn replies_are_classified_as_ok_failed_or_indeterminate() {
         let read = call("read", "k1", Value::Nil);
         let cas = call("cas", "k1", vec![Value::Int(1), Value::Int(2)].into());
         let lin = Dialect::LinKv;

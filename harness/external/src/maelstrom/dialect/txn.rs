@@ -30,7 +30,7 @@ pub fn encode(call: &Call) -> Body {
     build_body("txn", [("txn", steps.collect())])
 }
 
-/// Decodes the completed transaction, or says what the reply should have held.
+/// Decodes the completed transaction. The error describes the expected reply.
 pub fn decode(call: &Call, reply: &Body, has_lists: bool) -> Result<Value, &'static str> {
     const EXPECTED: &str = "`txn`, the steps of the request in their order, with the values that were read";
     let steps = parse_steps(call);
@@ -45,7 +45,7 @@ pub fn decode(call: &Call, reply: &Body, has_lists: bool) -> Result<Value, &'sta
         }
         let value = match read(&step[2]) {
             _ if *f != "r" => (*written).clone(),
-            // Nobody writes 0. Many nodes begin their registers with it, and Maelstrom accepts that.
+            // No client writes 0. Many nodes initialize their registers to it, and Maelstrom accepts that.
             Value::Int(0) => Value::Nil,
             value if has_lists && !is_integer_list(&value) => {
                 return Err("`txn` with a list of integers or null in each read");

@@ -78,7 +78,7 @@ impl MaelstromCluster {
             _ => {
                 let links = self.network.heal(id);
                 if self.network.is_unused() {
-                    // Nodes that never talk to each other can be cut off from nobody: they bear it, whatever is cut.
+                    // Nodes that never communicate tolerate any network fault, so it counts as having taken effect.
                     return Ok(FaultEffect::new(
                         true,
                         "the nodes sent no messages to each other".to_owned(),

@@ -26,14 +26,14 @@ use super::settings::Settings;
 use perjury_engine::event_loop::{self, Cluster, Inbox, Interrupter, Step};
 use perjury_engine::{Events, StartError};
 
-/// Who sends a node its name, and whom it answers then.
+/// The client that sends `init` and `topology`.
 const HARNESS: &str = "c0";
 
-/// The number of the message that names a node, and of the one that tells it its neighbours.
+/// The `msg_id` of `init`, and that of `topology`.
 const INIT: u64 = 1;
 const TOPOLOGY: u64 = 2;
 
-/// Clients' messages are numbered from here.
+/// The first `msg_id` of client requests.
 const FIRST_CLIENT_MESSAGE: u64 = 3;
 
 const PRINT_LOGS_EVERY: Duration = Duration::from_millis(50);
@@ -53,7 +53,7 @@ pub struct MaelstromConfig {
     pub seed: u64,
     /// Where the nodes' logs go.
     pub folder: PathBuf,
-    /// The program that cleans up the processes; `None` for the current executable. Tests set it, because theirs is another.
+    /// The program that cleans up the processes; `None` for the current executable. Tests set it to the `perjury` binary.
     pub program: Option<PathBuf>,
     /// Where logged messages and the nodes' output are reported.
     pub progress: Events,
@@ -86,10 +86,10 @@ pub struct MaelstromCluster {
     config: MaelstromConfig,
     nodes: Nodes,
     names: Names,
-    /// Those that answered `init`, and `topology` where there is one.
+    /// The nodes that have replied to `init`, and to `topology` if the workload has it.
     ready: BTreeSet<Node>,
-    /// Messages of peers for nodes that were started again and are not ready yet. Programs written for Maelstrom never get
-    /// gossip before they know their neighbours.
+    /// Peer messages for restarted nodes that are not ready yet. Programs written for Maelstrom do not expect gossip before they
+    /// know their neighbours.
     held: BTreeMap<Node, Vec<Message>>,
     /// The number of messages that were handed to nodes.
     delivered: u64,
@@ -160,12 +160,12 @@ impl MaelstromCluster {
         Interrupter::from_sender(self.event_sender.clone(), || LoopEvent::Interrupted)
     }
 
-    /// Starts a node and tells it its name.
+    /// Starts a node and sends it `init`.
     fn start_node(&mut self, node: Node) -> Result<(), String> {
         self.ready.remove(&node);
         let happened = self.event_sender.clone();
         self.nodes.start(node, move |start, said| {
-            // It fails only if the run is over.
+            // Sending fails only if the run is over.
             let _ = happened.send(LoopEvent::Said { node, start, said });
         })?;
         let names: Vec<Json> = (0..self.config.nodes)
@@ -216,7 +216,7 @@ impl MaelstromCluster {
     }
 
     fn send_topology(&mut self, node: Node) {
-        // Places in the shape count from 1; Maelstrom has its first node in the first.
+        // The topology counts nodes from 1, and `node_ids` from 0.
         let name = |place: &Node| self.names.at(place.0 - 1);
         let neighbours = self.config.settings.topology.neighbours(self.config.nodes);
         let topology = neighbours
@@ -264,7 +264,7 @@ impl MaelstromCluster {
         }
     }
 
-    /// Prints what nodes have written to standard error since the last call, if that was asked for.
+    /// Prints what nodes have written to standard error since the last call, if `log-stderr` is set.
     fn print_logs(&mut self) {
         if self.config.settings.logs.stderr {
             for node in self.all() {
@@ -281,7 +281,7 @@ impl MaelstromCluster {
     fn route_line(&mut self, node: Node, line: &str, inbox: &mut Inbox) -> Result<(), String> {
         let message = Message::parse(line)?;
         self.log_sent(&message);
-        // A node may pass a request on under its sender's name. Faults go by the node that really sends it.
+        // A node may forward a request with its original `src`. Faults apply to the node that actually sends it.
         if message.dest == HARNESS
             || !self.ready.contains(&node) && message.kind().as_deref() == Some("init_ok")
         {
@@ -294,14 +294,14 @@ impl MaelstromCluster {
         }
         let link = self.names.find(&message.dest).map(|to| Link { from: node, to });
         if link.is_some() {
-            // It may need its peers' answers to become ready.
+            // It may need its peers' replies to become ready.
             self.release_held(node);
         }
         self.network.send(inbox.now_ns(), message, link);
         Ok(())
     }
 
-    /// Takes a node's reply to `init` or `topology`.
+    /// Handles a node's reply to `init` or `topology`.
     fn continue_start(&mut self, node: Node, reply: &Message) {
         self.log_received(reply);
         if self.ready.contains(&node) {
@@ -352,7 +352,7 @@ impl MaelstromCluster {
             return;
         };
         let mut answer = match self.config.dialect.conclude_answer(&call, &body) {
-            // Trying another node would hide the refusal.
+            // Retrying on another node would hide the rejection.
             Answer::Unavailable { error, .. } if self.config.settings.availability.is_some() => {
                 Answer::Failed {
                     error,
@@ -372,7 +372,7 @@ impl MaelstromCluster {
         inbox.answer(id, answer);
     }
 
-    /// Hands a message to a node, or to a service, whose answer goes back.
+    /// Delivers a message to a node or a service, and sends a service's reply.
     fn deliver(&mut self, message: Message, now_ns: u64) {
         if let Some(node) = self.names.find(&message.dest) {
             let from_peer = self.names.find(&message.src).is_some();

@@ -59,7 +59,7 @@ fn run() -> Result<(), String> {
             std::thread::spawn(move || serve_client(&shared, &inbox));
             orders
         });
-        // Its thread ends only with this one.
+        // The client's thread runs until its sender is dropped.
         let _ = client.send(request);
     }
     Ok(())
@@ -112,12 +112,12 @@ impl DriverState {
         };
         line.push('\n');
         let mut out = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
-        // If nobody listens, the input ends as well.
+        // If the control node has closed this pipe, the driver's input ends too.
         let _ = out.write_all(line.as_bytes()).and_then(|()| out.flush());
     }
 }
 
-/// One client: one operation after the other.
+/// Performs one client's operations in order.
 fn serve_client(shared: &DriverState, inbox: &mpsc::Receiver<Request>) {
     let mut connection: Option<Box<dyn Connection>> = None;
     let mut http: Option<Box<dyn Connection>> = None;
@@ -184,7 +184,7 @@ fn not_sent(why: String) -> Response {
     }
 }
 
-/// Uses a connection, which is opened before.
+/// Calls `act` with the connection, opening it first if necessary.
 fn with_connection(
     connection: &mut Option<Box<dyn Connection>>,
     open: protocol::Open,
@@ -203,7 +203,7 @@ fn with_connection(
     }
 }
 
-/// Carries out a line of the clients' set-up.
+/// Runs one line of the client `setup`.
 fn set_up(
     system_file: &SystemFile,
     request: &Request,
@@ -223,7 +223,7 @@ fn set_up(
     }
 }
 
-/// Whether somebody listens at an address.
+/// Checks whether an address accepts connections.
 fn is_listening(request: &Request) -> Response {
     let limit = Duration::from_millis(request.timeout_ms.max(1));
     let connected = request

@@ -113,8 +113,8 @@ impl TemplateClient<'_> {
         outcome
     }
 
-    /// Reads the version first. Both are one operation: a race that is lost in between is run again, and is not reported as a
-    /// failed comparison.
+    /// Reads the version, then sends the conditional request. Both are one operation: a version conflict between them is
+    /// retried, not reported as a failed comparison.
     fn run_versioned(
         &self,
         request: &Request,
@@ -129,7 +129,7 @@ impl TemplateClient<'_> {
         ) else {
             return Outcome::Failed("the version cannot be read".to_owned());
         };
-        // Reading changes nothing.
+        // The read has no effect, so any error so far is a definite failure.
         let no_version = |why: String| Outcome::Failed(format!("the version cannot be read: {why}"));
         let reading = Request {
             f: "read".to_owned(),
@@ -281,7 +281,7 @@ fn complete_transaction(steps: &Json, result: Json, reply: &Reply) -> Outcome {
     with_reads(steps, values).map_or_else(Outcome::Unreadable, Outcome::Ok)
 }
 
-/// Leaves one SQL result for each read of a transaction: a query after `COMMIT` may be none of them.
+/// Keeps one SQL result for each read of a transaction. A query after `COMMIT` is not necessarily one of its reads.
 fn select_reads(steps: &Json, reply: &mut Reply) -> Result<(), String> {
     let Some(mut rows) = reply.rows.take() else {
         return Ok(());

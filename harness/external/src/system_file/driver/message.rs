@@ -141,7 +141,7 @@ pub struct Response {
     /// From the built-in driver: when the operation began, if an HTTP body ended only with its connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unframed_since: Option<SystemTime>,
-    /// The raw exchange, if it was asked for.
+    /// The raw exchange, if it was requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub raw: Vec<RawExchange>,
 }
@@ -155,7 +155,7 @@ struct ResponseLine {
     value: Option<Box<RawValue>>,
     fail: Option<String>,
     info: Option<String>,
-    /// Not part of the protocol, but a likely name for either.
+    /// Not part of the protocol, but a driver's author may write it instead of `fail` or `info`.
     #[serde(default)]
     error: Value,
     #[serde(default)]
@@ -169,7 +169,7 @@ struct ResponseLine {
 impl TryFrom<ResponseLine> for Response {
     type Error = serde_json::Error;
 
-    /// Leaves one outcome, so that no reader can take a contradiction for a success.
+    /// Keeps exactly one outcome, so that a contradictory response is never mistaken for a success.
     fn try_from(line: ResponseLine) -> Result<Self, Self::Error> {
         let value = line.value.map(|value| json::parse(value.get())).transpose()?;
         let response = Response {

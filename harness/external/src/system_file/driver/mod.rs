@@ -20,7 +20,7 @@ use nix::unistd::Pid;
 use perjury_engine::StartError;
 use perjury_inject::net::{CLIENTS, Net};
 
-/// How long a driver may take until it answers the first line.
+/// How long a driver may take to respond to the hello message.
 const WELCOME_LIMIT: Duration = Duration::from_secs(20);
 
 /// A running driver. Dropping it stops the process.
@@ -50,7 +50,7 @@ pub type SendRequest = Box<dyn FnMut(Request) -> io::Result<()>>;
 pub enum DriverOutput {
     /// The outcome of an operation.
     Answer(Response),
-    /// It says no more, or what nobody understands.
+    /// The driver closed its output or wrote an invalid line.
     Silent(String),
 }
 

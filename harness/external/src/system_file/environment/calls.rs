@@ -1,4 +1,4 @@
-//! Turns a workload's calls into requests to a driver, and its responses into answers for the runner.
+//! Turns a workload's calls into requests to a driver, and its responses into the runner's `Answer`s.
 
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Value};
@@ -29,12 +29,12 @@ const MAX_PLACEHOLDER_CHARS: usize = 60;
 /// Probes write values above this, which no workload reaches.
 const FIRST_PROBE_VALUE: i64 = 1 << 30;
 
-/// What earlier responses show about later ones.
+/// State from earlier responses that is needed to interpret later ones.
 #[derive(Debug, Default)]
 pub(super) struct ResponseState {
     pub unreadable: UnreadableResponses,
     offsets: Offsets,
-    /// What a key that was never written reads as, if that looks like a value: `-1` or `"not found"`.
+    /// The result of reading an unwritten key, if it is not null: `-1` or `"not found"`.
     placeholder: Option<Json>,
     /// Whether the workload has begun.
     has_begun: bool,
@@ -65,7 +65,7 @@ impl ResponseState {
         Ok(result)
     }
 
-    /// A placeholder may be the system's way to say "missing" or a phantom value, so it decides nothing.
+    /// Makes a response unreadable if it involves the placeholder, which could mean "missing" or be a phantom.
     fn reject_placeholder(&self, applies: impl Fn(&Json) -> bool) -> Result<(), Unreadable> {
         let Some(placeholder) = self
             .placeholder
@@ -172,7 +172,7 @@ impl ExternalCluster {
         request
     }
 
-    /// What a client may conclude from its driver's response.
+    /// Classifies a driver's response for the runner.
     pub(super) fn conclude(&mut self, call: &Call, response: Response) -> Answer {
         let (f, is_probe) = (call.f.name(), &*call.key == PROBE_KEY);
         let is_lock = f == "acquire" && self.messaging_probe().is_some();
@@ -196,8 +196,8 @@ impl ExternalCluster {
             Outcome::Failed(why) if f == WATCH && why.to_lowercase().contains(COMPACTED) => {
                 Ok(failure(COMPACTED))
             }
-            // A compare-and-set that was rejected is not tried again: it may have been the comparison. Nor is a transaction that was
-            // rolled back: what it wrote must never be seen.
+            // A rejected compare-and-set is not retried, since its comparison may have failed. Nor is an aborted transaction,
+            // whose writes must never be seen.
             Outcome::Failed(why)
                 if (matches!(call.f, Function::Cas | Function::Txn) || f == LOG_TXN)
                     && why != CONNECTION_REFUSED
@@ -230,7 +230,7 @@ impl ExternalCluster {
             _ if !required_keys(&self.workload).is_empty() => {
                 self.responses.result(&self.workload, call, &result)?
             }
-            // Workloads in Rust and Maelstrom's get what the client returned.
+            // Rust and Maelstrom workloads get the client's result unchanged.
             Function::Read | Function::Txn | Function::Other(_) => result,
             _ => Json::Null,
         };
@@ -246,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_unwritten_key_reads_as_is_no_phantom_value() {
+    fn the_placeholder_for_an_unwritten_key_is_not_a_phantom() {
         for (workload, unwritten, returned, is_readable) in [
             ("register", json!(-1), json!(-1), false),
             ("register", json!(0), json!("0"), false),

@@ -1,4 +1,4 @@
-//! Where data directories are, and who can enter them.
+//! The locations and permissions of data directories.
 
 use std::fs::{self, Permissions};
 use std::io::{self, Write};

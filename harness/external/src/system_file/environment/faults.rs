@@ -12,14 +12,14 @@ use crate::system_file::schema::DEFAULT_START_TIMEOUT;
 use perjury_inject::host::supervisor::{LostWrites, Report, SupervisorCommand, Tail};
 use perjury_inject::net::LinkFault;
 
-/// How often a program that was started again is asked whether it listens.
+/// How often a restarted program is checked for an open port.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The faults that are active.
 #[derive(Debug, Default)]
 pub(super) struct ActiveFaults {
     active: BTreeMap<u32, ActiveFault>,
-    /// The orders that are not reported on yet, as program and fault, oldest first: a keeper reports in this order.
+    /// The pending supervisor commands as (program index, fault id), oldest first, which is the order of a supervisor's reports.
     orders: Vec<(usize, u32)>,
     pub done: Vec<Input>,
 }
@@ -28,15 +28,15 @@ pub(super) struct ActiveFaults {
 struct ActiveFault {
     fault: ResolvedFault,
     since: Instant,
-    /// The keepers' reports on their last order.
+    /// The supervisors' reports on this fault's latest command.
     reports: Vec<Report>,
-    /// Healing was asked for before the keepers had reported the injection.
+    /// A heal was requested before the supervisors had reported the injection.
     heal_next: bool,
-    /// The keepers were told to undo it.
+    /// The supervisors were sent the command to heal it.
     healing: bool,
     /// The effect at its injection.
     effect: FaultEffect,
-    /// The programs that have to listen again until it is healed, and until when.
+    /// The restarted programs that must listen, by `deadline`, before the fault counts as healed.
     waiting: BTreeSet<usize>,
     /// The programs that are started after those.
     to_start: BTreeSet<usize>,
@@ -58,7 +58,7 @@ impl ActiveFaults {
         self.orders.iter().any(|(_, fault)| *fault == id)
     }
 
-    /// When [`ExternalCluster::look_at_restarted`] has something to do.
+    /// When [`ExternalCluster::look_at_restarted`] is next due.
     pub fn next(&self) -> Option<Instant> {
         let waits = |active: &&ActiveFault| !active.waiting.is_empty();
         self.active
@@ -69,7 +69,7 @@ impl ActiveFaults {
     }
 }
 
-/// The keeper's order for a fault; none if it is not up to keepers.
+/// The supervisor command that injects a fault; `None` if supervisors do not inject it.
 fn supervisor_command(fault: &ResolvedFault) -> Option<SupervisorCommand> {
     match fault {
         ResolvedFault::Kill { crash, .. } => match crash {
@@ -97,7 +97,7 @@ fn supervisor_command(fault: &ResolvedFault) -> Option<SupervisorCommand> {
 }
 
 impl ActiveFault {
-    /// The joint result of the keepers' orders.
+    /// Combines the supervisors' reports into the fault's effect.
     fn combine_reports(&self) -> Result<FaultEffect, String> {
         let nodes = self.fault.nodes().map(list_nodes).unwrap_or_default();
         let (mut skewed, mut slowed, mut lost) = (0, 0, LostWrites::default());
@@ -128,14 +128,14 @@ impl ActiveFault {
                 format!("slowed down fsync on {nodes} (calls: {slowed})"),
             ),
             _ if self.reports.is_empty() => FaultEffect::new(false, format!("{nodes} was not running")),
-            // A store that syncs everything loses nothing, and has passed this fault.
+            // The fault counts even if nothing was lost: a store that syncs every write has passed it.
             _ => FaultEffect::new(lost.was_written, format!("killed {nodes}: {lost}")),
         })
     }
 }
 
 impl ExternalCluster {
-    /// Carries a fault out; that it is done, or why not, is among [`ActiveFaults::take_finished`] then or later.
+    /// Injects a fault. The result is returned by [`ActiveFaults::take_finished`], possibly later.
     pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault) {
         if self.start_procedure(id, &fault) {
             return;
@@ -193,7 +193,7 @@ impl ExternalCluster {
         self.faults.done.push(Input::Injected { id, result });
     }
 
-    /// Has the keepers of the nodes that a fault hits do something, and goes on when all have reported.
+    /// Sends a command to the supervisors of a fault's nodes. The fault proceeds once all have reported.
     fn send_orders(&mut self, id: u32, order: SupervisorCommand) {
         let Some(nodes) = self
             .faults
@@ -214,14 +214,14 @@ impl ExternalCluster {
         self.all_reported(id);
     }
 
-    /// A keeper has carried out its oldest order.
+    /// Handles a supervisor's report on its oldest pending command.
     pub(super) fn on_reported(&mut self, place: usize, report: Report) {
         let Some(oldest) = self.faults.orders.iter().position(|(asked, _)| *asked == place) else {
             return;
         };
         let (_, id) = self.faults.orders.remove(oldest);
         if matches!(report, Report::Crashed(_)) {
-            // The keeper itself has ended, too.
+            // The supervisor has exited too.
             self.kill_program(place);
         }
         if let Some(active) = self.faults.active.get_mut(&id) {
@@ -230,7 +230,7 @@ impl ExternalCluster {
         self.all_reported(id);
     }
 
-    /// Kills a program, and waits for no report of its keeper any more. Says whether it ran.
+    /// Kills a program and drops its supervisor's pending commands. Returns whether it was running.
     pub(super) fn kill_program(&mut self, place: usize) -> bool {
         let ran = self.programs.kill(place);
         let unanswered: Vec<_> = self
@@ -253,7 +253,7 @@ impl ExternalCluster {
         };
         let result = active.combine_reports();
         match (&result, active.fault.clone()) {
-            // It is healed, but for nodes that have to be started again.
+            // These faults are healed by a supervisor command; a crash is healed by a restart instead.
             (_, ResolvedFault::Clock { .. } | ResolvedFault::Disk { .. }) if active.healing => {
                 self.report_healed(id, result)
             }
@@ -296,7 +296,7 @@ impl ExternalCluster {
             .try_for_each(|link| self.net.impair_link(id, *link, how))
     }
 
-    /// Mends a fault; that it is done, or why not, is among [`ActiveFaults::take_finished`] then or later.
+    /// Heals a fault. The result is returned by [`ActiveFaults::take_finished`], possibly later.
     pub(super) fn heal(&mut self, id: u32) {
         if self.procedures.request_heal(id) {
             return;
@@ -352,7 +352,7 @@ impl ExternalCluster {
     }
 
     fn restore_links(&mut self, id: u32, links: &BTreeSet<Link>) -> FaultEffect {
-        // Those that were there before and those that nodes made when they did not reach each other otherwise.
+        // Checked before the heal, to include bypassing connections that nodes opened during the fault.
         let leaks = self.net.leaks();
         let hits: Vec<(Link, u64)> = links
             .iter()
@@ -362,7 +362,7 @@ impl ExternalCluster {
         let hit = hits.iter().filter(|(_, hits)| *hits > 0).count();
         let mut evidence = format!("packets or chunks affected: {all}; links affected: {hit}");
         if !leaks.is_empty() {
-            // What was cut only for some is no partition.
+            // A partition that some connections bypass does not count.
             evidence = format!("some connections bypassed the fault: {}", leaks.join("; "));
         }
         FaultEffect {
@@ -404,7 +404,7 @@ impl ExternalCluster {
         (active.waiting, active.to_start) = to_start.partition(|place| group_of(place) == group);
         active.next_check = Instant::now();
         for place in active.waiting.clone() {
-            // Healing may be asked for twice.
+            // A heal may be requested twice.
             if !self.programs.is_running(place)
                 && let Err(why) = self.programs.start(place, &mut *self.net, &self.event_sender)
             {
@@ -413,7 +413,7 @@ impl ExternalCluster {
         }
     }
 
-    /// Asks programs that were started again whether they listen, if it is time.
+    /// Checks whether restarted programs are listening, if a check is due.
     pub(super) fn look_at_restarted(&mut self, now: Instant) {
         let mut asked = Vec::new();
         for active in self.faults.active.values_mut() {
@@ -448,12 +448,12 @@ impl ExternalCluster {
             .map(|(id, _)| *id)
             .collect();
         for id in late {
-            // That it does not serve is found out when the cluster has to recover.
+            // The recovery phase detects a node that stays unavailable.
             self.continue_restart(id);
         }
     }
 
-    /// A program listens again, or is known to have ended.
+    /// Continues the heals that wait for this program, which now listens or has exited.
     pub(super) fn on_listens(&mut self, place: usize) {
         let mut done = Vec::new();
         for (id, active) in &mut self.faults.active {

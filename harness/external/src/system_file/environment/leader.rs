@@ -15,10 +15,10 @@ use crate::system_file::driver::message::Response;
 use crate::system_file::protocol::Exchange;
 use crate::system_file::schema::{is_true, text_of};
 
-/// How often each node is asked.
+/// How often each node is queried.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What the nodes say about the leader.
+/// The leaders that the nodes report.
 #[derive(Debug, Default)]
 pub(super) struct Leaders {
     /// For each program whose last query succeeded, the leader that it named.
@@ -64,7 +64,7 @@ impl Leaders {
 }
 
 impl ExternalCluster {
-    /// Asks all nodes who leads, if it is time.
+    /// Queries all nodes for the leader, if a poll is due.
     pub(super) fn ask_who_leads(&mut self, now: Instant) {
         if !self.system_file.reports_leader() || self.leaders.next.is_some_and(|next| next > now) {
             return;
@@ -78,14 +78,14 @@ impl ExternalCluster {
                 if !self.programs.is_well(place) {
                     self.leaders.votes.remove(&place);
                 } else if !self.open_queries.values().any(|asked| *asked == purpose) {
-                    // What cannot be asked now was checked when the cluster came up.
+                    // The query was validated at startup, so an error only skips this poll.
                     let _ = self.ask_action(place, leader, POLL_INTERVAL * 5, purpose);
                 }
             }
         }
     }
 
-    /// Takes an answer to that question.
+    /// Records a program's response to the leader query.
     pub(super) fn record_leader_answer(&mut self, place: usize, response: &Response) {
         let process = &self.programs.get(place).process;
         let (node, group) = (process.node, process.group);
@@ -99,7 +99,7 @@ impl ExternalCluster {
             .and_then(|leader| leader.meaning.as_ref());
         let value = match meaning {
             Some(meaning) => meaning.evaluate(&answer_context(reply)).unwrap_or_default(),
-            // A program says it by its end, or by a word.
+            // Without an expression, the exit code or the output is the result.
             None if reply.error.is_some() => Value::from(false),
             None if reply.text.trim().is_empty() => Value::from(true),
             None => Value::from(reply.text.trim()),
@@ -109,7 +109,7 @@ impl ExternalCluster {
         self.leaders.record(place, node, named);
     }
 
-    /// The node that a name or an address means.
+    /// The node with this name or address.
     fn node_named(&self, word: &str) -> Option<Node> {
         let means = |address: &perjury_inject::net::Address| {
             [address.listen, address.announced, address.direct]
@@ -123,10 +123,10 @@ impl ExternalCluster {
             .map(|process| process.node)
     }
 
-    /// How the cluster looks from outside.
+    /// The running nodes and the leader, for the runner.
     pub(super) fn view(&self) -> ClusterView {
         let up = self.programs.running_nodes();
-        // The others go on naming a leader that was killed. Terms are unknown from outside.
+        // Other nodes may still report a leader that was killed. An external system's terms are not visible.
         let leader = self.leaders.current().filter(|node| up.contains(node));
         ClusterView {
             leader: leader.map(|node| (node, 0)),

@@ -1,4 +1,4 @@
-//! Single operations and faults outside a test, for examining a cluster.
+//! Single operations and faults outside a test, as `perjury try` uses them.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use crate::system_file::driver::message::{Request, Response};
 use crate::system_file::schema::DEFAULT_START_TIMEOUT;
 use perjury_engine::StartError;
 
-/// The client that examines.
+/// The first client number for these operations, above those of a test's clients.
 const FIRST_MANUAL_CLIENT: usize = 1 << 21;
 
 /// How long a `watch` listens.

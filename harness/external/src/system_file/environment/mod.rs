@@ -67,7 +67,7 @@ pub struct ExternalConfig {
     pub upgrades: bool,
     /// Whether responses will be dropped, so that clients have to connect through a relay.
     pub relay: bool,
-    /// The program to start as supervisor and driver; `None` for the current executable. Tests set it, because theirs is another.
+    /// The program to start as supervisor and driver; `None` for the current executable. Tests set it to the `perjury` binary.
     pub program: Option<PathBuf>,
     /// Where progress is reported.
     pub progress: Events,
@@ -95,7 +95,7 @@ impl ExternalConfig {
 }
 
 enum LoopEvent {
-    /// A driver, or a program that was asked something, answered.
+    /// A driver responded, or a query command finished.
     Answered(Response),
     /// A driver or a host is gone.
     Silent {
@@ -103,16 +103,16 @@ enum LoopEvent {
         kind: HarnessErrorKind,
         why: String,
     },
-    /// A keeper said what became of a program.
+    /// A supervisor sent a report about its program.
     Reported {
         place: usize,
-        /// Which of its starts it is about.
+        /// The number of the start that the report is about.
         start: u64,
         report: Report,
     },
-    /// The thread of a fault needs the cluster for a moment.
+    /// A procedure's thread needs to run a function on the cluster.
     Call(Box<dyn FnOnce(&mut ExternalCluster) + Send>),
-    /// The user wants it to end.
+    /// The user interrupted the run.
     Interrupted,
 }
 
@@ -122,12 +122,12 @@ pub struct ExternalCluster {
     layout: Layout,
     workload: String,
     progress: Events,
-    // Drivers and programs end before the network that they are in.
+    // Fields drop in order, and drivers and programs must exit before their network is removed.
     embedded: Option<SendRequest>,
     clients: Option<Driver>,
     asker: Driver,
     relay: Option<Relay>,
-    /// Of the built-in driver, and of the user's.
+    /// The logs of the built-in driver and of the user's driver.
     driver_logs: [Log; 2],
     secrets: Arc<Secrets>,
     programs: Programs,
@@ -145,7 +145,7 @@ pub struct ExternalCluster {
     crash_signatures: BTreeMap<Node, String>,
     leaders: Leaders,
     readiness: readiness::Readiness,
-    /// The programs of which it was said that they are waited for.
+    /// The programs for which a `waiting:` message was printed.
     announced_waits: BTreeSet<usize>,
     /// When the length of the nodes' output is next recorded.
     next_sample_ns: u64,
@@ -251,7 +251,7 @@ impl ExternalCluster {
                         why: secrets.redact(&why),
                     },
                 };
-                // It fails only if the run is over.
+                // Sending fails only if the run is over.
                 let _ = happened.send(event);
             }
         };
@@ -437,7 +437,7 @@ fn addresses(
 
 /// The operations of a workload that are not among those of a driver.
 pub fn missing_operations<'a>(known: &[String], system_file: &'a SystemFile, workload: &str) -> Vec<&'a str> {
-    // Drivers are asked to read a list as they are to read a register.
+    // Drivers get `read` for both lists and registers.
     let is_built_in = system_file.own_workload(workload).is_none();
     let asked = system_file.operations_of(workload).into_iter();
     asked
@@ -452,7 +452,7 @@ pub fn missing_operations<'a>(known: &[String], system_file: &'a SystemFile, wor
         .collect()
 }
 
-/// A driver has to know what clients will ask of it.
+/// Checks that a driver supports all operations of the workload.
 fn check_operations(known: &[String], system_file: &SystemFile, workload: &str) -> Result<(), StartError> {
     let missing = |workload: &str| missing_operations(known, system_file, workload);
     if missing(workload).is_empty() {

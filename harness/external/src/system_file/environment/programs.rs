@@ -23,12 +23,12 @@ use perjury_inject::net::Net;
 /// A program of a node.
 #[derive(Debug)]
 pub(super) struct Program {
-    /// Where it belongs.
+    /// Its node, directory and ports.
     pub process: Process,
     /// The context of its templates.
     pub context: Value,
     command: Vec<String>,
-    // It ends before its log is drained.
+    // Declared before `log`, so that the process exits before its log is drained.
     supervisor: Option<Box<dyn Supervised>>,
     pub log: Log,
     /// Its assertions, and the parts of its output that are not checked.
@@ -39,7 +39,7 @@ pub(super) struct Program {
     pub is_damaged: bool,
     /// How it exited by itself, if it has not been started since.
     pub exit: Option<String>,
-    /// What its keeper has said about a full disk: the number of reports, and of writes that failed.
+    /// Its supervisor's full-disk reports: their number, and the total of failed writes.
     pub refusals: (u64, u64),
     frozen: bool,
     started: Instant,
@@ -51,9 +51,9 @@ pub(super) struct Program {
 pub(super) struct Programs {
     all: Vec<Program>,
     folder: PathBuf,
-    /// Whether their disks are to be broken.
+    /// Whether disk faults will be injected.
     disks: bool,
-    /// Whether their clocks are to be skewed.
+    /// Whether clock faults will be injected.
     clocks: bool,
     this: Option<PathBuf>,
     pub kills: Kills,
@@ -157,7 +157,7 @@ impl Programs {
         Ok(release)
     }
 
-    /// Whether it runs or is paused.
+    /// Whether it is running or paused.
     pub fn is_running(&self, place: usize) -> bool {
         self.all[place].is_running()
     }
@@ -278,12 +278,12 @@ impl Programs {
         program.supervisor.as_ref().map_or(Ok(0), |kept| kept.thaw())
     }
 
-    /// Whether this report is of the program that runs now, and not of one that was killed.
+    /// Whether `start` identifies the running process, and not one that was killed.
     pub fn is_current(&self, place: usize, start: u64) -> bool {
         self.all[place].supervisor.is_some() && self.all[place].starts == start
     }
 
-    /// Whether it is able to respond.
+    /// Whether it is running and not paused.
     pub fn is_well(&self, place: usize) -> bool {
         let program = &self.all[place];
         program.supervisor.is_some() && !program.frozen
@@ -339,7 +339,7 @@ impl Programs {
 }
 
 impl Program {
-    /// Whether it runs or is paused.
+    /// Whether it is running or paused.
     pub fn is_running(&self) -> bool {
         self.supervisor.is_some()
     }

@@ -11,34 +11,34 @@ use crate::system_file::schema::{RequestTemplate, is_true, split_command, text_o
 use perjury_engine::StartError;
 use perjury_inject::host::command::Output;
 
-/// Questions have numbers of their own, beyond those of clients' attempts.
+/// Query ids are above those of client attempts.
 pub(super) const FIRST_QUERY_ID: u64 = 1 << 63;
 
-/// Who asks them: nobody whom the runner knows. Each program has its own.
+/// Each program is queried by its own client, with a number above those of the runner's clients.
 const FIRST_QUERY_CLIENT: usize = 1 << 20;
 
 const FIRST_PROCEDURE_CLIENT: usize = 1 << 22;
 
-/// How long a program may take at least that is asked something: some take a second only to start.
+/// The minimum timeout of a query command: some programs take a second just to start.
 const PROGRAM_LIMIT: Duration = Duration::from_secs(10);
 
-/// The purpose of a question.
+/// The purpose of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum QueryPurpose {
-    /// Somebody waits for it.
+    /// The caller blocks until the response arrives.
     Waited,
-    /// Whether a program leads.
+    /// Whether a program is the leader.
     Leader { place: usize },
     /// Whether a program is ready again after a heal.
     Ready { place: usize },
-    /// Whether a program listens again, for the end of a fault.
+    /// Whether a restarted program is listening, which completes a heal.
     Listens { place: usize },
-    /// The thread of a fault waits for it.
+    /// A procedure's thread waits for the response.
     Procedure,
 }
 
 impl ExternalCluster {
-    /// Asks; the answer comes as [`LoopEvent::Answered`] under this number.
+    /// Sends a query and returns its id. The response arrives as [`LoopEvent::Answered`].
     pub(super) fn ask_question(&mut self, place: usize, purpose: QueryPurpose, request: Request) -> u64 {
         let id = self.register_query(purpose);
         // A client handles one request at a time, and a fault's request may hang.
@@ -65,13 +65,13 @@ impl ExternalCluster {
     }
 
     fn answered_here(&self, id: u64, got: Exchange) {
-        // This end is listened to as long as the cluster lives.
+        // The receiver lives as long as the cluster.
         let _ = self
             .event_sender
             .send(LoopEvent::Answered(to_response(id, String::new(), got)));
     }
 
-    /// Whether anybody listens at one of a program's ports, the one that clients ask first.
+    /// Queries whether a program's port accepts connections.
     pub(super) fn ask_if_it_listens(&mut self, place: usize, port: &str, purpose: QueryPurpose) -> u64 {
         let address = self.programs.get(place).process.ports.get(port);
         let request = Request {
@@ -83,7 +83,7 @@ impl ExternalCluster {
         self.ask_question(place, purpose, request)
     }
 
-    /// Carries out a line of a program's description: a request by HTTP, or another program.
+    /// Runs a rendered line of the system file for a program: an HTTP request or a command.
     pub(super) fn ask_line(
         &mut self,
         place: usize,
@@ -112,7 +112,7 @@ impl ExternalCluster {
         self.ask_program(place, line, limit.max(least), purpose)
     }
 
-    /// Runs another program at a program's place; its end is the answer.
+    /// Runs a command on a program's node. Its exit code and output are the response.
     fn ask_program(
         &mut self,
         place: usize,
@@ -144,7 +144,7 @@ impl ExternalCluster {
                         limit.as_secs()
                     )),
                 };
-                // This end is listened to as long as the cluster lives.
+                // The receiver lives as long as the cluster.
                 let _ = happened.send(LoopEvent::Answered(to_response(id, line, got)));
             },
         );
@@ -170,7 +170,7 @@ impl ExternalCluster {
         Ok(id)
     }
 
-    /// Fills in an action of a program's description, and carries it out.
+    /// Renders a request template in a program's context, and runs it.
     pub(super) fn ask_action(
         &mut self,
         place: usize,
@@ -183,7 +183,7 @@ impl ExternalCluster {
         self.ask_line(place, line.trim(), limit, purpose)
     }
 
-    /// Waits for an answer. Whatever else happens meanwhile is bad news: a program ended.
+    /// Waits for the response to a query. Fails if a program exits unexpectedly meanwhile.
     pub(super) fn wait_for(&mut self, id: u64) -> Result<Response, StartError> {
         Ok(self.wait_at_most(id, Duration::MAX)?.unwrap_or_default())
     }
@@ -235,7 +235,7 @@ fn to_response(id: u64, sent: String, got: Exchange) -> Response {
     }
 }
 
-/// What a node's answer to one of its actions comes to, and why it says no.
+/// Checks a query's response with the action's expression, or else for an error. `Err` has the reason.
 pub(super) fn is_affirmative(action: Option<&RequestTemplate>, response: &Response) -> Result<(), String> {
     match run_exchange(response) {
         Exchange::Answered(reply) => match action.and_then(|action| action.meaning.as_ref()) {
@@ -254,7 +254,7 @@ pub(super) fn is_affirmative(action: Option<&RequestTemplate>, response: &Respon
     }
 }
 
-/// The first line of a node's answer, or of the value of the action's expression.
+/// The first line of a node's response, or of the value of the action's expression.
 pub(super) fn text_of_answer(action: &RequestTemplate, response: &Response) -> Result<String, String> {
     is_affirmative(None, response)?;
     let text = match (run_exchange(response), &action.meaning) {
@@ -267,7 +267,7 @@ pub(super) fn text_of_answer(action: &RequestTemplate, response: &Response) -> R
         .ok_or_else(|| "the result is empty".to_owned())
 }
 
-/// The result of a question by HTTP or to a program.
+/// The raw result of an HTTP or command query.
 pub(super) fn run_exchange(response: &Response) -> &Exchange {
     static NOTHING: Exchange = Exchange::Unknown(String::new());
     response.raw.last().map_or(&NOTHING, |raw| &raw.got)

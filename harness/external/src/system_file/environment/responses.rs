@@ -63,7 +63,7 @@ impl HeldResponses {
     }
 }
 
-/// Makes a response indeterminate if the end of a process may have cut its body short. Any node's counts, since the node that
+/// Makes a response indeterminate if a process exit may have truncated its body. An exit on any node counts, since the node that
 /// responded may have relayed the body.
 fn discard_if_truncated(response: Response, kills: &Kills) -> Response {
     if !response

@@ -12,7 +12,7 @@ use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::{ExternalCluster, Inspection, LoopEvent, calls};
 use crate::system_file::driver::message::{Request, Response};
 
-/// How long a driver may take to report an operation beyond its time-out.
+/// How long a driver may take to report an operation beyond its timeout.
 const GRACE: Duration = Duration::from_millis(500);
 
 impl ExternalCluster {
@@ -126,7 +126,7 @@ impl Cluster for ExternalCluster {
             node: node.to_string(),
             ..self.request_for(&call, attempt.timeout_ms)
         };
-        // A request that the driver does not take times out like one that it does not respond to.
+        // If the driver does not accept the request, the operation times out and is indeterminate.
         let _ = match &mut self.embedded {
             Some(send) => send(request),
             None => self.clients.as_mut().unwrap_or(&mut self.asker).send(&request),

@@ -32,7 +32,7 @@ impl ExternalCluster {
         };
         let script = lines_of(&self.fill_text(*first, setup)?);
         let mut scripts = vec![(*first, script.clone())];
-        // Lines about `others` mean something else on each node, so they cannot move halfway through.
+        // `others` differs between nodes, so a script that uses it cannot switch nodes halfway through.
         if !setup.template.uses("others") {
             for place in &places[1..] {
                 let lines = self.fill_text(*place, setup).map(|text| lines_of(&text));

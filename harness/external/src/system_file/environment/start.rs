@@ -10,13 +10,13 @@ use crate::system_file::protocol::http;
 use crate::system_file::schema::{DEFAULT_START_TIMEOUT, LocatedTemplate, unprotect};
 use perjury_engine::StartError;
 
-/// The pause before something is tried again that did not succeed.
+/// The pause before a retry.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long nothing is said of what is waited for.
+/// How long to wait before printing a `waiting:` message.
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
-/// How long an answer to a line of the set-up is waited for.
+/// The timeout of a `setup` request.
 pub(super) const REQUEST_LIMIT: Duration = Duration::from_secs(10);
 
 fn cannot(path: &Path, error: std::io::Error) -> StartError {
@@ -92,7 +92,7 @@ impl ExternalCluster {
         StartError::new(format!("{}:{line}: {what}", self.system_file.file))
     }
 
-    /// A program's text, filled in.
+    /// Renders a template in a program's context.
     pub(super) fn fill_text(&self, place: usize, text: &LocatedTemplate) -> Result<String, StartError> {
         text.template
             .fill(&self.programs.get(place).context)
@@ -145,13 +145,13 @@ impl ExternalCluster {
         Ok(())
     }
 
-    /// The files of a program, filled in.
+    /// The rendered paths and contents of a program's files.
     fn fill_files(&self, place: usize) -> Result<Vec<(PathBuf, String)>, StartError> {
         let process = &self.programs.get(place).process;
         let files = self.system_file.groups[process.group].files.iter();
         files
             .map(|(path, content)| {
-                // A relative one is the process's own.
+                // A relative path is in the process's data directory.
                 let file = process.data.join(self.fill_text(place, path)?);
                 Ok((file, unprotect(&self.fill_text(place, content)?)))
             })
@@ -172,13 +172,13 @@ impl ExternalCluster {
             .collect())
     }
 
-    /// Waits until a program that was started again listens.
+    /// Waits until a restarted program listens.
     pub(super) fn await_again(&mut self, place: usize) -> Result<(), StartError> {
         let patience = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
         self.await_listener(place, Instant::now() + patience)
     }
 
-    /// Waits until a program listens at one of its ports: some open only when the cluster was set up.
+    /// Waits until a program listens on any of its ports. Some ports open only after `setup`.
     fn await_listener(&mut self, place: usize, deadline: Instant) -> Result<(), StartError> {
         let ports: Vec<String> = self.programs.get(place).process.ports.keys().cloned().collect();
         if ports.is_empty() {
@@ -195,7 +195,7 @@ impl ExternalCluster {
         }
     }
 
-    /// Explains why a running program does not listen where it was told to.
+    /// Explains why a running program does not listen on its assigned ports.
     fn explain_not_listening(&self, place: usize) -> String {
         let program = self.programs.get(place);
         let given: Vec<String> = program
@@ -215,7 +215,7 @@ impl ExternalCluster {
         )
     }
 
-    /// Waits a little for a program, says after a while for what, and gives up if it is too late.
+    /// Pauses before a retry, or fails after the deadline. Prints `why` once if the wait is long.
     pub(super) fn wait_on(
         &mut self,
         place: usize,
@@ -244,7 +244,7 @@ impl ExternalCluster {
         Ok(())
     }
 
-    /// Carries out a line of a program's set-up, and says why it did not succeed.
+    /// Runs a startup command or request for a program. The inner error is the reason why it failed.
     pub(super) fn carry_out(
         &mut self,
         place: usize,

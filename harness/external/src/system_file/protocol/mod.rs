@@ -54,11 +54,11 @@ fn address_of(url: &str) -> &str {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Exchange {
-    /// The node answered. The description says what that means.
+    /// The node responded. The system file classifies the response.
     Answered(Reply),
-    /// The request surely was not carried out: it never left, or the node said so in words that its protocol defines.
+    /// The request definitely failed: it was never sent, or the protocol guarantees that the node's error means no effect.
     NotDone(String),
-    /// Nobody knows.
+    /// The outcome is indeterminate.
     Unknown(String),
 }
 
@@ -136,7 +136,7 @@ pub(crate) fn without_colours(text: &str) -> Cow<'_, str> {
     COLOUR.replace_all(text, "")
 }
 
-/// Splits a text at a separator that is neither quoted nor escaped as in a shell.
+/// Splits a string at a separator that is neither quoted nor escaped as in a shell.
 pub(crate) fn split_unquoted(text: &str, separator: char) -> impl Iterator<Item = &str> {
     let (mut quote, mut escaped) = (None, false);
     text.split(move |letter| {
@@ -161,7 +161,7 @@ pub struct Settings {
     pub certificate: Option<String>,
     /// The node and the port's name for each address at which clients reach the cluster.
     pub ports: BTreeMap<String, (String, String)>,
-    /// What must not leave the cluster.
+    /// The credentials, which must not be sent outside the cluster.
     pub secrets: Secrets,
 }
 
@@ -175,8 +175,8 @@ impl Settings {
 
 /// One client's connections to all nodes. Each client has its own thread.
 pub trait Connection: Send {
-    /// Sends a request to a node, once, and waits for the answer, at most for so long. What does not arrive in time is
-    /// [`Exchange::Unknown`]; its late answer must not be taken for that of the next request.
+    /// Sends a request to a node, without retries, and waits up to `limit` for the response. A timeout is [`Exchange::Unknown`],
+    /// and a late response must not be mistaken for that of the next request.
     fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange;
 
     /// Like [`Connection::exchange`], for a response that may be a stream without an end: returns what arrives within `listen`.
@@ -184,7 +184,7 @@ pub trait Connection: Send {
         self.exchange(to, request, limit)
     }
 
-    /// The `HOST:PORT` that the last request ended at, if the protocol can be sent to another than the destination's.
+    /// The `HOST:PORT` that the last request reached, if the protocol has redirects.
     fn last_server(&self) -> Option<&str> {
         None
     }

@@ -11,13 +11,13 @@ use super::{Expression, LocatedTemplate, Problem, Problems, ProcessGroup, Reques
 /// The names that a node's templates can use besides ports, groups and settings.
 const NODE_NAMES: &[&str] = &["name", "index", "data", "shared", "all", "others"];
 
-/// The further names of clients' templates.
+/// The variables of client templates, besides ports, groups and settings.
 const CLIENT_NAMES: &[&str] = &["name", "index", "all", "key", "version"];
 
 /// The names that expressions can use.
 pub(super) const ANSWER_NAMES: &[&str] = &["status", "json", "text", "headers", "code", "error"];
 
-/// The functions of templates, which look like names.
+/// Jinja's global functions, which look like undeclared variables.
 const FUNCTIONS: &[&str] = &["range", "dict", "namespace", "debug"];
 
 /// Validates a system file and finds its ports.
@@ -46,8 +46,8 @@ pub fn check(system_file: &mut SystemFile, needs_client: bool) -> Result<(), Pro
     }
 }
 
-/// Gives each port to the kind of process that says where it listens, or else to the first one that says its number: on a
-/// node, a name is one port, whoever uses it.
+/// Assigns each port to the kind of process that uses `{{ NAME.listen }}`, or else to the first that uses `{{ NAME.port }}`. All
+/// processes of a node share one namespace of ports.
 fn find_ports(system_file: &mut SystemFile) -> Vec<Problem> {
     let mut problems = Vec::new();
     // By role and name: roles share no nodes, so each has its own ports.
@@ -93,7 +93,7 @@ fn check_templates(group: &ProcessGroup) -> impl Iterator<Item = &LocatedTemplat
         .chain(actions.map(|action| &action.text))
 }
 
-/// What a kind of process calls `{{ NAME.listen }}`, or `{{ NAME.port }}`, and on which line.
+/// The NAME and line of each `{{ NAME.listen }}` or `{{ NAME.port }}`, depending on `part`, in a group's templates.
 fn check_ports(group: &ProcessGroup, part: &str) -> BTreeMap<String, usize> {
     let mut ports = BTreeMap::new();
     for text in check_templates(group) {
@@ -110,7 +110,7 @@ fn check_ports(group: &ProcessGroup, part: &str) -> BTreeMap<String, usize> {
     ports
 }
 
-/// Whether a text says what to take if this name is not there.
+/// Whether a template handles this variable being undefined.
 pub(super) fn has_default(text: &LocatedTemplate, name: &str) -> bool {
     let source = text.template.source();
     let is_word = |letter: char| letter.is_alphanumeric() || letter == '_';
@@ -222,8 +222,8 @@ impl Validator<'_> {
         let names = action.text.template.names();
         let says = |name: &str| names.iter().any(|one| one.split('.').next() == Some(name));
         for name in std::iter::once("key").chain(asked.names.iter().copied()) {
-            // A counter's step may be fixed, and what is expected may be a version.
-            // Probes use a key of their own, and must not take a test's messages or locks.
+            // A counter's step may be fixed, and a compare-and-set may compare versions instead of `old`. Messaging operations
+            // need `key`, since probes use their own key and must not take a test's messages or locks.
             let may_lack = match name {
                 "key" => !["enqueue", "dequeue", "send", "poll", "watch", "acquire"].contains(&key),
                 "old" => says("version"),
@@ -263,7 +263,7 @@ impl Validator<'_> {
         }
     }
 
-    /// Every name that a text uses has to mean something.
+    /// Checks that every variable of a template is defined.
     pub fn check_names(
         &mut self,
         text: &LocatedTemplate,
@@ -374,7 +374,7 @@ impl Validator<'_> {
         self.add_problem(Some(text.line), what);
     }
 
-    /// Clients have to know which port to ask.
+    /// Checks that the clients' port can be determined.
     fn client_port(&mut self) {
         let clients = &self.system_file.clients;
         if clients.url.is_some() || clients.driver.is_some() || !self.problems.is_empty() {
@@ -462,7 +462,7 @@ impl SystemFile {
         problems
     }
 
-    /// The port that clients ask if no URL says so: the one called http or client, or the only one.
+    /// The clients' port if there is no `url`: the one named `http` or `client`, or the only one.
     pub(crate) fn client_port(&self) -> Option<&str> {
         let groups = self.groups.iter();
         let groups = groups.filter(|group| self.clients.role.as_ref().is_none_or(|role| *role == group.name));
@@ -472,7 +472,7 @@ impl SystemFile {
 }
 
 impl ProcessGroup {
-    /// The port that a process of this kind is asked by.
+    /// The port to which queries for this kind of process are sent.
     pub(crate) fn main_port(&self) -> Option<&str> {
         main_port(self.ports.iter().map(String::as_str).collect())
     }

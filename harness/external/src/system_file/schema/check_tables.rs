@@ -208,7 +208,7 @@ impl<'a> Validator<'a> {
         }
     }
 
-    /// A command runs without a shell, which would pass `>` or `&&` to the program.
+    /// Rejects shell operators: commands run without a shell, so `>` or `&&` would become an argument.
     fn check_operators(&mut self, line: &LocatedTemplate) {
         static TAGS: LazyLock<Regex> =
             LazyLock::new(|| Regex::new(r"\{\{.*?\}\}|\{%.*?%\}").expect("a valid pattern"));
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_named_with_its_line() {
+    fn an_error_is_reported_with_its_line() {
         for (start, rest, expected) in [
             (NODE, "[fault.a]\nundo = 'x'", "5: missing key `do`"),
             (
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn quoted_operators_and_filters_are_no_mistakes() {
+    fn quoted_operators_and_filters_are_accepted() {
         for command in [
             "sh -c 'a > b && c'",
             "find . -exec rm {} \\;",

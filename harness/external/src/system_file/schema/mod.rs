@@ -193,7 +193,7 @@ impl ClientTable {
 pub struct SystemFile {
     /// The file name without its extension.
     pub name: String,
-    /// The file, as it was named.
+    /// The file's path, as it was given.
     pub file: String,
     /// The file's text.
     pub text: String,
@@ -319,7 +319,7 @@ impl SystemFile {
         Err(self.problem_at(None, what))
     }
 
-    /// A problem at a place in it.
+    /// Creates an error at a line of this file.
     pub(crate) fn problem_at(&self, line: Option<usize>, what: String) -> Problem {
         Problem {
             file: self.file.clone(),

@@ -132,7 +132,7 @@ pub fn required_keys(workload: &str) -> &'static [&'static str] {
     perjury_workloads::find(workload).map_or(&[], |row| row.operations())
 }
 
-/// The key under `[client]` for what a workload's client does.
+/// The key under `[client]` for a workload's function.
 pub(crate) fn key_of<'f>(workload: &str, f: &'f Function) -> &'f str {
     match f {
         Function::Read if required_keys(workload).contains(&"members") => "members",

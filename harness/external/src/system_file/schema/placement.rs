@@ -8,7 +8,7 @@ use minijinja::Value;
 use super::{LocatedTemplate, Problem, SystemFile};
 use perjury_inject::remote::{HostTarget, Launcher};
 
-/// The keys; they stand before the first table.
+/// The keys, which precede the first table.
 pub(super) const KEYS: &[&str] = &["hosts", "ssh", "exec", "addresses", "copy"];
 
 /// Where nodes run. By default, on this machine.
@@ -18,7 +18,7 @@ pub struct Placement {
     pub hosts: Vec<String>,
     /// The command to use instead of `ssh`.
     pub ssh: Option<LocatedTemplate>,
-    /// The command that runs another on a node's host, in place of SSH.
+    /// The command that runs a program on a node's host, instead of SSH.
     pub exec: Option<LocatedTemplate>,
     /// The address of each node.
     pub addresses: Vec<Ipv4Addr>,

@@ -33,7 +33,7 @@ impl SystemFile {
         let has_init = self.groups.iter().any(|group| group.init.is_some());
         let missing = self.groups.iter().enumerate().filter_map(|(index, group)| {
             let process = layout.processes.iter().find(|process| process.group == index)?;
-            // A template or a quote that is wrong is reported when the cluster starts.
+            // An invalid template or an unclosed quote is reported when the cluster starts.
             let mut context = layout.build_context(self, process);
             if let Some(release) = self.releases_of(index).get(release) {
                 context = minijinja::context! { release => protect(release), ..context };

@@ -51,7 +51,7 @@ pub fn read(file: &str, folder: &Path, text: &str, needs_client: bool) -> Result
             ..system_file
         }),
         _ => {
-            // Tables are sorted by their keys.
+            // TOML tables iterate in key order, not in file order.
             reader
                 .problems
                 .sort_by_key(|problem| problem.line.unwrap_or(usize::MAX));
@@ -226,7 +226,7 @@ impl SystemFileReader<'_> {
         groups.sort_by_key(|(place, _)| *place);
         let groups: Option<Vec<ProcessGroup>> = groups.into_iter().map(|(_, group)| group).collect();
         let mut groups = groups?;
-        // Below the `count` of a process, that of `[node]` is not the size of the cluster, but a limit for the others.
+        // If a process has a higher `count`, that of `[node]` is not the cluster size, but the default for the others.
         if groups.iter().any(|group| group.count > self.count) {
             for group in &mut groups {
                 group.count = group.count.or(self.count);
@@ -390,7 +390,7 @@ impl SystemFileReader<'_> {
         word.map(str::to_owned)
     }
 
-    /// A list of texts that is not empty; `expected` says of what.
+    /// Reads a non-empty list of strings. `expected` describes its elements in the error.
     fn read_list<T: std::str::FromStr>(
         &mut self,
         key: Key<'_, '_>,
@@ -525,7 +525,7 @@ impl SystemFileReader<'_> {
         }
     }
 
-    /// An action, or one with what its answer means.
+    /// Reads a request, or a `[request, expression]` pair.
     pub(super) fn read_action(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<RequestTemplate> {
         let Some(pair) = item.get_ref().as_array() else {
             return Some(RequestTemplate {
@@ -549,7 +549,7 @@ impl SystemFileReader<'_> {
     }
 }
 
-/// The known word that is most like this one, if any is.
+/// The closest known word, if one is close enough to suggest.
 pub(crate) fn find_nearest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     known
         .map(|one| (strsim::damerau_levenshtein(word, one), one))

@@ -35,7 +35,7 @@ pub(super) fn file_pattern(word: &str) -> Result<FilePattern, String> {
     Ok(parsed)
 }
 
-/// Validates the name of an operation of the file's own.
+/// Validates the name of a custom operation.
 fn operation_name(word: &str) -> Result<String, String> {
     if word.is_empty()
         || !word

@@ -51,7 +51,7 @@ impl FaultTable {
 pub struct MembershipTable {
     /// The line on which it begins.
     pub line: usize,
-    /// Asks a node for the members.
+    /// The query for the members that a node knows.
     pub members: RequestTemplate,
     /// Removes a node.
     pub leave: Script,

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use minijinja::value::ValueKind;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
 
-/// Fills templates in: what is not there is an error, not an empty word.
+/// The environment for templates, in which an undefined variable is an error.
 static TEMPLATES: LazyLock<Environment<'static>> =
     LazyLock::new(|| build_environment(UndefinedBehavior::SemiStrict));
 
@@ -74,7 +74,7 @@ pub fn split_command(line: &str) -> Result<Vec<String>, String> {
     }
 }
 
-/// Takes answers apart: what is not there is nothing.
+/// The environment for response expressions, in which a missing attribute is undefined and not an error.
 static ANSWERS: LazyLock<Environment<'static>> =
     LazyLock::new(|| build_environment(UndefinedBehavior::Chainable));
 
@@ -118,7 +118,7 @@ impl Template {
     }
 
     fn parse_in(environment: &'static Environment<'static>, source: &str) -> Result<Self, Error> {
-        // A process reads a description or two, and needs them to its end.
+        // Leaking is harmless: a process parses only a few system files, and needs them until it exits.
         let source: &'static str = String::leak(source.to_owned());
         let template = environment.template_from_str(source)?;
         Ok(Template { source, template })
@@ -144,7 +144,7 @@ impl Template {
         })
     }
 
-    /// The first name that it uses and that is not there.
+    /// The alphabetically first variable that it uses and that `context` lacks.
     fn first_missing_name(&self, context: &Value) -> Option<String> {
         let mut names: Vec<String> = self.names().into_iter().collect();
         names.sort_unstable();
@@ -166,7 +166,7 @@ impl Template {
         self.template.undeclared_variables(false).contains(name)
     }
 
-    /// The names in braces within it, which `each` fills in for each node.
+    /// The placeholders in single braces, which the `each` filter expands for each node.
     pub fn inner_names(&self) -> BTreeSet<&'static str> {
         if !self.source.contains("each") {
             return BTreeSet::new();
@@ -221,7 +221,7 @@ impl Expression {
     }
 }
 
-/// The words of an error without the name of the template, which nobody gave.
+/// An error's message without the template's name, which is meaningless here.
 pub(super) fn explain(error: &Error) -> String {
     match error.detail() {
         Some(detail) => format!("{}: {detail}", error.kind()),
@@ -229,7 +229,7 @@ pub(super) fn explain(error: &Error) -> String {
     }
 }
 
-/// Whether a value counts as true: `true`, or a common spelling of it. PostgreSQL spells false `f`.
+/// Whether a value counts as true. A string does unless it is empty or a common spelling of false, such as PostgreSQL's `f`.
 pub fn is_true(value: &Value) -> bool {
     match value.as_str() {
         Some(word) => !matches!(word.trim(), "" | "f" | "false" | "False" | "0" | "no" | "null"),
@@ -257,7 +257,8 @@ fn decode_base64(value: &Value) -> Result<Value, Error> {
     Ok(Value::from(String::from_utf8_lossy(&bytes).into_owned()))
 }
 
-/// A text for each node, in which `{name}` or `{peer.port}` is the node's own; braces around anything else stay.
+/// The `each` filter: repeats `text` for each node, replacing `{name}` or `{peer.port}` with the node's attribute. Other braces
+/// are kept.
 fn expand_for_each(nodes: &Value, text: &str, separator: Option<&str>) -> Result<String, Error> {
     if nodes.kind() != ValueKind::Seq && nodes.kind() != ValueKind::Iterable {
         let problem = "`each` expects a list of nodes, such as `all`";
@@ -286,7 +287,7 @@ fn expand_for_each(nodes: &Value, text: &str, separator: Option<&str>) -> Result
     Ok(texts?.join(separator.unwrap_or(",")))
 }
 
-/// The names in single braces, with where these begin and end.
+/// The placeholders in single braces, as (start, name, end).
 fn find_placeholders(text: &str) -> impl Iterator<Item = (usize, &str, usize)> {
     text.match_indices('{').filter_map(move |(from, _)| {
         let inner = &text[from + 1..];
@@ -308,7 +309,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_fills_in_what_nodes_have_and_leaves_other_braces() {
+    fn each_expands_node_attributes_and_keeps_other_braces() {
         let nodes = context! { all => vec![context! { name => "n1", raft => context! { port => 7 } }, context! { name => "n2", raft => context! { port => 8 } }] };
         let filled = |text: &str| Template::parse(text).expect("a template").fill(&nodes);
         assert_eq!(
@@ -335,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_answer_lacks_is_nothing() {
+    fn a_missing_field_of_a_response_is_undefined() {
         let answer = context! { json => context! { kvs => vec![context! { value => "NDE=" }] } };
         let meaning = |text: &str| {
             let value = Expression::parse(text).expect("an expression").evaluate(&answer);

@@ -81,7 +81,7 @@ mod tests {
     use crate::system_file::protocol::secrets::Secrets;
 
     #[test]
-    fn what_is_shipped_is_well() {
+    fn shipped_system_files_are_valid() {
         for name in names() {
             let system_file = open(name, &BTreeMap::new(), true).unwrap_or_else(|error| panic!("{error}"));
             assert_eq!(system_file.name, name);

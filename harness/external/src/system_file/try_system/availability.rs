@@ -18,7 +18,7 @@ const FIRST_RESPONSE_LIMIT: Duration = Duration::from_secs(12);
 const STABLE_FOR: Duration = Duration::from_millis(500);
 
 impl<'a> Trial<'a, '_> {
-    /// Asks for the leader, if requests depend on it.
+    /// Queries the leader, if requests depend on it.
     pub(super) fn refresh_leader(&mut self) -> Result<()> {
         if self.system_file.clients.uses_leader || self.system_file.clients.driver.is_some() {
             self.cluster.query_leader()?;
@@ -37,7 +37,7 @@ impl<'a> Trial<'a, '_> {
         usable.chain(finals.map(String::as_str)).next()
     }
 
-    /// Looks for a node that accepts requests, and ends the examination if they all time out.
+    /// Looks for a node that accepts requests, and ends the trial if they all time out.
     pub(super) fn await_first_response(&mut self) -> Result<()> {
         let Some(f) = self.first_operation() else {
             return Ok(());
@@ -78,7 +78,7 @@ impl<'a> Trial<'a, '_> {
         }
     }
 
-    /// Ends the examination after a request that timed out, like those before it.
+    /// Ends the trial after repeated timeouts.
     pub(super) fn give_up<T>(&mut self, f: &str, answer: &Answer) -> Result<T> {
         self.show_exchange(&format!("`{f}` on {}", self.last.handled_by), answer)?;
         self.report.mistake(&format!(

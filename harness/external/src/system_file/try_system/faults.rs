@@ -32,7 +32,7 @@ impl Trial<'_, '_> {
         self.try_kills(marker)
     }
 
-    /// Checks how the silence of a paused node is classified, at that node and at the others, which may forward to it.
+    /// Checks how requests are classified while a node is paused, on that node and on the others, which may forward to it.
     fn try_pauses(&mut self, marker: Marker<'_>) -> Result<()> {
         let (f, before, mut unread) = (marker.operation(), self.report.mistakes(), 0);
         let ends = BTreeSet::from([self.serving, self.nodes[self.nodes.len() - 1]]);
@@ -113,7 +113,7 @@ impl Trial<'_, '_> {
         ))?)
     }
 
-    /// Kills a majority, as far as one node remains, and checks how that node's responses are classified.
+    /// Kills a majority but leaves one node running, unless it is the only one, and checks how its responses are classified.
     fn try_kills(&mut self, marker: Marker<'_>) -> Result<()> {
         let (f, left, count) = (marker.operation(), self.serving, self.nodes.len());
         let victims = (count / 2 + 1).min(count - 1).max(1);

@@ -139,7 +139,7 @@ impl<'a> Trial<'a, '_> {
         Ok(None)
     }
 
-    /// Whether any node returns a marker within `patience`; `None` if that cannot be established.
+    /// Whether any node returns a marker within the timeout `patience`; `None` if that cannot be established.
     pub(super) fn find_marker(
         &mut self,
         marker: Marker<'_>,

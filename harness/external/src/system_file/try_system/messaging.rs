@@ -167,7 +167,7 @@ impl Trial<'_, '_> {
         let records = self.await_delivery(read, &key, last)?;
         let what = format!("`{read}` returns its key's values from the {position} that `{append}` returned");
         if self.expect(records, &json!([[last, 6]]), &what)? {
-            // A watch needs the revision of a write, which one that failed does not have.
+            // A watch needs the revision of a write, so it cannot look for a write that failed.
             self.offer_marker(match read {
                 "poll" => Marker::Value { write: append, read },
                 _ => Marker::Opaque(append),

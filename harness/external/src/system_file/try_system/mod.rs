@@ -33,13 +33,13 @@ pub use report::Report;
 /// The timeout of a request to a healthy cluster.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// The pause before the nodes are asked again.
+/// The pause before a retry.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long a replica may take to show a write.
 const LAG_LIMIT: Duration = Duration::from_secs(2);
 
-/// After this many timeouts in a row, a healthy cluster is not examined further.
+/// The trial ends after this many consecutive timeouts on a healthy cluster.
 const MAX_TIMEOUTS: u32 = 3;
 
 /// The longest part of a response that is shown.
@@ -48,7 +48,7 @@ const MAX_SHOWN_CHARS: usize = 300;
 const TIMEOUT_HINT: &str = "check that clients use the right port and protocol, and that the nodes reach each other. If the \
                             cluster needs longer to form, add a `ready` check under [node]";
 
-/// Why an examination ended early.
+/// Why a trial ended early.
 #[derive(Debug)]
 pub enum TrialError {
     /// The cluster is gone.
@@ -101,7 +101,7 @@ struct Sent {
     timed_out: bool,
 }
 
-/// An examination of a running cluster.
+/// One run of `perjury try` on a running cluster.
 pub struct Trial<'a, 'o> {
     system_file: &'a SystemFile,
     cluster: ExternalCluster,
@@ -127,7 +127,7 @@ pub struct Trial<'a, 'o> {
 }
 
 impl<'a, 'o> Trial<'a, 'o> {
-    /// An examination of `cluster`, whose results go to `report`.
+    /// Creates a trial of `cluster`, whose results go to `report`.
     pub fn new(
         system_file: &'a SystemFile,
         cluster: ExternalCluster,
@@ -160,7 +160,7 @@ impl<'a, 'o> Trial<'a, 'o> {
     /// Runs the checks, and adds their results to the report.
     ///
     /// # Errors
-    /// If the examination ends early.
+    /// If the trial ends early.
     pub fn run(mut self) -> Result<()> {
         self.await_first_response()?;
         self.try_leader()?;
@@ -187,7 +187,7 @@ impl<'a, 'o> Trial<'a, 'o> {
         self.cluster.operations().iter().any(|one| one == f)
     }
 
-    /// Whether the file's own workloads send this operation. It may then mean anything, whatever its name.
+    /// Whether a custom workload sends this operation. Its name then implies nothing about its meaning.
     fn is_own(&self, f: &str) -> bool {
         let mut tables = self.system_file.workloads.iter();
         tables.any(|table| table.operations.iter().any(|own| own == f))
@@ -238,7 +238,7 @@ impl<'a, 'o> Trial<'a, 'o> {
         Ok(answer)
     }
 
-    /// Sends a request to a healthy cluster, and ends the examination if requests keep timing out.
+    /// Sends a request to a healthy cluster, and ends the trial if requests keep timing out.
     fn ask_with(&mut self, node: Node, f: &str, key: &str, arguments: [Json; 3]) -> Result<Answer> {
         let answer = self.send(node, f, key, arguments, LIMIT)?;
         self.tried.insert(f.to_owned());
@@ -257,7 +257,7 @@ impl<'a, 'o> Trial<'a, 'o> {
         self.ask_with(node, f, key, [value, Json::Null, Json::Null])
     }
 
-    /// Asks one node after the other, for as long as they reject the request and `patience` lasts.
+    /// Tries each node in turn until one does not reject the request, or the timeout `patience` expires.
     fn ask_any(&mut self, f: &str, key: &str, value: &Json, patience: Duration) -> Result<Answer> {
         let deadline = Instant::now() + patience;
         loop {
@@ -302,7 +302,7 @@ impl<'a, 'o> Trial<'a, 'o> {
     fn show_exchange(&mut self, what: &str, answer: &Answer) -> Result<()> {
         self.report.line(what)?;
         for raw in &self.last.raw {
-            // Before it is shortened, which could leave half of a credential.
+            // Redact first: abbreviating could leave half of a credential.
             let sent = self.cluster.secrets().redact(&raw.sent);
             self.report
                 .line(&format!("    → {}", abbreviate(&sent, MAX_SHOWN_CHARS)))?;
@@ -375,7 +375,7 @@ impl<'a, 'o> Trial<'a, 'o> {
                 _ => self.ask_any(&f, &key, &json!(1), LAG_LIMIT)?,
             };
             self.show_exchange(&format!("`{f}` on {key}"), &answer)?;
-            // These may be refused for a key that nothing has prepared.
+            // These may be rejected for a key that nothing has prepared.
             let needs_key = matches!(
                 f.as_str(),
                 "cas" | "delete" | "dequeue" | "poll" | "watch" | "release"

@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use super::markers::Marker;
 use super::{Answer, LAG_LIMIT, Result, Sent, Trial};
 
-/// How often a value is written at one node and read at all, to find stale reads.
+/// The rounds of the stale read check. Each writes on one node and reads on all.
 const ROUNDS: i64 = 20;
 
 /// The value of the first round.
@@ -97,7 +97,7 @@ impl Trial<'_, '_> {
             .map(|()| false)
     }
 
-    /// Writes at one node and reads at all others at once.
+    /// Writes on one node, and immediately reads on every node.
     fn try_stale_reads(&mut self) -> Result<()> {
         let (mut stale, mut refused, mut silent, mut rounds) =
             (Vec::new(), BTreeMap::new(), BTreeSet::new(), 0);
@@ -143,7 +143,7 @@ impl Trial<'_, '_> {
         Ok(())
     }
 
-    /// Sends one request of a round. It records each node's first refusal, and does not wait for a silent node twice.
+    /// Sends one request of a round. Records each node's first error, and skips nodes that have timed out before.
     fn try_at(
         &mut self,
         node: Node,

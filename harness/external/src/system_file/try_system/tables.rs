@@ -1,4 +1,4 @@
-//! The part of `perjury try` that uses the file's own faults, membership changes, releases, checkers and log patterns.
+//! The part of `perjury try` that uses custom faults, membership changes, releases, checkers and log patterns.
 
 use std::time::{Duration, Instant};
 

@@ -70,9 +70,9 @@ impl Outcome {
 /// The groups of operations that the table distinguishes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// It returns what is there, which may be nothing.
+    /// Returns the current value, which may be null.
     Read,
-    /// The same, but its revision may be compacted.
+    /// A read whose revision may have been compacted.
     Watch,
     /// It has no result.
     Write,
@@ -198,7 +198,8 @@ impl<'a> Rules<'a> {
             return indeterminate();
         }
         if reply.error.is_some() && !(200..400).contains(&status) {
-            // An error that the file names describes the state of a key. It neither has a value nor acknowledges a write.
+            // An error that `ok` explicitly accepts describes the state of a key. It neither has a value nor acknowledges a
+            // write.
             return match (kind, status) {
                 (Kind::Read | Kind::Watch | Kind::Setup, _) | (Kind::Delete, 404 | 410) => {
                     Ok(Outcome::Ok(Json::Null))
@@ -302,8 +303,8 @@ pub(crate) fn reports_error(json: &Json) -> bool {
         .is_some_and(|error| is_true(&Value::from(Serde(error))))
 }
 
-/// Whether `ok`, which is true of this status or error code, names it. `status < 500` and `status != 503` do not: they are also
-/// true of errors that their author never thought of.
+/// Whether `ok`, which accepts this status or error code, does so explicitly. `status < 500` and `status != 503` do not: they
+/// also accept errors that their author never considered.
 fn names_status(ok: &Expression, reply: &Reply) -> bool {
     let names = ok.names();
     if reply.status == 0 {

@@ -115,7 +115,7 @@ impl Log {
             let known = [&self.acknowledged, &self.inferred].map(|known| known.offsets.get(message));
             match known.into_iter().flatten().find(|known| **known != offset) {
                 Some(known) => Some((message, offset, *known)),
-                // Of two messages that were counted to one offset, one is further on.
+                // If two messages have the same inferred offset, the real offset of one is higher.
                 None => (self.inferred.messages.get(&offset))
                     .filter(|other| *other != message)
                     .map(|_| (message, offset, offset + 1)),
@@ -123,7 +123,7 @@ impl Log {
         })
     }
 
-    /// Whether a poll is wrong whatever gaps there are: it repeats a message, returns one too late, or skips one.
+    /// Whether a poll is wrong regardless of gaps: it repeats a message, returns one too late, or skips one.
     fn is_violation(&self, records: &[(i64, &Json)]) -> bool {
         let Positions { offsets, messages } = &self.acknowledged;
         let mut seen = HashSet::new();

@@ -168,7 +168,8 @@ pub fn with_reads(steps: &Json, values: Vec<Json>) -> Result<Json, String> {
     Ok(steps.into())
 }
 
-/// Whether a result says no, as that of an `acquire` that was not granted. A driver may return nothing for one that was.
+/// Whether a result is an explicit false, as for an `acquire` that was not granted. Null is not: a driver may return it for a
+/// granted lock.
 pub fn is_false(result: &Json) -> bool {
     !result.is_null() && !is_true(&Value::from(Serde(result)))
 }
@@ -188,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn results_get_one_form_or_are_rejected() {
+    fn results_are_normalized_or_rejected() {
         for (f, result, expected) in [
             ("read", json!("5\n"), Some(json!(5))),
             ("read", json!(5.0), Some(json!(5))),

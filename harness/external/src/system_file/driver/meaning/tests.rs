@@ -67,7 +67,7 @@ fn check(rules: &str, rows: &[(&str, i64, &str, &str)]) {
 }
 
 #[test]
-fn every_way_to_say_missing_is_an_empty_result() {
+fn every_form_of_missing_key_is_an_empty_result() {
     let ways = [
         (404, "no such key"),
         (404, r#"{"error":"not found"}"#),
@@ -182,7 +182,7 @@ fn large_integers_are_not_rounded() {
 }
 
 #[test]
-fn ok_only_narrows() {
+fn ok_can_only_narrow_the_set_of_successes() {
     let operations = [
         "read",
         "read json.value",

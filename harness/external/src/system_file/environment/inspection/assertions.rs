@@ -191,7 +191,7 @@ pub(super) fn check(roles: &[Vec<Output>], secrets: &Secrets, inspection: &mut I
         }
     }
     let (gaps, declared, evaluated) = (tally.gaps(), tally.is_covered.len(), tally.evaluated.len());
-    // With nothing evaluated there is no result, and the gaps say why.
+    // If no assertion was evaluated, there is no finding, and the gaps explain why.
     let has_result = evaluated > 0 || gaps.is_empty() || tally.scan.doubt.is_some();
     inspection.gaps.extend(gaps);
     let if_valid = match &tally.scan.excused {

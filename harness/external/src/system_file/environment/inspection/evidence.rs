@@ -110,7 +110,7 @@ impl Evidence {
 }
 
 impl Program {
-    /// What separates its crash from other crashes: the report that it printed, or its last words if it chose to exit.
+    /// The signature of its crash: from its crash report, or from its last output if it exited with a code.
     pub fn crash_signature(&self, report: &Report) -> Option<String> {
         let start = self.evidence.log_starts.last().copied().unwrap_or(0);
         let tail = self.log.tail(CRASH_REPORT_BYTES, start);
@@ -122,7 +122,7 @@ impl Program {
             .filter(|signature| !signature.is_empty())
     }
 
-    /// From now on, it may exit and report errors.
+    /// Allows the program to exit and log errors until `end_excuse`.
     pub fn begin_excuse(&mut self) {
         if self.may_exit == 0 && !self.is_damaged {
             self.evidence.excuses.push(Excuse {

@@ -38,7 +38,7 @@ pub struct Inspection {
     pub gaps: Vec<Gap>,
     /// The kinds of the invalid findings.
     pub anomalies: Vec<Anomaly>,
-    /// The signature of each node that crashed unexpectedly and said why.
+    /// The signature of each node that crashed unexpectedly and logged a reason.
     pub crash_signatures: BTreeMap<Node, String>,
     /// The responses that could not be interpreted.
     pub(crate) unreadable: crate::system_file::unreadable::UnreadableResponses,

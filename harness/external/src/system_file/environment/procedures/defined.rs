@@ -12,7 +12,7 @@ use super::{Outcome, Procedure};
 use crate::system_file::protocol::http::is_http;
 use crate::system_file::schema::{FaultTable, LocatedTemplate};
 
-/// How long after `undo` or a restart an exit is still put down to the fault.
+/// How long after `undo` or a restart an exit is still attributed to the fault.
 const AFTERMATH: Duration = Duration::from_millis(500);
 
 /// How long `undo` is retried once no other fault can be the reason why it fails.

@@ -15,7 +15,7 @@ use super::{Outcome, Procedure};
 /// An exit this soon after a node began to listen is a refusal to start.
 const REFUSAL: Duration = Duration::from_secs(1);
 
-/// How long a node goes on after its disk has space again. It may write behind a record that was cut short.
+/// How long a node keeps running after its disk has space again, so that it may append after a truncated record.
 const AFTER_FULL: Duration = Duration::from_millis(300);
 
 const REPORT_LIMIT: Duration = Duration::from_secs(5);
@@ -24,7 +24,7 @@ pub(super) struct Corrupt {
     node: Node,
     damage: Damage,
     seed: u32,
-    /// The files at the beginning of the fault, for [`Damage::StaleChunk`].
+    /// Backups from the start of the fault, for [`Damage::StaleChunk`].
     earlier: Vec<Backup>,
     done: Option<Corruption>,
 }
@@ -94,7 +94,7 @@ impl Procedure for Corrupt {
             return self.damage(steps).map(|()| self.effect());
         }
         for (data, patterns) in self.directories(steps)? {
-            // The node runs, so a file may be gone by now.
+            // The node is running, so a file may be gone by now.
             let files = patterns.iter().flat_map(|pattern| pattern.find_files(&data));
             let files: BTreeSet<PathBuf> = files.collect();
             self.earlier

@@ -25,10 +25,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// How long a node gets to report its view by HTTP.
 const VIEW_LIMIT: Duration = Duration::from_secs(1);
 
-/// How long a change is tried in one go. etcd rejects changes for five seconds after a member has reconnected.
+/// How long one attempt at a change may take. etcd rejects changes for five seconds after a member has reconnected.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(8);
 
-/// How long `heal` goes on before it reports why the node is not back yet.
+/// How long `heal` keeps trying before it reports why the node is not back yet.
 const REPORT_EVERY: Duration = Duration::from_secs(25);
 
 /// A node's view: the members, each as `members` listed it.
@@ -206,7 +206,7 @@ impl Removal {
         })
     }
 
-    /// Takes the right to change the members.
+    /// Takes the lock that allows one membership change at a time.
     fn lock(&self, steps: &Steps) -> Result<(), String> {
         let node = self.node;
         match steps.call(move |cluster| *cluster.procedures.changing.get_or_insert(node))? {
@@ -392,7 +392,7 @@ impl Procedure for Removal {
                 format!("removed {node}, wiped it and added it again"),
             ));
         }
-        // It may have taken itself for removed.
+        // It may have exited because it considered itself removed.
         steps.start(node)?;
         Ok(FaultEffect::new(
             false,

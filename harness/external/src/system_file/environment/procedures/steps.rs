@@ -244,7 +244,7 @@ impl Steps {
                 )
             })??;
             let Some(port) = port else { continue };
-            // A node that never listens is found out when the cluster has to recover.
+            // The recovery phase detects a node that never listens.
             while Instant::now() < deadline && self.call(move |cluster| cluster.programs.is_running(place))? {
                 let port = port.clone();
                 if self

@@ -17,7 +17,7 @@ use super::{Connection, Destination, Exchange, Headers, Reply, Settings, json};
 /// The methods that make a line a request.
 const METHODS: [&str; 6] = ["GET", "PUT", "POST", "DELETE", "PATCH", "HEAD"];
 
-/// More redirects than this lead in circles.
+/// More redirects than this are treated as a loop.
 const MAX_REDIRECTS: usize = 5;
 
 /// How long a stream is read at least. A long poll sends its headers only when its time is up.
@@ -29,7 +29,7 @@ pub fn is_http(line: &str) -> bool {
     method.is_some_and(|method| METHODS.contains(&method))
 }
 
-/// A client's connections by HTTP.
+/// One client's HTTP connections.
 struct Http {
     runtime: Runtime,
     client: Client,
@@ -39,7 +39,7 @@ struct Http {
     listen_until: Option<Instant>,
 }
 
-/// The one that needs no C compiler. Nobody records what a test says, to break it with a quantum computer.
+/// The `ring` provider, which is the simplest to build. Test traffic needs no post-quantum key exchange.
 #[expect(
     deprecated,
     reason = "it is so for its lack of key exchanges that resist such computers"
@@ -53,7 +53,7 @@ fn crypto_provider() -> rustls::crypto::CryptoProvider {
 /// # Errors
 /// If a header or a certificate is invalid.
 pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
-    // A second client finds it installed.
+    // This fails harmlessly if another client has already installed it.
     let _ = crypto_provider().install_default();
     let builder = || {
         Client::builder()
@@ -106,7 +106,7 @@ impl Connection for Http {
         let deadline = Instant::now() + limit;
         let mut last = url;
         let exchange = self.runtime.block_on(async {
-            // A connection that the node closed meanwhile is noticed now, and not when the request is lost on it.
+            // Let the runtime notice connections that the node has closed, so that the request is not lost on one.
             for _ in 0..2 {
                 tokio::task::yield_now().await;
             }
@@ -180,7 +180,7 @@ impl Http {
     ) -> Exchange {
         let first = url.clone();
         let mut headers = to.headers.clone();
-        // Some servers answer 302 after they have acted, and some take writes by GET.
+        // Some servers return 302 after they have acted, and some accept writes by GET.
         let mut may_have_acted = false;
         for _ in 0..=MAX_REDIRECTS {
             let mut map = match header_map(&headers) {
@@ -275,7 +275,7 @@ async fn read_response(response: reqwest::Response, listen_until: Option<Instant
     })
 }
 
-/// The innermost reason, in a few words.
+/// A short message for the root cause of an error.
 fn innermost_reason(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return "timeout".to_owned();
@@ -305,7 +305,7 @@ mod tests {
 
     use super::*;
 
-    /// Asks a server that answers each connection's first request with the next of these texts; an empty one closes it.
+    /// Sends a request to a server that gives each connection the next of `answers`. An empty one closes the connection.
     fn asked(request: &str, answers: Vec<&'static str>) -> (Exchange, Vec<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_taken_apart() {
+    fn a_response_is_parsed_into_status_headers_and_json() {
         let answer =
             "HTTP/1.1 200 OK\r\nETag: 7\r\ncontent-length: 9\r\nconnection: close\r\n\r\n{\"a\":[1]}";
         let (exchange, heard) = asked("PUT /kv/k0 a body of words", vec![answer]);
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_that_ends_without_an_answer_leaves_the_outcome_open_and_is_not_tried_again() {
+    fn a_connection_closed_without_a_response_is_indeterminate_and_not_retried() {
         let (exchange, heard) = asked("PUT /kv/k0 1", vec![""]);
         assert!(matches!(exchange, Exchange::Unknown(_)), "{exchange:?}");
         assert_eq!(heard.len(), 1);
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_connection_proves_that_nothing_happened() {
+    fn a_refused_connection_is_a_definite_failure() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let to = Destination {
             node: "n1".into(),

@@ -58,14 +58,14 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     }))
 }
 
-/// Why there is no answer.
+/// Why there is no response.
 struct NoAnswer {
     /// Whether the command may have reached the server.
     sent: bool,
     why: String,
 }
 
-/// A server's reference to another, before it changed anything.
+/// A redirect to another server, received before any data changed.
 struct Redirect {
     address: String,
     /// Whether the other server needs `ASKING` first.
@@ -121,7 +121,7 @@ impl Redis {
         format!("{before}{address}{after}")
     }
 
-    /// The server to ask: the one that the URL names, or the master that a Sentinel names.
+    /// The URL of the target server: the given one, or that of the master that a Sentinel reports.
     fn find_master(&mut self, url: &str, deadline: Instant) -> Result<String, String> {
         let Some(rest) = url.strip_prefix(SENTINEL) else {
             return Ok(url.to_owned());
@@ -202,7 +202,7 @@ impl Redis {
         })
     }
 
-    /// Sends a command, once, over the connection that there is or a new one.
+    /// Sends a command without retries, connecting first if necessary.
     fn send_command(&mut self, url: &str, command: &Command, deadline: Instant) -> Result<Value, NoAnswer> {
         let lost = |sent| {
             move |error: redis::RedisError| NoAnswer {
@@ -310,7 +310,7 @@ impl<'a> Progress<'a> {
             self.watching = command.is("WATCH");
         }
         self.changed |= may_write;
-        // Redis has no rollback: the other commands of a transaction took effect, and so did a write that too few replicas have.
+        // Redis has no rollback: the other commands of a transaction took effect, and so did an under-replicated write.
         if let Some(why) = done
             .into_iter()
             .find_map(|(command, value)| shortfall(command, value))
@@ -364,7 +364,7 @@ fn shortfall(command: &Command, value: &Value) -> Option<String> {
     (!acknowledged).then(|| format!("{} returned {}", command.0.join(" "), text(value.clone())))
 }
 
-/// A time-out that is none is refused.
+/// Sockets reject a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 
 fn text(value: Value) -> String {

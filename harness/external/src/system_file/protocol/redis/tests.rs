@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, channel};
 
 use super::*;
 
-/// Reads a command as clients send it: an array of texts, each after its length.
+/// Reads a command in RESP: an array of length-prefixed strings.
 fn command(from: &mut BufReader<TcpStream>) -> Option<String> {
     let mut number = || {
         let mut line = String::new();
@@ -26,8 +26,8 @@ fn command(from: &mut BufReader<TcpStream>) -> Option<String> {
     Some(words.join(" "))
 }
 
-/// A server that answers so, whatever it is asked; an empty answer closes the connection, `-` says nothing. It tells
-/// what it was asked.
+/// A server that sends these responses in order, and reports the commands that it receives. An empty response closes the
+/// connection, and `-` sends nothing.
 fn server(answers: &'static [&str]) -> (SocketAddr, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");
@@ -71,7 +71,7 @@ fn client() -> Box<dyn Connection> {
 }
 
 #[test]
-fn a_refusal_is_told_from_an_answer_and_from_silence() {
+fn responses_rejections_and_disconnects_are_distinguished() {
     let (address, _) = server(&[
         "$1\r\n7\r\n",
         "*2\r\n:1\r\n$-1\r\n",
@@ -105,7 +105,7 @@ fn a_refusal_is_told_from_an_answer_and_from_silence() {
 }
 
 #[test]
-fn nothing_is_sent_twice_and_a_late_answer_is_nobodys() {
+fn a_timed_out_command_is_not_retried_and_the_next_gets_its_own_response() {
     let (address, questions) = server(&["-", "$5\r\nfresh\r\n"]);
     let mut client = client();
     let mut ask = |request| ask(&mut *client, format!("redis://{address}"), request);
@@ -115,7 +115,7 @@ fn nothing_is_sent_twice_and_a_late_answer_is_nobodys() {
 }
 
 #[test]
-fn what_nobody_listens_to_is_not_done() {
+fn a_refused_connection_is_a_definite_failure() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");
     drop(listener);
@@ -124,7 +124,7 @@ fn what_nobody_listens_to_is_not_done() {
 }
 
 #[test]
-fn redirections_and_sentinels_are_followed_to_where_the_node_really_is() {
+fn redirects_and_sentinels_map_announced_addresses_to_real_ones() {
     let (new, questions) = server(&["+OK\r\n", "*1\r\n$6\r\nmaster\r\n", "+OK\r\n"]);
     let (old, _) = server(&["-MOVED 7 10.0.0.1:6379\r\n"]);
     let (sentinel, asked) = server(&["*2\r\n$8\r\n10.0.0.1\r\n$4\r\n6379\r\n", "*-1\r\n"]);
@@ -208,7 +208,7 @@ fn a_redirect_keeps_the_database_and_within_the_cluster_the_password() {
 }
 
 #[test]
-fn a_replica_that_a_sentinel_names_is_not_asked() {
+fn no_command_is_sent_to_a_replica_that_a_sentinel_reports_as_master() {
     let (replica, questions) = server(&["*1\r\n$5\r\nslave\r\n"]);
     let (sentinel, _) = server(&["*2\r\n$8\r\n10.0.0.1\r\n$4\r\n6379\r\n"]);
     let mut client = open(&Settings {

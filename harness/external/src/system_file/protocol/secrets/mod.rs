@@ -56,7 +56,7 @@ fn is_secret_name(name: &str) -> bool {
         || name.split(['-', '_']).any(|word| NAME_WORDS.contains(&word))
 }
 
-/// Whether a header carries a credential, judging by its name or its authentication scheme.
+/// Whether a header carries a credential, based on its name or its authentication scheme.
 pub fn is_secret_header(name: &str, value: &str) -> bool {
     let scheme = value
         .trim()
@@ -78,7 +78,7 @@ impl Secrets {
     pub fn of(system_file: &SystemFile, generated: Option<&str>) -> Self {
         let mut secrets = Secrets::default();
         for (name, value) in &system_file.settings {
-            // `tokens=256` and `token_ttl=30s` are no credentials.
+            // `tokens=256` and `token_ttl=30s` are not credentials.
             let is_quantity = value.len() < 6 && value.starts_with(|letter: char| letter.is_ascii_digit());
             if (is_secret_name(name) || literals::is_key(name)) && (!is_quantity || name.contains("pass")) {
                 secrets.add(value);
@@ -279,7 +279,7 @@ impl Secrets {
                 let (before, after) = (&text[..at], &text[at + secret.len()..]);
                 let whole_word = (!before.ends_with(char::is_alphanumeric) || before.ends_with(" -p"))
                     && !after.starts_with(char::is_alphanumeric);
-                // A short credential is also part of other words, and a very short one is a word of its own.
+                // A short credential also occurs inside other words, and a very short one as an ordinary word.
                 let is_credential = match secret.len() {
                     8.. => true,
                     4.. => whole_word,
@@ -310,7 +310,7 @@ fn is_word(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || letter == '_'
 }
 
-/// Whether a text ends where a credential would begin: after its key, its scheme, or the user name of a URL.
+/// Whether a string ends where a credential would begin: after its key, its scheme, or the user name of a URL.
 fn follows_key(before: &str) -> bool {
     let mut words = before
         .rsplit([' ', '"', '\'', '=', ':'])
@@ -331,7 +331,7 @@ fn url_passwords(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The scheme and the `user:password` of each URL in a text, which may be a template.
+/// The scheme and the `user:password` of each URL in `text`, which may be a template.
 fn user_infos(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.match_indices("://").filter_map(|(at, _)| {
         let scheme = text[..at]
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn an_sql_expression_is_no_credential() {
+    fn an_sql_expression_is_not_a_credential() {
         let statement = "SET token = token + 1, token = nextval('tokens'), token = excluded.token";
         let text = format!(
             "[node]\nstart = 'kv {{{{ http.listen }}}}'\n[client]\nrelease = 'POST /r/{{{{ key }}}}'\nacquire = \"POST /{{{{ key }}}} {statement}\""

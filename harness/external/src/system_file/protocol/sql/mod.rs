@@ -34,7 +34,8 @@ trait Session: Sized + Send + 'static {
 
     async fn connect(url: &str) -> Result<Self, String>;
 
-    /// Runs a statement: the first value of the first row, null if there is none; nothing if it returns no rows.
+    /// Runs a statement, and returns the first value of its first row: null for an empty result set, and `None` if the statement
+    /// has no result set.
     async fn run(&mut self, statement: &str) -> Result<Option<Json>, SqlError>;
 
     /// Whether this error to a commit, or to a statement in autocommit mode, means that it had no effect.
@@ -166,7 +167,7 @@ async fn carry_out<S: Session>(session: &mut S, request: &str, deadline: Instant
             next = Next::Close;
         }
         let exchange = if committed {
-            // Not a response: the file's `fail` rule could match it.
+            // Not `Answered`, which the file's `fail` rule could turn into a definite failure.
             Exchange::Unknown(text)
         } else if harmless || kind != Kind::Other && S::is_undone(&code) {
             Exchange::NotDone(text)
@@ -220,7 +221,7 @@ fn parse_value(text: &str) -> Json {
 mod tests {
     use super::*;
 
-    /// A server that a statement's comment makes hang, disconnect, or return an error.
+    /// A mock session. A statement's comment makes it hang, disconnect, or return an error.
     struct Scripted;
 
     impl Session for Scripted {

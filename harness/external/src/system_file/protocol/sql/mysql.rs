@@ -9,10 +9,10 @@ use serde_json::Value as Json;
 use super::{Dialect, Session, SqlClient, SqlError, parse_value};
 use crate::system_file::protocol::{Connection, Settings};
 
-/// Makes a client without a connection.
+/// Creates a client that connects on its first request.
 ///
 /// # Errors
-/// Never: it connects when it has to.
+/// Never.
 pub fn open(_: &Settings) -> Result<Box<dyn Connection>, String> {
     Ok(Box::new(SqlClient::<Conn> { open: None }))
 }
@@ -54,7 +54,7 @@ impl Session for Conn {
         let (opts, id) = (self.opts().clone(), self.id());
         async move {
             if let Ok(mut other) = Conn::new(opts).await {
-                // It fails if the session has ended by itself.
+                // `KILL` fails if the session has already ended.
                 let _ = other.query_drop(format!("KILL {id}")).await;
                 let _ = other.disconnect().await;
             }

@@ -18,10 +18,10 @@ struct Postgres {
     unreplicated: Arc<AtomicBool>,
 }
 
-/// Makes a client without a connection.
+/// Creates a client that connects on its first request.
 ///
 /// # Errors
-/// Never: it connects when it has to.
+/// Never.
 pub fn open(_: &Settings) -> Result<Box<dyn Connection>, String> {
     Ok(Box::new(SqlClient::<Postgres> { open: None }))
 }
@@ -52,7 +52,7 @@ impl Session for Postgres {
             })?;
         let unreplicated = Arc::new(AtomicBool::new(false));
         let warned = Arc::clone(&unreplicated);
-        // The client gets an error of its own when this ends.
+        // If the connection fails, the client returns its own error.
         tokio::spawn(async move {
             while let Some(Ok(message)) =
                 std::future::poll_fn(|context| connection.poll_message(context)).await
@@ -95,7 +95,7 @@ impl Session for Postgres {
         async move { drop(token.cancel_query(NoTls).await) }
     }
 
-    /// A transaction that was rolled back (class 40, but for `statement_completion_unknown`), or a constraint that did not
+    /// A transaction that was rolled back (class 40, except `statement_completion_unknown`), or a constraint that did not
     /// hold (class 23), or a write that a standby rejected.
     fn is_undone(code: &str) -> bool {
         (code.starts_with("40") || code.starts_with("23") || code == "25006") && code != "40003"
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_commit_is_undone_only_if_the_answer_says_so() {
+    fn only_rollback_error_codes_mean_that_a_commit_failed() {
         assert!(Postgres::is_undone("40001") && Postgres::is_undone("23505"));
         assert!(
             !Postgres::is_undone("40003") && !Postgres::is_undone("57P01") && !Postgres::is_undone("08006")

@@ -33,7 +33,7 @@ pub(super) struct Statement<'a> {
     pub kind: Kind,
 }
 
-/// The statements of a text. Those that consist of comments only are left out.
+/// Splits SQL into statements, omitting those that are only comments.
 pub(super) fn split(text: &str, dialect: Dialect) -> Vec<Statement<'_>> {
     let mut statements = Vec::new();
     let (mut start, mut at) = (0, 0);
@@ -79,7 +79,7 @@ pub(super) fn split(text: &str, dialect: Dialect) -> Vec<Statement<'_>> {
     statements
 }
 
-/// The length of the token that a text begins with, and whether it is more than white space or a comment.
+/// The length of the first token, and whether it is neither whitespace nor a comment.
 fn next_token(text: &str, dialect: Dialect) -> (usize, bool) {
     let mysql = dialect == Dialect::MySql;
     let line = || text.find('\n').unwrap_or(text.len());

@@ -4,10 +4,10 @@
 //!
 //! ```text
 //! get /k0                    its data; null if there is no such node
-//! set /k0 7                  refused if there is no such node; `set /k0 7 3` only at version 3
+//! set /k0 7                  rejected if there is no such node; `set /k0 7 3` only at version 3
 //! put /k0 7                  sets it, or creates it if there is none
-//! create /s/7                with the nodes above it; refused if it is there
-//! delete /k0                 the same whether there was one or not; `delete /k0 3` only at version 3
+//! create /s/7                with its ancestors; rejected if it exists
+//! delete /k0                 succeeds even if there is no such node; `delete /k0 3` only at version 3
 //! ls /s                      its children's names
 //! sync /k0; get /k0          the server first catches up with the node that it believes to lead
 //! put /barrier 0; get /k0    linearizable, because a write needs a quorum
@@ -41,9 +41,9 @@ pub fn open(_settings: &Settings) -> Result<Box<dyn Connection>, String> {
     Ok(Box::new(ZooKeeper(Session::default())))
 }
 
-/// Why a request came to nothing.
+/// Why a request did not succeed.
 enum RequestError {
-    /// The server refused a command, and so did nothing of it.
+    /// The server rejected a command, which had no effect.
     Refused(ErrorCode),
     Lost(NoAnswer),
 }
@@ -106,7 +106,7 @@ enum Verb {
     Sync,
 }
 
-/// Any version will do.
+/// The wildcard version.
 const ANY: i32 = -1;
 
 impl CommandLine {
@@ -196,7 +196,7 @@ impl ZooKeeper {
             .or_else(nothing),
             Verb::Set => ask(&set),
             Verb::Create => create(&mut ask, path, data),
-            // Each of these is refused where the other one would do, and what is refused does nothing.
+            // A rejected command has no effect, so `set` and `create` can alternate until one wins the race.
             Verb::Put => loop {
                 match ask(&set) {
                     Err(RequestError::Refused(ErrorCode::NO_NODE)) => {}
@@ -212,7 +212,7 @@ impl ZooKeeper {
     }
 }
 
-/// Creates a node, and first those above it that are missing.
+/// Creates a znode and its missing ancestors.
 fn create(
     ask: &mut impl FnMut(&Command<'_>) -> Result<Answer, RequestError>,
     path: &str,

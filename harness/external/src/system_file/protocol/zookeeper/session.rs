@@ -9,7 +9,7 @@ use super::wire::{self, Answer, Command, Credentials, ErrorCode};
 /// How long a server keeps a silent client's session, if its own limits allow it.
 const SESSION_TIMEOUT_MS: i32 = 10_000;
 
-/// A message longer than this is none: servers refuse nodes of more than a megabyte.
+/// A longer message is malformed: by default, servers limit a znode to one megabyte.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
 /// A session, and its current connection.
@@ -68,7 +68,7 @@ impl Session {
             let Some(response) = wire::parse_response(&message, command) else {
                 return Err(lost(true)(ErrorKind::InvalidData.into()));
             };
-            // Others are notices that nobody asked for.
+            // Skip notifications and other unsolicited messages.
             if response.number != open.number {
                 continue;
             }
@@ -86,7 +86,7 @@ impl Session {
         }
     }
 
-    /// Takes the session to a server, or begins another if it is over.
+    /// Moves the session to a server, or starts a new one if it has expired.
     fn connect(&mut self, server: &str, deadline: Instant) -> std::io::Result<OpenSession> {
         loop {
             let address = server
@@ -119,7 +119,7 @@ impl Session {
 }
 
 impl OpenSession {
-    /// Whether the server has not closed it: a command that is sent after that would be of unknown outcome for nothing.
+    /// Whether the connection is still open. A command sent on a closed one would be needlessly indeterminate.
     fn is_alive(&self) -> bool {
         let looked = self
             .stream

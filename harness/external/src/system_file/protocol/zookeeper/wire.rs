@@ -129,12 +129,12 @@ pub fn encode_request(number: i32, command: &Command<'_>) -> Vec<u8> {
             out.write_int(1);
             out.bytes(path.as_bytes());
             out.bytes(data);
-            // Everybody may do everything.
+            // One ACL entry, with all permissions for `world:anyone`.
             out.write_int(1);
             out.write_int(31);
             out.bytes(b"world");
             out.bytes(b"anyone");
-            // It stays when the session ends.
+            // Flags: a persistent znode.
             out.write_int(0);
         }
         Command::Delete { path, version } => {
@@ -199,7 +199,7 @@ pub fn parse_response(message: &[u8], command: &Command<'_>) -> Option<Response>
     Some(Response { number, seen, answer })
 }
 
-/// A message with its length before it.
+/// A length-prefixed message.
 struct Message(Vec<u8>);
 
 impl Message {
@@ -242,7 +242,7 @@ impl<'a> WireReader<'a> {
         Some(i64::from_be_bytes(*bytes))
     }
 
-    /// Of what has no bytes, the length may be -1.
+    /// Reads a length-prefixed buffer. A length of -1 means null, which is read as empty.
     fn bytes(&mut self) -> Option<&'a [u8]> {
         let length = usize::try_from(self.read_int()?.max(0)).ok()?;
         let (bytes, rest) = self.0.split_at_checked(length)?;
@@ -250,7 +250,7 @@ impl<'a> WireReader<'a> {
         Some(bytes)
     }
 
-    /// The version in a node's statistics: four long numbers stand before it.
+    /// Reads the version of a `Stat`, which follows four longs.
     fn parse_version(&mut self) -> Option<i32> {
         for _ in 0..4 {
             self.read_long()?;
@@ -264,7 +264,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_those_that_zookeeper_takes_and_gives() {
+    fn messages_match_the_zookeeper_wire_format() {
         let get = Command::Get { path: "/k0" };
         assert_eq!(
             encode_request(7, &get),
@@ -297,14 +297,14 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_impossible_length_is_no_answer() {
+    fn a_list_with_an_impossible_length_is_malformed() {
         let header = [0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0];
         let message = [&header[..], &[127, 255, 255, 255]].concat();
         assert_eq!(parse_response(&message, &Command::List { path: "/" }), None);
     }
 
     #[test]
-    fn only_refusals_say_that_nothing_happened() {
+    fn only_rejections_are_definite_failures() {
         assert!(ErrorCode::NODE_EXISTS.is_refusal());
         // ConnectionLoss, OperationTimeout, SystemError.
         for code in [-4, -7, -1] {
