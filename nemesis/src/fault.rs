@@ -1,12 +1,17 @@
 //! The types that describe faults and their targets.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::external::ExternalFault;
+pub use crate::faults::clock::ClockFault;
+pub use crate::faults::disk::DiskFault;
+pub use crate::faults::packets::Packets;
+pub use crate::faults::partition::{Grudge, Shape};
+pub use crate::faults::process::Crash;
+use crate::faults::{ExternalFault, Properties};
 
 /// A node of the cluster, numbered from 1. It is displayed and serialized as `n1`; JSON input may also use the bare number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -81,11 +86,6 @@ pub struct Link {
     pub to: Node,
 }
 
-/// For each node, the nodes whose packets it drops. This is Jepsen's term.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Grudge(pub BTreeMap<Node, BTreeSet<Node>>);
-
 /// The target of a fault. The leader is resolved when the fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -148,99 +148,6 @@ pub enum Fault {
     External { target: Target, action: ExternalFault },
 }
 
-/// The shape of a partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Shape {
-    /// These groups cannot reach each other. A node that is in no group can reach all nodes.
-    Groups(Vec<BTreeSet<Node>>),
-    /// The target is isolated.
-    Alone(Target),
-    /// The target's nodes are partitioned from the rest, for example a leader with a minority.
-    Minority(Target),
-    /// An explicit grudge (majorities ring, bridge, one-way).
-    Grudge(Grudge),
-    /// The target receives no packets, or none of its packets arrive.
-    OneWay {
-        /// The target.
-        target: Target,
-        /// Whether packets to it (true) or from it (false) are dropped.
-        inbound: bool,
-    },
-}
-
-/// The part of a killed node's unsynced writes that its disk keeps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Crash {
-    /// Nothing, as when a process is killed while its log is still buffered in memory.
-    Kill,
-    /// Nothing, and fsyncs are slowed down beforehand so that there is unsynced data to lose.
-    LoseUnsynced,
-    /// A prefix, with the last record torn.
-    TornWrite,
-}
-
-/// A disk fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", rename_all_fields = "snake_case")]
-pub enum DiskFault {
-    /// Each fsync takes longer.
-    Slow {
-        /// The mean extra time. Each fsync takes between 0.5 and 1.5 times this much longer.
-        fsync_ms: u64,
-    },
-    /// The disk is full: the next write is incomplete, and the node stops.
-    Full,
-    /// The process is killed, a bit flips in a durable record, and the process is restarted. It must refuse to start from
-    /// the corrupt log. Healing restores the bit.
-    FlippedBit,
-}
-
-impl DiskFault {
-    /// Whether the node is down while this fault is active.
-    pub fn stops_node(self) -> bool {
-        !matches!(self, DiskFault::Slow { .. })
-    }
-}
-
-/// A clock fault. It affects only the node's own clock, never the machine's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ClockFault {
-    /// The wall clock jumps once, forwards or backwards.
-    Jump {
-        /// The size of the jump.
-        offset_ms: i64,
-    },
-    /// Wall and monotonic clocks run fast or slow.
-    Drift {
-        /// The drift in parts per million; 1_000_000 is twice the normal speed.
-        rate_ppm: i64,
-    },
-    /// The wall clock alternates between the correct time and an offset.
-    Strobe {
-        /// The offset.
-        offset_ms: i64,
-        /// Half the period.
-        every_ms: u64,
-    },
-}
-
-/// The parameters of a packet fault. A field that is zero, or omitted in JSON, has no effect.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Packets {
-    /// The mean extra delay. Each packet's delay comes from a heavy-tailed distribution.
-    pub delay_ms: u64,
-    /// The percentage of packets that are lost.
-    pub loss_percent: u8,
-    /// The percentage of packets that are duplicated.
-    pub duplicate_percent: u8,
-    /// The percentage of packets that are overtaken by later ones.
-    pub reorder_percent: u8,
-}
-
 /// The kinds by which coverage counts faults.
 pub mod kinds {
     /// Network partitions.
@@ -257,14 +164,14 @@ pub mod kinds {
     pub const DISK: &str = "disk";
     /// Membership changes.
     pub const MEMBERSHIP: &str = "membership";
-    /// Damaged files of an external system.
-    pub const CORRUPTION: &str = "corruption";
-    /// Responses that do not reach the client.
-    pub const LOST_RESPONSE: &str = "lost-response";
-    /// Rolling upgrades.
-    pub const UPGRADE: &str = "upgrade";
     /// The kinds that need no system file.
     pub const ALL: [&str; 7] = [PARTITION, KILL, PAUSE, CLOCK, PACKETS, DISK, MEMBERSHIP];
+
+    /// The name of the colour in which reports draw a kind: one of [`ALL`], or `defined`.
+    pub fn colour(kind: &str) -> &'static str {
+        let own = ALL.into_iter().find(|known| *known == kind);
+        own.or_else(|| crate::faults::colour(kind)).unwrap_or("defined")
+    }
 }
 
 impl Fault {
@@ -283,6 +190,11 @@ impl Fault {
             Fault::External { action, .. } => action.kind(),
         }
     }
+
+    /// Whether healing leaves it in place.
+    pub fn is_permanent(&self) -> bool {
+        matches!(self, Fault::External { action, .. } if action.properties().is_permanent)
+    }
 }
 
 impl ResolvedFault {
@@ -299,6 +211,20 @@ impl ResolvedFault {
             ResolvedFault::Packets { .. } => kinds::PACKETS,
             ResolvedFault::Leave { .. } => kinds::MEMBERSHIP,
             ResolvedFault::External { action, .. } => action.kind(),
+        }
+    }
+
+    /// How it affects its nodes.
+    pub fn properties(&self) -> Properties {
+        let stops_node = match self {
+            ResolvedFault::Kill { .. } | ResolvedFault::Pause { .. } | ResolvedFault::Leave { .. } => true,
+            ResolvedFault::Cut { .. } | ResolvedFault::Clock { .. } | ResolvedFault::Packets { .. } => false,
+            ResolvedFault::Disk { defect, .. } => defect.stops_node(),
+            ResolvedFault::External { action, .. } => return action.properties(),
+        };
+        Properties {
+            stops_node,
+            ..Properties::default()
         }
     }
 

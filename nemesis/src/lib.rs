@@ -18,8 +18,9 @@
 pub mod catalogue;
 pub mod describe;
 pub mod draw;
-pub mod external;
 pub mod fault;
+pub mod faults;
+pub mod file_options;
 pub mod generals;
 pub mod paced;
 pub mod plan;
@@ -32,10 +33,12 @@ pub mod streams;
 pub use catalogue::{CATALOGUE, FaultSort, NamedNemesis};
 pub use describe::{describe, list_nodes};
 pub use draw::TargetClass;
-pub use external::{Damage, ExternalFault, FaultName};
 pub use fault::{
     ClockFault, Crash, DiskFault, Fault, Grudge, Link, Node, Packets, ResolvedFault, Shape, Target, kinds,
 };
+pub use faults::corruption::Damage;
+pub use faults::custom::FaultName;
+pub use faults::{ExternalFault, ExternalSort};
 pub use plan::{Plan, PlanError, PlanStep, StepKind};
 pub use schedule::{Options, plan};
 pub use selection::{Nemesis, NemesisError};

@@ -182,7 +182,7 @@ impl Builder<'_> {
         let defined = self.options.file.iter().flat_map(|file| &file.defined);
         let parts = defined
             .filter(|fault| !fault.stopped && *fault.name != *besides)
-            .map(|fault| FaultSort::Defined(fault.name));
+            .map(|fault| crate::faults::custom::sort(fault.name));
         for part in parts.filter(|part| self.parts.contains(part)) {
             let (id, fault) = (self.next_id(), self.generator().draw_fault(part));
             self.add_step(id, StepKind::Inject(fault));

@@ -5,11 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::external::ExternalFault;
-use crate::fault::{ClockFault, DiskFault, Fault, Node, Shape, Target};
-
-/// The longest that a plan may have an fsync take, in milliseconds.
-const LONGEST_FSYNC_MS: u64 = 60_000;
+use crate::fault::{Fault, Node, Target};
+use crate::faults::partition;
 
 /// A fault schedule. It is generated from a seed and stored with the run, and `--plan` reads it back.
 ///
@@ -205,59 +202,18 @@ impl Plan {
 /// Checks one fault.
 fn check(fault: &Fault, nodes: u16) -> Result<(), String> {
     match fault {
-        Fault::Partition { shape } => check_shape(shape, nodes),
+        Fault::Partition { shape } => partition::validate(shape, nodes),
         Fault::Kill { target, .. } | Fault::Pause { target } | Fault::Leave { target } => {
             check_target(target, nodes)
         }
-        Fault::External { target, action } => {
-            check_target(target, nodes)?;
-            match action {
-                ExternalFault::LoseResponses { percent: 0 | 101.. } => {
-                    Err("\"percent\" must be from 1 to 100".to_owned())
-                }
-                ExternalFault::Upgrade { release: 0 } => Err("\"release\" counts from 1".to_owned()),
-                _ => Ok(()),
-            }
-        }
-        Fault::Clock { target, skew } => {
-            check_target(target, nodes)?;
-            match skew {
-                ClockFault::Drift { rate_ppm } if *rate_ppm <= -1_000_000 => Err(format!(
-                    "\"rate_ppm\" is {rate_ppm}, which stops or reverses the clock; it must be greater than -1000000"
-                )),
-                ClockFault::Strobe { every_ms: 0, .. } => Err("\"every_ms\" must be at least 1".to_owned()),
-                _ => Ok(()),
-            }
-        }
-        Fault::Disk { target, defect } => {
-            check_target(target, nodes)?;
-            match defect {
-                DiskFault::Slow { fsync_ms: 0 } => Err("\"fsync_ms\" must be at least 1".to_owned()),
-                DiskFault::Slow { fsync_ms } if *fsync_ms > LONGEST_FSYNC_MS => Err(format!(
-                    "\"fsync_ms\" is {fsync_ms}; it must be at most {LONGEST_FSYNC_MS}"
-                )),
-                _ => Ok(()),
-            }
-        }
-        Fault::Packets { target, packets } => {
-            check_target(target, nodes)?;
-            let percents = [
-                packets.loss_percent,
-                packets.duplicate_percent,
-                packets.reorder_percent,
-            ];
-            match percents.into_iter().find(|percent| *percent > 100) {
-                Some(percent) => Err(format!("a percentage is {percent}; it must be at most 100")),
-                None if percents == [0; 3] && packets.delay_ms == 0 => {
-                    Err("the packet fault has no effect; set a delay or a percentage above 0".to_owned())
-                }
-                None => Ok(()),
-            }
-        }
+        Fault::External { target, action } => check_target(target, nodes).and(action.validate()),
+        Fault::Clock { target, skew } => check_target(target, nodes).and(skew.validate()),
+        Fault::Disk { target, defect } => check_target(target, nodes).and(defect.validate()),
+        Fault::Packets { target, packets } => check_target(target, nodes).and(packets.validate()),
     }
 }
 
-fn check_target(target: &Target, nodes: u16) -> Result<(), String> {
+pub(crate) fn check_target(target: &Target, nodes: u16) -> Result<(), String> {
     match target {
         Target::Nodes(targets) if targets.is_empty() => {
             Err("the target is empty; name at least one node".to_owned())
@@ -271,43 +227,10 @@ fn check_target(target: &Target, nodes: u16) -> Result<(), String> {
     }
 }
 
-fn check_nodes<'a>(targets: impl IntoIterator<Item = &'a Node>, nodes: u16) -> Result<(), String> {
+pub(crate) fn check_nodes<'a>(targets: impl IntoIterator<Item = &'a Node>, nodes: u16) -> Result<(), String> {
     match targets.into_iter().find(|node| node.0 == 0 || node.0 > nodes) {
         Some(node) => Err(format!("unknown node {node}; expected n1 to n{nodes}")),
         None => Ok(()),
-    }
-}
-
-fn check_shape(shape: &Shape, nodes: u16) -> Result<(), String> {
-    match shape {
-        Shape::Groups(groups) => {
-            let mut seen = BTreeSet::new();
-            for group in groups {
-                check_nodes(group, nodes)?;
-                if let Some(twice) = group.iter().find(|node| !seen.insert(**node)) {
-                    return Err(format!(
-                        "{twice} is in two groups; put it in one, or in none to keep it connected to all nodes"
-                    ));
-                }
-            }
-            match groups.iter().filter(|group| !group.is_empty()).count() {
-                0 | 1 => Err("a partition needs two groups that are not empty".to_owned()),
-                _ => Ok(()),
-            }
-        }
-        Shape::Alone(target) | Shape::Minority(target) | Shape::OneWay { target, .. } => {
-            check_target(target, nodes)
-        }
-        Shape::Grudge(grudge) => {
-            for (node, from) in &grudge.0 {
-                check_nodes([node], nodes)?;
-                check_nodes(from, nodes)?;
-            }
-            if crate::shapes::links(grudge).is_empty() {
-                return Err("the grudge cuts no links; add a node to it".to_owned());
-            }
-            Ok(())
-        }
     }
 }
 

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::catalogue::{ALL_PARTS, CATALOGUE, CORRUPTIONS, FaultSort, NamedNemesis, SWARM, TRAITORS};
-use crate::external::FileOptions;
+use crate::catalogue::{ALL_PARTS, CATALOGUE, FaultSort, NamedNemesis, SWARM, TRAITORS};
+use crate::faults::{self, custom};
+use crate::file_options::FileOptions;
 
 /// The value of `--nemesis`: one or more comma-separated names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,15 +95,15 @@ impl Nemesis {
     /// # Errors
     /// If a name is neither in the [`CATALOGUE`] nor in the file, or `none` or `swarm` is combined with another name.
     pub fn parse(text: &str, file: Option<&FileOptions>) -> Result<Self, NemesisError> {
-        let (mut known, mut optional) = (CATALOGUE.to_vec(), Vec::new());
+        let (mut known, mut optional) = (CATALOGUE.clone(), Vec::new());
         if let Some(file) = file {
-            optional.extend(CORRUPTIONS.iter().chain(&[FaultSort::Upgrade]));
+            optional.extend(faults::external_nemeses_in_all().flat_map(|nemesis| nemesis.parts));
             for fault in &file.defined {
-                optional.push(FaultSort::Defined(fault.name));
+                optional.push(custom::sort(fault.name));
                 known.push(NamedNemesis {
                     name: fault.name.0,
                     about: "",
-                    parts: vec![FaultSort::Defined(fault.name)].leak(),
+                    parts: vec![custom::sort(fault.name)].leak(),
                 });
             }
         }

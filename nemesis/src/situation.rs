@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::external::ExternalFault;
 use crate::fault::{Fault, Link, Node, ResolvedFault, Shape, Target};
 use crate::shapes;
 
@@ -124,7 +123,7 @@ impl Situation {
             Fault::External { target, action } => {
                 // An upgrade is never skipped: a node that is down gets the release when it is restarted.
                 let mut taken = BTreeSet::new();
-                if !matches!(action, ExternalFault::Upgrade { .. }) {
+                if !fault.is_permanent() {
                     taken = self.stopped_nodes();
                     taken.extend(self.affected_nodes(|active| active.kind() == action.kind()));
                 }
@@ -148,14 +147,9 @@ impl Situation {
         }
     }
 
-    /// The nodes that are killed, frozen, out of the cluster, stopped by their disks, or dead.
+    /// The nodes that are killed, paused, out of the cluster, stopped by their disks, or dead.
     fn stopped_nodes(&self) -> BTreeSet<Node> {
-        let mut nodes = self.affected_nodes(|active| match active {
-            ResolvedFault::Kill { .. } | ResolvedFault::Pause { .. } | ResolvedFault::Leave { .. } => true,
-            ResolvedFault::Disk { defect, .. } => defect.stops_node(),
-            ResolvedFault::External { action, .. } => action.stops_node(),
-            ResolvedFault::Cut { .. } | ResolvedFault::Clock { .. } | ResolvedFault::Packets { .. } => false,
-        });
+        let mut nodes = self.affected_nodes(|active| active.properties().stops_node);
         nodes.extend(&self.dead);
         nodes
     }
@@ -297,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bent_clock_is_not_bent_again() {
+    fn a_skewed_clock_is_not_skewed_again() {
         let mut situation = led_by(None);
         let skew = ClockFault::Jump { offset_ms: 5 };
         situation.inject(

@@ -110,9 +110,7 @@ let anomaly = -1;
 let colours = {};
 let width = 800, height = 300, stripsTop = 0, lanesTop = 0, laneHeight = 24, lanes = 1;
 
-const FAULT_COLOURS = new Map([["corruption", "disk"], ["upgrade", "membership"], ["lost-response", "packets"],
-  ...["partition", "kill", "pause", "clock", "packets", "disk", "membership"].map((kind) => [kind, kind])]);
-const colourOfFault = (fault) => colours[FAULT_COLOURS.get(fault.kind) ?? "defined"];
+const colourOfFault = (fault) => colours[fault.colour];
 
 const readColours = () => {
   const style = getComputedStyle(document.documentElement);

@@ -1,6 +1,6 @@
 //! The timing of a system, as its environment reports it.
 
-use perjury_nemesis::external::FileOptions;
+use perjury_nemesis::file_options::FileOptions;
 use perjury_runner::Failover;
 
 /// What planning needs to know about a system, besides its record.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use perjury_checker::{Function, Operation, Outcome};
-use perjury_nemesis::{ExternalFault, Link, ResolvedFault, kinds};
+use perjury_nemesis::{Link, ResolvedFault, kinds};
 use perjury_workloads::{Coverage, FaultCounts, Gap, GapKind, MinimumCoverage, OutcomeCounts};
 
 use crate::step::{ClusterView, FaultRecord};
@@ -299,24 +299,13 @@ fn opportunity_ns(records: &[FaultRecord], kind: &str, nodes: u16) -> u64 {
 
 /// Whether operations can be expected to succeed while this fault is in force.
 fn leaves_a_majority(fault: &ResolvedFault, nodes: u16) -> bool {
+    let (properties, nodes) = (fault.properties(), usize::from(nodes));
     match fault {
-        ResolvedFault::Disk { defect, .. } if !defect.stops_node() => true,
-        // An action may block its node while it runs, and an upgrade is over at once.
-        ResolvedFault::External {
-            action: ExternalFault::Defined { .. } | ExternalFault::Upgrade { .. },
-            ..
-        } => false,
-        ResolvedFault::External { action, .. } if !action.stops_node() => true,
-        ResolvedFault::Kill { nodes: hit, .. }
-        | ResolvedFault::External { nodes: hit, .. }
-        | ResolvedFault::Pause { nodes: hit }
-        | ResolvedFault::Disk { nodes: hit, .. }
-        | ResolvedFault::Leave { nodes: hit } => {
-            usize::from(nodes) - hit.len().min(usize::from(nodes)) > usize::from(nodes / 2)
+        _ if properties.is_action => false,
+        ResolvedFault::Cut { links } => links.len() < nodes * nodes.saturating_sub(1),
+        _ => {
+            let stopped = fault.nodes().filter(|_| properties.stops_node);
+            stopped.is_none_or(|stopped| nodes.saturating_sub(stopped.len()) > nodes / 2)
         }
-        ResolvedFault::Cut { links } => {
-            links.len() < usize::from(nodes) * usize::from(nodes.saturating_sub(1))
-        }
-        ResolvedFault::Clock { .. } | ResolvedFault::Packets { .. } => true,
     }
 }

@@ -161,13 +161,13 @@ impl FaultSchedule {
         let planned = self
             .plan
             .faults()
-            .filter(|(_, fault)| fault.kind() == kinds::UPGRADE)
+            .filter(|(_, fault)| fault.is_permanent())
             .count();
         planned
             - self
                 .records
                 .iter()
-                .filter(|record| record.kind == kinds::UPGRADE && record.effect.took_effect)
+                .filter(|record| record.fault.properties().is_permanent && record.effect.took_effect)
                 .count()
     }
 

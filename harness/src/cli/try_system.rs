@@ -14,7 +14,7 @@ use super::{CommandError, Outcome};
 use perjury_external::system_file::environment::{ExternalCluster, ExternalConfig};
 use perjury_external::system_file::try_system::{Report, Trial, TrialError};
 use perjury_external::system_file::{feasible, repertoire, targets};
-use perjury_nemesis::FaultSort;
+use perjury_nemesis::faults::upgrade;
 
 /// The options of `try`.
 #[derive(Debug, Args)]
@@ -51,7 +51,7 @@ pub fn try_command(args: &TryArgs) -> Outcome {
     let net = feasible::network_without_faults(&system_file, nodes, network, &progress)?;
     let mut config = ExternalConfig {
         progress,
-        upgrades: targets::obstacle(&system_file, nodes, FaultSort::Upgrade).is_none(),
+        upgrades: targets::obstacle(&system_file, nodes, upgrade::SORT).is_none(),
         ..ExternalConfig::new(system_file.clone(), nodes, logs.path().to_owned())
     };
     if let Ok(workload) = workload {

@@ -17,8 +17,9 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::catalogue::FaultSort;
 use crate::draw::{FaultGenerator, TargetClass};
-use crate::external::FileOptions;
 use crate::fault::{Fault, Node, kinds};
+use crate::faults::upgrade;
+use crate::file_options::FileOptions;
 use crate::plan::{Plan, PlanStep, StepKind};
 use crate::selection::{Nemesis, NemesisError};
 
@@ -129,7 +130,7 @@ pub(crate) fn take_upgrades(
     rng: &mut ChaCha8Rng,
 ) -> Vec<Fault> {
     match &options.file {
-        Some(file) if parts.remove(&FaultSort::Upgrade) => file.upgrades(rng),
+        Some(file) if parts.remove(&upgrade::SORT) => upgrade::steps(file, rng),
         _ => Vec::new(),
     }
 }

@@ -99,7 +99,7 @@ fn leadership_spans(evidence: &Evidence, node: Node, end: u64) -> Vec<StripSegme
 
 fn fault_segment(fault: &FaultRecord, end: u64) -> Option<StripSegment> {
     let from = fault.injected_at?;
-    let class = format!("hit kind-{}", words::sanitize(&fault.kind, 20));
+    let class = format!("hit kind-{}", perjury_nemesis::kinds::colour(&fault.kind));
     Some(span(
         from,
         fault.healed_at.unwrap_or(end),

@@ -89,6 +89,7 @@ struct Fault {
     from: u64,
     to: Option<u64>,
     kind: String,
+    colour: &'static str,
     text: String,
     /// The nodes that it hits.
     nodes: Vec<String>,
@@ -416,6 +417,7 @@ fn faults(evidence: &Evidence) -> Vec<Fault> {
             from: fault.injected_at? / 1_000,
             to: fault.healed_at.map(|at| at / 1_000),
             kind: words::sanitize(&fault.kind, 20),
+            colour: perjury_nemesis::kinds::colour(&fault.kind),
             text: words::describe_fault(fault, 120),
             nodes: crate::evidence::hit_nodes(fault)
                 .into_iter()

@@ -33,8 +33,8 @@ impl MalformedReplies {
         self.add(describe_reply(sender, reply, problem));
     }
 
-    fn add(&mut self, system_file: String) {
-        self.first.get_or_insert(system_file);
+    fn add(&mut self, description: String) {
+        self.first.get_or_insert(description);
         self.count += 1;
     }
 
@@ -47,12 +47,12 @@ impl MalformedReplies {
     /// Replaces a timeout with its cause, if the node did send a reply.
     pub fn explain_timeout(&mut self, input: &mut Input) {
         if let Input::Answer { attempt, answer } = input
-            && let Some(system_file) = self.unmatched.remove(attempt)
+            && let Some(description) = self.unmatched.remove(attempt)
             && let Answer::Unknown { error } = answer
             && &**error == "timeout"
         {
             *error = format!("{MALFORMED}{UNMATCHED}").into();
-            self.add(system_file);
+            self.add(description);
         }
     }
 

@@ -25,7 +25,7 @@ pub fn breaks_disks(plan: &Plan) -> bool {
     plan.kinds().contains(kinds::DISK)
 }
 
-/// Connects to the hosts of a description, and copies its files there.
+/// Connects to the hosts of a system file, and copies its files there.
 fn connect(system_file: &SystemFile, nodes: u16, events: &Events) -> io::Result<Hosts> {
     let targets = system_file
         .targets(nodes)
@@ -110,7 +110,7 @@ struct ProbeCache {
 }
 
 impl ProbeCache {
-    /// Asks other hosts what they allow, if the faults depend on it.
+    /// Probes which faults other hosts allow, if the faults depend on it.
     fn on_hosts(targets: &[HostTarget], folder: &Path, nemesis: &Nemesis) -> io::Result<Self> {
         let wants = |kind| nemesis.parts().iter().any(|part| part.kind() == kind);
         let mut tried = ProbeCache {
@@ -146,13 +146,9 @@ impl ProbeCache {
     fn why_not(&mut self, part: FaultSort, network: Option<NetworkKind>) -> Option<String> {
         let calm = Packets::default();
         let packets = match part {
-            FaultSort::Kill
-            | FaultSort::Pause
-            | FaultSort::Membership
-            | FaultSort::Corrupt(_)
-            | FaultSort::LostResponse
-            | FaultSort::Upgrade
-            | FaultSort::Defined(_) => return None,
+            FaultSort::Kill | FaultSort::Pause | FaultSort::Membership | FaultSort::External(_) => {
+                return None;
+            }
             FaultSort::ClockJump | FaultSort::ClockStrobe => {
                 return self.clocks.get_or_insert_with(allowed::clocks).clone().err();
             }

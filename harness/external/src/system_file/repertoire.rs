@@ -1,7 +1,7 @@
 //! The workloads and faults that a test or a hunt can choose from for an external system on this machine.
 
 use perjury_engine::{Error, Events, Expectation, Result};
-use perjury_nemesis::{Nemesis, external::FileOptions};
+use perjury_nemesis::{Nemesis, file_options::FileOptions};
 
 use super::environment::{ExternalCluster, ExternalConfig, missing_operations};
 use super::schema::SystemFile;

@@ -15,6 +15,7 @@ use perjury_engine::{
 };
 use perjury_inject::net::NetworkKind;
 use perjury_inject::remote::LEASE;
+use perjury_nemesis::faults::{lost_response, upgrade};
 use perjury_nemesis::{Nemesis, TargetClass, kinds, list_nodes};
 use perjury_results::{SystemFileRecord, TestRecord};
 use perjury_runner::{External, Failover, FinishedTest, Runner};
@@ -79,8 +80,8 @@ impl ExternalSystem {
             workload: record.workload.clone(),
             disks: feasible::breaks_disks(&record.plan),
             clocks: record.plan.kinds().contains(kinds::CLOCK),
-            upgrades: record.plan.kinds().contains(kinds::UPGRADE),
-            relay: record.plan.kinds().contains(kinds::LOST_RESPONSE),
+            upgrades: record.plan.kinds().contains(upgrade::KIND),
+            relay: record.plan.kinds().contains(lost_response::KIND),
             client: self.client.clone(),
             progress: context.events.clone(),
             ..ExternalConfig::new(system_file, record.nodes, context.logs.clone())

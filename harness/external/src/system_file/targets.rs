@@ -1,8 +1,12 @@
 //! Chooses the nodes that a system file's faults may hit, and says which faults the file rules out.
 
 use perjury_engine::{Error, Result, TestSpec};
-use perjury_nemesis::external::{DefinedFault, FileOptions};
-use perjury_nemesis::{Damage, ExternalFault, Fault, FaultSort, Node, Plan, TargetClass, kinds, stream};
+use perjury_nemesis::faults::custom::Defined;
+use perjury_nemesis::faults::upgrade::{self, Upgrade};
+use perjury_nemesis::file_options::{DefinedFault, FileOptions};
+use perjury_nemesis::{
+    Damage, ExternalFault, ExternalSort, Fault, FaultSort, Node, Plan, TargetClass, kinds, stream,
+};
 use rand::seq::SliceRandom;
 
 use super::schema::{FaultTable, MembershipTable, ProcessGroup, SystemFile};
@@ -142,13 +146,13 @@ fn fixed_minority(system_file: &SystemFile, nodes: u16, seed: u64) -> (Vec<Node>
 pub fn obstacle(system_file: &SystemFile, nodes: u16, sort: FaultSort) -> Option<String> {
     let file = &system_file.file;
     match sort {
-        FaultSort::Corrupt(_) | FaultSort::DiskFlippedBit => {
+        FaultSort::External(ExternalSort::Corrupt(_)) | FaultSort::DiskFlippedBit => {
             let (_, minority) = fixed_minority(system_file, nodes, 0);
             let has_victim = minority
                 .into_iter()
                 .any(|node| has_files(system_file, nodes, node));
             let damage = match sort {
-                FaultSort::Corrupt(damage) => damage,
+                FaultSort::External(ExternalSort::Corrupt(damage)) => damage,
                 _ => Damage::FlipBit,
             };
             corruption_obstacle(system_file, damage).or_else(|| {
@@ -163,7 +167,7 @@ pub fn obstacle(system_file: &SystemFile, nodes: u16, sort: FaultSort) -> Option
                 (members < 3).then(|| "a majority has to remain, which takes at least 3 nodes".to_owned())
             }
         },
-        FaultSort::Upgrade => {
+        upgrade::SORT => {
             let releases = (0..system_file.groups.len()).map(|group| system_file.releases_of(group));
             let lists: Vec<Vec<String>> = releases.filter(|list| !list.is_empty()).collect();
             let Some(most) = lists.iter().map(Vec::len).max() else {
@@ -215,24 +219,23 @@ pub fn validate_plan(system_file: &SystemFile, nodes: u16, plan: &Plan) -> Resul
     let problem = |fault: &Fault| match *fault {
         Fault::Leave { .. } => obstacle(system_file, nodes, FaultSort::Membership),
         Fault::External { action, .. } => match action {
-            ExternalFault::Corrupt { damage, .. } => corruption_obstacle(system_file, damage),
-            ExternalFault::LoseResponses { .. } => None,
-            ExternalFault::Upgrade { release } => {
-                obstacle(system_file, nodes, FaultSort::Upgrade).or_else(|| {
+            ExternalFault::Corrupt(fault) => corruption_obstacle(system_file, fault.damage),
+            ExternalFault::Upgrade(Upgrade { release }) => obstacle(system_file, nodes, upgrade::SORT)
+                .or_else(|| {
                     let exists = system_file
                         .groups
                         .iter()
                         .any(|group| group.releases.len() >= usize::from(release));
                     (!exists).then(|| format!("there is no release {release}"))
-                })
-            }
-            ExternalFault::Defined { name, stopped } => {
+                }),
+            ExternalFault::Defined(Defined { name, stopped }) => {
                 match system_file.faults.iter().find(|table| table.name == name) {
                     None => Some(format!("{} has no [fault.{name}]", system_file.file)),
                     Some(table) => (table.stopped != stopped)
                         .then(|| format!("\"stopped\" must be {}, as in [fault.{name}]", table.stopped)),
                 }
             }
+            _ => None,
         },
         _ => None,
     };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use perjury_engine::{Environment, Events, Result, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::{repertoire, targets};
-use perjury_nemesis::{TargetClass, catalogue, stream};
+use perjury_nemesis::{TargetClass, catalogue, faults, stream};
 use perjury_runner::Failover;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
@@ -13,15 +13,14 @@ use rand::seq::IndexedRandom;
 /// The faults that expose most known bugs. Every run has at least one of them.
 const MAIN_FAULTS: [&str; 3] = ["kill", "partition", "pause"];
 
-/// The other faults of `--nemesis all`, besides custom faults.
-const OTHER_FAULTS: [&str; 7] = [
+/// The next faults to choose from. The remaining ones of `--nemesis all` follow.
+const OTHER_FAULTS: [&str; 6] = [
     "packets",
     "clock",
     "disk-crash",
     "disk-slow",
     "disk-corrupt",
     "membership",
-    "upgrade",
 ];
 
 /// The length of a run whose faults do not wait for a failover.
@@ -86,6 +85,7 @@ impl Choices {
             let names: Vec<&str> = MAIN_FAULTS
                 .into_iter()
                 .chain(OTHER_FAULTS)
+                .chain(faults::external_nemeses_in_all().map(|nemesis| nemesis.name))
                 .chain(own)
                 .chain(named)
                 .collect();

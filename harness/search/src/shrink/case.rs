@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use perjury_nemesis::{Fault, Node, Plan, PlanStep, Shape, StepKind, Target, kinds};
+use perjury_nemesis::{Fault, Node, Plan, PlanStep, Shape, StepKind, Target};
 use perjury_results::Evidence;
 use perjury_runner::Phase;
 
@@ -82,10 +82,11 @@ impl Case {
         }
     }
 
-    /// The whole plan several times in a row. `None` if it has a fault that is never healed, or an upgrade.
+    /// The whole plan several times in a row. `None` if it has a fault that is never healed or is permanent.
     pub fn repeated(&self, times: u32) -> Option<Self> {
         let ids = self.fault_ids();
-        if self.plan.steps.len() != 2 * ids.len() || self.plan.kinds().contains(kinds::UPGRADE) {
+        if self.plan.steps.len() != 2 * ids.len() || self.plan.faults().any(|(_, fault)| fault.is_permanent())
+        {
             return None;
         }
         let (last_id, period_ms) = (*ids.iter().max()?, self.plan.steps.last()?.at_ms);

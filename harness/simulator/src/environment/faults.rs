@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use perjury_nemesis::external::NEEDS_SYSTEM_FILE;
+use perjury_nemesis::faults::NEEDS_SYSTEM_FILE;
 use perjury_nemesis::{ClockFault, Crash, DiskFault, Node, ResolvedFault};
 use perjury_runner::FaultEffect;
 use perjury_systems::replica::Replica;

@@ -5,7 +5,7 @@ mod disks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use perjury_nemesis::external::NEEDS_SYSTEM_FILE;
+use perjury_nemesis::faults::NEEDS_SYSTEM_FILE;
 use perjury_nemesis::{ClockFault, Crash, Link, Node, ResolvedFault, kinds, list_nodes};
 use perjury_results::plural;
 use perjury_runner::{FaultEffect, Input};

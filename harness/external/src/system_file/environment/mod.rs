@@ -373,7 +373,7 @@ impl ExternalCluster {
 
 impl std::fmt::Debug for ExternalCluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ForeignCluster")
+        f.debug_struct("ExternalCluster")
             .field("layout", &self.layout)
             .field("programs", &self.programs)
             .finish_non_exhaustive()

@@ -4,6 +4,8 @@ use std::time::{Duration, Instant};
 
 use perjury_checker::{HistoryBuilder, Outcome, Verdict};
 use perjury_engine::StartError;
+use perjury_nemesis::faults::custom::Defined;
+use perjury_nemesis::faults::upgrade::{self, Upgrade};
 use perjury_nemesis::{ExternalFault, FaultSort, Node, ResolvedFault, TargetClass};
 use perjury_runner::FaultEffect;
 use serde_json::{Value as Json, json};
@@ -155,10 +157,10 @@ impl<'a> Trial<'a, '_> {
                     .report
                     .skip(&format!("{what}, since none of its nodes is the leader"))?);
             };
-            let action = ExternalFault::Defined {
+            let action = ExternalFault::Defined(Defined {
                 name: table.name,
                 stopped: table.stopped,
-            };
+            });
             let began = Instant::now();
             let outcomes = self.inject_and_heal(
                 &what,
@@ -177,7 +179,7 @@ impl<'a> Trial<'a, '_> {
 
     fn try_upgrade(&mut self) -> Result<()> {
         let count = self.nodes.len() as u16;
-        if let Some(why) = targets::obstacle(self.system_file, count, FaultSort::Upgrade) {
+        if let Some(why) = targets::obstacle(self.system_file, count, upgrade::SORT) {
             return Ok(self.report.skip(&format!("`releases`: {why}"))?);
         }
         let most = self
@@ -196,9 +198,9 @@ impl<'a> Trial<'a, '_> {
             let nodes: std::collections::BTreeSet<Node> =
                 groups.flat_map(|group| group.nodes(count)).collect();
             for node in nodes {
-                let action = ExternalFault::Upgrade {
+                let action = ExternalFault::Upgrade(Upgrade {
                     release: release as u16,
-                };
+                });
                 self.try_fault(
                     "`releases`",
                     ResolvedFault::External {
@@ -233,7 +235,7 @@ impl<'a> Trial<'a, '_> {
         let id = self.faults_tried;
         let hint = match fault {
             ResolvedFault::External {
-                action: ExternalFault::Defined { .. },
+                action: ExternalFault::Defined(_),
                 ..
             } => "\nhint: if this fault may end the node, add crashes = true",
             _ => "",

@@ -3,6 +3,7 @@
 
 mod defined;
 mod disk;
+mod lost_response;
 mod membership;
 mod steps;
 mod upgrade;
@@ -114,15 +115,22 @@ impl ExternalCluster {
                     ..
                 } => Box::new(disk::FullDisk::new(node)),
                 ResolvedFault::External { action, .. } => match action {
-                    ExternalFault::Defined { name, .. } => {
-                        let table = self.system_file.faults.iter().find(|table| table.name == name)?;
+                    ExternalFault::Defined(fault) => {
+                        let table = self
+                            .system_file
+                            .faults
+                            .iter()
+                            .find(|table| table.name == fault.name)?;
                         Box::new(defined::Defined::new(node, table.clone()))
                     }
-                    ExternalFault::Corrupt { damage, seed } => {
-                        Box::new(disk::Corrupt::new(node, damage, seed))
+                    ExternalFault::Corrupt(fault) => {
+                        Box::new(disk::Corrupt::new(node, fault.damage, fault.seed))
                     }
-                    ExternalFault::LoseResponses { percent } => Box::new(LoseResponses { node, percent }),
-                    ExternalFault::Upgrade { release } => Box::new(upgrade::Upgrade::new(node, release)),
+                    ExternalFault::LoseResponses(fault) => Box::new(lost_response::LoseResponses {
+                        node,
+                        percent: fault.percent,
+                    }),
+                    ExternalFault::Upgrade(fault) => Box::new(upgrade::Upgrade::new(node, fault.release)),
                 },
                 _ => return None,
             })
@@ -225,38 +233,4 @@ fn combine(outcomes: Vec<Outcome>) -> Outcome {
         effects.iter().any(|effect| effect.took_effect),
         evidence.join("; "),
     ))
-}
-
-struct LoseResponses {
-    node: Node,
-    percent: u8,
-}
-
-impl LoseResponses {
-    fn set(&self, steps: &Steps, percent: u8) -> Result<u64, String> {
-        let node = self.node;
-        steps.call(move |cluster| {
-            let relay = cluster
-                .relay
-                .as_mut()
-                .ok_or("the clients do not connect through the relay")?;
-            relay
-                .lose(node, percent)
-                .map_err(|error| format!("the relay: {error}"))
-        })?
-    }
-}
-
-impl Procedure for LoseResponses {
-    fn inject(&mut self, steps: &Steps) -> Outcome {
-        self.set(steps, self.percent).map(|_| FaultEffect::default())
-    }
-
-    fn heal(&mut self, steps: &Steps) -> Outcome {
-        let dropped = self.set(steps, 0)?;
-        Ok(FaultEffect::new(
-            dropped > 0,
-            format!("responses of {} dropped: {dropped}", self.node),
-        ))
-    }
 }

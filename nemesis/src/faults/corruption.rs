@@ -1,0 +1,107 @@
+//! Damaged files of an external system.
+
+use rand::RngExt;
+use serde::{Deserialize, Serialize};
+
+use super::{Definition, ExternalSort, Properties};
+use crate::catalogue::{FaultSort, NamedNemesis};
+use crate::draw::FaultGenerator;
+use crate::fault::{Target, kinds};
+
+/// The node is killed and one of its files is damaged; healing restarts it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Corrupt {
+    /// What happens to the file.
+    pub damage: Damage,
+    /// Chooses the file and the position in it.
+    #[serde(default)]
+    pub seed: u32,
+}
+
+/// A way to corrupt a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Damage {
+    /// One bit is inverted.
+    FlipBit,
+    /// The end is cut off.
+    Truncate,
+    /// One chunk is overwritten with another, as by a misdirected write.
+    CopyChunk,
+    /// One chunk gets the content that it had when the fault began, as after a lost write.
+    StaleChunk,
+    /// The file is deleted.
+    Delete,
+}
+
+pub(super) const fn sort(damage: Damage) -> FaultSort {
+    FaultSort::External(ExternalSort::Corrupt(damage))
+}
+
+const CORRUPTIONS: &[FaultSort] = &[
+    sort(Damage::FlipBit),
+    sort(Damage::Truncate),
+    sort(Damage::CopyChunk),
+    sort(Damage::StaleChunk),
+    sort(Damage::Delete),
+];
+
+impl Definition for Corrupt {
+    type Sort = Damage;
+    const KIND: &str = "corruption";
+    const COLOUR: &str = kinds::DISK;
+    const IN_ALL: Option<&str> = Some("disk-corrupt");
+    const NEMESES: &[NamedNemesis] = &[
+        NamedNemesis {
+            name: "disk-truncate",
+            about: "kill the node and cut off the end of a file (system files only)",
+            parts: &[sort(Damage::Truncate)],
+        },
+        NamedNemesis {
+            name: "disk-copy-chunk",
+            about: "kill the node and copy one chunk of a file over another (system files only)",
+            parts: &[sort(Damage::CopyChunk)],
+        },
+        NamedNemesis {
+            name: "disk-stale-chunk",
+            about: "kill the node and restore an old chunk of a file (system files only)",
+            parts: &[sort(Damage::StaleChunk)],
+        },
+        NamedNemesis {
+            name: "disk-delete-file",
+            about: "kill the node and delete a file (system files only)",
+            parts: &[sort(Damage::Delete)],
+        },
+        NamedNemesis {
+            name: "disk-corrupt",
+            about: "the five faults above, on one fixed minority (system files only)",
+            parts: CORRUPTIONS,
+        },
+    ];
+
+    fn generate(damage: Damage, generator: &mut FaultGenerator) -> (Target, Self) {
+        let victims = generator.file.map_or(&[][..], |file| &file.victims);
+        let node = generator.among(victims, FaultGenerator::draw_node);
+        let seed = generator.rng.random();
+        (Target::Nodes([node].into()), Corrupt { damage, seed })
+    }
+
+    fn properties(self) -> Properties {
+        Properties {
+            stops_node: true,
+            ..Properties::default()
+        }
+    }
+
+    fn describe(self, nodes: &str) -> String {
+        let damage = match self.damage {
+            Damage::FlipBit => "flip a bit in a file",
+            Damage::Truncate => "truncate a file",
+            Damage::CopyChunk => "copy one chunk of a file over another",
+            Damage::StaleChunk => "restore an old chunk of a file",
+            Damage::Delete => "delete a file",
+        };
+        format!("kill {nodes} and {damage}")
+    }
+}

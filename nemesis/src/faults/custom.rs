@@ -1,0 +1,136 @@
+//! The faults that a system file defines under `[fault.NAME]`.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::Deref;
+use std::sync::{Mutex, PoisonError};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Definition, ExternalSort, Properties};
+use crate::catalogue::{FaultSort, NamedNemesis};
+use crate::draw::{FaultGenerator, TargetClass};
+use crate::fault::Target;
+
+/// A custom fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Defined {
+    /// The `NAME` of `[fault.NAME]`.
+    pub name: FaultName,
+    /// Whether the node is down meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
+}
+
+/// An administrative action concerns one node.
+const SINGLE: &[(TargetClass, u32)] = &[(TargetClass::One, 60), (TargetClass::Leader, 40)];
+
+pub(crate) fn sort(name: FaultName) -> FaultSort {
+    FaultSort::External(ExternalSort::Defined(name))
+}
+
+impl Definition for Defined {
+    type Sort = FaultName;
+    // Each has its own kind and nemesis, and no file can use this name.
+    const KIND: &str = "";
+    const COLOUR: &str = "defined";
+    const NEMESES: &[NamedNemesis] = &[];
+
+    fn kind_of(name: FaultName) -> &'static str {
+        name.0
+    }
+
+    fn kind(self) -> &'static str {
+        self.name.0
+    }
+
+    fn generate(name: FaultName, generator: &mut FaultGenerator) -> (Target, Self) {
+        let mut defined = generator.file.iter().flat_map(|file| &file.defined);
+        let fault = defined
+            .find(|fault| fault.name == name)
+            .expect("the nemesis was parsed with this file");
+        let target = generator.among(&fault.nodes, |generator| match fault.class {
+            Some(class) => generator.draw_target_of_class(class),
+            None => generator.draw_target(SINGLE),
+        });
+        (
+            target,
+            Defined {
+                name,
+                stopped: fault.stopped,
+            },
+        )
+    }
+
+    fn properties(self) -> Properties {
+        Properties {
+            stops_node: self.stopped,
+            is_action: true,
+            ..Properties::default()
+        }
+    }
+
+    fn describe(self, nodes: &str) -> String {
+        match self.stopped {
+            false => format!("{} on {nodes}", self.name),
+            true => format!("kill {nodes} and run {}", self.name),
+        }
+    }
+}
+
+/// The name of a custom fault. It is interned, so that it can serve as a kind like those in [`kinds`](crate::kinds).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+pub struct FaultName(pub(crate) &'static str);
+
+impl FaultName {
+    /// Validates a name.
+    ///
+    /// # Errors
+    /// If it is not a short lower-case word, or a built-in fault has it.
+    pub fn new(name: &str) -> Result<Self, String> {
+        static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+        let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
+        if name.len() > 20
+            || !name.starts_with(|c: char| c.is_ascii_lowercase())
+            || !name.chars().all(is_allowed)
+        {
+            return Err(format!(
+                "invalid fault name {name:?}; expected up to 20 lower-case letters, digits, '-' and '_', beginning with a letter"
+            ));
+        }
+        if crate::CATALOGUE.iter().any(|entry| entry.name == name)
+            || super::colour(name).is_some()
+            || name == "heal"
+        {
+            return Err(format!("the fault name {name:?} is reserved; choose another"));
+        }
+        let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+        let interned = names
+            .get(name)
+            .copied()
+            .unwrap_or_else(|| String::leak(name.to_owned()));
+        names.insert(interned);
+        Ok(FaultName(interned))
+    }
+}
+
+impl Deref for FaultName {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        self.0
+    }
+}
+
+impl fmt::Display for FaultName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for FaultName {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        FaultName::new(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+    }
+}

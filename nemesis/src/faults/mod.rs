@@ -1,0 +1,196 @@
+//! One module for each fault: its names, its parameters, how it is generated, and its description.
+//!
+//! Faults that need a system file implement `Definition` and have a row in the table at the end of this file. The others are
+//! variants of [`Fault`], because the simulator and the bundled nodes inject them too.
+
+pub mod clock;
+pub mod corruption;
+pub mod custom;
+pub mod disk;
+pub mod lost_response;
+pub(crate) mod membership;
+pub mod packets;
+pub mod partition;
+pub mod process;
+pub mod upgrade;
+
+use serde::{Deserialize, Serialize};
+
+use crate::catalogue::{FaultSort, NamedNemesis};
+use crate::draw::FaultGenerator;
+use crate::fault::{Fault, Target, kinds};
+
+/// Why an environment without system files cannot inject an [`ExternalFault`].
+pub const NEEDS_SYSTEM_FILE: &str = "this fault needs a system file";
+
+/// What other code needs to know about a fault, whichever it is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Properties {
+    /// Its nodes are down at some time during the fault, so no other fault targets them.
+    pub stops_node: bool,
+    /// Healing leaves it in place. It is never skipped or repeated, and a run that lacks one of them has a coverage gap.
+    pub is_permanent: bool,
+    /// It may block the cluster or be over at once, so no operation has to succeed during it.
+    pub is_action: bool,
+}
+
+/// A fault that needs a system file. The implementing type holds its parameters, which plans and runs store.
+trait Definition: Copy {
+    /// The variants that a nemesis can select, or `()`.
+    type Sort;
+
+    /// The kind under which coverage counts it.
+    const KIND: &str;
+
+    /// The built-in kind whose colour it has in reports.
+    const COLOUR: &str;
+
+    /// Its names for `--nemesis`.
+    const NEMESES: &[NamedNemesis];
+
+    /// The one of them that `all`, `swarm` and hunts include.
+    const IN_ALL: Option<&str> = None;
+
+    fn kind_of(_sort: Self::Sort) -> &'static str {
+        Self::KIND
+    }
+
+    fn kind(self) -> &'static str {
+        Self::KIND
+    }
+
+    /// Chooses its target and parameters.
+    fn generate(sort: Self::Sort, generator: &mut FaultGenerator) -> (Target, Self);
+
+    /// Checks parameters that a user wrote into a plan.
+    fn validate(self) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn properties(self) -> Properties {
+        Properties::default()
+    }
+
+    /// Its line in the history, given the names of its nodes.
+    fn describe(self, nodes: &str) -> String;
+}
+
+pub(crate) fn generate(sort: FaultSort, generator: &mut FaultGenerator) -> Fault {
+    match (sort, sort.kind()) {
+        (FaultSort::External(sort), _) => sort.generate(generator),
+        (_, kinds::PARTITION) => partition::generate(sort, generator),
+        (_, kinds::CLOCK) => clock::generate(sort, generator),
+        (_, kinds::PACKETS) => packets::generate(sort, generator),
+        (_, kinds::DISK) => disk::generate(sort, generator),
+        (_, kinds::MEMBERSHIP) => membership::generate(generator),
+        _ => process::generate(sort, generator),
+    }
+}
+
+/// The nemeses of all faults.
+pub(crate) fn nemeses() -> impl Iterator<Item = &'static NamedNemesis> {
+    let built_in = [
+        partition::NEMESES,
+        process::NEMESES,
+        clock::NEMESES,
+        packets::NEMESES,
+        disk::NEMESES,
+    ];
+    let external = ROWS.iter().flat_map(|row| row.nemeses);
+    built_in
+        .into_iter()
+        .flatten()
+        .chain(external)
+        .chain(membership::NEMESES)
+}
+
+/// The nemeses that `all` also includes for a system file, besides its custom faults.
+pub fn external_nemeses_in_all() -> impl Iterator<Item = &'static NamedNemesis> {
+    let of_row = |row: &Row| {
+        row.nemeses
+            .iter()
+            .find(|nemesis| Some(nemesis.name) == row.in_all)
+    };
+    ROWS.iter().filter_map(of_row)
+}
+
+pub(crate) fn colour(kind: &str) -> Option<&'static str> {
+    ROWS.iter().find(|row| row.kind == kind).map(|row| row.colour)
+}
+
+/// The constants of a [`Definition`].
+struct Row {
+    kind: &'static str,
+    colour: &'static str,
+    nemeses: &'static [NamedNemesis],
+    in_all: Option<&'static str>,
+}
+
+/// Generates the enums of the faults that need a system file, and the code that dispatches on them.
+macro_rules! external_faults {
+    ($($module:ident::$name:ident($sort:ty),)*) => {
+        /// A fault of an external system's node.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(rename_all = "kebab-case")]
+        #[allow(missing_docs, reason = "each variant's type is documented")]
+        pub enum ExternalFault {
+            $($name($module::$name),)*
+        }
+
+        /// An [`ExternalFault`] without its parameters.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[allow(missing_docs, reason = "the variants are those of `ExternalFault`")]
+        pub enum ExternalSort {
+            $($name($sort),)*
+        }
+
+        const ROWS: &[Row] = &[$(Row {
+            kind: $module::$name::KIND,
+            colour: $module::$name::COLOUR,
+            nemeses: $module::$name::NEMESES,
+            in_all: $module::$name::IN_ALL,
+        },)*];
+
+        impl ExternalSort {
+            pub(crate) fn kind(self) -> &'static str {
+                match self { $(Self::$name(sort) => $module::$name::kind_of(sort),)* }
+            }
+
+            fn generate(self, generator: &mut FaultGenerator) -> Fault {
+                match self {
+                    $(Self::$name(sort) => {
+                        let (target, fault) = $module::$name::generate(sort, generator);
+                        Fault::External { target, action: ExternalFault::$name(fault) }
+                    })*
+                }
+            }
+        }
+
+        impl ExternalFault {
+            /// The kind under which coverage counts it.
+            pub fn kind(self) -> &'static str {
+                match self { $(Self::$name(fault) => fault.kind(),)* }
+            }
+
+            pub(crate) fn properties(self) -> Properties {
+                match self { $(Self::$name(fault) => fault.properties(),)* }
+            }
+
+            pub(crate) fn validate(self) -> Result<(), String> {
+                match self { $(Self::$name(fault) => fault.validate(),)* }
+            }
+
+            pub(crate) fn describe(self, nodes: &str) -> String {
+                match self { $(Self::$name(fault) => fault.describe(nodes),)* }
+            }
+        }
+    };
+}
+
+// Runs store a fault under its type's name. Add rows at the end: their order decides which plan a seed generates.
+external_faults! {
+    corruption::Corrupt(corruption::Damage),
+    lost_response::LoseResponses(()),
+    upgrade::Upgrade(()),
+    custom::Defined(custom::FaultName),
+}
