@@ -69,7 +69,7 @@ pub(crate) fn check_workload(
     let Some(declared) = declared else {
         return workload.check(history, options);
     };
-    // The replicas that responses name are checked against the system's own guarantee: expecting more adds no replicas.
+    // Replica sets in responses are checked against the declared guarantee: expecting a stronger one adds no replicas.
     let mut seen = history.clone();
     for operation in &mut seen.operations {
         operation.completion.quorum = None;

@@ -102,7 +102,7 @@ pub struct RunContext<'a> {
     /// How long a checker may take.
     pub check_limit: Duration,
     pub(crate) writer: NoticeWriter<'a>,
-    /// When the phase began whose deadlines an overloaded machine can miss.
+    /// The start of the period in which an overloaded machine can explain a missed deadline.
     pub(crate) deadlines_since: Instant,
     /// A folder whose file system was full when something failed.
     pub(crate) full_disk: Option<PathBuf>,

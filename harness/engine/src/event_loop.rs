@@ -9,7 +9,7 @@ use perjury_nemesis::ResolvedFault;
 use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice, Phase};
 use perjury_workloads::Call;
 
-/// Events handled in a row. Nodes that talk without pause must not keep timers, faults and Ctrl-C from their turn.
+/// The most events handled in a row, so that busy nodes cannot starve timers, faults and Ctrl-C.
 const BATCH: usize = 256;
 
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
@@ -53,7 +53,7 @@ pub trait Cluster {
     /// Handles one event, if one comes in time; returns whether it did.
     fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool;
 
-    /// Does the work that is due, and returns the time of the next.
+    /// Does the work that is due, and returns when more will be due.
     fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant>;
 
     /// Which nodes are running, and which one is the leader.
@@ -131,7 +131,7 @@ pub fn run(cluster: &mut dyn Cluster, step: Step<'_>, listener: &mut dyn FnMut(&
     };
     let (mut actions, mut wake, mut known_view) = (Vec::new(), None, None);
     loop {
-        // Only what is there now: an answer that is known at once may lead to another such, without end.
+        // Only the inputs queued so far: immediate responses could otherwise keep this loop running forever.
         for input in std::mem::take(&mut inbox.inputs) {
             step(inbox.now_ns(), input, &mut actions);
             let mut finished = false;

@@ -17,7 +17,7 @@ pub struct ExecutedTest {
     pub finished: FinishedTest,
     /// Findings that do not come from the history, such as protocol invariants.
     pub environment_findings: Vec<Finding>,
-    /// The kinds of those that are invalid.
+    /// The anomaly kinds of the invalid environment findings.
     pub anomalies: Vec<Anomaly>,
     /// The signatures of crashes, where the environment knows more than the failure quotes.
     pub crash_signatures: BTreeMap<Node, String>,

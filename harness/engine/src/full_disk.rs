@@ -14,10 +14,11 @@ use crate::executed::ExecutedTest;
 /// A file system is full with less free space than this, which is what a node may preallocate at once, ...
 const RESERVE_BYTES: u64 = 64 << 20;
 
-/// ... or, if that is less, than one part in this many of its size.
+/// ... or, if that is less, than its size divided by this.
 const RESERVE_DIVISOR: u64 = 20;
 
-/// The folder of the run or of the nodes' data, if its file system is full. Ask before the cluster stops and frees its space.
+/// The folder of the run or of the nodes' data, if its file system is full. Call this before the cluster stops and
+/// frees its space.
 pub fn find(run: &Path) -> Option<PathBuf> {
     [run.to_owned(), std::env::temp_dir()]
         .into_iter()

@@ -13,7 +13,7 @@ pub struct NoticeWriter<'a> {
     writer: &'a mut RunWriter,
     flushed_at: Instant,
     pub failed: Option<StoreError>,
-    /// The wall clock at time zero of the history, which comes only after the cluster's processes were started.
+    /// The wall-clock time of the history's time zero, which is after the cluster's processes were started.
     time_zero: Option<Timestamp>,
 }
 
@@ -27,7 +27,7 @@ impl<'a> NoticeWriter<'a> {
         }
     }
 
-    /// Stores the record again, with time zero as its start: the nodes' logs are aligned with the history by it.
+    /// Rewrites the record with time zero as its start, which aligns the nodes' logs with the history.
     pub fn rewrite_record(&mut self, record: &mut TestRecord) {
         record.started_at = self.time_zero.unwrap_or(record.started_at);
         if self.failed.is_none() {

@@ -25,7 +25,7 @@ const TIMED_PROPERTIES: [&str; 2] = ["convergence", "failure detection"];
 #[derive(Clone, Copy, Debug)]
 struct Sample {
     ended: Instant,
-    /// How much later than planned it began.
+    /// How much later than planned the sample began.
     late: Duration,
     /// How long its work took.
     took: Duration,
@@ -92,7 +92,7 @@ fn describe_overload(samples: &[Sample]) -> Option<String> {
     }
 }
 
-/// Since when an overloaded machine matters: since the heal phase began, or since an outage that broke the system's guarantee.
+/// When overload starts to matter: at the heal phase, or at an outage that violated the system's guarantee.
 pub fn first_deadline(finished: &FinishedTest, heal_began: Instant) -> Instant {
     let heal_ns = finished
         .phases

@@ -77,8 +77,8 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
     Ok(record)
 }
 
-/// The faults to leave out of the plan. A nemesis that was asked for by name has to keep at least one. Beside `all`
-/// or `swarm`, that is required only for external systems, whose faults depend on the machine.
+/// The faults to leave out of the plan. A nemesis that was requested by name must keep at least one fault. When it is
+/// combined with `all` or `swarm`, that is required only for external systems, whose faults depend on the machine.
 fn left_out(
     nemesis: &Nemesis,
     unsupported: UnsupportedFaults,
@@ -148,7 +148,7 @@ pub(crate) fn stop_warning(environment: &dyn Environment, record: &TestRecord) -
     if !record.stop_on_violation {
         return None;
     }
-    // The simulator follows a run with the system's own guarantee.
+    // The simulator's online checker uses the system's declared guarantee.
     let is_overridden = record.environment == "sim"
         && record
             .expected

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_comma_separates_settings_only_where_a_value_cannot_be_meant() {
+    fn a_comma_separates_settings_only_where_it_cannot_be_part_of_a_value() {
         for (given, expected) in [
             ("1,b=2,c=", "a:1 b:2 c:"),
             ("x=1,y=2", "a:x=1,y=2"),
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_survives_the_shell() {
+    fn arguments_are_quoted_for_the_shell() {
         assert_eq!(shell_quote("partition,kill"), "partition,kill");
         assert_eq!(shell_quote("my plan.json"), "'my plan.json'");
         assert_eq!(shell_quote("it's"), r"'it'\''s'");

@@ -100,7 +100,7 @@ pub fn execute(
     findings.extend(ran.environment_findings);
     let summary = ran.finished.sum_up(findings);
     let mut verdict = verdict::record(&record, &summary, ran.mutant, took, checking.elapsed());
-    // A full disk may have taken its finding away.
+    // The finding may have been dropped because the disk was full.
     verdict.invariant_violation = ran.invariant_violation.filter(|invariant_violation| {
         summary
             .findings
@@ -212,7 +212,7 @@ pub fn store_history(
     Ok((folder, evidence))
 }
 
-/// What a run proved stays true if it cannot be stored.
+/// The error for a run that could not be stored. It keeps the verdict, and the exit code of a violation.
 fn storage_failure(summary: &Summary, error: &Error) -> Error {
     let findings = summary.findings.iter().map(|finding| {
         format!(
