@@ -5,7 +5,7 @@ pub const VALID: u8 = 0;
 /// A violation: in the history, a node that crashed unexpectedly, or a cluster that did not recover. It takes precedence
 /// over all other codes.
 pub const VIOLATION: u8 = 1;
-/// A check was inconclusive, or coverage was insufficient.
+/// A check's verdict is unknown, or coverage was insufficient.
 pub const UNKNOWN: u8 = 2;
 /// A usage error.
 pub const USAGE: u8 = 254;
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_hides_a_violation_and_a_pass_hides_nothing() {
+    fn a_violation_takes_precedence_over_all_codes_and_valid_over_none() {
         assert_eq!(
             worst([VALID, UNKNOWN, HARNESS, VIOLATION, INTERRUPTED]),
             VIOLATION

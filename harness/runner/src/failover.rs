@@ -61,7 +61,7 @@ struct Experience {
     served_without_leader: bool,
     /// The longest time from a fault at the leader to the first write under its successor.
     slowest_failover_ns: Option<u64>,
-    /// Whether every node accepted writes with no error in between, so that an inferred leader was none.
+    /// Whether every node accepted writes with no error in between, which shows that there is no leader to infer.
     is_leaderless: bool,
 }
 
@@ -92,7 +92,7 @@ pub(crate) struct FailoverWatch {
     excused: BTreeSet<Node>,
     /// The writes that were accepted since then.
     fresh_writes: u32,
-    /// When all was well again after that.
+    /// When the cluster was healthy again after that heal.
     recovered_ns: Option<u64>,
 }
 
@@ -129,7 +129,7 @@ impl FailoverWatch {
         self.excused.insert(node);
     }
 
-    /// Takes the leader that the environment reports. Changes count in the main phase only.
+    /// Records the leader that the environment reports. Leader changes count in the main phase only.
     pub(crate) fn on_leader(&mut self, now_ns: u64, leader: Option<Node>, counts: bool) {
         if self.reports_leader {
             self.set_leader(now_ns, leader, counts);
@@ -153,7 +153,7 @@ impl FailoverWatch {
             since_ns: now_ns,
             survivable: (1..=usize::from(self.nodes / 2)).contains(&hit.len()),
             is_cut: matches!(fault, ResolvedFault::Cut { .. }),
-            // The report of a kill may overtake the news that the leader is gone, or follow it.
+            // A kill may be reported before or after the loss of the leader.
             hits_leader: self.last_leader.is_some_and(|leader| hit.contains(&leader)),
             hit,
             served_since_ns: None,
@@ -197,7 +197,7 @@ impl FailoverWatch {
         }
     }
 
-    /// Takes the response to a client's attempt at `asked`, which may have redirected it to the operation's node.
+    /// Handles the response to a client's attempt at `asked`, which may have redirected it to the operation's node.
     pub(crate) fn on_answer(&mut self, now_ns: u64, asked: Node, operation: &OpenOperation, answer: &Answer) {
         let node = operation.node;
         let error = match answer {
@@ -296,7 +296,7 @@ impl FailoverWatch {
             Failover::WithinMs(ms) => Some(ms * MS),
             _ => None,
         };
-        // No client can tell when a follower notices a fault; that takes about as long as a failover.
+        // Clients cannot observe when a follower notices a fault; assume that it takes as long as a failover.
         let noticed_ns = self.experience.slowest_failover_ns.or(stated_ns);
         let reacted_ns = match fault.served_since_ns {
             _ if !fault.survivable => fault.since_ns + noticed_ns.unwrap_or((UNAIMED_MS - DWELL_MS) * MS),
@@ -307,8 +307,8 @@ impl FailoverWatch {
         now_ns >= reacted_ns + DWELL_MS * MS
     }
 
-    /// Whether the cluster has been well for long enough since the last heal. A node that serves may still be catching up,
-    /// which takes longer in a system that is slow to fail over.
+    /// Whether the cluster has been healthy for long enough since the last heal. A node that serves may still be
+    /// catching up, which takes longer in a system that is slow to fail over.
     pub(crate) fn has_recovered(&self, now_ns: u64) -> bool {
         let rejoin_ns = self.healed_ns + self.experience.slowest_failover_ns.unwrap_or(0) / 3;
         let has_rested = |at_ns: u64| now_ns >= (at_ns + QUIET_MS * MS).max(rejoin_ns);

@@ -11,10 +11,10 @@ use crate::options::{External, MS};
 use crate::summary::Failure;
 use crate::timers::{Timer, Timers};
 
-/// The number of final calls that are carried out at every node.
+/// The number of final calls that are sent to every node.
 const READ_EVERYWHERE: usize = 8;
 
-/// Where clients stay at their nodes: the most final reads that are spent on asking every node.
+/// With pinned clients or an external system: the budget for sending final calls to every node.
 const MAX_READS: usize = 20_000;
 
 /// Pause after a read that failed.
@@ -27,7 +27,7 @@ const LAG_PAUSE_NS: u64 = 500 * MS;
 #[derive(Clone, Copy)]
 struct Lag {
     writes: u64,
-    /// When it last came closer.
+    /// When the lag last decreased.
     since_ns: u64,
 }
 
@@ -45,9 +45,8 @@ pub(crate) struct FinalReads {
 }
 
 impl FinalReads {
-    /// The workload's final calls, the newest of them at every node: where nodes came to differ, some answer shows it.
-    /// The others go round. Where clients stay at their nodes, and in an external system, all calls are for every node, unless
-    /// there are too many.
+    /// Plans the workload's final calls. The newest go to every node, to expose divergence; the others are distributed
+    /// round-robin. With pinned clients or an external system, all go to every node, up to `MAX_READS`.
     pub(crate) fn plan(workload: &mut dyn Workload, alive: &[Node], external: Option<&External>) -> Self {
         let calls = workload.final_calls();
         let everywhere = match workload.pins_clients() || external.is_some() {
@@ -78,7 +77,7 @@ impl FinalReads {
         self.last_success_ns
     }
 
-    /// Takes a successful read that lacked `lag` writes, and repeats it while its replica may still catch up.
+    /// Handles a successful read that lacked `lag` writes, and repeats it while its replica may still catch up.
     pub(crate) fn on_success(&mut self, read: &OpenOperation, lag: u64, now_ns: u64, timers: &mut Timers) {
         self.last_success_ns = now_ns;
         let replica = |node| (node, read.call.key.clone(), read.call.value.clone());
@@ -148,7 +147,7 @@ impl FinalReads {
         self.last_error.as_deref()
     }
 
-    /// The failure of a system that did not answer these and `open` more in time.
+    /// The system failure for when the remaining reads, and `open` more in flight, did not succeed in time.
     pub(crate) fn to_failure(&self, open: usize, limit_ms: u64, error: &str) -> Failure {
         Failure::FinalReadsFailed {
             reads: (self.waiting.len() + self.repeats.len() + open) as u64,

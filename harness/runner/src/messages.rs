@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_are_kept_and_all_are_counted() {
+    fn the_newest_messages_are_kept_and_all_are_counted() {
         let mut messages = Messages::new(2);
         assert_eq!(messages.intern_kind("Append"), 0);
         let numbers: Vec<u64> = (0..4).map(|at| messages.push(message(at))).collect();

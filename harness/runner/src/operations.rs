@@ -13,7 +13,7 @@ use crate::runner::Runner;
 use crate::step::{Action, Answer, Attempt, Phase};
 use crate::timers::Timer;
 
-/// How often a paused client looks whether it may go on.
+/// How often a paused client checks whether it may resume.
 const PAUSE_POLL_NS: u64 = 20 * MS;
 
 /// The index of an operation that is not in the history.
@@ -26,7 +26,7 @@ impl Runner {
         self.invoke_at(client, call, node, Purpose::Workload, out);
     }
 
-    /// Begins an operation by asking this node.
+    /// Begins an operation with a request to this node.
     pub(crate) fn invoke_at(
         &mut self,
         client: usize,
@@ -74,7 +74,7 @@ impl Runner {
         }));
     }
 
-    /// Takes the answer to a client's attempt.
+    /// Handles the response to a client's attempt.
     pub(crate) fn on_client_answer(&mut self, client: usize, answer: Answer, out: &mut Vec<Action>) {
         let answer = self.drop_unreachable_hint(client, answer);
         match self.clients[client].decide_next(self.now_ns, answer, self.retries) {
@@ -95,7 +95,7 @@ impl Runner {
         }
     }
 
-    /// What a client that stays at its node hears: who leads on the other side of a partition is of no use to it.
+    /// For a pinned client, drops a leader hint that points across a partition.
     fn drop_unreachable_hint(&self, client: usize, answer: Answer) -> Answer {
         let home = self.clients[client].home();
         match answer {
@@ -107,7 +107,7 @@ impl Runner {
         }
     }
 
-    /// The pause before another attempt is over.
+    /// Sends the next attempt after a backoff.
     pub(crate) fn retry(&mut self, client: usize, operation: usize, out: &mut Vec<Action>) {
         let waits =
             |open: &crate::clients::OpenOperation| open.operation == operation && open.attempt.is_none();
@@ -159,7 +159,7 @@ impl Runner {
         self.idle.push_back(client);
     }
 
-    /// Makes the call that a client owes. While its node is paused, so is the client, as if they shared a machine.
+    /// Makes a client's follow-up call. While its node is paused, so is the client, as if they shared a machine.
     pub(crate) fn follow_up(&mut self, client: usize, out: &mut Vec<Action>) {
         match self.clients[client]
             .follow_up
@@ -172,7 +172,7 @@ impl Runner {
         }
     }
 
-    /// Ends every open operation without an answer.
+    /// Gives up on every open operation.
     pub(crate) fn end_all(&mut self, error: &str, out: &mut Vec<Action>) {
         let error: Arc<str> = error.into();
         for client in 0..self.clients.len() {
@@ -183,12 +183,12 @@ impl Runner {
         }
     }
 
-    /// Whether any client waits for an answer, or to try again.
+    /// Whether any client is waiting for a response or a retry.
     pub(crate) fn is_busy(&self) -> bool {
         self.idle.len() < self.clients.len()
     }
 
-    /// Sends a probe to a node, by its place.
+    /// Sends a probe to the node with this index.
     pub(crate) fn send_probe(&mut self, place: usize, out: &mut Vec<Action>) {
         if !matches!(self.phase, Phase::Start | Phase::Recover) || !self.probes.needs_probe(place) {
             return;

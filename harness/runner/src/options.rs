@@ -161,7 +161,7 @@ impl Default for Options {
 pub const MAX_CONCURRENCY: usize = 100_000;
 
 impl Options {
-    /// The error of a request that nothing was heard of.
+    /// The error of a request that the environment never reported on.
     pub(crate) fn silence(&self) -> &'static str {
         match self.external {
             Some(_) => DRIVER_TIMEOUT,

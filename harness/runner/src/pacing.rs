@@ -37,13 +37,13 @@ impl Pacing {
         }
     }
 
-    /// The wait that comes before the step that is planned for `step_ms`.
+    /// The wait that precedes the step planned for `step_ms`.
     fn wait_before(&self, step_ms: Option<u64>) -> Option<Wait> {
         let wait = *self.waits.front()?;
         step_ms.is_none_or(|step_ms| wait.at_ms < step_ms).then_some(wait)
     }
 
-    /// When the plan goes on at the latest, if its next step is planned for `step_ms`.
+    /// The latest time at which the plan continues, if its next step is planned for `step_ms`.
     pub(crate) fn next_ms(&self, step_ms: Option<u64>) -> Option<u64> {
         let planned_ms = match self.wait_before(step_ms) {
             Some(wait) if self.waiting => wait.at_ms + self.wait_limit_ms,
@@ -59,7 +59,7 @@ impl Pacing {
 }
 
 impl Runner {
-    /// Carries out the steps that are due. Returns whether the last wait has ended.
+    /// Executes the steps that are due. Returns whether the last wait has ended.
     pub(crate) fn follow_plan(&mut self, out: &mut Vec<Action>) -> bool {
         let elapsed_ms = (self.now_ns - self.phase_began_ns()) / MS;
         loop {

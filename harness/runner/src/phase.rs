@@ -20,19 +20,19 @@ use crate::step::{Action, Answer, Notice, Phase};
 use crate::summary::Failure;
 use crate::timers::Timer;
 
-/// Pause before a node that does not serve is probed again, in thousandths of clients' patience, which is a second at
-/// least.
+/// The pause before an unavailable node is probed again, in thousandths of the request timeout (taken as at least a
+/// second).
 const START_PAUSE: u64 = 10;
 const RECOVER_PAUSE: u64 = 20;
 const EXTERNAL_PAUSE: u64 = 100;
 
-/// The errors of a node that runs and does not serve.
+/// Errors that only a running but unavailable node returns.
 const OWN_WORDS: [&str; 3] = ["no-leader", "not-leader", "gave-up"];
 
-/// How long the other nodes of an external system get to serve as well, once one does.
+/// Once one node of an external system is available, how long the others get to follow.
 const FOLLOWER_GRACE_MS: u64 = 1_000;
 
-/// How long an environment may take to report an attempt beyond its time-out.
+/// How long after an attempt's timeout the environment may take to report it.
 const GRACE_MS: u64 = 2_000;
 
 impl Runner {
@@ -61,7 +61,7 @@ impl Runner {
         self.phases.last().map_or(0, |(_, at)| *at)
     }
 
-    /// When the phase ends at the latest; `u64::MAX` for not at all.
+    /// The phase's deadline; `u64::MAX` if it has none.
     pub(crate) fn phase_ends_ns(&self) -> u64 {
         let options = &self.options;
         if let Some(check) = self.write_check.as_ref().filter(|_| self.phase == Phase::Final) {
@@ -78,7 +78,7 @@ impl Runner {
                     .saturating_add(options.recovery_limit_ms.saturating_add(self.workload.rests_ms()) * MS);
             }
             Phase::Final => options.recovery_limit_ms.saturating_add(self.workload.rests_ms()),
-            // Once probing is over, clients' last operations are waited for.
+            // After probing, wait for the clients' remaining operations.
             Phase::Recover if self.has_recovered() => self.straggler_ms(),
             Phase::Recover => options.recovery_limit_ms,
             Phase::Done => return u64::MAX,
@@ -95,9 +95,9 @@ impl Runner {
         self.options.recovery_limit_ms.max(healing_ms)
     }
 
-    /// The time-out of a probe or a final read: the usual one at first, and a fifth of the remaining time once a third of the
-    /// phase's limit has passed. A slow cluster would otherwise be accused of not serving, and be kept slow by the requests
-    /// that were abandoned.
+    /// The timeout of a probe or a final read: the default at first, and at least a fifth of the remaining time once a
+    /// third of the phase's limit has passed. Otherwise a slow cluster would be reported as unavailable, and abandoned
+    /// requests would keep it slow.
     pub(crate) fn extend_timeout(&self, usual_ms: u64) -> u64 {
         let limit_ms = match self.phase {
             Phase::Start => self.options.start_limit_ms,
@@ -112,7 +112,7 @@ impl Runner {
         }
     }
 
-    /// How long operations of the main phase may still be under way after it, if the environment keeps its word.
+    /// How long operations may outlast the main phase, if the environment honours their timeouts.
     fn straggler_ms(&self) -> u64 {
         let patience_ms = self
             .options
@@ -123,7 +123,7 @@ impl Runner {
             .max(patience_ms.saturating_add(GRACE_MS))
     }
 
-    /// Does everything that is due, and goes from phase to phase as far as it can.
+    /// Runs the timers that are due, and advances through as many phases as possible.
     pub(crate) fn advance(&mut self, out: &mut Vec<Action>) {
         while let Some(timer) = self.timers.pop_due(self.now_ns) {
             match timer {
@@ -154,7 +154,8 @@ impl Runner {
         self.now_ns >= self.phase_ends_ns()
     }
 
-    /// Whether an external system can be tested though not all nodes serve: the others have had their time, and reject.
+    /// Whether an external system can be tested although not all nodes serve: after the grace period, the others
+    /// clearly reject requests.
     fn serves_at_leader_only(&mut self) -> bool {
         let Some(watch) = &mut self.watch else {
             return false;
@@ -171,7 +172,7 @@ impl Runner {
         if self.stopping {
             self.finish_test(out);
         } else if !self.started {
-            // Nothing to go by yet.
+            // Wait for `Input::Started`.
         } else if self.scripted.is_some()
             || self.probes.all_serve(self.faults.dead_nodes())
             || self.serves_at_leader_only()
@@ -184,7 +185,7 @@ impl Runner {
                 .map(|node| (node, self.probes.last_error(node).to_owned()))
                 .collect();
             let limit_ms = self.options.start_limit_ms;
-            // Whoever does not answer may not have been started; whoever says that nobody leads was.
+            // A node that does not respond may not have started; one that reports "no leader" has.
             let told = |(_, error): &(Node, String)| OWN_WORDS.contains(&&**error);
             if self.options.external.is_none() && !waiting.is_empty() && waiting.iter().all(told) {
                 self.failures.push(Failure::NeverServed {
@@ -227,7 +228,7 @@ impl Runner {
                 self.report_harness_error(problem, out);
             }
             if self.options.external.is_some() {
-                // The file's own commands may be at fault.
+                // The system file's own commands may be at fault.
                 for node in outside {
                     self.excuse(node);
                     self.faults.see_death(node);
@@ -311,7 +312,7 @@ impl Runner {
         }
     }
 
-    /// Takes the answer to a probe.
+    /// Handles the response to a probe.
     pub(crate) fn on_probe_answer(
         &mut self,
         place: usize,

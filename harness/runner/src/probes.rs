@@ -21,8 +21,8 @@ const NO_RESPONSE: [&str; 4] = [
     "connection-reset",
 ];
 
-/// Whether an error has a client library's usual words for a connection that failed, and no HTTP status. A node's response
-/// can have those words too, so they are a reason for doubt and never for a violation.
+/// Whether an error looks like a client library's connection error, and has no HTTP status. A node's response can look
+/// like that too, so this can only make a verdict unknown, never invalid.
 pub(crate) fn suggests_silence(error: &str) -> bool {
     let is_status = |word: &str| word.parse().is_ok_and(|code: u16| (200..600).contains(&code));
     if shape_of(error).split(' ').any(is_status) {
@@ -75,7 +75,7 @@ pub(crate) struct Probes {
     first_served_ns: Option<u64>,
     /// The shapes of the rejections before the first fault.
     healthy_rejections: BTreeSet<String>,
-    /// The error of a probe that nothing was heard of.
+    /// The error of a probe that the environment never reported on.
     silence: &'static str,
 }
 
@@ -117,7 +117,7 @@ impl Probes {
         nodes.map(|(node, _)| Node(node)).collect()
     }
 
-    /// Those of them that cannot be mistaken for a node that is still starting.
+    /// The rejecting nodes that cannot be mistaken for nodes that are still starting.
     pub(crate) fn clearly_rejecting(&self) -> BTreeSet<Node> {
         let mut nodes = self.rejecting();
         nodes.retain(|node| !suggests_silence(self.last_error(*node)));
@@ -154,7 +154,7 @@ impl Probes {
         }
     }
 
-    /// Takes a response, which `responder` gave if the request was redirected. Returns whether it was waited for.
+    /// Handles a response, which came from `responder` if the request was redirected. Returns whether it was expected.
     pub(crate) fn on_answered(
         &mut self,
         now_ns: u64,
@@ -191,7 +191,7 @@ impl Probes {
         true
     }
 
-    /// Whether a node has to be asked (again).
+    /// Whether a node has to be probed (again).
     pub(crate) fn needs_probe(&self, place: usize) -> bool {
         self.probes
             .get(place)
@@ -202,7 +202,7 @@ impl Probes {
         self.probes.get(usize::from(node.0).checked_sub(1)?)
     }
 
-    /// How a node serves: by itself, or by sending its clients to one that does.
+    /// How a node serves: by itself, or by redirecting to a node that does.
     pub(crate) fn served(&self, node: Node) -> Option<RecoveryEvidence> {
         let probe = self.probe(node)?;
         probe.served.or_else(|| {

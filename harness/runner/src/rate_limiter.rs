@@ -6,12 +6,12 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::options::{Lull, MS, Options};
 
-/// How late an operation may come and still be made up for; a tenth of the request time-out if that is more.
+/// The most delay that the limiter catches up on; a tenth of the request timeout if that is more.
 const LATENESS_MS: u64 = 100;
 
 /// The times at which operations are due.
 pub(crate) struct RateLimiter {
-    /// The mean time between two operations; none for as many as there can be.
+    /// The mean time between two operations; `None` for no limit.
     interval_ns: Option<u64>,
     lateness_ns: u64,
     due_ns: u64,
@@ -51,12 +51,12 @@ impl RateLimiter {
             .filter(|lull| (lull.from_ms..lull.until_ms).contains(&elapsed_ms))
     }
 
-    /// When the next operation is due, if a rate is kept.
+    /// When the next operation is due, if the rate is limited.
     pub(crate) fn due_ns(&self) -> Option<u64> {
         self.interval_ns.map(|_| self.due_ns)
     }
 
-    /// Takes the turn of an operation, if one is due.
+    /// Returns whether an operation is due, and if so schedules the next.
     pub(crate) fn take_turn(&mut self, now_ns: u64) -> bool {
         let Some(interval_ns @ 1..) = self.interval_ns else {
             return true;

@@ -23,7 +23,7 @@ pub(crate) struct OperationResult {
     pub(crate) node: Option<Node>,
 }
 
-/// Gives events their places and times.
+/// Assigns indexes and times to events.
 #[derive(Debug)]
 pub(crate) struct HistoryRecorder {
     history: History,
@@ -34,7 +34,7 @@ pub(crate) struct HistoryRecorder {
 }
 
 impl HistoryRecorder {
-    /// `watch` is shown every event of the clients.
+    /// `watch` is the online checker, which receives every client event.
     pub(crate) fn new(nodes: u16, watch: Option<Box<dyn Watch>>) -> Self {
         let names = (1..=nodes)
             .map(|number| Node(number).to_string().into())
@@ -48,12 +48,11 @@ impl HistoryRecorder {
         }
     }
 
-    /// Whether the history proves a violation by now, as far as anybody watches.
+    /// Whether the online checker, if there is one, has found a violation.
     pub(crate) fn proves_a_violation(&self) -> bool {
         self.proven
     }
 
-    /// Hands out an event.
     fn emit_event(&mut self, event: Event, out: &mut Vec<Action>) {
         if let Some(watch) = &mut self.watch {
             self.proven |= watch.feed(&event).is_some();
@@ -79,7 +78,7 @@ impl HistoryRecorder {
         self.next_index
     }
 
-    /// Records an invocation; gives the operation's place in the history.
+    /// Records an invocation, and returns the operation's index in the history.
     pub(crate) fn invoke(
         &mut self,
         now_ns: u64,
@@ -201,7 +200,7 @@ impl HistoryRecorder {
     }
 }
 
-/// The key that a call is filed under; none for a transaction, which has several.
+/// The key that a call is recorded under; `None` for a transaction, which has several.
 fn history_key(call: &Call) -> Option<Key> {
     (call.f != Function::Txn).then(|| call.key.clone())
 }

@@ -22,7 +22,7 @@ use crate::step::{Action, DRIVER_TIMEOUT, Notice, Phase};
 use crate::summary::{Failure, Recovery, RecoveryEvidence};
 use crate::timers::Timer;
 
-/// How long a damaged node gets to serve again. After that, the final reads go to the others.
+/// How long a damaged node gets to recover. After that, the final reads go to the others.
 const DAMAGED_GRACE_MS: u64 = 5_000;
 
 const WRITE_INTERVAL_NS: u64 = 50 * MS;
@@ -74,7 +74,7 @@ impl Runner {
             .is_some_and(|one| one.probes_with_writes)
     }
 
-    /// What shows that a node has recovered, if anything does.
+    /// The evidence that a node has recovered, if any.
     fn evidence_of(&self, node: Node) -> Option<RecoveryEvidence> {
         if self.unready.contains_key(&node) {
             return None;
@@ -91,7 +91,7 @@ impl Runner {
             .or_else(|| is_follower().then_some(RecoveryEvidence::Rejected))
     }
 
-    /// Whether a node has damaged data, and has had its time to recover anyway.
+    /// Whether a node has damaged data, and its grace period for recovery is over.
     fn is_given_up(&self, node: Node) -> bool {
         self.damaged.contains(&node)
             && self.now_ns
@@ -133,7 +133,7 @@ impl Runner {
         if !recovered {
             self.did_not_recover();
         }
-        // A final read is one that begins after the last acknowledgement.
+        // Final reads must begin after the last acknowledgement.
         self.end_all("unanswered", out);
         let followers = if self.followers_reject() {
             self.probes.rejecting()
@@ -141,7 +141,7 @@ impl Runner {
             BTreeSet::new()
         };
         let mut nodes = self.live_nodes();
-        // What a damaged node serves has to be right, even if it is not ready.
+        // A damaged node's responses must be correct, even if it is not ready.
         nodes.retain(|node| {
             self.probes.served(*node).is_some() || !followers.contains(node) && !self.is_given_up(*node)
         });
@@ -315,7 +315,7 @@ impl Runner {
             .live_nodes()
             .into_iter()
             .find(|node| !check.failures.contains_key(node));
-        // Any node may be the leader, so a reason for doubt at one of them applies.
+        // Any node may be the leader, so an ambiguous error at one of them is enough.
         let is_doubtful = |error: &str| [DRIVER_TIMEOUT, PRECONDITION_FAILED].contains(&error);
         let results = check.failures.values();
         let result = results.max_by_key(|(outcome, error)| (is_doubtful(error), *outcome == Outcome::Fail));

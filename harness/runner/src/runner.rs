@@ -49,7 +49,7 @@ pub struct Runner {
     pub(crate) failures: Vec<Failure>,
     /// The nodes of an external system that may be unavailable for the rest of the run.
     pub(crate) damaged: BTreeSet<Node>,
-    /// Coverage gaps that no count shows.
+    /// Coverage gaps that cannot be derived from the counts.
     pub(crate) gaps: Vec<Gap>,
     pub(crate) clients: Vec<Client>,
     pub(crate) idle: VecDeque<usize>,
@@ -297,8 +297,8 @@ impl Runner {
         self.view = view;
     }
 
-    /// A node carried out a change under a term: it leads, if nobody leads a higher one. Where nobody leads others,
-    /// answers have no term.
+    /// Records that a node accepted a write in `term`: it is the leader unless a higher term is known. Leaderless
+    /// systems report term 0.
     fn note_leader(&mut self, node: Node, term: u64) {
         if term > 0 && self.leader.is_none_or(|(_, known)| term > known) {
             self.leader = Some((node, term));
@@ -327,7 +327,7 @@ impl Runner {
                 reason,
             });
         }
-        // What could be proven is proven.
+        // The violation is proven, so end the main phase.
         self.stopping = true;
     }
 
@@ -340,7 +340,7 @@ impl Runner {
         self.stopping = true;
     }
 
-    /// An attempt's name says whose it is: a client's, or, after these, the probe's of a node.
+    /// The number of senders that an attempt's id encodes: the clients, then one prober per node.
     fn slots(&self) -> u64 {
         self.clients.len() as u64 + u64::from(self.options.nodes)
     }
@@ -411,7 +411,7 @@ impl Runner {
         if self.scripted.is_some() {
             return self.follow_script(out);
         }
-        // An instant answer must not keep this going for ever: each client gets one turn.
+        // One turn per client, so that immediate responses cannot keep this loop running forever.
         for _ in 0..self.idle.len() {
             if !self.pace.take_turn(self.now_ns) {
                 return;
@@ -430,7 +430,7 @@ impl Runner {
         }
     }
 
-    /// Says when to call back, if that has changed.
+    /// Requests the next wake-up, if its time has changed.
     fn plan_wake(&mut self, out: &mut Vec<Action>) {
         if self.is_done() || !self.started {
             return;
@@ -455,7 +455,8 @@ impl Runner {
 
     /// Returns the test's results. This may be called at any time, including after the environment has failed.
     pub fn finish(self) -> FinishedTest {
-        // A plan file may be longer than the time limit. A plan with waits is checked against what it became.
+        // A plan file may be longer than the time limit. A plan with waits is checked against the steps that actually
+        // ran.
         let needs_all = !self.stopping
             && self
                 .options

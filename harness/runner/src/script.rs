@@ -48,13 +48,13 @@ impl Runner {
             }
         }
         let mut operations = operations.to_vec();
-        // A stable sort: what is due at once is asked in the order that it stands in.
+        // A stable sort: operations that are due at the same time keep their order.
         operations.sort_by_key(|operation| operation.at_ns);
         self.scripted = Some(operations.into());
         Ok(self)
     }
 
-    /// Begins what is due of the script.
+    /// Begins the scripted operations that are due.
     pub(crate) fn follow_script(&mut self, out: &mut Vec<Action>) {
         while let Some(place) = self
             .take_ready()
@@ -65,7 +65,7 @@ impl Runner {
                 return;
             };
             self.idle.retain(|idle| *idle != operation.client);
-            // What it would have chosen: so that it goes on to draw what it drew in the run that this was taken from.
+            // The result is unused: this keeps the client's RNG in step with the run that the script was taken from.
             self.clients[operation.client].choose(self.now_ns, &operation.call.f);
             self.invoke_at(
                 operation.client,
@@ -77,7 +77,7 @@ impl Runner {
         }
     }
 
-    /// The first operation of the script whose client is idle, by its place, and when it is due.
+    /// The index and due time of the first scripted operation whose client is idle.
     fn take_ready(&self) -> Option<(usize, u64)> {
         let script: &VecDeque<ScriptedOperation> = self.scripted.as_ref()?;
         let mut busy = vec![false; self.clients.len()];
@@ -91,7 +91,7 @@ impl Runner {
         None
     }
 
-    /// When the script goes on, if nobody is waited for.
+    /// When the next scripted operation with an idle client is due.
     pub(crate) fn script_due_ns(&self) -> Option<u64> {
         self.take_ready().map(|(_, at_ns)| at_ns)
     }

@@ -92,7 +92,7 @@ pub struct FaultEffect {
 }
 
 impl FaultEffect {
-    /// An effect that names no links; `bit` is whether the fault took effect.
+    /// An effect that names no links.
     pub fn new(took_effect: bool, evidence: String) -> Self {
         FaultEffect {
             took_effect,
@@ -276,7 +276,7 @@ impl FaultRecord {
     pub fn in_words(&self) -> String {
         match self.fault {
             ResolvedFault::Cut { .. } => format!("{} {}", self.kind, self.description),
-            // All others are described by what is done.
+            // The other descriptions already name the kind.
             _ => self.description.clone(),
         }
     }

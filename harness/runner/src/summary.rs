@@ -126,7 +126,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Nodes, each with why it does not serve.
+/// Lists nodes, each with the reason why it is unavailable.
 fn list_obstacles(nodes: &[(Node, String)]) -> String {
     let nodes = nodes.iter().map(|(node, why)| format!("{node} ({why})"));
     nodes.collect::<Vec<_>>().join(", ")
@@ -139,7 +139,7 @@ pub struct Recovery {
     pub node: Node,
     /// The time since all faults were healed, in nanoseconds; `None` if the node did not recover within the limit.
     pub after: Option<u64>,
-    /// What showed it.
+    /// The evidence that it recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evidence: Option<RecoveryEvidence>,
 }
@@ -283,7 +283,7 @@ impl Summary {
         }
     }
 
-    /// A proven violation wins over everything else; after that, what kept the test from proving anything.
+    /// The exit code. A violation takes precedence over everything that made the test incomplete.
     fn code(&self) -> u8 {
         match self.verdict {
             Verdict::Invalid => exit::VIOLATION,

@@ -6,19 +6,19 @@ use std::collections::BinaryHeap;
 /// The purpose of a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// A client's operation (by its place in the history) is to be tried again.
+    /// Retry a client's operation, given by its index in the history.
     Retry { client: usize, operation: usize },
     /// A client that holds something, such as a lock, is to make its next call.
     FollowUp { client: usize },
-    /// A node (by its place) is to be probed again.
+    /// Probe the node with this index again.
     Probe { node: usize },
-    /// A fault is to be healed again, as it failed.
+    /// Retry a heal that failed.
     Heal { id: u32 },
     /// Final calls that failed may be tried again.
     Final,
 }
 
-/// Timers in the order of time, and of being set where that is equal.
+/// Timers ordered by due time, then by insertion.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Timers {
     heap: BinaryHeap<Reverse<(u64, u64, Timer)>>,
@@ -26,7 +26,7 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    /// Sets a timer. It cannot be taken back: what is no longer wanted is ignored when it is due.
+    /// Sets a timer. Timers cannot be cancelled; a stale one is ignored when it fires.
     pub(crate) fn set(&mut self, at_ns: u64, timer: Timer) {
         self.set += 1;
         self.heap.push(Reverse((at_ns, self.set, timer)));

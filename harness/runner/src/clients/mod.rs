@@ -25,19 +25,19 @@ use crate::options::Options;
 use crate::record::OperationResult;
 use crate::step::Answer;
 
-/// The first pause after an attempt that surely did nothing; doubled up to the longest, and jittered. Clients that wait
-/// for answers for more than a second are as much less in a hurry.
+/// The first backoff after an attempt that definitely failed. It grows exponentially, with jitter, and scales with
+/// request timeouts above one second.
 const FIRST_PAUSE_MS: u64 = 8;
 const LONGEST_PAUSE_MS: u64 = 128;
 
-/// Hints that are followed at once, one after the other: nodes may point at each other in circles.
+/// The most redirects that are followed without a backoff: nodes may redirect to each other in a cycle.
 const MAX_REDIRECTS: u8 = 2;
 
-/// One in so many changes that the believed leader refuses is not tried again.
+/// One in N writes that the presumed leader rejects is not retried.
 const GIVE_UP_ONE_IN: u32 = 3;
 
-/// The same for the followers of an external system. What its leader rejects is never sent again: if the system file
-/// is wrong about the rejection, a retry would hide that behind a write that was applied twice.
+/// The same for the followers of an external system. A write that its leader rejects is never retried: if the system
+/// file misclassifies the rejection, a retry would hide that behind a write that was applied twice.
 const GIVE_UP_AT_FOLLOWER_ONE_IN: u32 = 8;
 
 /// After this many definite failures in a row, a client of an external system tries the next node. A follower's rejection
@@ -46,39 +46,39 @@ const FAILURES_BEFORE_MOVING: u8 = 3;
 
 #[derive(Debug)]
 pub(crate) struct Client {
-    /// Its number in the history; retired after an `info`.
+    /// The process number in the history; retired after an `info`.
     pub(crate) process: u64,
-    /// Draws its operations.
+    /// Generates the client's operations.
     pub(crate) workload_rng: ChaCha8Rng,
-    /// The operation that it is at.
+    /// The operation in progress.
     pub(crate) open: Option<OpenOperation>,
-    /// The call that it has to make next, and where.
+    /// The call that the client must make next, and its node.
     pub(crate) follow_up: Option<(Node, Call)>,
     sequence: u64,
     home: Node,
     leader: Option<Node>,
-    /// The node that last carried out a change, until it refuses one.
+    /// The node that last accepted a write, until it rejects one.
     last_write_node: Option<Node>,
-    /// Whether it stays at home, whatever it is answered there.
+    /// Whether the client stays at its home node, whatever that responds.
     pinned_to_home: bool,
     external: bool,
-    /// Changes in a row that failed at the presumed leader.
+    /// Consecutive writes that failed at the presumed leader.
     failures: u8,
     nodes: u16,
-    /// How long it waits for an answer, at least a second.
+    /// The request timeout, but at least a second.
     patience_ms: u64,
-    /// For each node that let a request hang, until when it is avoided: for reads, and for changes.
+    /// Per node, until when it is avoided after an indeterminate attempt: `[reads, writes]`.
     avoid_until_ns: Vec<[u64; 2]>,
     rng: ChaCha8Rng,
 }
 
-/// An operation that has not come to its end.
+/// An operation in progress.
 #[derive(Debug)]
 pub(crate) struct OpenOperation {
-    /// Its place in the history.
+    /// Its index in the history.
     pub(crate) operation: usize,
     pub(crate) call: Call,
-    /// Its session, if it changes anything.
+    /// Its client id and sequence number; `None` for a read.
     pub(crate) session: Option<(u64, u64)>,
     /// When it was invoked.
     pub(crate) began_ns: u64,
@@ -86,9 +86,9 @@ pub(crate) struct OpenOperation {
     pub(crate) first_node: Node,
     /// When the client gives up.
     pub(crate) deadline_ns: u64,
-    /// The attempt that is under way.
+    /// The attempt in flight.
     pub(crate) attempt: Option<u64>,
-    /// The node that is or was asked last, or is to be asked next.
+    /// The node of the latest attempt, or of the next one during a backoff.
     pub(crate) node: Node,
     pub(crate) purpose: Purpose,
     may_have_applied: bool,
@@ -107,16 +107,16 @@ pub(crate) enum Purpose {
     WriteCheck,
 }
 
-/// A client's reaction to an answer.
+/// A client's reaction to a response.
 #[derive(Debug)]
 pub(crate) enum NextAction {
-    /// The operation has come to its end.
+    /// Complete the operation.
     End(OperationResult),
-    /// It is tried again, at `open.node`, at this time.
+    /// Retry at `open.node`, at this time.
     Retry(u64),
 }
 
-/// Whether carrying it out changes anything.
+/// Whether the function may change the store's state.
 pub(crate) fn changes_state(f: &Function) -> bool {
     *f != Function::Read
 }
@@ -149,13 +149,13 @@ impl Client {
         }
     }
 
-    /// The node to ask first.
+    /// The node for the first attempt.
     pub(crate) fn choose(&mut self, now_ns: u64, f: &Function) -> Node {
         if self.pinned_to_home {
             return self.home;
         }
         let mut node = self.preferred_node(f);
-        // A node that let one request hang is mostly spared the next; else all clients would soon hang there.
+        // Mostly avoid a node that just timed out; otherwise all clients would soon be blocked on it.
         for _ in 1..self.nodes {
             if now_ns >= self.avoid_until_ns[usize::from(node.0 - 1)][usize::from(changes_state(f))]
                 || self.rng.random_range(0..16) == 0
@@ -169,7 +169,7 @@ impl Client {
 
     fn preferred_node(&mut self, f: &Function) -> Node {
         let leads = self.leader.unwrap_or(self.home);
-        // Any node may serve reads, so they go everywhere; a change mostly goes to who leads.
+        // Any node may serve reads, so they are spread more widely; writes mostly go to the leader.
         let (home, anyone) = if changes_state(f) { (3, 4) } else { (6, 10) };
         match self.rng.random_range(0..16) {
             draw if draw < home => self.home,
@@ -178,12 +178,12 @@ impl Client {
         }
     }
 
-    /// The node that it is nearest to.
+    /// The client's home node.
     pub(crate) fn home(&self) -> Node {
         self.home
     }
 
-    /// Begins an operation that was recorded at this place.
+    /// Begins the operation with this index in the history.
     pub(crate) fn begin_operation(
         &mut self,
         operation: usize,
@@ -212,14 +212,14 @@ impl Client {
         });
     }
 
-    /// Takes the number that the next operation is recorded under.
+    /// Switches to a fresh process number, as required after an `info`.
     pub(crate) fn retire_client(&mut self, concurrency: usize) {
         self.process += concurrency as u64;
         self.sequence = 0;
     }
 
-    /// The reaction to an answer to the open operation's attempt. `retries`: whether an unknown outcome is
-    /// tried again in the same session.
+    /// Handles the response to the open operation's attempt. `retries` is whether an indeterminate attempt is retried
+    /// in the same session.
     pub(crate) fn decide_next(&mut self, now_ns: u64, answer: Answer, retries: bool) -> Option<NextAction> {
         let open = self.open.as_mut()?;
         open.attempt = None;
@@ -253,8 +253,8 @@ impl Client {
                 observed,
                 version,
             } => {
-                // A compare-and-set that differed is the session's answer to the request, whichever attempt
-                // carried it. Other refusals say nothing about an attempt before them.
+                // A failed precondition is the session's result for the request, whichever attempt delivered it. Other
+                // failures say nothing about earlier attempts.
                 let settled =
                     !open.may_have_applied || !changes_state(&open.call.f) || &*error == PRECONDITION_FAILED;
                 if self.external && &*error != PRECONDITION_FAILED && node == self.leader.unwrap_or(self.home)
@@ -282,7 +282,7 @@ impl Client {
                 if hint.is_some() || self.leader == Some(node) {
                     self.leader = hint;
                 }
-                // A probe or a final read of an external system is about one replica, so no other may answer it.
+                // A probe or a final read of an external system targets one replica, so it is not retried at another.
                 let stays = self.pinned_to_home
                     || (self.external && matches!(open.purpose, Purpose::Probe | Purpose::FinalRead));
                 if stays && (hint.is_none() || open.hops >= MAX_REDIRECTS) {
@@ -330,7 +330,7 @@ impl Client {
         })
     }
 
-    /// Tries again after a pause, at this node or another; gives up if there is no time left.
+    /// Retries after a backoff, at `node` or else the next node; gives up at the deadline.
     fn pause(&mut self, now_ns: u64, error: Arc<str>, node: Option<Node>) -> NextAction {
         let Some(open) = self.open.as_mut() else {
             return NextAction::Retry(now_ns);
@@ -354,7 +354,7 @@ impl Client {
 }
 
 impl OpenOperation {
-    /// The end of an operation that got no answer of its own.
+    /// The result of an operation that the client gave up on: `info` if an attempt may have been applied, else `fail`.
     pub(crate) fn given_up(&self, error: Arc<str>) -> OperationResult {
         OperationResult {
             outcome: if self.may_have_applied || self.attempt.is_some() {

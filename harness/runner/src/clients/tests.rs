@@ -67,7 +67,7 @@ fn opened(f: Function) -> Client {
     client
 }
 
-/// How the operation ends if its attempts are answered so, and then no more.
+/// The operation's result if its attempts get these responses, and then none.
 fn ending(f: Function, retries: bool, answers: &[Answer]) -> (Outcome, Option<Value>) {
     let mut client = opened(f);
     let mut now_ns = 0;
@@ -89,7 +89,7 @@ fn ending(f: Function, retries: bool, answers: &[Answer]) -> (Outcome, Option<Va
 }
 
 #[test]
-fn an_operation_fails_only_if_every_attempt_surely_did_nothing() {
+fn an_operation_fails_only_if_every_attempt_definitely_failed() {
     use Function::{Cas, Increment, Read, Write};
     use Outcome::{Fail, Info, Ok};
     let cases: [(Function, bool, &[Answer], Outcome); 16] = [
@@ -117,7 +117,7 @@ fn an_operation_fails_only_if_every_attempt_surely_did_nothing() {
 }
 
 #[test]
-fn a_doubtful_request_is_retried_until_it_is_settled_or_late() {
+fn an_indeterminate_request_is_retried_until_resolved_or_past_its_deadline() {
     for seed in 0..50 {
         let mut client = client(0, 3, seed);
         client.last_write_node = Some(Node(1));
@@ -139,7 +139,7 @@ fn a_doubtful_request_is_retried_until_it_is_settled_or_late() {
 }
 
 #[test]
-fn a_refused_request_is_sent_anew_and_a_doubtful_one_is_not() {
+fn only_a_rejected_request_gets_a_new_sequence_number() {
     let mut client = opened(Function::Increment);
     let session = |client: &Client| client.open.as_ref().and_then(|open| open.session);
     assert_eq!(session(&client), Some((0, 1)));
@@ -151,13 +151,13 @@ fn a_refused_request_is_sent_anew_and_a_doubtful_one_is_not() {
 }
 
 #[test]
-fn what_a_failed_compare_and_set_saw_is_evidence_only_if_it_is_settled() {
+fn a_failed_cas_keeps_its_observed_value_only_if_it_definitely_failed() {
     assert_eq!(ending(Function::Cas, false, &[differed()]).1, Some(5.into()));
     assert_eq!(ending(Function::Cas, true, &[lost(), invalid()]).1, None);
 }
 
 #[test]
-fn hints_are_followed_at_once_but_not_in_circles() {
+fn redirects_are_followed_immediately_but_not_in_a_cycle() {
     let mut client = opened(Function::Write);
     let mut pauses = 0;
     let mut now_ns = 0;
@@ -185,7 +185,7 @@ fn hints_are_followed_at_once_but_not_in_circles() {
 }
 
 #[test]
-fn a_client_goes_on_asking_its_home_whoever_leads() {
+fn a_client_keeps_using_its_home_node_whichever_node_leads() {
     let mut client = client(2, 5, 7);
     client.leader = Some(Node(1));
     for f in [Function::Read, Function::Write] {
@@ -201,7 +201,7 @@ fn a_client_goes_on_asking_its_home_whoever_leads() {
 }
 
 #[test]
-fn a_client_that_stays_asks_its_node_and_whom_that_one_names() {
+fn a_pinned_client_uses_only_its_home_node_and_its_redirects() {
     let mut client = Client::new(2, &Options::default(), true);
     let mut answered = |leader: Option<Node>| {
         let node = client.choose(0, &Function::Write);
@@ -216,7 +216,7 @@ fn a_client_that_stays_asks_its_node_and_whom_that_one_names() {
 }
 
 #[test]
-fn a_node_that_lets_reads_hang_is_spared_reads_but_not_changes() {
+fn a_node_whose_reads_time_out_is_avoided_for_reads_but_not_writes() {
     let mut client = opened(Function::Read);
     client.decide_next(0, lost(), false);
     let asked =

@@ -1,4 +1,4 @@
-//! Environments that do not keep their word: the runner neither panics nor hangs.
+//! Environments that violate their contract: the runner neither panics nor hangs.
 
 use crate::toy::Test;
 use perjury_nemesis::{Node, stream};
@@ -10,7 +10,7 @@ use rand::RngExt;
 
 const MS: u64 = 1_000_000;
 
-/// Some input, sensible or not.
+/// A random input, valid or not.
 fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
     let id = rng.random_range(0..20);
     let node = Node(rng.random_range(0..8));
@@ -120,7 +120,7 @@ fn no_sequence_of_inputs_panics_and_time_ends_every_test() {
 }
 
 #[test]
-fn an_environment_that_only_wakes_us_comes_to_an_end() {
+fn a_test_ends_even_if_the_environment_sends_only_wake_ups() {
     let mut runner = Test {
         nemesis: "all",
         ..Test::default()
@@ -147,7 +147,7 @@ fn an_environment_that_only_wakes_us_comes_to_an_end() {
     assert_eq!(summary.exit_code, exit::HARNESS);
 }
 
-/// A toy whose nodes serve until the end of the main phase, and some never again.
+/// All nodes serve until the end of the main phase; after that, n4 never does.
 #[test]
 fn a_cluster_that_does_not_recover_is_a_violation() {
     let test = Test::default();

@@ -1,7 +1,7 @@
-//! A toy environment in virtual time: one store, in front of it nodes that faults can silence.
+//! A toy environment in virtual time: one store, behind nodes that faults can make unavailable.
 //!
-//! The store is perfect unless a [`Bug`] is planted. What stands between it and the clients is not: requests
-//! are delayed, turned away, or left without an answer, and then they were applied, or not, or will be later.
+//! The store is correct unless it has a [`Bug`]. The network is unreliable: requests are delayed, rejected or time out,
+//! and one that times out may have been applied, may be applied later, or never.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -22,17 +22,17 @@ const MS: u64 = 1_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
     None,
-    /// One read in a hundred shows what was there two changes ago.
+    /// One read in a hundred returns the value from two writes ago.
     StaleReads,
-    /// One change in a hundred is acknowledged and forgotten.
+    /// One write in a hundred is acknowledged and lost.
     LostWrites,
     /// A request that is sent again is applied again.
     NoSessions,
-    /// One change in a hundred is turned away and applied all the same.
+    /// One write in a hundred is rejected but applied.
     FailsButApplies,
 }
 
-/// How unreliable the way to the store is, in per cent of the requests.
+/// How unreliable the network is, in percent of the requests.
 #[derive(Clone, Copy, Debug)]
 pub struct NetworkProfile {
     pub unavailable: u32,
@@ -50,7 +50,7 @@ pub const FOUL: NetworkProfile = NetworkProfile {
 
 #[derive(Debug)]
 enum Happening {
-    /// A request reaches the store; its answer is sent if somebody still waits for it.
+    /// A request reaches the store; the response is sent if the client still waits for it.
     Apply {
         attempt: Attempt,
         answered: bool,
@@ -135,7 +135,7 @@ impl Store {
             }
         };
         if !(bug == Bug::LostWrites && unlucky) {
-            // Only as much of the past as a bug may need.
+            // Keep only as many old values as a bug needs.
             if past.len() > 4 {
                 past.remove(0);
             }
@@ -170,13 +170,13 @@ pub struct Toy {
     faults: BTreeMap<u32, ResolvedFault>,
     wake_ns: u64,
     view: ClusterView,
-    /// Everything that the runner wanted done, for comparison.
+    /// All actions of the runner, for comparing runs.
     pub trace: Vec<String>,
     pub notices: Vec<Notice>,
     pub traced: bool,
     /// Nodes that never serve.
     pub broken: BTreeSet<Node>,
-    /// What is told at a time, besides what happens.
+    /// Extra inputs, with their times.
     pub script: Vec<(u64, Input)>,
 }
 
@@ -225,7 +225,7 @@ impl Toy {
         self.killed(node) || self.hit(node, |fault| matches!(fault, ResolvedFault::Pause { .. }))
     }
 
-    /// Whether a node hears, and is heard by, a majority that runs.
+    /// Whether a node is connected in both directions to a running majority.
     fn connected(&self, node: Node) -> bool {
         let cut = |from, to| {
             let link = Link { from, to };
@@ -255,7 +255,7 @@ impl Toy {
         if self.killed(node) || self.broken.contains(&node) {
             self.at(self.now_ns + latency_ns, turned_away("connection-refused", None));
         } else if !self.connected(node) || self.rng.random_range(0..100) < self.network_profile.unknown {
-            // Applied now, later, long after it was given up, or never.
+            // Applied now, later, long after the timeout, or never.
             if self.connected(node) && self.rng.random_bool(0.7) {
                 let applied_ns = self.now_ns + self.rng.random_range(0..3 * attempt.timeout_ms * MS);
                 self.at(
@@ -333,7 +333,7 @@ impl Toy {
         }
     }
 
-    /// Says what the cluster looks like, if that has changed.
+    /// Reports the cluster's state, if it has changed.
     fn look(&mut self) {
         let up = (1..=self.nodes)
             .map(Node)
@@ -352,7 +352,7 @@ impl Toy {
         }
     }
 
-    /// Runs a test to its end; panics if it does not come to one.
+    /// Runs a test to its end; panics if it does not terminate.
     pub fn run(&mut self, mut runner: Runner) -> FinishedTest {
         let mut out = Vec::new();
         for (at_ns, input) in std::mem::take(&mut self.script) {

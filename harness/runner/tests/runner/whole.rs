@@ -1,4 +1,4 @@
-//! Whole tests against a toy store: a correct one is never accused, a lying one is found.
+//! Whole tests against a toy store: no false positives for a correct one, and every bug is detected.
 
 use crate::toy::{Bug, FAIR, FOUL, Test};
 use perjury_checker::{EventKind, History, Outcome, Process, Verdict};
@@ -16,7 +16,7 @@ fn seeded(seed: u64) -> Options {
 }
 
 #[test]
-fn a_correct_store_is_never_accused() {
+fn a_correct_store_has_no_false_positives() {
     for workload in WORKLOADS {
         for (nemesis, network_profile) in [
             ("none", FAIR),
@@ -46,7 +46,7 @@ fn a_correct_store_is_never_accused() {
 }
 
 #[test]
-fn a_correct_store_is_never_accused_with_few_values() {
+fn a_correct_store_has_no_false_positives_with_few_values() {
     for workload in ["register", "cas"] {
         for seed in 0..6 {
             let test = Test {
@@ -68,7 +68,7 @@ fn a_correct_store_is_never_accused_with_few_values() {
 }
 
 #[test]
-fn a_store_that_lies_is_found() {
+fn a_buggy_store_is_detected() {
     let cases = [
         ("register", Bug::StaleReads),
         ("cas", Bug::StaleReads),
@@ -121,7 +121,7 @@ fn the_same_seed_gives_the_same_actions() {
 }
 
 #[test]
-fn what_listeners_hear_is_the_history() {
+fn the_notices_match_the_history() {
     for workload in WORKLOADS {
         let test = Test {
             workload,
@@ -158,7 +158,7 @@ fn what_listeners_hear_is_the_history() {
 }
 
 #[test]
-fn a_process_number_is_retired_with_its_unknown_outcome() {
+fn a_process_number_is_retired_after_an_indeterminate_operation() {
     let test = Test {
         network_profile: FOUL,
         ..Test::default()
@@ -263,7 +263,7 @@ fn a_node_that_dies_by_itself_is_a_violation() {
 }
 
 #[test]
-fn a_run_stops_at_the_first_proven_violation_if_it_is_asked_to() {
+fn stop_on_violation_ends_a_run_at_the_first_violation() {
     let mut test = Test {
         bug: Bug::StaleReads,
         ..Test::default()
@@ -282,7 +282,7 @@ fn a_run_stops_at_the_first_proven_violation_if_it_is_asked_to() {
 }
 
 #[test]
-fn a_cluster_that_never_serves_is_a_failed_set_up() {
+fn a_cluster_that_never_serves_is_a_setup_failure() {
     let test = Test::default();
     let mut toy = test.toy();
     toy.broken.insert(Node(3));
@@ -316,7 +316,7 @@ fn a_cluster_that_never_serves_is_a_failed_set_up() {
 }
 
 #[test]
-fn trouble_of_the_harness_is_never_a_verdict() {
+fn a_harness_error_is_not_a_system_failure() {
     let test = Test {
         nemesis: "partition",
         ..Test::default()
