@@ -22,7 +22,7 @@ use crate::workload::{Call, MinimumCoverage, Workload};
 
 const ACCOUNTS: usize = 6;
 const READS_PERCENT: u32 = 40;
-/// The most that is moved at once.
+/// The largest amount of a transfer.
 const MAX_AMOUNT: i64 = 10;
 
 /// Accounts begin empty, and may be overdrawn.

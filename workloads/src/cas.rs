@@ -21,9 +21,9 @@ use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
 const READS_PERCENT: u32 = 35;
-/// Of what is not a read.
+/// The percentage of updates that are plain writes.
 const WRITES_PERCENT: u32 = 25;
-/// Of the compare-and-sets.
+/// The percentage of compare-and-sets that expect an outdated value.
 const OUTDATED_PERCENT: u32 = 25;
 
 /// The workload `cas`.
@@ -34,7 +34,7 @@ pub struct CasWorkload {
     seen: Vec<SeenValues>,
 }
 
-/// The values that were seen of a key.
+/// The values that were observed for a key.
 #[derive(Clone, Debug, Default)]
 struct SeenValues {
     last: Value,

@@ -26,7 +26,7 @@ const OPS_PER_KEY: u64 = 60;
 const READS_PERCENT: u32 = 30;
 const REFUSED_PERCENT: u32 = 12;
 
-/// Of these many keys all rows are read in the end.
+/// The number of keys whose rows get final reads.
 const FINAL_KEYS: usize = 60;
 
 /// The workload `commit`.

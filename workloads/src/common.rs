@@ -14,10 +14,10 @@ pub(crate) use perjury_checker::history::access::{elements_of, is_ok};
 /// How many operations must have succeeded while each kind of fault was active.
 const DURING_EACH_FAULT: u64 = 3;
 
-/// Final reads of more keys than this would prolong a run more than they prove.
+/// The most keys that get final reads; more would prolong a run for little gain.
 pub(crate) const FINAL_KEYS: usize = 500;
 
-/// Values to write: each once, counted from 1, or drawn from 1 to a limit.
+/// Generates values to write: unique ones counting from 1, or random ones from 1 to a limit.
 #[derive(Clone, Debug)]
 pub(crate) struct ValueGenerator {
     last: i64,
@@ -40,7 +40,7 @@ impl ValueGenerator {
     }
 }
 
-/// Whether to do what comes up so many times in a hundred.
+/// Returns true with a probability of `share` percent.
 pub(crate) fn chance_percent(rng: &mut ChaCha8Rng, share: u32) -> bool {
     rng.random_range(0..100) < share
 }
@@ -57,7 +57,7 @@ pub(crate) fn read_calls(keys: &[Key]) -> Vec<Call> {
     keys.iter().cloned().map(read).collect()
 }
 
-/// The same history, in which nil is written where a key was removed.
+/// The same history with each delete replaced by a write of nil.
 pub(crate) fn deletes_as_nil_writes(history: &History) -> History {
     let mut history = history.clone();
     let removals = history
@@ -70,7 +70,7 @@ pub(crate) fn deletes_as_nil_writes(history: &History) -> History {
     history
 }
 
-/// At least so many of each function.
+/// A minimum coverage with these numbers of successes by function.
 pub(crate) fn minimum(functions: &[(Function, u64)]) -> MinimumCoverage {
     MinimumCoverage {
         succeeded: functions
@@ -81,7 +81,7 @@ pub(crate) fn minimum(functions: &[(Function, u64)]) -> MinimumCoverage {
     }
 }
 
-/// The checker that follows a running test: only linearizability can be proven broken before the end.
+/// The online checker. Only linearizability violations can be detected before the run ends.
 pub(crate) fn online_checker(model: Cell, promise: Promise) -> Option<Box<dyn Watch>> {
     (promise == Promise::Linearizable).then(|| Box::new(Online::new(model)) as Box<dyn Watch>)
 }

@@ -98,7 +98,7 @@ impl Workload for CounterWorkload {
         u64::try_from(least.saturating_sub(sum_of(read))).unwrap_or(0)
     }
 
-    /// Every key: only the read at rest has bounds that meet.
+    /// Reads every key: only a read without concurrent increments has an exact expected value.
     fn final_calls(&mut self) -> Vec<Call> {
         common::read_calls(self.keys.used_keys(usize::MAX))
     }

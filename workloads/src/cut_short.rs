@@ -16,7 +16,7 @@ const SECOND: u64 = 1_000_000_000;
 const MAIN_OPERATIONS: usize = 60;
 const WAIT_S: u64 = 45;
 
-/// The store keeps every change. The node n2 returns those that are at least `lag_ns` old.
+/// The store keeps every write. The node n2 returns those that are at least `lag_ns` old.
 struct Run {
     workload: Box<dyn Workload>,
     lag_ns: u64,

@@ -98,7 +98,7 @@ mod tests {
 
     use super::*;
 
-    /// What comes of a read after 7 was written and removed.
+    /// The verdict on a read after 7 was written and deleted.
     fn verdict(promise: Promise, read: impl Into<Value>) -> Verdict {
         let mut history = HistoryBuilder::default();
         let done = [
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_removed_must_not_come_back() {
+    fn a_deleted_value_must_not_reappear() {
         for promise in [Promise::Linearizable, Promise::Regular] {
             assert_eq!(verdict(promise, Value::Nil), Verdict::Valid, "{promise:?}");
             assert_eq!(verdict(promise, 7), Verdict::Invalid, "{promise:?}");

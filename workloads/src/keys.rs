@@ -6,8 +6,8 @@ use perjury_checker::Key;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-/// A few keys at a time, each replaced by a fresh one when it has had its share of operations: contention stays
-/// high, and each key's history stays short enough to be checked and understood.
+/// A few keys at a time, each replaced by a fresh one after a fixed number of operations. Contention stays high, and
+/// each key's history stays short enough to check and to read.
 #[derive(Clone, Debug)]
 pub(crate) struct RotatingKeys {
     active: Vec<ActiveKey>,
@@ -46,7 +46,7 @@ impl RotatingKeys {
         }
     }
 
-    /// Notes that the key just drawn from this place is not written.
+    /// Notes that the key just chosen from this slot is only read, which does not count against a write limit.
     pub(crate) fn note_read(&mut self, place: usize) {
         self.active[place].uses_left += u64::from(!self.counts_reads);
     }
@@ -60,7 +60,7 @@ impl RotatingKeys {
         }
     }
 
-    /// Draws a key; says in which of the places it stands, and whether it is fresh there.
+    /// Chooses a key at random. Returns its slot, the key, and whether it is fresh.
     pub(crate) fn draw(&mut self, rng: &mut ChaCha8Rng) -> (usize, Key, bool) {
         let place = rng.random_range(0..self.active.len());
         let spent = self.active[place].uses_left == 0;
@@ -73,17 +73,17 @@ impl RotatingKeys {
         (place, active.key.clone(), fresh)
     }
 
-    /// The place in which a key stands; none once it was replaced.
+    /// The slot of a key; `None` once it was replaced.
     pub(crate) fn find_place(&self, key: &Key) -> Option<usize> {
         self.active.iter().position(|active| active.key == *key)
     }
 
-    /// How many places there are.
+    /// The indexes of all slots.
     pub(crate) fn slot_count(&self) -> Range<usize> {
         0..self.active.len()
     }
 
-    /// The keys that were drawn from, at most the `limit` newest.
+    /// The keys used so far, at most the `limit` newest.
     pub(crate) fn used_keys(&self, limit: usize) -> &[Key] {
         &self.used[self.used.len().saturating_sub(limit)..]
     }

@@ -19,16 +19,17 @@ pub use perjury_checker::messaging::locks::{ACQUIRE, RELEASE};
 
 const LOCKS: usize = 5;
 
-/// How long a client holds a lock: far shorter than any lease, and long enough for a fault to meet it.
+/// How long a client holds a lock: far shorter than any lease, but long enough to overlap with a fault.
 const HOLD_MS: u64 = 100;
 
-/// How often a release with an unknown outcome is tried.
+/// How often an indeterminate release is tried.
 const RELEASE_TRIES: u32 = 3;
 
 /// The pauses after releases that definitely failed. They span a restart, so that a lock without a lease is not left held.
 const RELEASE_PAUSES_MS: [u64; 8] = [50, 100, 200, 400, 800, 1_000, 1_000, 1_000];
 
-/// After this many refusals or timeouts in a row, a lock that no client holds is replaced: an indeterminate acquire may have it for good.
+/// After this many rejections or timeouts in a row, a lock that no client holds is replaced: an indeterminate acquire
+/// may hold it forever.
 const STUCK_AFTER: u32 = 50;
 
 /// The workload `lock`.
@@ -37,7 +38,7 @@ pub struct LockWorkload {
     locks: Vec<Lock>,
     created: usize,
     holders: ValueGenerator,
-    /// How many releases of each holder had an unknown outcome, and how many failed.
+    /// How many releases of each holder were indeterminate, and how many failed.
     releases: BTreeMap<Value, (u32, usize)>,
     properties: Properties,
 }
@@ -160,7 +161,7 @@ impl Workload for LockWorkload {
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
-        // An acquire that is refused counts as a success, but only a grant is followed by a release.
+        // A rejected acquire counts as a success, but only a grant is followed by a release.
         common::minimum(&[(ACQUIRE.into(), 10), (RELEASE.into(), 10)])
     }
 }

@@ -22,7 +22,7 @@ use crate::transactions::{missing_commits, step, transaction_call};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS_PER_GROUP: usize = 3;
-/// Groups at a time.
+/// The number of groups in use at a time.
 const GROUPS: usize = 2;
 const READS_PERCENT: u32 = 65;
 

@@ -25,7 +25,7 @@ const OPS_PER_KEY: u64 = 60;
 const READS_PERCENT: u32 = 15;
 const REFUSED_PERCENT: u32 = 15;
 
-/// Of these many keys all rows are read in the end.
+/// The number of keys whose rows get final reads.
 const FINAL_KEYS: usize = 60;
 
 /// The workload `orders`.
@@ -69,7 +69,7 @@ impl Workload for OrdersWorkload {
             .map(|place| part("append", &row(&key, *place), number.clone()));
         let mut parts: Vec<Value> = appends.collect();
         if chance_percent(rng, REFUSED_PERCENT) {
-            // The same participant has that account.
+            // The account belongs to the participant that owns the first row.
             let account = format!("empty.{}", places[0]);
             parts.insert(1, part("add", &account, Value::Int(-1)));
         }

@@ -25,9 +25,9 @@ use crate::workload::{Call, MinimumCoverage, Workload};
 const SHARED_KEYS: usize = 2;
 const WRITES_PER_KEY: u64 = 8;
 const READS_PERCENT: u32 = 50;
-/// Of the writes, those to a key that all share.
+/// The percentage of writes that go to a shared key.
 const SHARED_PERCENT: u32 = 30;
-/// Of the reads, those of the key that was there before the newest one.
+/// The percentage of reads that go to a slot's previous key.
 const EARLIER_PERCENT: u32 = 40;
 
 /// The clients' operation besides reading.
@@ -37,7 +37,7 @@ enum ProbeWrite {
     Write,
     /// Write each register once: by a compare-and-set from nil.
     Once,
-    /// Write each register once: by adding to nothing.
+    /// Write each register once: by incrementing a missing key.
     Add,
 }
 
@@ -47,7 +47,7 @@ pub struct ProbeWorkload {
     write_kind: ProbeWrite,
     writes_per_key: u64,
     shared: Vec<KeySlot>,
-    /// By client.
+    /// The private keys, by client.
     own: Vec<KeySlot>,
     used: Vec<Key>,
     values: ValueGenerator,
@@ -55,7 +55,7 @@ pub struct ProbeWorkload {
     agrees_within_ms: u64,
 }
 
-/// A key, and the one that it took the place of.
+/// A key, and the one that it replaced.
 #[derive(Clone, Debug)]
 struct KeySlot {
     name: String,
@@ -146,7 +146,7 @@ impl ProbeWorkload {
         self.used.push(fresh);
     }
 
-    /// The key of the next write to a place.
+    /// The key for the next write to a slot.
     fn draw(&mut self, shared: bool, place: usize) -> Key {
         if self.slot_mut(shared, place).writes_left == 0 {
             self.renew(shared, place);
@@ -235,7 +235,7 @@ impl Workload for ProbeWorkload {
         }
     }
 
-    /// Keys of the whole run: evenly, if there are too many.
+    /// Reads the keys of the whole run, or an evenly spaced sample if there are too many.
     fn final_calls(&mut self) -> Vec<Call> {
         let every = self.used.len().div_ceil(FINAL_KEYS).max(1);
         let some: Vec<Key> = self.used.iter().step_by(every).cloned().collect();
@@ -281,7 +281,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_client_has_keys_that_nobody_else_writes_and_everybody_reads() {
+    fn each_client_has_keys_that_only_it_writes_and_all_clients_read() {
         let mut probe = ProbeWorkload::new(&Options::default());
         let mut rng = ChaCha8Rng::seed_from_u64(7);
         let (mut writers, mut readers) = (BTreeMap::new(), BTreeMap::new());

@@ -7,8 +7,8 @@ use rand_chacha::ChaCha8Rng;
 use crate::common;
 use crate::workload::Call;
 
-/// Rows of a key: `k0.0` to `k0.4`. The number at the end says whose a row is, so that these are on different
-/// participants, as far as there are so many.
+/// The number of rows of a key: `k0.0` to `k0.4`. The suffix selects the owner, so the rows are on different
+/// participants if there are enough.
 pub(crate) const ROWS: usize = 5;
 
 /// One row of a key.
@@ -48,7 +48,7 @@ pub(crate) fn read_one(key: &Key, rng: &mut ChaCha8Rng) -> Call {
     common::read(row(key, rng.random_range(0..ROWS)).into())
 }
 
-/// In the end: everything in one transaction a key; and, where that counts, row by row.
+/// The final reads: one transaction per key and, if `single_rows`, one read per row.
 pub(crate) fn final_reads(keys: &[Key], single_rows: bool) -> Vec<Call> {
     let singly = keys.iter().filter(|_| single_rows).flat_map(|key| {
         let row = |number| common::read(row(key, number).into());

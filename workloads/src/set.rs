@@ -87,7 +87,7 @@ impl Workload for SetWorkload {
         expected.filter(|element| !shown.contains(element)).count() as u64
     }
 
-    /// Every key: what is not read at the end cannot be said to be lost.
+    /// Reads every key: a loss can only be proven by a final read.
     fn final_calls(&mut self) -> Vec<Call> {
         common::read_calls(self.keys.used_keys(usize::MAX))
     }

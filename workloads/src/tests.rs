@@ -46,7 +46,7 @@ fn completed(call: &Call, outcome: Outcome, value: Value, observed: Option<Value
     }
 }
 
-/// What a call would leave behind.
+/// The value that a call writes, if any.
 fn written(call: &Call) -> Option<Value> {
     match (&call.f, &call.value) {
         (Function::Read, _) => None,
@@ -71,7 +71,7 @@ fn no_value_is_ever_written_twice() {
 }
 
 #[test]
-fn values_come_from_a_small_set_if_that_is_asked_for() {
+fn values_come_from_a_small_set_on_request() {
     let options = Options {
         values: Some(3),
         ..Options::default()
@@ -82,14 +82,14 @@ fn values_come_from_a_small_set_if_that_is_asked_for() {
     }
 }
 
-/// The key of a call; of a row, such as `k0.3`, that of all its rows.
+/// The key of a call, without a row suffix such as the `.3` of `k0.3`.
 fn whole(call: &Call) -> &str {
     call.key.split('.').next().unwrap_or_default()
 }
 
 #[test]
-fn a_key_is_replaced_when_it_has_had_its_share() {
-    // Transactions are filed under no key; and where each client has keys of its own, there are as many at a time.
+fn a_key_is_replaced_after_its_share_of_operations() {
+    // Skips workloads whose calls have no key, that have keys per client, or that keep their keys.
     let filed = |entry: &&NamedWorkload| {
         let of_clients = matches!(entry.name, "probe" | "probe-once" | "probe-add" | "view");
         let keeps_keys = matches!(entry.name, "queue" | "watch" | "lock");
@@ -122,7 +122,7 @@ fn a_key_is_replaced_when_it_has_had_its_share() {
 }
 
 #[test]
-fn a_compare_and_set_expects_what_was_last_seen_or_what_was_seen_before() {
+fn a_cas_expects_the_latest_or_the_previous_observed_value() {
     let options = Options {
         keys: Some(1),
         ops_per_key: Some(u64::MAX),
@@ -183,7 +183,7 @@ fn split(call: Call) -> (Function, Value) {
 }
 
 #[test]
-fn a_fresh_key_is_not_expected_to_hold_what_its_predecessor_did() {
+fn a_cas_on_a_fresh_key_does_not_expect_the_replaced_keys_value() {
     let options = Options {
         keys: Some(1),
         ops_per_key: Some(5),
@@ -231,7 +231,7 @@ fn the_final_calls_read_every_key_of_sets_and_counters() {
 }
 
 #[test]
-fn the_catalogue_is_what_it_says() {
+fn the_catalogue_matches_its_workloads() {
     for entry in CATALOGUE {
         let workload = entry.make(&Options::default());
         assert_eq!(workload.name(), entry.name);
@@ -269,7 +269,7 @@ fn the_catalogue_is_what_it_says() {
 }
 
 #[test]
-fn the_same_seed_draws_the_same_calls() {
+fn the_same_seed_generates_the_same_calls() {
     for entry in CATALOGUE {
         let options = Options::default();
         assert_eq!(

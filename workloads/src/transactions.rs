@@ -25,13 +25,13 @@ use crate::workload::{Call, MinimumCoverage, Workload};
 use crate::{Gap, GapKind};
 
 const KEYS: usize = 3;
-/// Steps on a key before a fresh one takes its place: lists stay short enough to be read.
+/// The number of steps on a key before a fresh one replaces it, which keeps lists short.
 const OPS_PER_KEY: u64 = 60;
 const LENGTH: u32 = 4;
 const READS_PERCENT: u32 = 50;
 /// How many keys one final transaction reads.
 const KEYS_AT_ONCE: usize = 25;
-/// How many keys are read in the end.
+/// The number of keys that get final reads.
 const FINAL_KEYS: usize = 250;
 /// How many readers, and how many writers, have to commit if that many were invoked.
 const MIN_COMMITS: usize = 3;
@@ -126,7 +126,7 @@ pub(crate) fn missing_commits(history: &History) -> Option<Gap> {
     [("write", false), ("read", true)].into_iter().find_map(shortfall)
 }
 
-/// Reads of all keys, in transactions of some each.
+/// Reads all keys, `KEYS_AT_ONCE` per transaction.
 pub(crate) fn read_all_keys(keys: &[Key]) -> Vec<Call> {
     let read = |key: &Key| step("r", key, Value::Nil);
     keys.chunks(KEYS_AT_ONCE)

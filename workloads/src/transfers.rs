@@ -26,13 +26,13 @@ const READS_PERCENT: u32 = 10;
 const DEPOSITS_PERCENT: u32 = 8;
 const TOGETHER_PERCENT: u32 = 40;
 
-/// What is paid into each account at once.
+/// The amount of each deposit.
 const DEPOSIT: i64 = 50;
 
-/// The most that is moved at once.
+/// The largest amount of a transfer.
 const MAX_AMOUNT: i64 = 40;
 
-/// Of these many keys all accounts are counted in the end.
+/// The number of keys whose accounts get final reads.
 const FINAL_KEYS: usize = 60;
 
 /// The workload `transfers`.
@@ -73,7 +73,7 @@ impl Workload for TransfersWorkload {
         if chance_percent(rng, READS_PERCENT) {
             return rows::read_one(&key, rng);
         }
-        // Now and then two pay a third: then one of them may have paid already when the other cannot.
+        // Sometimes two accounts pay a third, so that one debit may already be applied when the other fails.
         let payers = if chance_percent(rng, TOGETHER_PERCENT) {
             2
         } else {

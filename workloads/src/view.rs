@@ -18,7 +18,7 @@ use crate::workload::{Call, MinimumCoverage, Workload};
 
 const LISTS_PERCENT: u32 = 10;
 const LOCKS_PERCENT: u32 = 2;
-/// Of the writes.
+/// The percentage of writes that are deletes.
 const REMOVALS_PERCENT: u32 = 20;
 const ATTEMPTS_PER_LOCK: i64 = 3;
 
@@ -41,7 +41,7 @@ impl ViewWorkload {
     }
 }
 
-/// Turns operations into ones that checkers pass over; the others keep their numbers.
+/// Turns the selected operations into failed reads, which checkers ignore, so that the others keep their indexes.
 fn hide_operations(mut history: History, hidden: fn(&Operation) -> bool) -> History {
     for operation in history.operations.iter_mut().filter(|one| hidden(one)) {
         (operation.f, operation.argument) = (Function::Read, Value::Nil);
@@ -106,7 +106,7 @@ impl Workload for ViewWorkload {
         let mut findings = self
             .probe
             .check(&common::deletes_as_nil_writes(&registers), options);
-        // Without a time within which nodes agree, that they do not proves nothing.
+        // Without a convergence time, divergence proves nothing.
         let rest_ns = self.rests_ms().saturating_mul(1_000_000);
         findings.extend((rest_ns > 0).then(|| convergence::check(&registers, rest_ns).into()));
         if history

@@ -208,7 +208,7 @@ pub struct OutcomeCounts {
     /// Of the failures, compare-and-sets whose precondition failed.
     #[serde(default)]
     pub differed: u64,
-    /// Unknown.
+    /// Indeterminate (`info`).
     pub info: u64,
 }
 

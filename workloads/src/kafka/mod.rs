@@ -40,7 +40,7 @@ const OPS_PER_KEY: u64 = 100;
 const SENDS_PERCENT: i32 = 40;
 const TWO_KEYS_PERCENT: u32 = 25;
 
-/// Logs that are polled in the end, of each kind. Every node is asked, and a slow one must not run out of time.
+/// The number of logs in each kind of final call. Every node gets these calls, and a slow one must finish in time.
 const FINAL_LOGS: usize = 12;
 
 /// The workload `kafka` for Maelstrom nodes.
@@ -82,7 +82,7 @@ impl Kafka {
     }
 }
 
-/// A poll. One of several logs is filed under no key.
+/// A poll. A poll of several logs is recorded without a key.
 fn poll(offsets: &[(Key, i64)]) -> Call {
     let pair = |(key, offset): &(Key, i64)| Value::from(vec![Value::Text(key.clone()), Value::Int(*offset)]);
     Call {
@@ -112,7 +112,7 @@ impl Workload for Kafka {
             0..SENDS_PERCENT => (SEND, Value::Int(self.values.next(rng))),
             SENDS_PERCENT..55 if position > 0 => (COMMIT, Value::Int(position - 1)),
             55..62 => {
-                // A consumer that starts anew reads the log again, which shows whether it has changed.
+                // A consumer that starts over reads the log again, which shows whether it has changed.
                 self.positions.remove(&(client, key.clone()));
                 (COMMITTED, Value::Nil)
             }
@@ -156,13 +156,13 @@ impl Workload for Kafka {
         }
     }
 
-    /// Polls the newest logs from their beginning, and some from the first message that nobody has seen. Lists the
+    /// Polls the newest logs from their beginning, and a sample of logs from their first unpolled message. Lists the
     /// offsets that were committed last.
     fn final_calls(&mut self) -> Vec<Call> {
         let mut unseen: Vec<_> = self.acknowledged.difference(&self.polled).cloned().collect();
         unseen.dedup_by(|later, first| later.0 == first.0);
         let stride = unseen.len().div_ceil(FINAL_LOGS).max(1);
-        // A node may refuse to poll a log that does not exist, and a final call is repeated until it succeeds.
+        // A node may reject a poll of a log that does not exist, and a final call is retried until it succeeds.
         let exists = |key: &&Key| self.acknowledged.iter().any(|(written, _)| written == *key);
         let newest = self
             .keys
@@ -188,7 +188,7 @@ impl Workload for Kafka {
         false
     }
 
-    /// Nodes may lag, and are written for consumers that never ask for more than that node showed them.
+    /// Nodes may lag, and assume that a consumer never polls beyond the offsets that the same node returned.
     fn pins_clients(&self) -> bool {
         true
     }

@@ -79,7 +79,7 @@ fn history(steps: &[Step]) -> History {
     }
 }
 
-/// Offset → message, 0 for none; every such log that has no message twice.
+/// Every log without duplicate messages, as offset → message (0 for none).
 fn all_logs() -> Vec<[i64; OFFSETS]> {
     let base = MESSAGES + 1;
     (0..base.pow(OFFSETS as u32))
@@ -122,7 +122,7 @@ fn explains(log: &[i64], steps: &[Step]) -> bool {
     })
 }
 
-/// Steps whose answers mostly come from one log.
+/// Random steps whose responses mostly come from one log.
 fn draw_steps(logs: &[[i64; OFFSETS]], rng: &mut ChaCha8Rng) -> Vec<Step> {
     let mut log = &logs[0];
     let mut message = 0;

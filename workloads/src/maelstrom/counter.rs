@@ -15,7 +15,7 @@ use crate::workload::{Call, MinimumCoverage, Workload};
 
 const READS_PERCENT: u32 = 50;
 
-/// The most that is added or taken away at once.
+/// The largest increment or decrement.
 const MAX_AMOUNT: i64 = 5;
 
 /// An eventually consistent counter.

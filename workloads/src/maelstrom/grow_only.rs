@@ -10,7 +10,7 @@ use crate::common::{self, chance_percent};
 use crate::options::Options;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
-/// Reads tell how soon elements arrive everywhere.
+/// Reads measure how soon elements reach all nodes.
 const READS_PERCENT: u32 = 50;
 
 /// A grow-only set.

@@ -24,7 +24,7 @@ impl Workload for LinKv {
         "lin-kv"
     }
 
-    /// Where `cas` expects nothing, this writes.
+    /// Replaces a compare-and-set from nil with a write.
     fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call {
         let call = self.0.next(client, rng);
         match (&call.f, &call.value) {

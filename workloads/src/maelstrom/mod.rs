@@ -104,8 +104,8 @@ pub const CATALOGUE: &[NamedWorkload] = &[
     },
 ];
 
-/// The history without those reads that came after the last change, but too early for everybody to know of it: while
-/// something was broken, or just after.
+/// The history without the reads that began after the last write but before the nodes had time to converge: during a
+/// fault, or within `settle_ms` of the last fault or write.
 fn without_unsettled_reads(history: &History, settle_ms: u64) -> History {
     let Some(last) = last_change(history) else {
         return history.clone();
@@ -121,7 +121,7 @@ fn without_unsettled_reads(history: &History, settle_ms: u64) -> History {
     settled
 }
 
-/// When the last change was acknowledged.
+/// When the last write was acknowledged.
 fn last_change(history: &History) -> Option<Moment> {
     let acknowledged = history
         .operations

@@ -55,7 +55,7 @@ impl Workload for Txn {
         false
     }
 
-    /// A session is a client at one node; and an abort is recorded, so that its writes must never be read.
+    /// A session is one client at one node. Aborts are recorded too, so their writes must never be read.
     fn pins_clients(&self) -> bool {
         true
     }

@@ -21,7 +21,7 @@ use crate::workload::{Call, MinimumCoverage, Workload};
 
 pub use perjury_checker::messaging::queues::{DEQUEUE, ENQUEUE};
 
-/// More than half, so that faults meet messages that have been stored for a while.
+/// More than half, so that faults hit messages that have been stored for a while.
 const ENQUEUES_PERCENT: u32 = 55;
 
 /// How often each message may be delivered during the drain before it is given up.

@@ -248,7 +248,7 @@ fn fifo_with_exactly_once_agrees_with_the_linearizability_search() {
         );
         let is_invalid = findings.iter().any(|finding| finding.verdict == Invalid);
         let expected = perjury_checker::check(&history, &FifoQueue, &Default::default()).verdict == Invalid;
-        // With unknown outcomes, the search can also rule out that they explain a missing message.
+        // With indeterminate operations, the search can also rule out that they explain a missing message.
         assert!(
             is_invalid == expected || has_unknown && expected,
             "seed {seed}: {findings:?}"

@@ -29,7 +29,7 @@ const TAIL_POLLS_PER_SEND: u64 = 100;
 #[derive(Clone, Debug)]
 pub struct LogTransactions {
     logs: LogWorkload,
-    /// The keys and messages of each transaction whose outcome is unknown.
+    /// The keys and messages of each indeterminate transaction.
     indeterminate: Vec<Vec<(Key, Value)>>,
     polled: BTreeSet<Value>,
     tail_polls: u64,

@@ -16,7 +16,7 @@ const STEP_NS: u64 = 100_000_000;
 enum Bug {
     None,
     KeepsAborted,
-    /// A transaction whose outcome is unknown appends only its first message.
+    /// An indeterminate transaction appends only its first message.
     Tears,
     LosesCommitted,
 }
