@@ -12,14 +12,14 @@ use crate::folder::RunFolder;
 use crate::layout::{JUNIT, LOCK, REPORT, TEST, VERDICT};
 use crate::store::folder_name;
 
-/// The ending of an archive's name.
+/// The file extension of an archive.
 pub(crate) const ENDING: &str = "zip";
 
-/// Files in an archive at most.
+/// The most files in an archive.
 const MAX_FILES: usize = 1_000;
-/// Bytes that an archive may unpack to.
+/// The most bytes that an archive may unpack to.
 const BYTES: u64 = 8 << 30;
-/// How deep folders lie in a run's folder: `nodes/n1.log`.
+/// The deepest path in a run's folder: `nodes/n1.log`.
 const MAX_DEPTH: usize = 2;
 
 impl RunFolder {
@@ -63,7 +63,7 @@ impl RunFolder {
         let mut zip = ZipWriter::new(BufWriter::new(out));
         for file in list_files(self.path(), MAX_DEPTH)? {
             let relative = file.strip_prefix(self.path()).unwrap_or(&file);
-            // Names in an archive are parted by slashes, whatever the system.
+            // Zip paths use forward slashes on every platform.
             let parts: Vec<_> = relative
                 .components()
                 .map(|part| part.as_os_str().to_string_lossy())
@@ -94,7 +94,7 @@ impl RunFolder {
         let unpacked = unpack(&mut zip, &temporary)
             .map_err(StoreError::io(archive, "unpack it"))
             .and_then(|()| RunFolder::at(temporary.join(&root)).move_beside(archive));
-        // What is left of it is only clutter.
+        // Best effort: a leftover temporary folder is harmless.
         let _ = fs::remove_dir_all(&temporary);
         unpacked
     }
@@ -149,7 +149,7 @@ fn same_bytes(one: &Path, other: &Path) -> io::Result<bool> {
     }
 }
 
-/// The files in a folder, sorted, links not followed; without the lock and what is half written.
+/// The files in a folder, sorted, except the lock and temporary files. Links are not followed.
 fn list_files(dir: &Path, depth: usize) -> Result<Vec<PathBuf>, StoreError> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).map_err(StoreError::io(dir, "list it"))? {
@@ -171,7 +171,8 @@ fn list_files(dir: &Path, depth: usize) -> Result<Vec<PathBuf>, StoreError> {
     Ok(found)
 }
 
-/// Refuses what no run is: several folders, names that lead elsewhere, links, too much. Gives the folder's name.
+/// Rejects an archive with several top-level folders, paths that escape it, links, or too much data. Returns the
+/// folder's name.
 fn check(archive: &Path, zip: &mut ZipArchive<File>) -> Result<String, StoreError> {
     let refuse = |problem: String| {
         StoreError::new(
@@ -223,7 +224,7 @@ fn check(archive: &Path, zip: &mut ZipArchive<File>) -> Result<String, StoreErro
     }
 }
 
-/// Unpacks what was checked. The sizes that an archive states need not be true, so they are held to here.
+/// Unpacks a validated archive. The sizes that it declares may be false, so they are enforced here.
 fn unpack(zip: &mut ZipArchive<File>, target: &Path) -> io::Result<()> {
     for position in 0..zip.len() {
         let mut file = zip.by_index(position)?;

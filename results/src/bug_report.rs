@@ -92,7 +92,7 @@ fn write(out: &mut String, evidence: &Evidence, plan: &str, command: &str, rate:
     for line in story.iter().take(MAX_COUNTEREXAMPLE_LINES) {
         writeln!(out, "- {}", text(line))?;
     }
-    // Indented, so that nothing in them can end the blocks.
+    // Indented code blocks, unlike fenced ones, cannot be closed by their content.
     writeln!(out, "\n### To reproduce\n\nSave this as `plan.json`:\n")?;
     for line in plan.lines() {
         writeln!(out, "    {}", words::sanitize(line, 4_000))?;

@@ -172,7 +172,7 @@ fn write_summary(
     )
 }
 
-/// How much there is behind the verdict.
+/// Writes the statistics behind the verdict.
 fn write_recorded(out: &mut String, evidence: &Evidence, paint: Styler) -> std::fmt::Result {
     if let Some(agreement) = &evidence.agreement {
         return writeln!(out, "  {} {}", paint.dim("checked  "), agreement.tried.describe());
@@ -211,7 +211,7 @@ fn write_recorded(out: &mut String, evidence: &Evidence, paint: Styler) -> std::
     )
 }
 
-/// A property. Of one whose sentence stands `above` already, only what it rests on.
+/// Writes one property's result. If `above`, the headline already has its sentence, which is not repeated.
 fn write_finding(
     out: &mut String,
     finding: &Finding,

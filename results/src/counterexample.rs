@@ -8,7 +8,7 @@ use crate::record::TestRecord;
 use crate::times::TimeFormat;
 use crate::{names, words};
 
-/// The story of a finding's first witness, without what the finding's own sentence says.
+/// The text of a finding's first counterexample, without what the finding's sentence already says.
 pub(crate) fn counterexample_lines(finding: &Finding, test: &TestRecord) -> Vec<String> {
     let Some(witness) = finding.witnesses.first() else {
         return Vec::new();

@@ -14,7 +14,7 @@ pub struct Election {
     pub leader: (Node, u64),
 }
 
-/// Lets every leader that the control node saw lead from its election on.
+/// Moves the start of each leadership that the control node observed back to the leader's election.
 pub(crate) fn backdate_leaders(notices: &mut Vec<Notice>, elections: &[Election]) {
     for &Election { at: elected, leader } in elections {
         let shows_it =
@@ -27,7 +27,7 @@ pub(crate) fn backdate_leaders(notices: &mut Vec<Notice>, elections: &[Election]
             let Notice::View { at, view } = notice else {
                 continue;
             };
-            // A later term that was seen first stays as it was seen.
+            // Do not overwrite a later term that was observed first.
             if view.leader.is_some_and(|(_, term)| term > leader.1) {
                 earliest = None;
                 break;
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_leads_from_its_own_trace_on_and_other_changes_keep_their_times() {
+    fn a_leader_is_backdated_to_its_election_and_other_changes_keep_their_times() {
         let (old, new) = ((Node(1), 1), (Node(2), 2));
         let view = |at, leader, up| {
             let up = (1..=up).map(Node).collect();

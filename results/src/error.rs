@@ -23,7 +23,7 @@ impl StoreError {
         }
     }
 
-    /// For `map_err`: names the path and what was tried, and derives the mend from the kind of error.
+    /// For `map_err`: names the path and the operation, and derives the hint from the kind of error.
     pub(crate) fn io(path: &Path, tried: &'static str) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_path_buf();
         move |error| {

@@ -21,7 +21,7 @@ pub(crate) fn write_atomically(path: &Path, content: &[u8]) -> Result<(), StoreE
         fs::rename(&temporary, path)
     };
     write().map_err(|error| {
-        // The half-written file would only be clutter; that it cannot be removed is no second error.
+        // Best effort: a leftover temporary file is harmless.
         let _ = fs::remove_file(&temporary);
         StoreError::io(path, "write it")(error)
     })
@@ -45,7 +45,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, StoreErro
     parse(path, &read_bytes(path)?)
 }
 
-/// Reads JSON that begins with its schema's number, and refuses a newer one before it misreads it.
+/// Reads versioned JSON, and rejects a newer schema instead of misreading it.
 pub(crate) fn read_versioned<T: DeserializeOwned>(path: &Path, known: u32) -> Result<T, StoreError> {
     #[derive(Deserialize)]
     struct Versioned {
@@ -75,8 +75,8 @@ fn parse<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T, StoreError
     })
 }
 
-/// Writes lines through a buffer that only ever hands whole lines to the system, so that a process that is
-/// killed leaves no half of a line behind (short of the machine failing).
+/// A buffered writer that only writes whole lines, so that a killed process leaves no partial line. A machine failure
+/// still can.
 #[derive(Debug)]
 pub(crate) struct LineWriter {
     path: std::path::PathBuf,
@@ -84,7 +84,7 @@ pub(crate) struct LineWriter {
     buffer: Vec<u8>,
 }
 
-/// Bytes that wait in memory at most before they are written.
+/// The most bytes that are buffered.
 const BUFFERED_BYTES: usize = 256 * 1024;
 
 impl LineWriter {
@@ -137,7 +137,7 @@ impl LineWriter {
 
 impl Drop for LineWriter {
     fn drop(&mut self) {
-        // Whoever wants to know of an error flushes before.
+        // Callers that need the error flush explicitly.
         let _ = self.flush();
     }
 }

@@ -21,7 +21,7 @@ use crate::likelihood::LikelihoodRecord;
 use crate::record::{SCHEMA, TestRecord};
 use crate::verdict::{RunOutcome, VerdictRecord};
 
-/// Bytes of each node's log that a report looks at, from its end.
+/// How many bytes at the end of each node's log a report reads.
 const LOG_TAIL_BYTES: u64 = 256 * 1024;
 
 /// The state of a stored run.
@@ -151,7 +151,7 @@ impl RunFolder {
     /// # Errors
     /// If `test.json` or the history cannot be read.
     pub fn read_evidence(&self) -> Result<Evidence, StoreError> {
-        // Its record says best why a folder is no run.
+        // Read `test.json` first: its error best explains why a folder is not a run.
         self.read_test()?;
         let read = read_history(&self.history())?;
         Ok(Evidence {
@@ -236,7 +236,7 @@ impl RunFolder {
         }
     }
 
-    /// The notices of `cluster.jsonl`, and the faults that they tell of. A torn or unreadable line ends them.
+    /// The notices of `cluster.jsonl`, and the faults in them. Reading stops at a truncated or corrupt line.
     fn read_notices(&self) -> Result<(Vec<Notice>, Vec<FaultRecord>), StoreError> {
         let path = self.path.join(CLUSTER);
         let mut notices = Vec::new();
@@ -260,7 +260,7 @@ impl RunFolder {
         Ok((notices, faults))
     }
 
-    /// The ends of the nodes' logs, in the order of their names. What is not UTF-8 is shown as U+FFFD.
+    /// The tails of the nodes' logs, sorted by name. Invalid UTF-8 becomes U+FFFD.
     fn read_logs(&self) -> Result<Vec<NodeLog>, StoreError> {
         let dir = self.path.join(NODES);
         let mut paths = match fs::read_dir(&dir).map_err(StoreError::io(&dir, "list it")) {

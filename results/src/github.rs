@@ -8,7 +8,7 @@ use crate::evidence::Evidence;
 use crate::headline::{self, Badge, Headline};
 use crate::{causes, counterexample, words};
 
-/// GitHub cuts a step's summary at a mebibyte; this stays far below, whatever a history holds.
+/// The maximum length of one text in the summary. GitHub truncates a step's summary at 1 MiB.
 const MAX_SUMMARY_LENGTH: usize = 500;
 
 /// Renders the job summary: the verdict, the result of each check, the counterexample, and the command that repeats the run.
@@ -19,8 +19,7 @@ pub fn render_summary(evidence: &Evidence) -> String {
     out
 }
 
-/// Characters of an annotation's message, and how many annotations a run makes at most: GitHub shows ten errors a
-/// step, and cuts longer messages.
+/// Limits on the length and the number of annotations: GitHub truncates long messages and shows ten errors per step.
 const MAX_MESSAGE_CHARS: usize = 2_000;
 const ANNOTATIONS: usize = 10;
 
@@ -75,12 +74,12 @@ pub fn render_annotations(evidence: &Evidence) -> String {
     out
 }
 
-/// A message of a workflow command: what would end the line is escaped.
+/// Escapes the message of a workflow command, so that it stays on one line.
 fn escape_data(text: &str) -> String {
     text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }
 
-/// A property of a workflow command: what would end the property is escaped, too.
+/// Escapes a property of a workflow command, including its delimiters.
 fn escape_property(text: &str) -> String {
     escape_data(text).replace(':', "%3A").replace(',', "%2C")
 }
@@ -134,11 +133,11 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
         words::sanitize(&test.id, 20).replace('`', "'"),
         test.seed
     )?;
-    // Indented, so that nothing in it can end it.
+    // An indented code block cannot be closed by its content.
     writeln!(out, "    {}", words::sanitize(&test.command, 4_000))
 }
 
-/// Text as text: whatever means something in Markdown or HTML is escaped.
+/// Escapes Markdown and HTML markup.
 pub(crate) fn escape_markdown(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len());
     for c in text.chars() {

@@ -22,10 +22,10 @@ const MAX_LINE_CHARS: usize = 109;
 /// A shorter clause, such as `Not decided`, says too little to be a headline.
 const MIN_CLAUSE_CHARS: usize = 24;
 
-/// Characters of a fault in a headline: a partition in which each of seven nodes hears others fits.
+/// The maximum length of a fault in a headline; enough for a seven-node partition with a different view per node.
 const MAX_FAULT_CHARS: usize = 220;
 
-/// How a run presents itself.
+/// The status badge of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Badge {
     Valid,
@@ -44,7 +44,7 @@ impl Badge {
         }
     }
 
-    /// The word for style sheets.
+    /// The CSS class.
     pub(crate) fn class(self) -> &'static str {
         match self {
             Badge::Valid => "valid",
@@ -54,7 +54,7 @@ impl Badge {
         }
     }
 
-    /// A mark that means the same without colour.
+    /// A symbol that conveys the status without colour.
     pub(crate) fn mark(self) -> &'static str {
         match self {
             Badge::Valid => "✓",
@@ -74,7 +74,7 @@ pub(crate) fn mark(verdict: Verdict) -> &'static str {
     }
 }
 
-/// The word that stands above everything: `INVALID`.
+/// The status word before the headline: `INVALID`.
 pub(crate) fn word(evidence: &Evidence) -> &'static str {
     evidence
         .verdict
@@ -205,7 +205,7 @@ fn describe_outcome(evidence: &Evidence) -> String {
     }
 }
 
-/// Whether a violation is one that clients saw, and not only the nodes themselves.
+/// Whether a violation is in the client history, rather than only in the nodes' traces.
 pub(crate) fn seen_by_clients(finding: &Finding) -> bool {
     finding.witnesses.is_empty()
         || finding
@@ -241,12 +241,12 @@ fn describe_valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
     format!("No violations found in {operations}{conditions}.")
 }
 
-/// A finding's accusation, in the checker's words.
+/// The violation of a finding, in the checker's words.
 fn describe_accusation(finding: &Finding) -> String {
     words::sanitize(&finding.sentence, MAX_HEADLINE_CHARS)
 }
 
-/// Whether the headline is this finding's sentence, so that it need not be said again.
+/// Whether the headline is this finding's sentence, so that it need not be repeated.
 pub(crate) fn is_above(finding: &Finding, verdict: &VerdictRecord) -> bool {
     let above = match verdict.outcome {
         RunOutcome::Invalid => verdict.violation(),
@@ -256,7 +256,7 @@ pub(crate) fn is_above(finding: &Finding, verdict: &VerdictRecord) -> bool {
     above.is_some_and(|above| std::ptr::eq(above, finding))
 }
 
-/// Whether the headline is the first thing that the coverage misses.
+/// Whether the headline is the first coverage gap.
 pub(crate) fn missing_is_above(verdict: &VerdictRecord) -> bool {
     verdict.outcome == RunOutcome::Unknown && open_question(verdict).is_none()
 }
@@ -304,7 +304,7 @@ pub(crate) fn describe_method(finding: &Finding) -> String {
     parts.collect::<Vec<_>>().join("; ")
 }
 
-/// The first property that was not decided. Unreadable replies come first, since they explain the others.
+/// The first finding whose verdict is unknown. Unreadable responses come first, since they explain the others.
 fn open_question(verdict: &VerdictRecord) -> Option<&Finding> {
     let undecided = verdict
         .findings
@@ -313,7 +313,7 @@ fn open_question(verdict: &VerdictRecord) -> Option<&Finding> {
     undecided.min_by_key(|finding| finding.property != PROTOCOL)
 }
 
-/// The circumstances of the lie, in one sentence: who answered, who led, what was broken.
+/// The context of the violation in one sentence: the responding node, the leader, and the active faults.
 pub(crate) fn describe_circumstances(evidence: &Evidence) -> Option<String> {
     let witness = evidence.verdict.as_ref()?.violation()?.witnesses.first()?;
     if let Some(loss) = describe_loss(evidence) {
@@ -370,7 +370,7 @@ fn describe_loss(evidence: &Evidence) -> Option<String> {
     Some(loss.describe(evidence))
 }
 
-/// The sentence with a full stop, unless it ends already.
+/// Adds a full stop, unless the sentence ends with one or with an ellipsis.
 fn with_full_stop(mut sentence: String) -> String {
     if !sentence.ends_with(['…', '.']) {
         sentence.push('.');
@@ -378,7 +378,7 @@ fn with_full_stop(mut sentence: String) -> String {
     sentence
 }
 
-/// The same for a witness that accuses no operation, but says when: who led, and what was broken.
+/// The leader and the active faults, for a counterexample that has a time but no offending operation.
 fn describe_surroundings(evidence: &Evidence, witness: &Witness) -> Option<String> {
     let at = violation_of(witness, evidence.verdict.as_ref())?.at;
     let led = match evidence.leader_at(at) {
@@ -444,14 +444,14 @@ fn describe_failure(failure: &SystemFailure, reason: &str) -> String {
     }
 }
 
-/// The system's failures, a sentence each, whatever the history proves.
+/// One sentence per system failure, independent of the history's verdict.
 pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
     let mut problems: Vec<String> = verdict
         .system_failures
         .iter()
         .map(|failure| describe_failure(failure, &failure.reason))
         .collect();
-    // Who records that nodes did not recover as a failure has said which.
+    // If there is a system failure, it already names the nodes that did not recover.
     if let Some(recovery) = verdict.recovery.as_ref().filter(|recovery| !recovery.complete())
         && verdict.system_failures.is_empty()
     {

@@ -1,8 +1,8 @@
 //! JUnit XML output for CI systems.
 //!
-//! There is one test case per property, plus one each for coverage, the system under test and the harness. A violation is a
-//! *failure*. An unknown result, insufficient coverage and a harness error are *errors*, so an inconclusive run never looks
-//! like a pass. Checks that did not run are *skipped*.
+//! There is one test case per property, plus one each for coverage, the system under test and the harness. A violation
+//! is a *failure*. An unknown verdict, insufficient coverage and a harness error are *errors*, so they never look like
+//! a pass. Checks that did not run are *skipped*.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::verdict::{RunOutcome, VerdictRecord};
 use crate::{availability, causes};
 use crate::{counterexample, headline, words};
 
-/// Characters of a description at most.
+/// The maximum length of a description.
 const MAX_DESCRIPTION_CHARS: usize = 8_000;
 
 /// Renders a run as JUnit XML.
@@ -44,7 +44,7 @@ pub fn render(evidence: &Evidence) -> String {
     headline.details.extend(causes::describe(evidence));
     let cases = CaseBuilder {
         class: format!("perjury.{}", words::sanitize(&test.name, 200)),
-        // Files of several runs are shown as one, in which cases of the same name are taken for the same.
+        // CI systems merge the files of several runs and treat cases with the same name as one, so add the seed.
         run: match test.is_recorded() {
             true => String::new(),
             false => format!(" (seed {})", test.seed),
@@ -97,7 +97,7 @@ struct CaseBuilder {
     repeat_command: String,
 }
 
-/// Why a case is no success.
+/// Why a test case did not pass.
 struct CaseFailure {
     kind: NonSuccessKind,
     what: &'static str,
@@ -118,8 +118,8 @@ impl CaseBuilder {
         self.named_case(name, status)
     }
 
-    /// A case that succeeded if nothing is wrong. Some systems show nothing but the text inside a failure: so it begins with
-    /// the headline and ends with the command that repeats the run.
+    /// Builds a test case, which passes unless a failure is given. Some CI systems show only the failure's text, so it
+    /// begins with the headline and ends with the command that repeats the run.
     fn build_case(&self, name: &str, harness_error: Option<CaseFailure>) -> TestCase {
         let Some(CaseFailure {
             kind,

@@ -21,14 +21,14 @@ pub(crate) const LIKELIHOOD: &str = "likelihood.json";
 pub(crate) const GOSSIP: &str = "gossip.json";
 pub(crate) const AGREEMENT: &str = "agreement.json";
 
-/// Holds a run's lock as long as it lives: the system lets go of it when the process dies, however it dies.
+/// Holds a run's lock until it is dropped. The operating system releases it however the process dies.
 #[derive(Debug)]
 pub(crate) struct RunLock {
     _file: File,
 }
 
 impl RunLock {
-    /// Takes the lock, or says that someone else holds it.
+    /// Takes the lock; `None` if it is already held.
     pub(crate) fn try_take(dir: &Path) -> Result<Option<Self>, StoreError> {
         let path = dir.join(LOCK);
         let file = OpenOptions::new()
@@ -44,8 +44,8 @@ impl RunLock {
         }
     }
 
-    /// Whether someone holds the lock. Whoever only asks takes it shared, so that two who ask do not take each
-    /// other for a run that is going on.
+    /// Whether the lock is held. This takes it shared, so that concurrent checks do not mistake each other for a live
+    /// run.
     pub(crate) fn is_held(dir: &Path) -> Result<bool, StoreError> {
         let path = dir.join(LOCK);
         let file = match File::open(&path).map_err(StoreError::io(&path, "open it")) {

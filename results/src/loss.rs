@@ -175,7 +175,7 @@ fn lists_read(operation: &Operation) -> Vec<(Value, &[Value])> {
         .collect()
 }
 
-/// Whether an operation read the element; none if it did not read its key.
+/// Whether an operation read the element; `None` if it did not read its key.
 fn contains(operation: &Operation, (key, value): &Element) -> Option<bool> {
     let lists = lists_read(operation).into_iter().filter(|(read, _)| read == key);
     lists.map(|(_, list)| list.contains(value)).max()

@@ -16,10 +16,10 @@ use crate::record::SCHEMA;
 use crate::verdict::VerdictRecord;
 use crate::witness::focus_time;
 
-/// Messages in a run's folder at most; at some 30 bytes each this is 2 MB.
+/// The most messages that are stored; about 2 MB at 30 bytes each.
 const MAX_MESSAGES: usize = 60_000;
 
-/// Places that messages are kept around, if there are too many of them.
+/// The most points in time that messages are kept around, if not all fit.
 const MAX_CENTRES: usize = 5;
 
 /// The stored messages of a run.
@@ -44,7 +44,7 @@ struct Header {
     windows: Vec<[u64; 2]>,
 }
 
-/// A further line: sent at (in microseconds), under way for (or none), from, to, kind, fate.
+/// Every other line: send time in microseconds, transit time if it arrived, sender, receiver, kind, fate.
 type Line = (u64, Option<u64>, u16, u16, u8, u8);
 
 impl StoredMessages {
@@ -54,7 +54,7 @@ impl StoredMessages {
     }
 }
 
-/// The times that a verdict turns on, in nanoseconds since the start, the most important first.
+/// The times that matter for a verdict, in nanoseconds since the start, the most important first.
 pub(crate) fn focus_times(verdict: Option<&VerdictRecord>) -> Vec<u64> {
     let findings = verdict.iter().flat_map(|verdict| &verdict.findings);
     findings
@@ -64,8 +64,8 @@ pub(crate) fn focus_times(verdict: Option<&VerdictRecord>) -> Vec<u64> {
         .collect()
 }
 
-/// Chooses at most `most` of things that stand in the order of their times: around each of the centres equally many,
-/// half of them before it; at the beginning if there is no centre. Gives ranges that do not overlap.
+/// Chooses at most `most` of the sorted `times`, as disjoint index ranges. Each centre gets equally many, half of them
+/// before it. Without centres, the earliest are chosen.
 pub(crate) fn choose_around(
     times: impl ExactSizeIterator<Item = u64> + Clone,
     centres: &[u64],
@@ -95,7 +95,7 @@ pub(crate) fn choose_around(
         ranges
     };
     let count = |ranges: &[Range<usize>]| ranges.iter().map(ExactSizeIterator::len).sum::<usize>();
-    // Centres that lie close together leave room for more.
+    // Windows of nearby centres overlap, which leaves room to widen them.
     let (mut least, mut limit) = (most / places.len(), most + 1);
     while limit - least > 1 {
         let each = usize::midpoint(least, limit);
@@ -143,7 +143,7 @@ pub(crate) fn write(path: &Path, messages: &Messages, verdict: &VerdictRecord) -
     lines.flush()
 }
 
-/// Reads the messages of a run; none if none were taken down. A torn or unreadable line ends them.
+/// Reads the messages of a run; `None` if none were recorded. Reading stops at a truncated or corrupt line.
 pub(crate) fn read(path: &Path) -> Result<Option<StoredMessages>, StoreError> {
     let file = match File::open(path).map_err(StoreError::io(path, "read it")) {
         Ok(file) => file,
@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_chosen_lies_around_the_centres() {
+    fn the_chosen_ranges_surround_the_centres() {
         let times = || (0..1_000_u32).map(|at| u64::from(at) * 10);
         let chosen = |centres: &[u64]| {
             let ranges = choose_around(times(), centres, 100);

@@ -121,7 +121,8 @@ fn parse_anomaly(finding: &Finding) -> Option<Anomaly> {
     Some(anomaly((kind, None)))
 }
 
-/// The first release stored a breach only as sentences: `3.210 s  n2: …` for a step, `At 3.214 s …` for the breach.
+/// The first release stored an invariant violation only as sentences: `3.210 s  n2: …` for a step, `At 3.214 s …` for
+/// the violation.
 fn add_violation(mut verdict: VerdictRecord) -> VerdictRecord {
     let recovered = || {
         verdict.findings.iter().find_map(|finding| {

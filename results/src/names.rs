@@ -1,8 +1,8 @@
 //! Stable names for operations and clients in reports.
 //!
-//! A client gets a new process number (`process + concurrency`) after an unknown outcome, and checkers know only process
-//! numbers and positions in the list of operations. Reports instead use one number per client for the whole run, and
-//! identify an operation by the index of its invocation in `history.jsonl`.
+//! A client gets a new process number (`process + concurrency`) after an indeterminate operation, and checkers know
+//! only process numbers and positions in the list of operations. Reports instead use one number per client for the
+//! whole run, and identify an operation by the index of its invocation in `history.jsonl`.
 
 use perjury_checker::mentions::{Span, split_at_processes};
 use perjury_checker::{Finding, Witness};
@@ -60,7 +60,7 @@ fn name_witness(witness: &mut Witness, test: &TestRecord) {
     }
 }
 
-/// A piece of a checker's sentence, with a client in the place of a process.
+/// Renders a span of a checker's sentence, with a client number instead of a process number.
 pub(crate) fn render_span(span: Span<'_>, test: &TestRecord) -> String {
     match span {
         Span::Text(text) => text.to_owned(),
@@ -74,7 +74,7 @@ pub(crate) fn render_span(span: Span<'_>, test: &TestRecord) -> String {
     }
 }
 
-/// Speaks of clients where a checker speaks of processes.
+/// Replaces process numbers with client numbers in a checker's sentence.
 pub(crate) fn rename_processes(sentence: &str, test: &TestRecord) -> String {
     split_at_processes(sentence)
         .into_iter()
@@ -82,7 +82,7 @@ pub(crate) fn rename_processes(sentence: &str, test: &TestRecord) -> String {
         .collect()
 }
 
-/// A witness whose operations have their clients in the place of their processes.
+/// A copy of a witness with client numbers instead of process numbers.
 pub(crate) fn with_clients(witness: &Witness, test: &TestRecord) -> Witness {
     let mut witness = witness.clone();
     for operation in &mut witness.operations {

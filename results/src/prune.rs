@@ -85,7 +85,7 @@ impl RunStore {
             fs::remove_dir_all(dir).map_err(StoreError::io(dir, "remove it"))?;
             drop(lock);
             if let Some(test) = dir.parent().filter(|parent| *parent != self.root()) {
-                // Only an empty folder can be removed so; one with other runs stays.
+                // This fails, as intended, if the folder still has other runs.
                 let _ = fs::remove_dir(test);
             }
             removed.push(pruned);

@@ -160,7 +160,8 @@ impl TestRecord {
         )
     }
 
-    /// The SQL isolation level that transactions asked for: the setting `isolation`, or else the level in the description's SQL.
+    /// The SQL isolation level that transactions requested: the setting `isolation`, or else the level in the system
+    /// file's SQL.
     pub(crate) fn sql_isolation(&self) -> Option<String> {
         const LEVELS: [&str; 4] = [
             "READ UNCOMMITTED",
@@ -331,7 +332,7 @@ impl MachineRecord {
 /// aloud.
 pub fn run_id(seed: u64, started_at: Timestamp) -> String {
     const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
-    // SplitMix64's finalizer: every bit of the seed and the time reaches every letter.
+    // SplitMix64's finalizer: every bit of the seed and the time affects every character.
     let mut mixed = seed ^ (started_at.as_nanosecond() as u64).rotate_left(32);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -75,7 +75,7 @@ impl RunStore {
 }
 
 fn is_abandoned(dir: &Path) -> Result<bool, StoreError> {
-    // In this order, a folder that gets its lock meanwhile does not count as having a free one.
+    // In this order, a folder whose lock is created meanwhile is not mistaken for one with a released lock.
     let has_lock = dir.join(LOCK).exists();
     if RunLock::is_held(dir)? {
         return Ok(false);

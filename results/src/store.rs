@@ -174,7 +174,7 @@ impl RunStore {
         }
     }
 
-    /// Lets `latest` point to a run, or removes it. A convenience for people: nothing here reads it.
+    /// Points `latest` at a run, or removes it. The link is only for users; the store never reads it.
     pub(crate) fn point_latest(&self, relative: Option<&Path>) -> Result<(), StoreError> {
         let link = self.root.join(LATEST);
         if fs::symlink_metadata(&link).is_ok_and(|found| found.is_dir()) {
@@ -189,7 +189,7 @@ impl RunStore {
         // Under `cargo test`, threads of one process share a store.
         let run = relative.file_name().unwrap_or_default().to_string_lossy();
         let temporary = self.root.join(format!(".{LATEST}-{}-{run}", std::process::id()));
-        // Left behind by a process of the same number that was killed right here.
+        // A killed process with the same PID may have left it behind.
         let _ = fs::remove_file(&temporary);
         symlink(relative, &temporary)
             .and_then(|()| fs::rename(&temporary, &link))
@@ -198,8 +198,8 @@ impl RunStore {
 }
 
 impl RunStore {
-    /// Puts a run back to its place that is where the link to the newest belongs. So it is in a store that was downloaded:
-    /// whoever uploads one follows its links.
+    /// Moves a run that is stored as `latest` back to its own folder. This happens in a downloaded store, because
+    /// uploads follow links.
     fn put_back(&self, copy: &Path) -> Result<(), StoreError> {
         let test = RunFolder::at(copy).read_test().map_err(|_| {
             let problem = "is a folder, but this name is reserved for the link to the newest run";
@@ -256,7 +256,7 @@ fn safe_name(name: &str) -> String {
     safe
 }
 
-/// The folders in a folder, links not followed; none if it does not exist.
+/// The subfolders of a folder, without following links; empty if it does not exist.
 pub(crate) fn list_subfolders(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let entries = match fs::read_dir(dir).map_err(StoreError::io(dir, "list it")) {
         Ok(entries) => entries,

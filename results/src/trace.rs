@@ -19,9 +19,9 @@ const CLIENTS: u64 = 1;
 const NODES: u64 = 2;
 const FAULTS: u64 = 3;
 const RUN: u64 = 4;
-/// Messages that become arrows at most; the others stand in `messages.jsonl`.
+/// The most messages that become arrows; the others are only in `messages.jsonl`.
 const MAX_ARROWS: usize = 50_000;
-/// Nanoseconds that a message shows at either end of its arrow.
+/// The duration of the slice at each end of an arrow, in nanoseconds.
 const ARROW_TIP_NS: u64 = 1_000;
 
 /// Writes events one by one.
@@ -183,7 +183,7 @@ fn nodes(evidence: &Evidence, end: u64, events: &mut TraceEventWriter<impl Write
     Ok(())
 }
 
-/// Faults overlap as they like, so each is a pair of events of its own and not a slice.
+/// Faults may overlap, so each is a pair of begin and end events instead of a slice.
 fn write_faults(evidence: &Evidence, end: u64, events: &mut TraceEventWriter<impl Write>) -> io::Result<()> {
     for fault in &evidence.faults {
         let Some(from) = fault.injected_at else { continue };
@@ -204,7 +204,7 @@ fn write_faults(evidence: &Evidence, end: u64, events: &mut TraceEventWriter<imp
     Ok(())
 }
 
-/// Each message is a sliver at its sender, and if it arrived one at its receiver, with an arrow between them.
+/// Each message is a short slice at its sender and, if it arrived, one at its receiver, with an arrow between them.
 fn write_messages(evidence: &Evidence, events: &mut TraceEventWriter<impl Write>) -> io::Result<()> {
     let Some(traffic) = &evidence.messages else {
         return Ok(());

@@ -20,7 +20,7 @@ pub enum RunOutcome {
     Valid,
     /// A violation was found.
     Invalid,
-    /// A check was inconclusive, or coverage was insufficient.
+    /// A check's verdict is unknown, or coverage was insufficient.
     Unknown,
     /// The harness failed, or the cluster could not be set up.
     HarnessFailed,

@@ -6,7 +6,7 @@ use perjury_checker::{Moment, Operation, Witness};
 use crate::invariant_violation::ViolationRecord;
 use crate::verdict::VerdictRecord;
 
-/// The operation that lied, if the witness names it.
+/// The offending operation, if the witness names one.
 pub(crate) fn culprit(witness: &Witness) -> Option<&Operation> {
     let culprit = witness.culprit?;
     witness
@@ -15,13 +15,12 @@ pub(crate) fn culprit(witness: &Witness) -> Option<&Operation> {
         .find(|operation| operation.id == culprit)
 }
 
-/// Whether an order is worth showing: one that places nothing says something only of an operation that stands
-/// alone.
+/// Whether an order is worth showing. An empty one is, only if the witness has a single operation.
 pub(crate) fn is_informative(order: &Order, witness: &Witness) -> bool {
     !order.steps.is_empty() || witness.operations.len() == 1
 }
 
-/// The evidence from inside the nodes, if this witness tells it.
+/// The invariant violation that this witness belongs to, if any.
 pub(crate) fn violation_of<'v>(
     witness: &Witness,
     verdict: Option<&'v VerdictRecord>,
@@ -60,7 +59,7 @@ pub(crate) fn time_span(witness: &Witness, verdict: Option<&VerdictRecord>) -> (
     (from, to)
 }
 
-/// The time that matters most: when the operation that lied was invoked.
+/// The time that matters most: when the offending operation was invoked.
 pub(crate) fn focus_time(witness: &Witness, verdict: Option<&VerdictRecord>) -> u64 {
     culprit(witness).map_or_else(
         || time_span(witness, verdict).1,
@@ -87,7 +86,7 @@ pub(crate) fn distance_from_cause(
     distance(focus_time(witness, verdict)).min(from_first)
 }
 
-/// When the operation surely ended; none while it may still take effect.
+/// When the operation definitely ended; `None` if it may still take effect.
 pub(crate) fn return_moment(operation: &Operation) -> Option<Moment> {
     operation
         .completion

@@ -7,15 +7,15 @@ pub(crate) use perjury_checker::words::{
 use perjury_checker::{Function, Operation, Outcome, Value};
 use perjury_runner::FaultRecord;
 
-/// Lines of a quoted log that are shown at most.
+/// The most lines of a quoted log that are shown.
 const MAX_QUOTED_LINES: usize = 200;
 
-/// A moment since the start, to the millisecond: `4.299 s`.
+/// A time since the start, to the millisecond: `4.299 s`.
 pub(crate) fn format_moment(nanoseconds: u64) -> String {
     format!("{:.3} s", nanoseconds as f64 / 1e9)
 }
 
-/// A number with its thousands apart: `12,431`.
+/// A number with thousands separators: `12,431`.
 pub(crate) fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
@@ -69,8 +69,8 @@ pub(crate) fn first_line(text: &str) -> String {
     sanitize(text.lines().next().unwrap_or_default(), 1_000)
 }
 
-/// A fault in a few words that say of what kind it is: `partition {n1} | {n2,n3}`, `kill n3`. What is too long ends where
-/// a part of it ends.
+/// A short description of a fault with its kind: `partition {n1} | {n2,n3}`, `kill n3`. A long one is truncated between
+/// two of its parts.
 pub(crate) fn describe_fault(fault: &FaultRecord, limit: usize) -> String {
     let whole = sanitize(&fault.in_words(), limit);
     let Some(cut) = whole.strip_suffix('…') else {
@@ -111,7 +111,7 @@ pub(crate) fn describe_result(operation: &Operation, limit: usize, alike: usize)
     }
 }
 
-/// The word of an outcome, as it stands in a history.
+/// The name of an outcome, as written in a history.
 pub(crate) fn outcome_name(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Ok => "ok",
@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_times_read_as_a_person_writes_them() {
+    fn numbers_and_times_are_formatted_for_humans() {
         for (number, text) in [(0, "0"), (999, "999"), (1_000, "1,000"), (1_234_567, "1,234,567")] {
             assert_eq!(count(number), text);
         }

@@ -1,4 +1,4 @@
-//! The report of a Byzantine generals test: the messages of each round, with the traitors' lies marked.
+//! The report of a Byzantine generals test: the messages of each round, with the traitors' false messages marked.
 
 use std::collections::BTreeMap;
 use std::f64::consts::TAU;
@@ -21,11 +21,11 @@ const STYLE: &str = concat!(
 );
 const SCRIPT: &str = include_str!("../../assets/page.js");
 
-/// What is judged of a run with machines only.
+/// Verdict rows that apply only to runs of a cluster.
 const OF_MACHINES: [&str; 3] = ["coverage", "system", "harness"];
 /// A round with more messages than this is a table only.
 const MAX_DRAWN_MESSAGES: usize = 12;
-/// Rows of a round's table.
+/// The most rows in a round's table.
 const MAX_ROWS: usize = 80;
 
 const WIDTH: f64 = 340.0;
@@ -89,7 +89,7 @@ struct Drawing {
 struct DrawnGeneral {
     x: f64,
     y: f64,
-    /// Where what he is stands: outside, so that no arrow crosses it.
+    /// The y position of the role label: on the outside, so that no arrow crosses it.
     role_y: f64,
     name: String,
     role: &'static str,
@@ -107,7 +107,7 @@ struct Arrow {
 /// The report of a run about generals.
 ///
 /// # Errors
-/// If the template cannot be rendered, which is a mistake in this program.
+/// If the template cannot be rendered, which is a bug.
 pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result<String, askama::Error> {
     let standing = Badge::of(evidence);
     let word = headline::word(evidence);
@@ -214,7 +214,7 @@ fn describe_speaker(from: Node, through: &[Node]) -> String {
     }
 }
 
-/// The messages to one general; several orders where a traitor said both.
+/// The messages to one general; several orders if a traitor sent both.
 fn render_cell(to: Node, told: &[&ReportedMessage]) -> MessageCell {
     let heard: Vec<&&ReportedMessage> = told.iter().filter(|one| one.to == to).collect();
     let words: Vec<String> = heard
@@ -263,7 +263,7 @@ fn draw(agreement: &AgreementRecord, nodes: &[Node], told: &[&ReportedMessage]) 
         let ((x1, y1), (x2, y2)) = (place(one.from), place(one.to));
         let length = (x2 - x1).hypot(y2 - y1);
         let (dx, dy) = ((x2 - x1) / length, (y2 - y1) / length);
-        // Two who speak to each other have a line each.
+        // Offset the arrows, so that the two directions between a pair do not overlap.
         let (aside_x, aside_y) = (-dy * 7.0, dx * 7.0);
         let at = |along: f64| (px(x1 + dx * along + aside_x), px(y1 + dy * along + aside_y));
         let ((from_x, from_y), (to_x, to_y)) = (at(GENERAL_SIZE), at(length - GENERAL_SIZE));

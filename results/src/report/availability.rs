@@ -15,20 +15,20 @@ use crate::evidence::{Evidence, hit_nodes};
 use crate::headline;
 use crate::words;
 
-/// Rows of the table of heals.
+/// The most rows in the table of heals.
 const MAX_HEALS: usize = 60;
-/// Of every hundred requests so many must succeed on a side for it to count as available.
+/// The percentage of requests that must succeed on a side for it to count as available.
 const AVAILABLE_PERCENT: u64 = 99;
 
 /// The observed availability.
 #[derive(Debug, Default)]
 pub(crate) struct Availability {
-    /// `CP`, `AP`, …; empty if nothing was partitioned, or nobody asked those who were cut off.
+    /// `CP`, `AP`, …; empty if there was no partition, or no request went to the minority side.
     pub word: &'static str,
     pub sentence: String,
-    /// The answers of each side during partitions.
+    /// The outcomes on each side during partitions.
     pub sides: Table,
-    /// How soon after each heal somebody answered again.
+    /// How soon after each heal a request succeeded.
     pub heals: Table,
     pub more_heals: usize,
     /// Latency by kind of operation.
@@ -54,12 +54,12 @@ impl Availability {
     }
 }
 
-/// The node that an operation's outcome is due to: who answered, or else who was asked.
+/// The node responsible for an operation's outcome: the one that responded, or else the one that it was sent to.
 fn answering_node(operation: &Operation) -> Option<&str> {
     operation.completion.node.as_deref().or(operation.node.as_deref())
 }
 
-/// The nodes that are on the larger side of a cut; none if there is no side with more than half of all.
+/// The nodes on the majority side of a partition; `None` if no side has a majority.
 fn majority_side(fault: &FaultRecord, nodes: u16) -> Option<BTreeSet<Node>> {
     let ResolvedFault::Cut { links } = &fault.fault else {
         return None;
@@ -100,7 +100,7 @@ struct Answers {
     ok: u64,
     refused: u64,
     unknown: u64,
-    /// Latencies of what succeeded, in nanoseconds.
+    /// Latencies of successful operations, in nanoseconds.
     latencies: Vec<u64>,
     errors: BTreeMap<String, u64>,
 }
@@ -113,7 +113,7 @@ impl Answers {
     fn add(&mut self, operation: &Operation) {
         let completion = &operation.completion;
         match completion.outcome {
-            // A comparison that differed is an answer, too.
+            // A compare-and-set whose precondition failed counts as a success too.
             Outcome::Ok => self.add_success(operation),
             Outcome::Fail if operation.precondition_failed() => self.add_success(operation),
             Outcome::Fail => self.refused += 1,
@@ -153,12 +153,12 @@ impl Answers {
     }
 }
 
-/// Both sides of all partitions, by what was asked.
+/// The outcomes on both sides of all partitions, by function.
 #[derive(Debug, Default)]
 struct Sides {
     /// The function and whether it was the majority's side.
     answers: BTreeMap<(String, bool), Answers>,
-    /// After each cut, how long it took until the larger side answered a request that came after it.
+    /// For each partition, how long the majority side took to serve a request that was invoked after it began.
     failover: Vec<u64>,
     partitions: u64,
 }
@@ -171,7 +171,7 @@ impl Sides {
             else {
                 continue;
             };
-            // A cut that leaves everybody in touch with everybody has no sides.
+            // A partition that leaves all nodes connected has no sides.
             if majority.len() == usize::from(evidence.test.nodes) {
                 continue;
             }
@@ -188,7 +188,7 @@ impl Sides {
                 let (Some(node), Some(at)) = (answering_node(operation), operation.completion.at) else {
                     continue;
                 };
-                // What was answered after healing says nothing of the partition.
+                // A response after the heal says nothing about the partition.
                 if at.time > to {
                     continue;
                 }
@@ -207,7 +207,7 @@ impl Sides {
         (sides.partitions > 0).then_some(sides)
     }
 
-    /// Succeeded and asked, on one side, whatever it was.
+    /// The numbers of successful and of all requests on one side, over all functions.
     fn total(&self, larger: bool) -> (u64, u64) {
         let of_side = self.answers.iter().filter(|((_, side), _)| *side == larger);
         of_side.fold((0, 0), |(ok, asked), (_, answers)| {
@@ -307,8 +307,8 @@ impl Sides {
     }
 }
 
-/// For each fault that was healed: how long nothing at all succeeded while it was active, and how soon after it
-/// there was a success, anywhere and by each node that it hit.
+/// For each healed fault: how long no operation succeeded while it was active, and how soon after the heal one did, on
+/// any node and on each affected node.
 fn heal_rows(evidence: &Evidence) -> (Table, usize) {
     let mut successes: Vec<(u64, Option<&str>)> = evidence
         .history
@@ -383,7 +383,7 @@ fn heal_rows(evidence: &Evidence) -> (Table, usize) {
     (table, healed - healed.min(MAX_HEALS))
 }
 
-/// Latency of what succeeded, by kind of operation.
+/// Latency of successful operations, by function.
 fn kinds_rows(evidence: &Evidence) -> Table {
     let mut kinds: BTreeMap<&str, Answers> = BTreeMap::new();
     for operation in &evidence.history.operations {

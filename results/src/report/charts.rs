@@ -15,14 +15,14 @@ use crate::words;
 pub(crate) const LEFT: f64 = 64.0;
 pub(crate) const RIGHT: f64 = 1084.0;
 pub(super) const TOP: f64 = 26.0;
-/// Stretches of time that quantiles and rates are taken over.
+/// The number of time buckets for quantiles and rates.
 const BUCKETS: usize = 120;
-/// Rows of the table behind the pictures.
+/// The number of rows in the charts' data table.
 const ROWS: usize = 30;
-/// Kinds of operations that the latency scatter tells apart; further ones share a place.
+/// The most functions that the latency scatter plot distinguishes; any others are grouped together.
 const MAX_KINDS: usize = 6;
 const OTHERS: &str = "others";
-/// Pixels of a cell of the latency scatter.
+/// The size of a cell of the latency scatter plot, in pixels.
 const CELL_PX: f64 = 4.0;
 
 /// The frame that all charts share: the time axis, and the faults behind it.
@@ -32,7 +32,7 @@ pub(crate) struct ChartFrame {
     pub ticks: Vec<Tick>,
 }
 
-/// A fault.
+/// The shaded interval of a fault.
 #[derive(Debug)]
 pub(crate) struct Band {
     pub x: f64,
@@ -65,7 +65,7 @@ pub(crate) struct ScatterCells {
     pub path: String,
 }
 
-/// Latency by outcome, with quantiles of what succeeded.
+/// Latency by outcome, with quantiles of the successful operations.
 #[derive(Debug)]
 pub(crate) struct LatencyChart {
     /// By kind of operation.
@@ -75,7 +75,7 @@ pub(crate) struct LatencyChart {
     pub bottom: f64,
 }
 
-/// Completions a second by outcome.
+/// Completions per second, by outcome.
 #[derive(Debug)]
 pub(crate) struct ThroughputChart {
     pub lines: Vec<ChartLine>,
@@ -83,11 +83,11 @@ pub(crate) struct ThroughputChart {
     pub bottom: f64,
 }
 
-/// A row of the table behind the pictures.
+/// A row of the charts' data table.
 #[derive(Debug)]
 pub(crate) struct ChartRow {
     pub time: String,
-    /// From when to when, in microseconds, for the selection of a span.
+    /// Start and end in microseconds, for selecting a time range.
     pub span: String,
     pub rates: [String; 3],
     pub quantiles: [String; 4],
@@ -128,12 +128,12 @@ impl Charts {
         })
     }
 
-    /// Whether faults stand behind the charts.
+    /// Whether the charts have fault bands.
     pub(crate) fn has_faults(&self) -> bool {
         !self.frame.bands.is_empty()
     }
 
-    /// The kinds of the faults that stand behind the charts.
+    /// The kinds of the faults that have bands.
     pub(crate) fn fault_kinds(&self) -> std::collections::BTreeSet<&str> {
         self.frame.bands.iter().map(|band| band.kind.as_str()).collect()
     }
@@ -185,7 +185,7 @@ fn build_frame(evidence: &Evidence, end: u64) -> ChartFrame {
     ChartFrame { bands, ticks }
 }
 
-/// A moment of a fault, or that it never came.
+/// Formats the time of an injection or a heal, which may not have happened.
 pub(crate) fn format_moment(at: Option<u64>) -> String {
     at.map_or_else(|| "never".to_owned(), words::format_moment)
 }
@@ -200,10 +200,10 @@ fn round_step(step: f64) -> f64 {
         .unwrap_or(step)
 }
 
-/// Completions by stretch of time.
+/// Completions by time bucket.
 struct Series {
     counts: Vec<[u64; 3]>,
-    /// Latencies of what succeeded, in nanoseconds, sorted.
+    /// Latencies of successful operations, in nanoseconds, sorted.
     latencies: Vec<Vec<u64>>,
 }
 
@@ -242,7 +242,7 @@ pub(crate) fn outcome_index(outcome: Outcome) -> usize {
     }
 }
 
-/// A quantile of what is sorted; none of nothing.
+/// A quantile of sorted values; `None` if there are none.
 pub(super) fn quantile(sorted: &[u64], q: f64) -> Option<u64> {
     let rank = (sorted.len() as f64 * q).ceil() as usize;
     sorted
@@ -333,7 +333,7 @@ fn build_latency(evidence: &Evidence, end: u64, series: &Series) -> LatencyChart
     }
 }
 
-/// A scatter as paths, one a class: squares for what succeeded, crosses and triangles for what did not.
+/// Renders a scatter plot with one path per class: squares for successes, crosses and triangles for other outcomes.
 fn render_cells(grid: &[[u32; 3]], columns: usize) -> Vec<ScatterCells> {
     let names = ["ok few", "ok some", "ok many", "fail", "info"];
     let mut paths: [String; 5] = Default::default();
@@ -375,7 +375,7 @@ fn decade_label(power: i32) -> String {
     }
 }
 
-/// A line through the middles of the stretches, broken where there is nothing; and where it ends.
+/// A line through the bucket centres, with gaps at empty buckets, and its end position.
 fn render_polyline(points: impl Iterator<Item = Option<f64>>) -> (String, f64) {
     let width = (RIGHT - LEFT) / BUCKETS as f64;
     let mut path = String::new();

@@ -15,14 +15,14 @@ const BOX: f64 = 350.0;
 const LEFT: f64 = 8.0;
 const LINE: f64 = 17.0;
 const GAP: f64 = 46.0;
-/// Letters that fit into a box.
+/// The most characters that fit into a box.
 const MAX_LETTERS: usize = 45;
-/// A ring of more transactions is told, not drawn.
+/// A longer cycle is shown as text only.
 const MAX_DRAWN_TRANSACTIONS: usize = 12;
-/// What a transaction did is told in so many lines.
+/// The most lines for the steps of one transaction.
 const MAX_STEPS: usize = 5;
 
-/// The drawing, and its words.
+/// The drawing and its explanation.
 #[derive(Debug)]
 pub(crate) struct CycleDrawing {
     pub name: String,
@@ -45,11 +45,11 @@ pub(crate) struct TransactionBox {
     pub height: f64,
     pub label: String,
     pub run: String,
-    /// Where each line stands, and what it says.
+    /// The position and text of each line.
     pub lines: Vec<(f64, String)>,
 }
 
-/// Why one comes before the next.
+/// A dependency edge: why one transaction precedes the next.
 #[derive(Debug)]
 pub(crate) struct Arrow {
     pub path: String,
@@ -65,7 +65,8 @@ const MAX_STATES: u64 = 10_000_000;
 pub(crate) struct Proofs(BTreeMap<(String, Vec<usize>), Vec<Proof>>);
 
 impl Proofs {
-    /// Analyses the history again, if transactions were found to be wrong: a verdict keeps their story, not its parts.
+    /// Analyses the history again if it has an isolation violation, because a verdict stores a counterexample's text
+    /// but not its structure.
     pub(crate) fn of(evidence: &Evidence) -> Self {
         let mut proofs: BTreeMap<_, Vec<Proof>> = BTreeMap::new();
         let findings = evidence.verdict.iter().flat_map(|verdict| &verdict.findings);
@@ -118,7 +119,7 @@ impl Proofs {
     }
 }
 
-/// The same with the names that people find again.
+/// Rewrites a proof to use client numbers and history indexes, like the rest of the report.
 fn with_client_names(mut proof: Proof, evidence: &Evidence) -> Proof {
     let client = |text: &mut String| *text = names::rename_processes(text, &evidence.test);
     for member in &mut proof.members {

@@ -14,19 +14,19 @@ use crate::times::{TimeFormat, operation_times};
 use crate::witness::{distance_from_cause, time_span, violation_of};
 use crate::{names, words};
 
-/// Faults and changes of leadership that a story tells at most; the rest is counted.
+/// The most faults and leader changes that are listed; the rest are counted.
 const MAX_CONTEXT_SENTENCES: usize = 12;
 
-/// How long before the first trace of a witness without operations its story begins, in nanoseconds.
+/// For a witness without operations: how long before its first trace step the sequence begins, in nanoseconds.
 const PRELUDE_NS: u64 = 300_000_000;
 
-/// One sentence of the story.
+/// One event in the sequence.
 #[derive(Debug)]
 pub(crate) struct Sentence {
-    /// When, in words.
+    /// The formatted time.
     pub when: String,
-    /// The kind of sentence: `op`, `lie`, `fault`, `heal`, `leader`, `died`; `trace`, `breach` for what a node
-    /// wrote down of itself.
+    /// The kind of sentence: `op`, `lie` (the offending operation), `fault`, `heal`, `leader`, `died`; and from the
+    /// nodes' traces, `trace` and `breach` (the invariant violation).
     pub kind: &'static str,
     /// The text in pieces, some of which are links.
     pub pieces: Vec<Piece>,
@@ -36,7 +36,7 @@ pub(crate) struct Sentence {
 #[derive(Debug)]
 pub(crate) struct Piece {
     pub text: String,
-    /// Where it leads on this page, without the `#`; none for plain text.
+    /// The link's anchor on this page, without the `#`; `None` for plain text.
     pub to: Option<String>,
 }
 
@@ -56,7 +56,7 @@ impl Piece {
     }
 }
 
-/// Tells what happened around a witness. `members` are its transactions, if it is about isolation.
+/// Builds the sequence of events around a witness. `members` are its transactions, for an isolation violation.
 pub(crate) fn build_chronicle(
     evidence: &Evidence,
     logs: &Logs,
@@ -65,7 +65,7 @@ pub(crate) fn build_chronicle(
 ) -> (Vec<Sentence>, usize) {
     let (mut from, to) = time_span(witness, evidence.verdict.as_ref());
     if witness.operations.is_empty() {
-        // What the nodes wrote down came of what had been broken and who had led shortly before.
+        // Include the faults and leaders from shortly before the trace, which may have caused it.
         from = from.saturating_sub(PRELUDE_NS);
     }
     let steps = traced_steps(evidence, witness);
@@ -117,7 +117,7 @@ fn describe_transaction(operation: &Operation, member: &Member) -> Piece {
     ))
 }
 
-/// The name of an anomaly and what it means. The conclusion of a cycle stands under its ring instead.
+/// The name of an anomaly and what it means. The conclusion of a cycle is shown below its drawing instead.
 pub(crate) fn explain_anomaly(proof: &Proof) -> Vec<Vec<Piece>> {
     let mut paragraphs = vec![proof.title()];
     if proof.legs.is_empty() {
@@ -133,8 +133,8 @@ pub(crate) fn explain_anomaly(proof: &Proof) -> Vec<Vec<Piece>> {
         .collect()
 }
 
-/// What an operation did, as [`predicate`] tells it; the value that it saw links to the operation that wrote it, if that
-/// one belongs to the witness.
+/// What an operation did, as [`predicate`] describes it. The value that it read links to its writer, if that is in the
+/// witness.
 fn linked_predicate(operation: &Operation, alike: usize, witness: &Witness) -> Vec<Piece> {
     let told = predicate(operation, Timing::Latency, alike);
     let seen = match operation.completion.outcome {
@@ -174,7 +174,7 @@ fn traced_steps<'e>(evidence: &'e Evidence, witness: &Witness) -> &'e [TracedSte
         .map_or(&[], |invariant_violation| &invariant_violation.steps)
 }
 
-/// The nodes' recorded steps, for a witness that has no operations: the last of it broke the rule.
+/// The nodes' trace steps, for a witness that has no operations. The last one is the violation.
 fn trace_sentences(steps: &[TracedStep], times: TimeFormat) -> Vec<(u64, u8, Sentence)> {
     let mut traces: Vec<_> = steps
         .iter()
@@ -193,7 +193,7 @@ fn trace_sentences(steps: &[TracedStep], times: TimeFormat) -> Vec<(u64, u8, Sen
     traces
 }
 
-/// Faults, deaths and leaders around a span: those at its beginning, and what changed within it.
+/// Faults, crashes and leaders around an interval: the state at its start, and the changes within it.
 fn context_sentences(
     evidence: &Evidence,
     logs: &Logs,
@@ -303,7 +303,7 @@ fn context_sentences(
     )
 }
 
-/// Who leads, with a link to what the node itself wrote about it when it took the lead, if that is on the page.
+/// Names the leader, with a link to its log line about the election if that is on the page.
 fn describe_leader(evidence: &Evidence, logs: &Logs, node: Node, term: u64, at: u64) -> Vec<Piece> {
     let since = evidence.leader_since(at);
     let name = node.to_string();
@@ -317,13 +317,13 @@ fn describe_leader(evidence: &Evidence, logs: &Logs, node: Node, term: u64, at: 
     ]
 }
 
-/// Where a line of the logs stands on the page.
+/// The anchor of a log line on the page.
 fn log_line(place: usize) -> String {
     format!("log-{place}")
 }
 
-/// The sentences of a checker's story that say more than what an operation did: the argument. Where they name
-/// an operation of the witness, they link to it.
+/// The checker's argument: the sentences of a counterexample that do more than describe an operation. Mentions of the
+/// witness's operations become links.
 pub(crate) fn build_argument(evidence: &Evidence, witness: &Witness) -> Vec<Vec<Piece>> {
     let piece = |span: Span<'_>| {
         let is_named = |operation: &&Operation| matches!(span, Span::Process { number, .. } if number == operation.process);

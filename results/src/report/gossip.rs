@@ -11,9 +11,9 @@ use crate::gossip::{GossipRecord, SpreadRecord};
 use crate::words;
 
 const SPREAD_BOTTOM: f64 = 186.0;
-/// Pixels of an observer's lane, if there is room for its name.
+/// The height of an observer's lane in pixels, if there is room for its name.
 const LANE_PX: f64 = 12.0;
-/// The most pixels of all lanes about one node.
+/// The maximum height of all lanes about one node, in pixels.
 const MAX_ROW_PX: f64 = 9.0 * LANE_PX;
 const GAP: f64 = 8.0;
 

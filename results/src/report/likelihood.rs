@@ -10,17 +10,17 @@ use crate::words;
 #[derive(Debug)]
 pub(crate) struct Curve {
     pub sentence: String,
-    /// A dot for each moment: where, and what it says.
+    /// A dot for each branch point.
     pub dots: Vec<Dot>,
     pub path: String,
-    /// From where to where it was decided.
+    /// The start and end of the decisive interval.
     pub decisive: Option<(f64, f64)>,
     pub happened: Vec<String>,
     pub ticks: Vec<Tick>,
     pub bottom: f64,
 }
 
-/// A moment.
+/// A branch point.
 #[derive(Debug)]
 pub(crate) struct Dot {
     pub x: f64,
@@ -29,7 +29,7 @@ pub(crate) struct Dot {
 }
 
 const BOTTOM: f64 = 126.0;
-/// A decisive stretch is at least this wide, in pixels.
+/// The minimum width of the decisive interval, in pixels.
 const MIN_STRETCH_PX: f64 = 3.0;
 
 impl Curve {
@@ -79,7 +79,7 @@ impl Curve {
     }
 }
 
-/// The moments around what decided it, if their places are there.
+/// The branch points that bound the decisive interval, if its indexes are valid.
 fn decisive_moments(record: &LikelihoodRecord) -> Option<(&MomentRecord, &MomentRecord)> {
     let decisive = record.decisive.as_ref()?;
     Some((

@@ -6,30 +6,30 @@ use perjury_runner::Notice;
 use crate::evidence::Evidence;
 use crate::words;
 
-/// Lines on the page at most, all nodes together.
+/// The most lines on the page, over all nodes.
 const MAX_LINES: usize = 2_000;
-/// Characters of a line.
+/// The maximum length of a line.
 const MAX_LINE_CHARS: usize = 600;
-/// Nanoseconds of a day: logs that say only the time of day begin anew after it.
+/// A day in nanoseconds. Timestamps without a date wrap around after it.
 const DAY: i128 = 86_400_000_000_000;
 
-/// The ends of the nodes' logs, within what a page can hold.
+/// The tails of the nodes' logs, truncated to fit the page.
 #[derive(Debug, Default)]
 pub(crate) struct Logs {
-    /// The lines, in the order of time; those without any at the end.
+    /// The lines in time order; those without a time come last.
     pub rows: Vec<LogRow>,
-    /// What is not here, or worth knowing first: a sentence each.
+    /// Notes for the reader, such as what was omitted; one sentence each.
     pub notes: Vec<String>,
 }
 
 /// A line.
 #[derive(Debug)]
 pub(crate) struct LogRow {
-    /// Microseconds since the start; none if neither it nor a line near it says when.
+    /// Microseconds since the start; `None` if neither this line nor a neighbour has a timestamp.
     pub at: Option<u64>,
     pub when: String,
     pub node: String,
-    /// How far the node's clock was off then, by what was done to it; empty while it was right.
+    /// The node's injected clock skew at that time; empty if there was none.
     pub skew: String,
     pub line: String,
 }
@@ -80,8 +80,8 @@ impl Logs {
         self.rows.iter().any(|row| !row.skew.is_empty())
     }
 
-    /// The place of the line of a node that is nearest to a time, in nanoseconds since the start, among those that
-    /// are about leading, and within a second of it.
+    /// The index of a node's log line about leadership that is nearest to `at` (nanoseconds since the start), within a
+    /// second.
     pub(crate) fn find_election_line(&self, node: &str, at: u64) -> Option<usize> {
         let at = at / 1_000;
         let near = |row: &LogRow| row.at.filter(|_| row.node == node).map(|then| then.abs_diff(at));
@@ -93,7 +93,7 @@ impl Logs {
             .map(|(_, place, _)| place)
     }
 
-    /// The place of the last line that a node wrote until a time, in nanoseconds since the start.
+    /// The index of a node's last log line up to `at` (nanoseconds since the start).
     pub(crate) fn last_words(&self, node: &str, at: u64) -> Option<usize> {
         let until = at / 1_000;
         let wrote = |row: &LogRow| row.node == node && row.at.is_some_and(|then| then <= until);
@@ -101,7 +101,7 @@ impl Logs {
     }
 }
 
-/// How far the clock of a node was off at a time, by the faults that bent it then: `+1500 ms`, `+12.5 ms, 5.0 % fast`.
+/// A node's injected clock skew at a time: `+1500 ms`, `+12.5 ms, 5.0 % fast`.
 fn skew_at(evidence: &Evidence, node: &str, at: u64) -> String {
     let skews = evidence
         .faults_during(at, at)
@@ -126,15 +126,16 @@ fn skew_at(evidence: &Evidence, node: &str, at: u64) -> String {
     told.join("; ")
 }
 
-/// When each line was written, in nanoseconds since the start. One that does not say so was written with the
-/// next that does, or else with the last.
+/// The time of each line, in nanoseconds since the start. A line without a timestamp takes that of the next line that
+/// has one, or else of the last.
 fn line_times(lines: &[String], started: i128) -> Vec<Option<u64>> {
     let mut latest = 0_i128;
     let mut times: Vec<Option<u64>> = lines
         .iter()
         .map(|line| {
             let mut at = read(line, started)?;
-            // The first line may be a little older than the start, by another clock.
+            // Only a jump back of over half a day means midnight: clocks differ, so a line may slightly predate the
+            // start.
             while at < latest - DAY / 2 {
                 at += DAY;
             }
@@ -155,8 +156,8 @@ fn line_times(lines: &[String], started: i128) -> Vec<Option<u64>> {
     times
 }
 
-/// The time at a line's beginning, `07:48:06.110722` or `2026-11-21T07:48:06.110Z`, in nanoseconds since the
-/// start; of a time of day it may be a day too early.
+/// Parses a leading `07:48:06.110722` or `2026-11-21T07:48:06.110Z` into nanoseconds since the start. Without a date,
+/// the result may be a day too early.
 fn read(line: &str, started: i128) -> Option<i128> {
     let word = line.split_whitespace().next()?.get(..)?;
     if word.len() > 40 {
@@ -203,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_over_midnight_goes_on_after_it() {
+    fn times_continue_past_midnight() {
         assert_eq!(
             at(&["23:59:59.000000 a", "00:00:01.250000 b", "2026-11-22T00:00:02Z c"]),
             [Some(1_000), Some(3_250), Some(4_000)]

@@ -8,20 +8,20 @@ use crate::evidence::Evidence;
 use crate::messages::{StoredMessages, choose_around, focus_times};
 use crate::words;
 
-/// Messages on the page at most; at some 25 bytes each this is 250 KB.
+/// The most messages on the page; about 250 KB at 25 bytes each.
 const MAX_MESSAGES: usize = 10_000;
 
 /// The data for the page's script: a column for each part of the messages. Times are microseconds since the start.
 #[derive(Debug, Serialize)]
 pub(crate) struct Diagram {
     kinds: Vec<String>,
-    /// The spans in which every message is here; empty if all are.
+    /// The intervals in which every message is included; empty if nothing was omitted.
     exact: Vec<[u64; 2]>,
     /// When it was sent.
     t: Vec<u64>,
-    /// How long it was under way; -1 if it never arrived.
+    /// The transit time; -1 if it never arrived.
     d: Vec<i64>,
-    /// From whom and to whom: the number of the node.
+    /// The node numbers of the sender and the receiver.
     a: Vec<u16>,
     b: Vec<u16>,
     k: Vec<u8>,
@@ -67,7 +67,7 @@ impl Diagram {
         Some(diagram)
     }
 
-    /// What is not on the page one by one, for whoever reads it; none if everything is.
+    /// A note about the messages that are not shown individually; `None` if all are.
     pub(crate) fn left_out(&self, traffic: &StoredMessages) -> Option<String> {
         let spans: Vec<String> = self
             .exact
@@ -91,7 +91,7 @@ impl Diagram {
     }
 }
 
-/// How many messages of each kind met each fate.
+/// The number of messages by kind and fate.
 pub(crate) fn counts_rows(traffic: &StoredMessages) -> Table {
     let seen = traffic.kinds.iter().zip(&traffic.counts);
     let rows = seen

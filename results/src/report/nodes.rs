@@ -22,7 +22,7 @@ pub(crate) struct NodeRow {
     pub answered: Vec<ScatterCells>,
 }
 
-/// A stretch of a strip.
+/// An interval in a node's strip.
 #[derive(Debug)]
 pub(crate) struct StripSegment {
     pub x: f64,
@@ -31,7 +31,7 @@ pub(crate) struct StripSegment {
     pub class: String,
 }
 
-/// Pixels of a node's row.
+/// The height of a node's row, in pixels.
 pub(super) const ROW_PX: f64 = 34.0;
 
 /// The most nodes that get a row.
@@ -119,7 +119,7 @@ fn span(from: u64, to: u64, end: u64, label: String, class: &str) -> StripSegmen
     }
 }
 
-/// When a node answered clients with a success: darker for more.
+/// When a node responded successfully; darker for more responses.
 fn success_spans(evidence: &Evidence, name: &str, end: u64, y: f64) -> Vec<ScatterCells> {
     const COLUMNS: usize = 340;
     let mut counts = vec![0_u32; COLUMNS];

@@ -34,11 +34,11 @@ const SCRIPT: &str = concat!(
     include_str!("../../assets/timeline-act.js"),
 );
 
-/// Witnesses that are told and drawn; further ones are counted.
+/// The most witnesses that are shown; the rest are counted.
 const MAX_WITNESSES: usize = 5;
-/// Operations of a witness that are drawn; a larger one is told in its table alone.
+/// The most operations of a witness that are drawn; a larger one gets only a table.
 const MAX_DRAWN_OPERATIONS: usize = 60;
-/// Operations of a witness in its table.
+/// The most operations in a witness's table.
 const MAX_ROWS: usize = 500;
 
 /// The whole page.
@@ -84,7 +84,7 @@ struct Page<'e> {
     right: f64,
 }
 
-/// A witness: the story, the picture, the words of the picture.
+/// The section for one witness: its sequence of events, drawings and their descriptions.
 struct WitnessSection {
     number: usize,
     property: String,
@@ -225,7 +225,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
     page.render()
 }
 
-/// Nothing may be fetched, forms go only where `forms` says, and of scripts and styles only those that this program wrote may run.
+/// The content security policy: no fetches, forms only to `forms`, and only this program's own scripts and styles.
 pub(super) fn security_policy(script: &str, forms: &str) -> String {
     policy_of(STYLE, script, forms)
 }
@@ -240,7 +240,8 @@ pub(super) fn policy_of(style: &str, script: &str, forms: &str) -> String {
     )
 }
 
-/// JSON that can stand in a `script` element: without `<`, `>` and `&`, which could end it or begin a comment.
+/// JSON that is safe inside a `script` element: `<`, `>` and `&` are escaped, since they could end it or begin a
+/// comment.
 fn json_in_html(value: &impl serde::Serialize) -> String {
     let json = serde_json::to_string(value).unwrap_or_else(|_| "null".to_owned());
     let mut safe = String::with_capacity(json.len() + json.len() / 64);

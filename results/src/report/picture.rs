@@ -15,7 +15,7 @@ const WIDTH: f64 = 826.0;
 const ROW: f64 = 20.0;
 const LANE: f64 = 62.0;
 const LETTER: f64 = 7.3;
-/// Faults that are drawn at most; the rest is counted.
+/// The most faults that are drawn; the rest are counted.
 const MAX_FAULTS: usize = 6;
 
 /// A drawing of one order of a witness.
@@ -53,7 +53,7 @@ pub(crate) struct Band {
     pub beyond: bool,
 }
 
-/// A stretch of a row with a text.
+/// A labelled segment of a row.
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub x: f64,
@@ -92,7 +92,7 @@ pub(crate) struct Point {
     pub number: usize,
 }
 
-/// A moment on the axis.
+/// A tick on the time axis.
 #[derive(Debug)]
 pub(crate) struct Tick {
     pub x: f64,
@@ -246,8 +246,8 @@ fn build_interval(
     }
 }
 
-/// The places where a legal order lets its operations take effect: each within its interval, each after the one
-/// before, as early as there is room.
+/// The linearization points of a legal order: each within its operation's interval, after the previous one, and as
+/// early as there is room.
 fn linearization_points(
     order: &Order,
     witness: &Witness,

@@ -7,29 +7,29 @@ use super::tables::Table;
 use crate::evidence::Evidence;
 use crate::words;
 
-/// Operations of a pair that are drawn, at most.
+/// The most operations in the replica grid.
 const MAX_OPERATIONS: usize = 4;
 /// Distance between two replicas, and between two operations, in the picture.
 const STEP: f64 = 34.0;
 /// Where the picture's grid begins.
 const GRID: (f64, f64) = (300.0, 30.0);
 
-/// The part of the report; empty for systems that tell nothing of quorums.
+/// The section's data; empty for systems that do not report quorums.
 #[derive(Debug, Default)]
 pub(crate) struct QuorumSection {
     /// Whether there is anything to show.
     pub any: bool,
     /// How stale reads were, in a sentence.
     pub sentence: String,
-    /// The operations that convict, and the replicas that took part.
+    /// The operations of the counterexample, and the replicas that took part.
     pub pair: Option<ReplicaGrid>,
-    /// By *k*.
+    /// Reads by how many writes they were behind.
     pub behind: Table,
     /// By time since the newest write.
     pub visibility: Table,
     /// The curve of visibility: `x,y` in a box of 100 by 100, and what is under it.
     pub curve: String,
-    /// The same of what was predicted; empty if nothing was.
+    /// The predicted curve; empty if there is no prediction.
     pub predicted: String,
     pub ticks: Vec<(f64, String)>,
 }
@@ -42,7 +42,7 @@ pub(crate) struct ReplicaGrid {
     pub width: f64,
     pub height: f64,
     pub table: Table,
-    /// Where they failed to meet.
+    /// A sentence on whether the quorums intersect.
     pub met: String,
 }
 
@@ -169,7 +169,7 @@ fn build_ticks(measured: &Staleness) -> Vec<(f64, String)> {
 }
 
 impl ReplicaGrid {
-    /// None unless the operations tell which replicas took part.
+    /// `None` unless the operations record which replicas took part.
     fn of(operations: &[Operation]) -> Option<Self> {
         let told: Vec<_> = operations
             .iter()
@@ -260,7 +260,7 @@ impl ReplicaGrid {
     }
 }
 
-/// `stood in for n4`, of nodes that were counted though they are no replicas.
+/// `stood in for n4`, for nodes that counted towards a quorum although they are not replicas of the key.
 fn stood_in(quorum: &Quorum) -> String {
     let represented = quorum.represented();
     if represented.is_empty() {

@@ -5,15 +5,15 @@ use perjury_checker::{Moment, Operation};
 
 use crate::witness::return_moment;
 
-/// Pixels between neighbouring events at least.
+/// The minimum gap between neighbouring events, in pixels.
 const MIN_GAP_PX: f64 = 18.0;
-/// Pixels that a stretch of time may add to a gap at most.
+/// The most pixels that elapsed time adds to a gap.
 const MAX_STRETCH_PX: f64 = 30.0;
 
 /// Maps events and times to pixels.
 #[derive(Clone, Debug)]
 pub(crate) struct Scale {
-    /// Each event in order, with its place.
+    /// Each event in order, with its x position.
     points: Vec<(Moment, f64)>,
     /// Where the axis begins and ends; the margins stand for all time before and after.
     pub left: f64,
@@ -66,7 +66,7 @@ impl Scale {
             .fold(0.0, f64::max);
         let last = places.last().copied().unwrap_or(left + BEFORE);
         let needed = (last + AFTER).max(open + 20.0);
-        // What is left over is given to all gaps alike.
+        // Distribute the spare width over all gaps.
         let stretch = if needed < right && last > left + BEFORE {
             (right - AFTER.max(needed - last) - left - BEFORE) / (last - left - BEFORE)
         } else {
@@ -82,7 +82,7 @@ impl Scale {
         }
     }
 
-    /// The place of an event of one of the operations.
+    /// The x position of an event of one of the operations.
     pub(crate) fn x_of_event(&self, moment: Moment) -> f64 {
         match self.points.binary_search_by_key(&moment, |(event, _)| *event) {
             Ok(found) => self.points[found].1,
@@ -90,7 +90,7 @@ impl Scale {
         }
     }
 
-    /// The place of any time: between two events in proportion, in the margins at their ends.
+    /// The x position of any time: interpolated between two events, or the end of the axis if it is outside them.
     pub(crate) fn x_of_time(&self, time: u64) -> f64 {
         let after = self.points.partition_point(|(event, _)| event.time <= time);
         match (
@@ -106,7 +106,7 @@ impl Scale {
         }
     }
 
-    /// The events with their places, for the ticks of the axis.
+    /// The events with their x positions, for the ticks of the axis.
     pub(crate) fn events(&self) -> &[(Moment, f64)] {
         &self.points
     }

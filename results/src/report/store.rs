@@ -14,9 +14,9 @@ use crate::{StoreError, headline, words};
 
 const SCRIPT: &str = include_str!("../../assets/store.js");
 
-/// Runs that are listed at most.
+/// The most runs that are listed.
 const MAX_RUNS: usize = 5_000;
-/// Characters of a cell.
+/// The maximum length of a cell.
 const MAX_CELL_CHARS: usize = 200;
 
 #[derive(Template)]
@@ -251,7 +251,7 @@ pub fn render_matrix(lines: &str) -> Result<String, StoreError> {
         }
         objects.push(object);
     }
-    // What names a planted bug stands first.
+    // The columns that identify a mutant come first.
     heads.sort_by_key(|head| !matches!(head.as_str(), "mutant" | "name"));
     let cell = |value: Option<&serde_json::Value>| match value {
         None | Some(serde_json::Value::Null) => "–".to_owned(),

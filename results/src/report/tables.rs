@@ -9,7 +9,7 @@ use crate::evidence::Evidence;
 use crate::verdict::VerdictRecord;
 use crate::{headline, words};
 
-/// Rows of the table of faults.
+/// The most rows in the table of faults.
 const MAX_FAULTS: usize = 500;
 
 /// A line of the first table: a property, or one of coverage, system and harness.
@@ -23,7 +23,7 @@ pub(crate) struct VerdictRow {
     pub sentence: String,
 }
 
-/// Every property, then what is no property and must not be mixed with one. Trouble in the harness comes first.
+/// The rows for the properties, then separate ones for coverage, system and harness. A harness error comes first.
 pub(crate) fn verdict_rows(evidence: &Evidence) -> Vec<VerdictRow> {
     let Some(verdict) = &evidence.verdict else {
         return vec![VerdictRow {
@@ -74,7 +74,8 @@ pub(crate) fn method_rows(evidence: &Evidence) -> Vec<(String, String)> {
         .collect()
 }
 
-/// A finding's sentence; for the one that stands above the table already, how it is proven. Then what still holds.
+/// A finding's sentence, or a summary of its counterexample if the headline has the sentence. The guarantees that still
+/// hold follow.
 fn sentence(finding: &perjury_checker::Finding, verdict: &VerdictRecord) -> String {
     let mut sentence = finding_row(finding, verdict);
     if let Some(still) = finding.still() {
@@ -272,7 +273,7 @@ pub(crate) fn function_rows(verdict: &VerdictRecord) -> Table {
     Table { heads, rows }
 }
 
-/// Kinds of faults: how many came, and how many are known to have taken effect.
+/// By kind of fault: how many were injected, and how many are known to have taken effect.
 pub(crate) fn fault_kind_rows(verdict: &VerdictRecord) -> Table {
     let coverage = &verdict.coverage;
     let mut rows: Vec<Vec<String>> = coverage
@@ -299,7 +300,7 @@ pub(crate) fn fault_kind_rows(verdict: &VerdictRecord) -> Table {
     }
 }
 
-/// How long each node took to serve again.
+/// How long each node took to recover.
 pub(crate) fn recovery_rows(verdict: &VerdictRecord) -> Table {
     let Some(recovery) = &verdict.recovery else {
         return Table::default();
@@ -331,7 +332,7 @@ pub(crate) struct FaultRow {
     pub description: String,
     pub from: String,
     pub to: String,
-    /// The same in microseconds, for the selection of a span.
+    /// Start and end in microseconds, for selecting a time range.
     pub span: String,
     pub took_effect: &'static str,
     pub evidence: String,

@@ -13,19 +13,19 @@ use crate::evidence::Evidence;
 use crate::witness::{time_span, violation_of};
 use crate::{names, words};
 
-/// Operations that are shown one by one at most. At some 45 bytes each this stays below 1.5 MB.
+/// The most operations that are shown individually; below 1.5 MB at about 45 bytes each.
 const MAX_EXACT_OPERATIONS: usize = 30_000;
-/// Witnesses that operations are shown around, if there are more operations than that.
+/// The most witnesses that operations are shown around, if not all operations fit.
 const MAX_CENTRES: usize = 5;
-/// Counters of the aggregate: lanes times stretches of time.
+/// The most counters in the aggregate: lanes times time buckets.
 const MAX_COUNTERS: usize = 48_000;
-/// Characters of a value.
+/// The maximum length of a value.
 const MAX_VALUE_CHARS: usize = 48;
-/// Bytes of all values together; later ones are left out.
+/// The most bytes for all values together; later ones are left out.
 const VALUES_BYTES: usize = 1_000_000;
-/// Lanes by key at most; the busiest are shown.
+/// The most key lanes; the busiest keys are shown.
 const MAX_KEYS: usize = 64;
-/// Faults and changes of the cluster at most.
+/// The most faults and cluster state changes that are shown.
 const MAX_MARKS: usize = 4_000;
 
 /// The data for the page's script. Times are microseconds since the start.
@@ -71,12 +71,12 @@ struct Columns {
     n: Vec<i32>,
     /// Outcome: 0 ok, 1 fail, 2 info.
     o: Vec<usize>,
-    /// What was asked and what came of it, among the strings.
+    /// The argument and the result, as indexes into the string table.
     a: Vec<usize>,
     r: Vec<usize>,
 }
 
-/// Invocations of one lane by stretch of time and outcome, run-length: `[stretch, ok, fail, info]`.
+/// Invocations of one lane by time bucket and outcome, run-length: `[bucket, ok, fail, info]`.
 #[derive(Debug, Serialize)]
 struct LaneCounts {
     lane: usize,
@@ -112,7 +112,7 @@ struct WitnessMark {
 }
 
 impl Timeline {
-    /// Whether operations were left out one by one, for whoever reads the page.
+    /// Whether some operations are only counted, not shown individually.
     pub(crate) fn is_aggregated(&self) -> bool {
         self.ops.id.len() < self.total
     }
@@ -213,8 +213,8 @@ fn with_indexes_as_times(evidence: &Evidence) -> Evidence {
     copy
 }
 
-/// Processes are numbered anew after an unknown outcome (`process + concurrency`), so a client's operations
-/// are those of all its numbers.
+/// A client gets a new process number after an indeterminate operation (`process + concurrency`), so one lane holds all
+/// of its processes.
 fn count_lanes(evidence: &Evidence) -> usize {
     let most = evidence
         .history
@@ -256,7 +256,7 @@ fn witnesses(evidence: &Evidence) -> Vec<WitnessMark> {
         .collect()
 }
 
-/// The operations that are shown one by one, and the spans (in microseconds) in which that is all of them.
+/// The operations that are shown individually, and the intervals (in microseconds) in which none is omitted.
 fn choose(operations: &[Operation], witnesses: &[WitnessMark]) -> (Vec<usize>, Vec<[u64; 2]>) {
     if operations.len() <= MAX_EXACT_OPERATIONS {
         return ((0..operations.len()).collect(), Vec::new());
@@ -282,7 +282,7 @@ fn choose(operations: &[Operation], witnesses: &[WitnessMark]) -> (Vec<usize>, V
             .ok()
     };
     for witness in centres {
-        // Around the lie, as many before as after, so that what led to it and what came of it are both there.
+        // Centre on the offending operation, to show both its causes and its effects.
         let focus = witness
             .culprit
             .or_else(|| witness.ops.last().copied())
@@ -372,7 +372,7 @@ impl StringTable {
     }
 }
 
-/// The place of a name in a short list, which grows to `most` names; what comes after shares the last.
+/// The index of a name in a list of at most `most` names; further names share the last index.
 fn intern_name(names: &mut Vec<String>, name: &str, most: usize) -> usize {
     let name = words::sanitize(name, MAX_VALUE_CHARS);
     if let Some(found) = names.iter().position(|known| *known == name) {

@@ -1,4 +1,4 @@
-//! Reports of runs of every kind, and what must never stand in one.
+//! Reports of all kinds of runs, and what they must never contain.
 
 use std::path::PathBuf;
 
@@ -22,7 +22,7 @@ fn written(name: &str, evidence: &Evidence) -> String {
 }
 
 #[test]
-fn a_stale_read_is_told_drawn_and_linked() {
+fn a_stale_read_is_described_drawn_and_linked() {
     let evidence = run(&Sample {
         lie: true,
         ..Sample::default()
@@ -38,7 +38,7 @@ fn a_stale_read_is_told_drawn_and_linked() {
 }
 
 #[test]
-fn a_story_links_who_leads_to_its_own_words_and_what_was_read_to_who_wrote_it() {
+fn a_counterexample_links_the_leader_to_its_log_and_a_read_to_its_writer() {
     let mut evidence = run(&Sample {
         lie: true,
         ..Sample::default()
@@ -140,7 +140,7 @@ fn a_valid_run_says_what_was_covered() {
 }
 
 #[test]
-fn an_undecided_run_says_what_is_missing() {
+fn an_unknown_verdict_reports_what_is_missing() {
     let mut evidence = run(&Sample {
         operations: 300,
         ..Sample::default()
@@ -158,7 +158,7 @@ fn an_undecided_run_says_what_is_missing() {
 }
 
 #[test]
-fn trouble_in_the_harness_stands_first() {
+fn a_harness_error_comes_first() {
     let mut evidence = run(&Sample {
         operations: 500,
         ..Sample::default()
@@ -199,7 +199,7 @@ fn an_empty_history_has_a_report() {
     written("empty", &evidence);
 }
 
-/// What somebody could write into a system under test to take over the page of whoever looks at its report.
+/// Values that a system under test could return to inject markup or scripts into the report.
 const HOSTILE: [&str; 6] = [
     "</script><script>alert(1)</script>",
     "<img src=x onerror=alert(1)>",
@@ -210,7 +210,7 @@ const HOSTILE: [&str; 6] = [
 ];
 
 #[test]
-fn hostile_values_are_text() {
+fn hostile_values_are_escaped() {
     let mut evidence = run(&Sample {
         lie: true,
         ..Sample::default()
@@ -277,7 +277,7 @@ fn hostile_values_are_text() {
         .into_iter()
         .enumerate()
     {
-        // The template's braces are harmless here, but must come out as they went in.
+        // Template braces are harmless here, but must be preserved.
         let expected = usize::from(markup == "{{ 7") * page.matches("{{ 7").count();
         assert_eq!(page.matches(markup).count(), expected, "{position}: {markup}");
     }
@@ -358,7 +358,7 @@ fn the_same_run_gives_the_same_page() {
 }
 
 #[test]
-fn a_broken_invariant_is_told_without_an_empty_drawing() {
+fn an_invariant_violation_is_shown_without_an_empty_drawing() {
     let page = written("invariant", &samples::invariant_broken());
     assert!(page.contains("n4: BecameLeader { term: 4 }"));
     assert!(page.contains("<li class=\"breach\">"));
@@ -368,7 +368,7 @@ fn a_broken_invariant_is_told_without_an_empty_drawing() {
 }
 
 #[test]
-fn how_likely_the_failure_had_become_is_drawn_if_it_was_estimated() {
+fn the_failure_probability_is_drawn_if_it_was_estimated() {
     let mut evidence = run(&Sample {
         lie: true,
         ..Sample::default()
@@ -393,7 +393,7 @@ fn how_likely_the_failure_had_become_is_drawn_if_it_was_estimated() {
     let page = written("likelihood", &evidence);
     assert!(page.contains("in 15 % of the branches at 4.000 s, and in 85 % at 5.000 s"));
     assert!(page.contains("n1 &#60;is&#62; cut off"), "it is text");
-    // A damaged place is no reason to draw nothing.
+    // An index that is out of range must not prevent the chart.
     if let Some(LikelihoodRecord {
         decisive: Some(decisive),
         ..
@@ -456,7 +456,7 @@ fn further_witnesses_are_folded_away() {
 }
 
 #[test]
-fn what_was_observed_of_availability_is_said_with_its_numbers() {
+fn observed_availability_is_reported_with_its_numbers() {
     let page = written("availability", &run(&Sample::default()));
     assert!(page.contains("</strong>. During 6 partitions"));
     for head in [
@@ -476,7 +476,7 @@ fn what_was_observed_of_availability_is_said_with_its_numbers() {
 }
 
 #[test]
-fn nothing_is_said_of_availability_if_nobody_asked_those_who_were_cut_off() {
+fn availability_is_not_classified_without_requests_to_the_minority() {
     let mut evidence = run(&Sample::default());
     let operations = &mut evidence.history.operations;
     operations.truncate(operations.partition_point(|operation| operation.invoked.time < SECOND));
@@ -488,7 +488,7 @@ fn nothing_is_said_of_availability_if_nobody_asked_those_who_were_cut_off() {
 }
 
 #[test]
-fn a_broken_invariant_does_not_break_what_clients_were_promised() {
+fn an_invariant_violation_is_not_reported_as_a_consistency_violation() {
     let mut evidence = run(&Sample::default());
     let broken = samples::invariant_broken();
     let invariants = broken.verdict.as_ref().expect("a verdict").findings.iter();
@@ -540,7 +540,7 @@ fn a_node_that_is_no_replica_is_shown_as_a_stand_in() {
 }
 
 #[test]
-fn messages_are_counted_without_a_script_and_drawn_around_the_lie() {
+fn messages_are_counted_without_a_script_and_drawn_around_the_violation() {
     let mut evidence = run(&Sample {
         lie: true,
         ..Sample::default()

@@ -1,4 +1,4 @@
-//! The JSON schema of `verdict.json` says what is written: no less, and no more.
+//! The JSON schema of `verdict.json` describes exactly what is written.
 
 use crate::samples;
 
@@ -13,12 +13,12 @@ use serde_json::Value;
 
 const SCHEMA: &str = include_str!("../../schemas/verdict.schema.json");
 
-/// Compares a value with a schema: the keywords that ours uses, and none besides. Stricter than a validator in
-/// one point: a property that the schema does not describe is a problem.
+/// Validates a value against a schema, supporting only the keywords that ours uses. Unlike a standard validator, it
+/// rejects properties that the schema does not describe.
 struct Comparison<'s> {
     root: &'s Value,
     problems: Vec<String>,
-    /// Properties that the schema describes and that were met, by their place in the schema.
+    /// The schema's properties that occurred in a value, by their location in the schema.
     met: BTreeSet<String>,
 }
 
@@ -71,7 +71,7 @@ impl<'s> Comparison<'s> {
         for (name, value) in fields {
             let inner = format!("{place}.{name}");
             if let Some(schema) = described.and_then(|described| described.get(name)) {
-                // The description tells a property from others of the same name.
+                // The description distinguishes properties with the same name.
                 self.met.insert(format!("{schema}.{name}"));
                 self.compare(value, schema, &inner);
             } else if let Some(schema) = schema.get("additionalProperties") {
@@ -198,7 +198,7 @@ fn a_field_that_the_schema_does_not_know_is_noticed() {
 }
 
 #[test]
-fn a_breach_that_the_first_release_stored_as_sentences_is_read_as_data() {
+fn an_invariant_violation_that_the_first_release_stored_as_sentences_is_read_as_data() {
     let evidence = samples::invariant_broken();
     let mut verdict = evidence.verdict.expect("a verdict");
     let invariant_violation = verdict.invariant_violation.take().expect("a breach");

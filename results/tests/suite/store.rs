@@ -1,4 +1,4 @@
-//! The store: what goes in comes out, also when the one who wrote it was killed.
+//! The store: runs are read back as they were written, even if the writer was killed.
 
 use crate::samples;
 
@@ -67,7 +67,7 @@ fn record(store: &RunStore, test: &TestRecord, outcome: RunOutcome) -> Evidence 
 }
 
 #[test]
-fn what_goes_in_comes_out() {
+fn a_stored_run_is_read_back_unchanged() {
     let (_dir, store) = store();
     let test = test(1, 0);
     let before = record(&store, &test, RunOutcome::Valid);
@@ -94,7 +94,7 @@ fn what_goes_in_comes_out() {
 }
 
 #[test]
-fn a_run_whose_control_node_was_killed_is_still_evidence() {
+fn a_run_whose_control_node_was_killed_can_still_be_read() {
     let (_dir, store) = store();
     let test = test(2, 0);
     let mut writer = store.create(&test).expect("a new run");
@@ -133,7 +133,7 @@ fn an_event_that_is_not_flushed_is_lost_and_nothing_else() {
 }
 
 #[test]
-fn text_that_is_no_text_ends_the_history_with_its_line() {
+fn invalid_unicode_ends_the_history_at_its_line() {
     let (dir, _) = store();
     let path = dir.path().join("history.jsonl");
     let line = r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"write","key":"x","value":1}"#;
@@ -191,7 +191,7 @@ fn runs_are_found_by_whatever_a_person_types() {
 
 #[cfg(unix)]
 #[test]
-fn latest_follows_what_is_newest() {
+fn latest_points_to_the_newest_run() {
     let (_dir, store) = store();
     let link = store.root().join("latest");
     for number in 0..2 {
@@ -226,7 +226,7 @@ fn threads_of_one_process_can_create_runs_at_once() {
 }
 
 #[test]
-fn pruning_keeps_what_it_is_told_to_keep() {
+fn pruning_keeps_the_runs_that_the_policy_selects() {
     let hour = |hours: u64| Duration::from_secs(hours * 3600);
     let cases: [(PrunePolicy, &[usize]); 6] = [
         (PrunePolicy::default(), &[]),
@@ -312,7 +312,7 @@ fn pruning_keeps_what_it_is_told_to_keep() {
 }
 
 #[test]
-fn a_run_that_is_going_on_is_never_pruned() {
+fn a_run_in_progress_is_never_pruned() {
     let (_dir, store) = store();
     let writer = store.create(&test(40, 0)).expect("a new run");
     record(&store, &test(41, 1), RunOutcome::Valid);
@@ -326,7 +326,7 @@ fn a_run_that_is_going_on_is_never_pruned() {
 }
 
 #[test]
-fn a_record_of_a_later_version_is_refused_and_not_misread() {
+fn a_record_of_a_later_version_is_rejected_and_not_misread() {
     let (_dir, store) = store();
     record(&store, &test(50, 0), RunOutcome::Valid);
     let folder = store.find("latest").expect("the run");
@@ -343,7 +343,7 @@ fn a_record_of_a_later_version_is_refused_and_not_misread() {
 }
 
 #[test]
-fn names_from_outside_stay_inside_the_store() {
+fn untrusted_names_cannot_escape_the_store() {
     let (dir, store) = store();
     let mut test = test(60, 0);
     test.name = "../../evil/\u{202e}".to_owned();
@@ -367,7 +367,7 @@ fn ids_are_short_and_differ() {
 }
 
 #[test]
-fn a_run_comes_out_of_its_archive_as_it_went_in() {
+fn a_run_survives_export_and_import_unchanged() {
     let (dir, store) = store();
     let before = record(&store, &test(7, 0), RunOutcome::Valid);
     let folder = store.find("latest").expect("the run");
@@ -394,7 +394,7 @@ fn a_run_comes_out_of_its_archive_as_it_went_in() {
         RunState::Finished(RunOutcome::Valid)
     );
     found.write_reports(&after).expect("its reports");
-    // A second look finds what was unpacked.
+    // A second lookup reuses the unpacked folder.
     assert_eq!(
         perjury_results::RunFolder::from_archive(&mailed).expect("the run"),
         found
@@ -436,7 +436,7 @@ fn archives_with_the_same_folder_name_each_show_their_own_run() {
 }
 
 #[test]
-fn an_archive_that_is_no_run_is_refused_and_leaves_nothing() {
+fn an_archive_that_is_not_a_run_is_rejected_and_leaves_nothing() {
     use std::io::Write;
 
     let dir = tempfile::tempdir().expect("a temporary folder");

@@ -17,13 +17,13 @@ fn folders() -> Vec<PathBuf> {
     folders
 }
 
-/// The part of a page from one mark to the first other mark behind it.
+/// The part of a page from `from` to the next `to`.
 fn part<'p>(page: &'p str, from: &str, to: &str) -> &'p str {
     let (_, behind) = page.split_once(from).expect("the part begins");
     behind.split_once(to).expect("the part ends").0
 }
 
-/// A part of a page as text: a line a sentence, links as `[text](#where)`.
+/// Converts HTML to text: one sentence per line, links as `[text](#anchor)`.
 fn text(html: &str) -> String {
     let mut text = String::new();
     let mut rest = html;
@@ -51,7 +51,7 @@ fn text(html: &str) -> String {
 }
 
 #[test]
-fn the_stories_of_planted_bugs_are_as_they_were_reviewed() {
+fn the_counterexamples_of_mutants_match_their_snapshots() {
     let folders = folders();
     assert!(folders.len() >= 10, "{} stories", folders.len());
     for folder in folders {

@@ -39,7 +39,7 @@ fn a_violation_is_understood_without_colour() {
 }
 
 #[test]
-fn what_a_system_says_cannot_control_the_terminal() {
+fn output_of_the_system_cannot_control_the_terminal() {
     let mut evidence = run(&lying());
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.findings[0].sentence = "\u{1b}[2J\u{7}\u{202e}gone\r\nValid".to_owned();
@@ -48,13 +48,13 @@ fn what_a_system_says_cannot_control_the_terminal() {
     assert!(!text.contains(['\u{1b}', '\u{7}', '\u{202e}', '\r']), "{text:?}");
 }
 
-/// How often each kind of result stands in a JUnit file.
+/// How often each kind of result occurs in a JUnit file.
 fn counts(xml: &str) -> [usize; 3] {
     ["<failure", "<error", "<skipped"].map(|tag| xml.matches(tag).count())
 }
 
 #[test]
-fn a_ci_system_tells_a_violation_from_what_proves_nothing() {
+fn junit_distinguishes_a_violation_from_an_unknown_verdict() {
     assert_eq!(
         counts(&junit::render(&run(&Sample {
             operations: 500,
@@ -108,7 +108,7 @@ fn a_ci_system_tells_a_violation_from_what_proves_nothing() {
 }
 
 #[test]
-fn a_job_summary_says_what_lied_and_lets_nothing_out_of_its_cell() {
+fn a_job_summary_names_the_violation_and_escapes_its_cells() {
     let mut evidence = run(&lying());
     let text = github::render_summary(&evidence);
     for part in [
@@ -134,7 +134,7 @@ fn a_job_summary_says_what_lied_and_lets_nothing_out_of_its_cell() {
 }
 
 #[test]
-fn how_many_witnesses_are_kept_is_not_taken_for_how_many_violations_there_are() {
+fn the_number_of_saved_witnesses_is_not_reported_as_the_number_of_violations() {
     let mut evidence = run(&lying());
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     let finding = &mut verdict.findings[0];
@@ -155,7 +155,7 @@ fn how_many_witnesses_are_kept_is_not_taken_for_how_many_violations_there_are() 
 }
 
 #[test]
-fn a_fault_is_called_by_its_kind_once_and_cut_where_a_part_of_it_ends() {
+fn a_fault_names_its_kind_once_and_is_truncated_between_parts() {
     let mut evidence = run(&lying());
     let cut = evidence.faults[0].clone();
     let everywhere = |fault: ResolvedFault, kind: &str, description: String| FaultRecord {
@@ -185,7 +185,7 @@ fn a_fault_is_called_by_its_kind_once_and_cut_where_a_part_of_it_ends() {
 }
 
 #[test]
-fn a_headline_begins_with_a_capital_letter_unless_a_node_stands_there() {
+fn a_headline_is_capitalized_unless_it_begins_with_a_node_name() {
     let mut evidence = run(&Sample {
         operations: 300,
         ..Sample::default()
@@ -215,7 +215,7 @@ fn a_headline_begins_with_a_capital_letter_unless_a_node_stands_there() {
 }
 
 #[test]
-fn a_mutant_that_was_reached_once_was_reached_one_time() {
+fn mutant_counts_use_singular_and_plural() {
     let mut evidence = run(&lying());
     evidence.verdict.as_mut().expect("a verdict").mutant = Some(MutantSeen {
         reached: 1,
@@ -254,7 +254,7 @@ fn annotations_stay_on_their_line_and_say_how_to_run_it_again() {
 }
 
 #[test]
-fn a_clean_pass_annotates_nothing_and_an_open_question_warns() {
+fn a_valid_run_has_no_annotations_and_an_unknown_verdict_warns() {
     let mut evidence = run(&Sample {
         operations: 300,
         ..Sample::default()
@@ -297,7 +297,7 @@ fn a_trace_has_every_operation_and_fault_within_the_run() {
 }
 
 #[test]
-fn a_long_sentence_is_said_once() {
+fn a_long_sentence_is_printed_once() {
     for evidence in [run(&lying()), samples::invariant_broken()] {
         let verdict = evidence.verdict.as_ref().expect("a verdict");
         let finding = verdict.violation().expect("a violation");
@@ -321,7 +321,7 @@ fn a_long_sentence_is_said_once() {
 }
 
 #[test]
-fn a_broken_invariant_is_told_by_the_nodes_traces() {
+fn an_invariant_violation_is_shown_with_the_nodes_traces() {
     let evidence = samples::invariant_broken();
     let trace = "3.214 s  n4: BecameLeader { term: 4 }";
     let text = console::render_summary(&evidence, None, false);
@@ -337,7 +337,7 @@ fn a_broken_invariant_is_told_by_the_nodes_traces() {
 }
 
 #[test]
-fn what_stands_above_is_not_repeated_below() {
+fn the_headline_is_not_repeated_below() {
     let mut evidence = run(&Sample {
         operations: 500,
         ..Sample::default()
@@ -362,7 +362,7 @@ fn what_stands_above_is_not_repeated_below() {
 }
 
 #[test]
-fn the_log_of_a_dead_node_stands_below_the_headline_and_is_readable() {
+fn the_log_of_a_dead_node_is_readable_below_the_headline() {
     let mut evidence = run(&Sample {
         operations: 300,
         ..Sample::default()

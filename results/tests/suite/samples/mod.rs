@@ -1,5 +1,5 @@
-//! Runs that never took place: a cluster of registers simulated in a page of code, with partitions, leaders,
-//! time-outs, and if asked for a read that lies.
+//! Synthetic runs: a minimal simulation of a register cluster with partitions, leaders, timeouts and, optionally, a
+//! stale read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use perjury_workloads::{Coverage, FaultCounts, OutcomeCounts};
 pub const SECOND: u64 = 1_000_000_000;
 const MS: u64 = 1_000_000;
 
-/// What a run is to look like.
+/// The parameters of a synthetic run.
 pub struct Sample {
     pub seed: u64,
     pub operations: usize,
@@ -42,7 +42,7 @@ impl Default for Sample {
     }
 }
 
-/// Numbers that look random and never change.
+/// A deterministic pseudo-random generator.
 pub struct Dice(u64);
 
 impl Dice {
@@ -131,7 +131,7 @@ struct Pending {
     error: Option<&'static str>,
 }
 
-/// When a partition holds: two seconds of every five, the leader and one more cut off.
+/// The partition at a time: for two seconds in every five, the leader and one more node are isolated.
 fn cut(sample: &Sample, time: u64) -> Option<u64> {
     let round = time / (5 * SECOND);
     let within = time % (5 * SECOND);
@@ -139,7 +139,7 @@ fn cut(sample: &Sample, time: u64) -> Option<u64> {
         .then_some(round)
 }
 
-/// Who leads at a time, and in which term: after each cut another node, half a second late.
+/// The leader and term at a time. Another node takes over half a second after each partition begins.
 fn leader(sample: &Sample, time: u64) -> (u64, u64) {
     if !sample.partitions {
         return (0, 1);
@@ -226,7 +226,7 @@ pub fn history(sample: &Sample) -> Vec<Event> {
     events(&pending)
 }
 
-/// Lets every operation take effect in the order of time; the lie is one read of the old leader.
+/// Applies the operations in time order. The violation is one stale read at the old leader.
 fn apply(sample: &Sample, pending: &mut [Pending]) {
     let mut order: Vec<usize> = (0..pending.len())
         .filter(|&p| pending[p].applied.is_some())
@@ -260,7 +260,7 @@ fn apply(sample: &Sample, pending: &mut [Pending]) {
                     continue;
                 };
                 let new = pair[1].clone();
-                // Half of them guess right.
+                // Half of the compare-and-sets expect the current value.
                 let hit = operation.invoked.is_multiple_of(2);
                 let expected = if hit { state[key].clone() } else { Value::Int(-1) };
                 operation.argument = Value::from(vec![expected.clone(), new.clone()]);
@@ -320,7 +320,7 @@ fn events(pending: &[Pending]) -> Vec<Event> {
     events
 }
 
-/// Two of three replicas answered a read.
+/// Two of three replicas responded to a read.
 fn quorum(node: u64) -> Quorum {
     let tag = Some(Tag(7, 2, 1));
     let other = (node % 5) as u16 + 1;
@@ -462,7 +462,7 @@ fn coverage(sample: &Sample, history: &History, faults: &[FaultRecord]) -> Cover
     coverage
 }
 
-/// Everything that such a run leaves behind, judged by the real checker.
+/// The evidence of a synthetic run, checked by the real checker.
 pub fn run(sample: &Sample) -> Evidence {
     let history = History::from_events(history(sample)).expect("events that follow each other");
     let options = Options {
