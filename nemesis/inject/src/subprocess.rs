@@ -1,6 +1,6 @@
 //! Helper processes. Each is this same program, started again with its role as the first argument.
 
-/// The name under which a helper process is started, whatever its file is called. It tells a helper from a test binary that
+/// The `argv[0]` of a helper process, whatever its file is called. It distinguishes a helper from a test binary that
 /// was given a filter such as `node`.
 pub const PROGRAM: &str = "perjury";
 

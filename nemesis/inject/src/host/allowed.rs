@@ -43,10 +43,10 @@ pub fn disks() -> Result<(), String> {
 /// Whether their system calls can be intercepted, to see `sync` and to keep timed waits right under clock skew.
 ///
 /// # Errors
-/// Why not.
+/// Returns the reason if they cannot.
 #[cfg(target_os = "linux")]
 pub fn system_calls() -> Result<(), String> {
-    // A filter stays with its thread.
+    // A seccomp filter cannot be removed from its thread, so use a throwaway one.
     let trial = std::thread::spawn(|| super::seccomp::Listener::install(&[]).map(drop));
     match trial.join() {
         Ok(result) => result.map_err(|error| format!("seccomp user notification is not available: {error}")),

@@ -47,7 +47,7 @@ pub struct Running(Arc<UnixStream>);
 impl Running {
     /// Kills the command and its descendants.
     pub fn kill(&self) {
-        // It fails if they have all ended.
+        // This fails if all of them have exited.
         let _ = self.0.shutdown(Shutdown::Write);
     }
 }
@@ -204,7 +204,7 @@ pub fn wait_or_kill(child: &mut Child, limit: Duration) -> Option<ExitStatus> {
 /// Reads what a program wrote to a temporary file.
 pub fn read_back(mut file: &File) -> String {
     let mut bytes = Vec::new();
-    // What cannot be read is missed by nobody but a person.
+    // A read error leaves the output truncated or empty.
     let _ = file.rewind().and_then(|()| file.read_to_end(&mut bytes));
     String::from_utf8_lossy(&bytes).into_owned()
 }

@@ -19,10 +19,10 @@ use super::timed_waits::{self, TimedWait};
 /// How long fsyncs are held back before a crash, so that there is something to lose.
 const FSYNC_STALL: Duration = Duration::from_millis(100);
 
-/// How often it is looked for processes whose clocks are still right.
+/// How often to scan for new processes whose clocks are not yet skewed.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The calls that make all files durable. FUSE is not told of them.
+/// The calls that make all files durable. FUSE does not receive them.
 const SYNC_CALLS: [libc::c_long; 2] = [libc::SYS_sync, libc::SYS_syncfs];
 
 /// The wall clock's current offset in milliseconds; none while there is no clock fault.
@@ -59,7 +59,7 @@ struct ClockOffset {
 }
 
 impl ClockOffset {
-    /// How often it has flipped.
+    /// How often the clock has switched between skewed and correct.
     fn flips(&self) -> u32 {
         let flips = |every: Duration| self.since.elapsed().as_nanos() / every.as_nanos().max(1);
         self.flips_every.map_or(0, |every| flips(every) as u32)
@@ -96,7 +96,7 @@ impl Faults {
         }
     }
 
-    /// Executes an order, and returns its report if it has one.
+    /// Executes a command, and returns its report if it has one.
     pub fn obey(&mut self, order: SupervisorCommand) -> Option<Report> {
         let result = match order {
             SupervisorCommand::WriteBack => {
@@ -115,7 +115,7 @@ impl Faults {
             SupervisorCommand::Crash(tail) => self.disk().and_then(|disk| {
                 disk.stall_fsyncs();
                 std::thread::sleep(FSYNC_STALL);
-                // Who waits for an fsync dies when it fails, and must not go on from there.
+                // Kill first: a process blocked in fsync must not continue when that fails.
                 processes::signal_descendants(std::process::id(), Signal::SIGKILL)?;
                 disk.fail_fsyncs();
                 kill_all();
@@ -146,7 +146,7 @@ impl Faults {
             .set((offset_ms != 0 && count.is_ok()).then_some(offset_ms));
         let count = count?;
         let now = Instant::now();
-        // Right clocks stay right.
+        // An offset of zero needs no further updates.
         self.skew = (offset_ms != 0).then_some(ClockOffset {
             offset_ms,
             flips_every: flips_every_ms.map(Duration::from_millis),
@@ -168,7 +168,7 @@ impl Faults {
             0
         };
         self.offset.set(Some(wanted));
-        // What cannot be bent now was told when it was tried first; what ended needs no clock.
+        // Errors are ignored: the first attempt reported them, and a process that has exited needs no skew.
         if skew.scanned_at.elapsed() >= POLL_INTERVAL {
             skew.scanned_at = Instant::now();
             let _ = clocks.set(std::process::id(), wanted);
@@ -193,7 +193,7 @@ impl Faults {
     }
 }
 
-/// Answers intercepted calls for as long as the keeper lives.
+/// Handles intercepted calls for as long as the supervisor lives.
 fn serve_system_calls(listener: &Arc<Listener>, disk: Option<&Arc<Disk>>, offset: &SharedOffset) {
     let mut held: Vec<TimedWait> = Vec::new();
     let mut polled_at = Instant::now();

@@ -22,7 +22,7 @@ pub fn tun(name: &str) -> io::Result<File> {
     Ok(tun)
 }
 
-/// Gives an interface its address.
+/// Assigns an address to an interface.
 pub fn set_address(name: &str, address: Ipv4Addr, mask: Ipv4Addr) -> io::Result<()> {
     for (code, address) in [(libc::SIOCSIFADDR, address), (libc::SIOCSIFNETMASK, mask)] {
         let mut request = request(name);
@@ -40,14 +40,14 @@ pub fn set_address(name: &str, address: Ipv4Addr, mask: Ipv4Addr) -> io::Result<
     Ok(())
 }
 
-/// Switches an interface on.
+/// Brings an interface up.
 pub fn bring_up(name: &str) -> io::Result<()> {
     let mut request = request(name);
     request.ifr_ifru.ifru_flags = (libc::IFF_UP | libc::IFF_RUNNING) as libc::c_short;
     ask(any_socket()?, libc::SIOCSIFFLAGS, &mut request)
 }
 
-/// Interfaces are asked for through any socket of their namespace.
+/// Interface ioctls work on any socket in the same namespace.
 fn any_socket() -> io::Result<std::os::fd::OwnedFd> {
     let kind = SocketType::DGRAM;
     Ok(socket_with(
@@ -59,7 +59,7 @@ fn any_socket() -> io::Result<std::os::fd::OwnedFd> {
 }
 
 fn request(name: &str) -> libc::ifreq {
-    // SAFETY: an `ifreq` is numbers throughout, for which zero is a value.
+    // SAFETY: an `ifreq` is plain data, for which all zeros is a valid value.
     let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
     // The last byte stays zero and ends the name.
     let room = request.ifr_name.len() - 1;
@@ -71,8 +71,8 @@ fn request(name: &str) -> libc::ifreq {
 
 fn ask(through: impl std::os::fd::AsFd, code: libc::Ioctl, request: &mut libc::ifreq) -> io::Result<()> {
     let through: BorrowedFd<'_> = through.as_fd();
-    // SAFETY: every code that is used here takes a pointer to an `ifreq`, which the kernel reads and writes while the
-    // call lasts, and no more than it.
+    // SAFETY: every request code used here takes a pointer to an `ifreq`. The kernel accesses only that structure, and
+    // only during the call.
     match unsafe { libc::ioctl(through.as_raw_fd(), code, request) } {
         -1 => Err(io::Error::last_os_error()),
         _ => Ok(()),

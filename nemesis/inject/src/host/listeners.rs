@@ -30,7 +30,8 @@ pub fn of(supervisor: u32) -> Vec<String> {
     found.into_iter().collect()
 }
 
-/// `0100007F:1F90` as people write it. Of an IPv6 address, only the last four bytes, which hold an IPv4 one if any.
+/// Converts `0100007F:1F90` to `127.0.0.1:8080`. For IPv6 it uses the last four bytes, which hold any mapped IPv4
+/// address.
 fn format_address(address: &str) -> Option<String> {
     let (host, port) = address.split_once(':')?;
     let port = u16::from_str_radix(port, 16).ok()?;
@@ -44,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_kernel_writes_addresses_backwards() {
+    fn addresses_in_proc_net_tcp_are_byte_swapped() {
         assert_eq!(format_address("0100007F:1F90").as_deref(), Some("127.0.0.1:8080"));
         assert_eq!(
             format_address("0000000000000000FFFF00000100007F:0050").as_deref(),

@@ -35,22 +35,22 @@ use std::time::Duration;
 
 /// A supervised program, local or remote. Dropping it kills the program and its descendants.
 pub trait Supervised: std::fmt::Debug + Send {
-    /// Gives the keeper an order; the result is among its reports.
+    /// Sends a command to the supervisor; the result arrives as a report.
     fn send_order(&mut self, order: supervisor::SupervisorCommand) -> io::Result<()>;
 
-    /// Freezes its processes, and returns their number.
+    /// Pauses its processes, and returns their number.
     fn freeze(&self) -> io::Result<usize>;
 
-    /// Lets its processes go on, and returns their number.
+    /// Resumes its processes, and returns their number.
     fn thaw(&self) -> io::Result<usize>;
 
-    /// The addresses that it really listens at.
+    /// The addresses that it actually listens on.
     fn listeners(&self) -> Vec<String>;
 }
 
 /// Another machine, or a container, that a node runs on.
 pub trait RemoteHost {
-    /// A directory there that is removed in the end.
+    /// A temporary directory on the host, which is removed after the run.
     fn folder(&self) -> &Path;
 
     /// Creates a directory with its parents.
@@ -62,7 +62,7 @@ pub trait RemoteHost {
     /// Starts a short command.
     fn run(&self, words: &[String], limit: Duration, on_exit: command::OnExit) -> io::Result<()>;
 
-    /// Starts a program under a keeper, as [`supervisor::command`] does here; its output is appended to `log`.
+    /// Starts a program under a supervisor, as [`supervisor::command`] does locally; its output is appended to `log`.
     fn start(
         self: Arc<Self>,
         words: &[String],

@@ -27,11 +27,11 @@ pub fn enter(kinds: CloneFlags) -> io::Result<bool> {
 fn own_user(kinds: CloneFlags) -> io::Result<()> {
     let (user, group) = (nix::unistd::geteuid(), nix::unistd::getegid());
     unshare(CloneFlags::CLONE_NEWUSER)?;
-    // The same numbers inside as outside: a program that refuses to be root is not told that it is.
+    // Keep the same uid and gid inside, since some programs refuse to run as root.
     fs::write("/proc/self/setgroups", "deny")?;
     fs::write("/proc/self/uid_map", format!("{user} {user} 1"))?;
     fs::write("/proc/self/gid_map", format!("{group} {group} 1"))?;
-    // Some systems let anybody make one, and then allow nothing in it.
+    // Some systems allow creating a user namespace, but grant no capabilities in it.
     unshare(kinds)?;
     Ok(())
 }

@@ -9,14 +9,14 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
 
-/// More descriptors than this no run needs (and some systems refuse to grant "all").
+/// Enough for any run; some systems reject an unlimited value.
 const MAX_DESCRIPTORS: u64 = 1 << 16;
 
 /// Raises the file descriptor limit of this process and its children to the maximum. Every client may connect to every node,
 /// and a supervisor holds every file of its disk open.
 pub fn raise_descriptor_limit() {
     if let Ok((_, most)) = getrlimit(Resource::RLIMIT_NOFILE) {
-        // If it is not granted, connections beyond the limit fail, and say so.
+        // If this fails, connections beyond the limit fail with their own error.
         let _ = setrlimit(Resource::RLIMIT_NOFILE, most.min(MAX_DESCRIPTORS), most);
     }
 }
@@ -32,7 +32,7 @@ pub fn read_parents() -> io::Result<BTreeMap<u32, u32>> {
             .args(["-A", "-o", "pid=,ppid="])
             .stdout(Stdio::piped())
             .spawn()?;
-        // It lists itself, as a new child of ours each time.
+        // `ps` lists itself, as a new child of this process each time.
         let itself = ps.id();
         let listed = ps.wait_with_output()?;
         let lines = String::from_utf8_lossy(&listed.stdout);
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_of_a_process_may_look_like_the_rest() {
+    fn a_process_name_may_contain_spaces_and_parentheses() {
         assert_eq!(parse_parent("12 (a) S 3) 4) R 56 12 12 0 -1"), Some(56));
         assert_eq!(parse_parent("12 (cat) S 7 12"), Some(7));
         assert_eq!(parse_parent("12 (cat"), None);

@@ -17,7 +17,7 @@ static SPAWNER: LazyLock<Option<mpsc::Sender<SpawnRequest>>> = LazyLock::new(|| 
     let (orders, inbox) = mpsc::channel::<SpawnRequest>();
     let work = move || {
         for (mut command, reply) in inbox {
-            // Whoever asked waits for the answer.
+            // The caller is waiting for this reply.
             let _ = reply.send(command.spawn());
         }
     };
@@ -53,8 +53,8 @@ pub fn this_program(program: Option<&Path>) -> io::Result<Command> {
     if let Some(program) = program {
         return Ok(Command::new(program));
     }
-    // The file may be replaced while a run goes on (somebody builds); this link still leads to what is running, so
-    // that a node that is started again is the same program.
+    // The executable may be rebuilt during a run. This link still leads to the running one, so a restarted node is the
+    // same program.
     let running = Path::new(subprocess::RUNNING);
     let path = if cfg!(target_os = "linux") && running.exists() {
         running.to_owned()

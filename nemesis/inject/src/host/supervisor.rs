@@ -1,4 +1,4 @@
-//! The supervisor (`keeper`): the parent process of an external program and all its descendants.
+//! The supervisor (subprocess role `keeper`): the parent process of an external program and all its descendants.
 //!
 //! On Linux it adopts orphans, so a daemon is still tracked after it has left its parent, session and environment. It executes
 //! the [`SupervisorCommand`]s on its standard input. When that input closes, because the control node closed it or died, it kills all
@@ -24,7 +24,7 @@ use super::faults::Faults;
 use super::{Supervised, listeners, processes, spawn, sys};
 use crate::subprocess;
 
-/// The argument before the directory whose disk can be broken.
+/// The option that precedes the directory for disk faults.
 const DISK: &str = "--disk";
 
 /// The argument before a program whose clock will never be skewed, so that its timed waits need not be intercepted.
@@ -33,7 +33,7 @@ pub const STEADY_CLOCK: &str = "--steady-clock";
 /// The number of lost files that are named.
 const MAX_NAMED_FILES: usize = 4;
 
-/// How often a keeper looks whether its program has ended.
+/// How often the supervisor checks whether its program has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long killed processes are waited for.
@@ -43,35 +43,35 @@ const KILL_LIMIT: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case")]
 pub enum SupervisorCommand {
-    /// The program's wall clock is to be ahead by this much (behind, if negative); zero sets it right.
+    /// Skews the program's wall clock; an offset of zero heals it.
     Clock {
-        /// By how much.
+        /// The offset; negative is behind.
         offset_ms: i64,
-        /// How long it is wrong, and then right again; none for wrong all the time.
+        /// The interval at which the clock alternates between skewed and correct; `None` for a constant skew.
         flips_every_ms: Option<u64>,
     },
-    /// Each fsync is to take longer.
+    /// Delays each fsync.
     SlowDisk {
-        /// By how much; zero for as usual.
+        /// The delay; zero heals the fault.
         fsync_ms: u64,
     },
-    /// Whatever needs more space on the disk is to fail, or to succeed again.
+    /// Makes the disk full, so that allocating space fails, or frees it again.
     FullDisk(bool),
-    /// The program is to get SIGTERM. This order has no report.
+    /// Sends SIGTERM to the program. This command has no report.
     Terminate,
-    /// The program is to be killed, and its disk to forget what was not fsynced.
+    /// Kills the program and discards its unsynced writes.
     Crash(Tail),
-    /// Everything that was written so far becomes durable. This order has no report.
+    /// Makes all writes so far durable. This command has no report.
     WriteBack,
 }
 
-/// How much of what was not fsynced a crash undoes.
+/// How much of the unsynced data a crash discards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Tail {
     /// Everything.
     Lost,
-    /// The second half, which begins in the middle of something.
+    /// The second half, which leaves a torn write.
     Torn,
 }
 
@@ -143,22 +143,22 @@ pub enum Report {
     NotStarted(String),
     /// The program has ended.
     Ended {
-        /// With this code,
+        /// Its exit code, if it exited.
         code: Option<i32>,
-        /// or killed by this signal.
+        /// The signal that killed it, if any.
         signal: Option<i32>,
         /// How many processes it left behind: it is a daemon if there are any.
         left: usize,
     },
-    /// The wall clocks of so many processes were set.
+    /// The number of processes whose wall clocks were set.
     Skewed(usize),
-    /// Fsyncs take as long as they were told to; so many took longer until now.
+    /// Confirms a new fsync delay, with the number of fsyncs that were delayed since the last such report.
     Slowed(u64),
-    /// Confirms an order to fill or free the disk, with the number of writes that failed since the last such report.
+    /// Confirms a command to fill or free the disk, with the number of writes that failed since the last such report.
     Refused(u64),
-    /// The program was killed, and its disk has forgotten this.
+    /// The program was killed, and these writes were discarded.
     Crashed(LostWrites),
-    /// An order cannot be carried out, and why.
+    /// A command failed, for this reason.
     NotDone(String),
 }
 
@@ -255,7 +255,7 @@ impl SupervisorHandle {
     /// Kills the program and its descendants, and waits for them to exit.
     pub fn kill(&mut self) {
         drop(self.input.take());
-        // It ends at once.
+        // The supervisor exits immediately.
         let _ = self.supervisor.wait();
     }
 }
@@ -315,7 +315,7 @@ fn run_supervisor(mut arguments: impl Iterator<Item = OsString>) -> io::Result<(
     let output = io::stderr().as_fd().try_clone_to_owned()?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(output);
-    // Should somebody kill the keeper, the program goes with it: this thread lives as long as the keeper does.
+    // If the supervisor is killed, so is the program: this thread lives as long as the supervisor.
     sys::die_with_parent(&mut command);
     let program = command.spawn()?.id();
     let mut orders = Commands::new()?;
@@ -344,7 +344,7 @@ fn run_supervisor(mut arguments: impl Iterator<Item = OsString>) -> io::Result<(
     }
 }
 
-/// Takes leave of the processes that have ended, and reports it if the program is among them. Says whether any are left.
+/// Reaps exited children, and reports if the program is among them. Returns whether any children remain.
 fn reap(program: u32) -> io::Result<bool> {
     let mut end = None;
     let any = loop {
@@ -366,12 +366,12 @@ fn reap(program: u32) -> io::Result<bool> {
     Ok(any)
 }
 
-/// Kills all that descend from this process, and waits until they are gone. Whoever hangs in a disk that this process
-/// serves goes when it ends.
+/// Kills all descendants, and waits for them to exit. One that is blocked on this process's FUSE disk exits when this
+/// process does.
 pub(super) fn kill_all() {
     let begun = Instant::now();
     while begun.elapsed() < KILL_LIMIT {
-        // If nobody knows who they are, they are waited for.
+        // If the descendants cannot be listed, just wait for them.
         let _ = processes::signal_descendants(std::process::id(), Signal::SIGKILL);
         loop {
             match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
@@ -390,7 +390,7 @@ enum Next {
     End,
 }
 
-/// The orders on standard input.
+/// The commands on standard input.
 struct Commands {
     input: File,
     read: Vec<u8>,
@@ -404,7 +404,7 @@ impl Commands {
         })
     }
 
-    /// Waits for the next one, but not for long.
+    /// Waits for the next command, for at most `limit`.
     fn next(&mut self, limit: Duration) -> io::Result<Next> {
         if !self.read.contains(&b'\n') {
             let limit = Timespec::try_from(limit).map_err(io::Error::other)?;
@@ -426,7 +426,7 @@ impl Commands {
     }
 }
 
-/// Elsewhere there is nothing that a keeper could do but kill.
+/// A stub: other platforms have no clock or disk faults.
 #[cfg(not(target_os = "linux"))]
 #[derive(Default)]
 struct Faults;
@@ -454,7 +454,7 @@ impl Faults {
 fn send_report(report: &Report) {
     if let Ok(mut line) = serde_json::to_string(report) {
         line.push('\n');
-        // If nobody listens, the control node is gone.
+        // A write fails only if the control node is gone.
         let _ = io::stdout().write_all(line.as_bytes());
     }
 }

@@ -4,8 +4,8 @@
 use std::io;
 use std::process::Command;
 
-/// Makes the process that `command` starts die with this one, whatever happens to this one, where the system can do
-/// that. It is bound to the *thread* that starts it: see [`super::spawn`].
+/// Makes the process that `command` starts die with this one, where the platform supports that. The signal is tied to
+/// the spawning *thread*: see [`super::spawn`].
 #[cfg(target_os = "linux")]
 pub(super) fn die_with_parent(command: &mut Command) {
     use std::os::unix::process::CommandExt as _;
@@ -16,7 +16,7 @@ pub(super) fn die_with_parent(command: &mut Command) {
     let parent = Pid::this();
     let hook = move || {
         prctl::set_pdeathsig(Signal::SIGKILL)?;
-        // If the parent died before that, nobody will send the signal any more.
+        // If the parent died before the `prctl`, the signal will never come.
         if getppid() != parent {
             return Err(io::Error::from(nix::Error::ESRCH));
         }
@@ -29,14 +29,14 @@ pub(super) fn die_with_parent(command: &mut Command) {
     }
 }
 
-/// Elsewhere the guard and the end of the standard input have to do.
+/// Other platforms rely on the guard and on standard input closing.
 #[cfg(not(target_os = "linux"))]
 pub(super) fn die_with_parent(_: &mut Command) {
     let _: fn() -> io::Error = io::Error::last_os_error;
 }
 
-/// Makes the process that `command` starts live in this network namespace, and before that in the user namespace that it
-/// belongs to, if it is not ours.
+/// Makes the process that `command` starts enter this network namespace, after entering the user namespace that owns
+/// it, if one is given.
 #[cfg(target_os = "linux")]
 pub(crate) fn enter(command: &mut Command, user: Option<std::os::fd::OwnedFd>, net: std::os::fd::OwnedFd) {
     use std::os::unix::process::CommandExt as _;

@@ -10,13 +10,13 @@ use rand_chacha::ChaCha8Rng;
 use super::LinkFault;
 use super::faults::ActiveFault;
 
-/// A packet that others overtake is held back for this long when the fault itself has no delay.
+/// How long a reordered packet is held back if the fault has no delay of its own.
 const OVERTAKEN_AFTER: Duration = Duration::from_millis(5);
 
-/// The shape of the delays' distribution (Pareto): at 2.5 one in a hundred is four times the mean or more.
+/// The Pareto shape of the delays: at 2.5, about one in a hundred is at least four times the mean.
 const PARETO_SHAPE: f64 = 2.5;
 
-/// No delay is longer than so many means.
+/// The longest delay, as a multiple of the mean.
 const LONGEST_DELAY_MEANS: f64 = 20.0;
 
 /// What happens to one packet.
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn delays_have_the_mean_that_was_asked_for() {
+    fn delays_have_the_configured_mean() {
         let packets = Packets {
             delay_ms: 40,
             ..Packets::default()
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_packet_does_not_shift_what_happens_to_those_after_it() {
+    fn a_dropped_packet_does_not_change_the_fate_of_later_ones() {
         let fates = |loss_percent| {
             let packets = Packets {
                 loss_percent,
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_done_is_counted() {
+    fn affected_packets_are_counted() {
         let packets = Packets {
             loss_percent: 100,
             duplicate_percent: 0,

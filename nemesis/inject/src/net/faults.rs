@@ -74,7 +74,7 @@ pub fn count_stopped(faults: &[ActiveFault]) {
 /// All faults that are active on a link.
 #[derive(Debug, Default)]
 pub struct LinkFaults {
-    /// Whether there is any: what a packet pays on a link without.
+    /// Whether any fault is active, so that packets on a healthy link need no lock.
     any: AtomicBool,
     active: Mutex<Vec<ActiveFault>>,
 }

@@ -66,7 +66,7 @@ impl Net for LoopbackNet {
 }
 
 impl LoopbackNet {
-    /// A port that nobody listens on, and that was not given away before.
+    /// A port that is not in use and was not handed out before.
     fn free_port(&mut self) -> io::Result<SocketAddrV4> {
         let at = |port| SocketAddrV4::new(Ipv4Addr::LOCALHOST, port);
         let port = self

@@ -44,9 +44,9 @@ pub struct Address {
 /// The fault of a directed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LinkFault {
-    /// Nothing passes.
+    /// All packets are blocked.
     Cut,
-    /// What passes is delayed, lost, doubled or overtaken.
+    /// Packets are delayed, dropped, duplicated or reordered.
     Packets(Packets),
 }
 
@@ -66,44 +66,44 @@ impl LinkFault {
 
 /// A network of nodes. Dropping it heals all faults and releases its resources.
 pub trait Net: Send {
-    /// The name, for a person: `loopback`, `proxies`, `namespaces`.
+    /// The name in messages: `loopback`, `proxies`, `namespaces`.
     fn name(&self) -> &'static str;
 
-    /// Where a node's port of this name is; always the same for the same question.
+    /// The addresses of a node's named port. Repeated calls return the same ones.
     ///
     /// # Errors
-    /// If there is no free port, or what stands before it cannot be started.
+    /// If there is no free port, or its proxy cannot be started.
     fn address(&mut self, node: Node, port: &str) -> io::Result<Address>;
 
-    /// Starts a process in a node's place, or at [`CLIENTS`]. All its descendants belong there too. It leads a process
-    /// group, and does not die with this process by itself.
+    /// Starts a process in a node's part of the network, or in that of the [`CLIENTS`]. Its descendants belong there
+    /// too. It leads a process group, and does not automatically die with this process.
     ///
     /// # Errors
     /// If it cannot be started.
     fn spawn(&mut self, node: Node, command: Command) -> io::Result<Child>;
 
-    /// The host of a node that is not on this machine. Its processes are started by that, not by [`Net::spawn`].
+    /// The host of a node that is not on this machine. That host starts its processes, instead of [`Net::spawn`].
     fn remote_host(&self, _node: Node) -> Option<Arc<dyn RemoteHost>> {
         None
     }
 
-    /// Mistreats a link. Faults add up: a link is free again when all that name it are healed.
+    /// Applies a fault to a link. Faults accumulate: the link is healthy again when all of them are healed.
     ///
     /// # Errors
-    /// Why it cannot be done.
+    /// If the fault cannot be applied.
     fn impair_link(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String>;
 
-    /// Heals what a fault did to a link, and says how many packets (or pieces of streams) it hit. Healing what was not
-    /// mistreated changes nothing.
+    /// Heals a fault on a link, and returns how many packets (or stream chunks) it affected. Does nothing if the fault
+    /// is not active there.
     fn heal(&mut self, fault: u32, link: Link) -> u64;
 
-    /// How many packets (or pieces of streams) a fault has hit on a link so far.
+    /// How many packets (or stream chunks) a fault has affected on a link so far.
     fn hits(&self, fault: u32, link: Link) -> u64;
 
-    /// Connections between nodes that a cut would not touch, a sentence each.
+    /// The connections between nodes that would bypass a partition, one sentence each.
     fn leaks(&mut self) -> Vec<String>;
 
-    /// Why it cannot mistreat links like this at all, and how to allow it; none if it can.
+    /// Why this network does not support the fault, with a fix; `None` if it does.
     fn unsupported_reason(&self, how: LinkFault) -> Option<String>;
 }
 
@@ -112,7 +112,7 @@ pub trait Net: Send {
 pub enum NetworkKind {
     /// Each node in a network namespace of its own.
     Namespaces,
-    /// A proxy before each port.
+    /// A proxy in front of each port.
     Proxies,
     /// Nothing: nodes talk to each other directly.
     Loopback,

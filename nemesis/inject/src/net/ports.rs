@@ -4,7 +4,7 @@ use std::io;
 use std::os::unix::net::UnixDatagram;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Below the range of outgoing connections, so that none of those takes the port of a node that is down.
+/// Below the ephemeral port range, so that no outgoing connection takes the port of a node that is down.
 const PORTS: std::ops::Range<u16> = 20_000..32_000;
 
 /// The first number that `is_free` accepts.
@@ -27,7 +27,7 @@ impl Reservations {
     pub fn reserve(&mut self, is_free: impl Fn(u16) -> bool) -> io::Result<u16> {
         free_port(|port| match claim(port) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => false,
-            // Where nothing can be claimed, the different starting points have to do.
+            // Where ports cannot be claimed, only the different starting points keep clusters apart.
             claimed => {
                 let is_free = is_free(port);
                 self.0.extend(claimed.ok().filter(|_| is_free));

@@ -161,7 +161,7 @@ fn is_dropped(losses: &SharedLosses) -> bool {
     is_due
 }
 
-/// Copies until the input ends, or `passes` says no to a piece.
+/// Copies until the input ends, or `passes` rejects a chunk.
 fn copy(mut from: &TcpStream, mut to: &TcpStream, passes: impl Fn() -> bool) -> io::Result<()> {
     let mut buffer = [0; 16 << 10];
     loop {

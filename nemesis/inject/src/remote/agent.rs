@@ -25,7 +25,7 @@ use crate::host::supervisor::{self, SupervisorHandle};
 use crate::host::{Supervised, allowed, processes, spawn};
 use crate::net::{Net, Proxies, ports};
 
-/// How often logs are sent and the lease is looked at.
+/// How often logs are sent and the lease is checked.
 const TICK: Duration = Duration::from_millis(100);
 
 /// Runs an agent. With an argument, it only prints the greeting, which contains its version.
@@ -80,8 +80,8 @@ fn send(output: &Sender<String>, id: u64, event: &AgentEvent) {
     }
 }
 
-/// Dropping it kills the programs, closes the proxies, and removes the folder, in this order. If the agent itself is killed,
-/// keepers and guard do the same when their pipes end.
+/// Dropping it kills the programs, closes the proxies, and removes the folder, in this order. If the agent itself is
+/// killed, the supervisors and the guard do the same when their pipes close.
 struct Agent {
     programs: BTreeMap<u64, Program>,
     commands: Commands,
@@ -125,7 +125,7 @@ fn serve() -> io::Result<()> {
     let mut renewed = Instant::now();
     while renewed.elapsed() < LEASE {
         let input = queue.recv_timeout(TICK);
-        // First, so that the report of a program's end follows its last words.
+        // Send the logs first, so that a program's last output precedes the report of its exit.
         for (id, program) in &mut agent.programs {
             program.log.send(*id, &agent.output);
         }
@@ -255,7 +255,7 @@ impl Agent {
     }
 }
 
-/// Binds without listening, so that nothing is ever open at all of the host's addresses.
+/// Binds without listening, so that no port is ever open on all of the host's addresses.
 fn is_free(port: u16) -> bool {
     use rustix::net::{AddressFamily, SocketAddrV4, SocketType, bind, socket};
     socket(AddressFamily::INET, SocketType::STREAM, None)
@@ -263,7 +263,7 @@ fn is_free(port: u16) -> bool {
         .is_ok()
 }
 
-/// The address that SSH came in at, or else all of this host but loopback.
+/// The address that the SSH connection arrived at, or else all of this host's addresses except loopback.
 fn own_addresses() -> BTreeSet<Ipv4Addr> {
     // In the kernel's table, each local address is followed by a line that says so.
     let table = fs::read_to_string("/proc/net/fib_trie").unwrap_or_default();

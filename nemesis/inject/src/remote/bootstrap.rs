@@ -11,13 +11,13 @@ use super::protocol::{GREETING, LEASE, read_lines};
 use crate::host::{command, spawn};
 use crate::subprocess::AGENT;
 
-/// The line by which a host asks for the program; its kind of machine follows.
+/// The prefix of the line with which a host requests an upload of the program; its platform follows.
 const UPLOAD: &str = "perjury-upload ";
 
 const LOGIN_LIMIT: Duration = Duration::from_secs(60);
 const UPLOAD_LIMIT: Duration = Duration::from_secs(600);
 
-/// No terminal, no prompt that nobody would see, and no master connection that would outlive the test.
+/// No terminal, no invisible prompt, and no master connection that would outlive the test.
 const SSH_OPTIONS: [&str; 4] = [
     "-T",
     "-oBatchMode=yes",
@@ -28,9 +28,9 @@ const SSH_OPTIONS: [&str; 4] = [
 /// A way to run a command on a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Launcher {
-    /// The words of `ssh` with its options, and a destination.
+    /// The `ssh` command with its options, and a destination.
     Ssh(Vec<String>, String),
-    /// Words that a command and its arguments are appended to.
+    /// A command prefix, such as `docker exec NAME`.
     Exec(Vec<String>),
 }
 
@@ -99,7 +99,7 @@ impl Drop for Transport {
     }
 }
 
-/// An agent that has greeted.
+/// An agent that has sent its greeting.
 pub struct StartedAgent {
     pub input: ChildStdin,
     pub lines: Receiver<String>,
@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn container_tools_are_told_to_pass_input_on() {
+    fn container_tools_get_the_flag_that_forwards_standard_input() {
         for (given, completed) in [
             ("docker exec n1", "docker exec -i n1"),
             (

@@ -37,7 +37,7 @@ pub struct Connection {
     _transport: Transport,
 }
 
-/// Those who wait for events, by the ids of their requests.
+/// The receivers of events, by request id.
 #[derive(Default)]
 struct Receivers {
     replies: BTreeMap<u64, Sender<Result<Json, String>>>,
@@ -53,7 +53,7 @@ fn lock(receivers: &Mutex<Receivers>) -> MutexGuard<'_, Receivers> {
 }
 
 impl Receivers {
-    /// Returns none if nobody takes the event.
+    /// Returns `None` if the event has no receiver.
     fn deliver(&mut self, id: u64, event: AgentEvent) -> Option<()> {
         match event {
             AgentEvent::Reply(result) => self.replies.remove(&id)?.send(result).ok()?,

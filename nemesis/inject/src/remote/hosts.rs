@@ -30,7 +30,7 @@ pub struct HostTarget {
     pub name: String,
     /// How commands are run there.
     pub launcher: Launcher,
-    /// Where its node listens; none to ask the host.
+    /// The address that its node listens on; `None` to query the host.
     pub address: Option<Ipv4Addr>,
 }
 
@@ -146,7 +146,7 @@ impl Hosts {
             .filter_map(|node| self.connection(node))
     }
 
-    /// A host that is lost counts nothing; its loss is reported by itself.
+    /// A lost host counts as zero; its loss is reported separately.
     fn sum_hits(&self, link: Link, request: &AgentRequest) -> u64 {
         self.ends(link)
             .filter_map(|connection| connection.call::<u64>(request).ok())
@@ -186,7 +186,7 @@ fn copy_into(connection: &Connection, path: &Path, folder: &Path) -> io::Result<
         connection.create_dir(&copy)?;
         return std::fs::read_dir(path)?.try_for_each(|entry| copy_into(connection, &entry?.path(), &copy));
     }
-    // It is written in several chunks, so its owner has to be allowed to.
+    // The file is written in several chunks, so its owner needs write permission.
     connection.write_file(
         &copy,
         &std::fs::read(path)?,

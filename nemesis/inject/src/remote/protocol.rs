@@ -21,7 +21,7 @@ pub const LEASE: Duration = Duration::from_secs(6);
 
 const HEARTBEAT: Duration = Duration::from_millis(500);
 
-/// Bytes of a file or a log in one line, which has to pass a slow link well within the lease.
+/// The most bytes of a file or a log per line. A line must cross a slow link well within the lease.
 pub const CHUNK: usize = 128 << 10;
 
 /// A request to an agent, sent as `[id, request]`. Programs and commands are known by the id that started them.

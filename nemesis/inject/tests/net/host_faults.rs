@@ -1,4 +1,4 @@
-//! What a keeper's disk keeps in a crash, and how long timed waits take while its clock is skewed.
+//! Which writes a supervisor's disk keeps in a crash, and how long timed waits take under clock skew.
 
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{ChildStdout, Stdio};
@@ -8,7 +8,7 @@ use perjury_inject::host::Supervised;
 use perjury_inject::host::supervisor::{self, LostWrites, Report, SupervisorCommand, SupervisorHandle, Tail};
 use tempfile::TempDir;
 
-/// A Python script under a keeper, in a directory of its own. `step(name)` in the script waits for the test.
+/// A Python script under a supervisor, in its own directory. `step(name)` in the script waits for the test.
 struct Script {
     supervisor: SupervisorHandle,
     reports: Lines<BufReader<ChildStdout>>,
@@ -121,7 +121,7 @@ pub fn setup_can_be_made_durable() {
         .supervisor
         .send_order(SupervisorCommand::WriteBack)
         .expect("sent");
-    // That order has no report, and the next one is carried out after it.
+    // That command has no report, so wait for the report of the next one.
     script.order(SupervisorCommand::SlowDisk { fsync_ms: 0 });
     script.resume("ready");
     script.crash();

@@ -1,5 +1,4 @@
-//! Networks around programs that we did not write: small processes of our own talk to each other, and the links
-//! between them are broken.
+//! Tests of the networks for external programs: small peer processes communicate while faults affect their links.
 
 #[cfg(target_os = "linux")]
 mod host_faults;
@@ -10,7 +9,7 @@ mod scenes;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    // This program is also what the tests start: keepers, helpers, and peers.
+    // The tests also start this program as supervisors, helpers and peers.
     if let Some(code) = perjury_inject::run_helper(std::env::args_os().skip(1)) {
         return code;
     }

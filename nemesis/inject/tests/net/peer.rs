@@ -1,4 +1,4 @@
-//! A program whose connections are at stake: it does what it is told, by lines over TCP, and tells what it saw.
+//! A stand-in for a node: it executes line-based commands over TCP, and reports what it observed.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
@@ -7,21 +7,21 @@ use std::process::{Command, ExitCode, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-/// The first argument of a peer, and what it may be: `serve ADDRESS`, `detach ADDRESS`, `clients`.
+/// The first argument of a peer. Its mode follows: `serve ADDRESS`, `detach ADDRESS` or `clients`.
 pub const PEER: &str = "peer";
 
 #[derive(Default)]
 struct State {
-    /// Connections that it was told to open, by name.
+    /// The connections that it opened on request, by name.
     open: BTreeMap<String, BufReader<TcpStream>>,
-    /// What it was sent.
+    /// The messages that it received.
     notes: Vec<String>,
 }
 
 pub fn main(arguments: &[String]) -> ExitCode {
     let result = match arguments {
         [what, at] if what == "serve" => serve(at),
-        // Its parent ends at once, so that nobody knows whose it is.
+        // Daemonize: the parent exits immediately, which orphans the server.
         [what, at] if what == "detach" => start_detached("serve", at),
         _ => clients(),
     };
@@ -109,7 +109,7 @@ fn obey(line: &str, state: &Mutex<State>) -> io::Result<String> {
             });
             Ok("listening".to_owned())
         }
-        // How many answers come to so many datagrams.
+        // Sends `count` datagrams, and returns the number of replies.
         ["datagrams", count, at] => {
             let socket = UdpSocket::bind("0.0.0.0:0")?;
             socket.set_read_timeout(Some(Duration::from_millis(400)))?;
@@ -123,7 +123,7 @@ fn obey(line: &str, state: &Mutex<State>) -> io::Result<String> {
     }
 }
 
-/// Passes lines from its standard input (`ADDRESS LINE`) on, and the answers back.
+/// Forwards lines from standard input (`ADDRESS LINE`), and prints the responses.
 fn clients() -> io::Result<()> {
     let mut open: BTreeMap<String, BufReader<TcpStream>> = BTreeMap::new();
     for line in io::stdin().lines() {

@@ -1,4 +1,4 @@
-//! What has to be true of every network, and what of each.
+//! Scenarios that every network must pass, and those for specific networks.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::SocketAddrV4;
@@ -74,7 +74,7 @@ impl Stage {
         self.at[usize::from(node) - 1].announced
     }
 
-    /// Has a client tell a node something, and says what it answered.
+    /// Sends a line to a node from the clients' side, and returns the response.
     fn ask(&mut self, node: u16, line: &str) -> String {
         let at = self.at[usize::from(node) - 1].direct;
         self.ask_at(at, line)
@@ -93,7 +93,7 @@ impl Stage {
         self.ask(from, &format!("open to-n{to} {at}"))
     }
 
-    /// Sends something over it, and says what comes back within a moment.
+    /// Sends text over that connection, and returns what arrives within a short timeout.
     fn talk(&mut self, from: u16, to: u16, text: &str) -> String {
         self.ask(from, &format!("send to-n{to} {text}"));
         self.ask(from, &format!("read to-n{to}"))
@@ -180,7 +180,7 @@ fn delays_delay(stage: &mut Stage) {
     let begun = Instant::now();
     stage.ask(1, "send to-n2 late");
     until("it arrives", || stage.ask(1, "read to-n2") == "late");
-    // The least that is drawn for a mean of 50 ms.
+    // The minimum delay for a mean of 50 ms.
     assert!(
         begun.elapsed() >= Duration::from_millis(30),
         "{:?}",
@@ -192,7 +192,7 @@ fn delays_delay(stage: &mut Stage) {
 fn a_node_that_is_down_refuses_and_comes_back(stage: &mut Stage) {
     stage.kept[1].kill();
     until("n2 refuses", || stage.open(1, 2) == "ConnectionRefused");
-    // A client's proof that nothing happened; its old connection breaks first.
+    // A refused connection proves to a client that its request definitely failed. Its old connection breaks first.
     until("clients are refused", || {
         stage.ask(2, "notes") == "ConnectionRefused"
     });
@@ -232,7 +232,7 @@ fn frozen_processes_say_nothing_until_they_go_on(stage: &mut Stage) {
 
 fn one_way_silence_lets_the_other_way_pass(stage: &mut Stage) {
     assert_eq!(stage.open(2, 1), "open");
-    // A connection that is still being made needs both directions.
+    // A handshake needs both directions.
     assert_eq!(stage.talk(2, 1, "first"), "first");
     stage.cut(1, 1, 2);
     assert_eq!(stage.talk(2, 1, "heard"), SILENT, "the answer does not come back");
@@ -274,7 +274,7 @@ fn proxies() -> Box<dyn Net> {
     Box::new(Proxies::start(NODES, 1).expect("this is Linux"))
 }
 
-/// Starts a program that does not run for long, and reads what its keeper says.
+/// Runs a short-lived program, and returns its supervisor's reports.
 fn reports(program: &[&str]) -> Vec<Report> {
     let mut command = supervisor::command(None, None).expect("a command");
     command.args(program).stderr(Stdio::null());
@@ -374,8 +374,7 @@ fn wall_clocks_are_bent_and_set_right(stage: &mut Stage) {
     assert_eq!(ahead(stage, 1), 0);
 }
 
-/// Runs a shell's commands over a disk that can be broken until `done` is there, crashes them, and says what was lost and
-/// what `file` holds then.
+/// Runs shell commands on a fault-injecting disk, crashes them, and returns the losses and the content of `file`.
 fn crash(commands: &str, tail: Tail) -> ((u64, u64), String) {
     let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str| std::fs::read_to_string(directory.path().join(name)).unwrap_or_default();
@@ -403,7 +402,7 @@ fn a_crash_forgets_what_was_not_fsynced() {
     assert_eq!((some, left.len()), ((1, 4096), 4096), "half of it");
 }
 
-/// Starts three nodes, one with a daemon, one frozen; says their processes' numbers, and waits to be killed.
+/// Starts three nodes, one with a daemon and one paused, prints their PIDs, and waits to be killed.
 pub fn control() -> ExitCode {
     let (net, _) = perjury_inject::net::best_available(NODES, 1).expect("this is Linux");
     let mut stage = Stage::new(net);
@@ -441,7 +440,7 @@ fn nothing_outlives_a_killed_control_node() {
 
 type Scene = fn(&mut Stage);
 
-/// A scene in a network; ignored, with the reason, where this machine does not allow it.
+/// A scenario in a network; ignored, with the reason, if this machine does not support it.
 fn trial(name: &str, net: fn() -> io::Result<Box<dyn Net>>, scene: Scene) -> Trial {
     Trial::ignorable_test(name, move || match net() {
         Ok(net) => {

@@ -23,7 +23,7 @@ std::arch::global_asm!(
     ".long .Lperjury_gettime - .Lperjury_begin",
     ".long .Lperjury_timeofday - .Lperjury_begin",
     ".long .Lperjury_time - .Lperjury_begin",
-    // clock_gettime(edi: which clock, rsi: where to)
+    // clock_gettime(edi: clock id, rsi: result)
     ".Lperjury_gettime:",
     "mov eax, 228",
     "syscall",
@@ -52,7 +52,7 @@ std::arch::global_asm!(
     "xor eax, eax",
     ".Lperjury_told:",
     "ret",
-    // gettimeofday(rdi: where to; a time zone that nobody uses)
+    // gettimeofday(rdi: result; the obsolete time zone is ignored)
     ".Lperjury_timeofday:",
     "test rdi, rdi",
     "jz .Lperjury_nowhere",
@@ -72,7 +72,7 @@ std::arch::global_asm!(
     ".Lperjury_nowhere:",
     "xor eax, eax",
     "ret",
-    // time(rdi: where to, if anywhere)
+    // time(rdi: result, or null)
     ".Lperjury_time:",
     "push rdi",
     "sub rsp, 16",

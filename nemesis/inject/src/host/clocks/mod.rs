@@ -21,22 +21,22 @@ use super::{processes, spawn};
 use crate::subprocess;
 use threads::StoppedThreads;
 
-/// The functions that tell the wall clock's time, in the order of the code's entries.
+/// The functions that read the wall clock, in the order of the code's entry points.
 const FUNCTIONS: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
 
-/// A jump to another place in the vDSO: one byte and a distance.
+/// The opcode of a relative jump, which a displacement follows.
 const JUMP: u8 = 0xe9;
 const JUMP_LENGTH: u64 = 5;
 
-/// How often it is tried again when a thread is just about to ask for the time.
+/// How often patching is tried while a thread is stopped within the bytes to be overwritten.
 const MAX_TRIES: usize = 100;
 
-/// The vDSO, which is the same in every process but for its address.
+/// The vDSO, which is the same in every process except for its address.
 #[derive(Debug)]
 struct Vdso {
     header: Vec<u8>,
     functions: [u64; 3],
-    /// Where there is room for the code: the list of sections, which no running program reads, and the rest of the page.
+    /// Where the code goes: over the section headers, which no running program reads, and the rest of the page.
     room: u64,
 }
 
@@ -67,7 +67,7 @@ impl Vdso {
     }
 }
 
-/// Where the vDSO of a process is; none if the process has ended.
+/// The address range of a process's vDSO; `None` if the process has exited.
 fn find_vdso(process: u32) -> io::Result<Option<Range<u64>>> {
     let maps = fs::read_to_string(format!("/proc/{process}/maps"))?;
     let line = maps.lines().find(|line| line.ends_with("[vdso]"));
@@ -76,18 +76,18 @@ fn find_vdso(process: u32) -> io::Result<Option<Range<u64>>> {
     Ok(range.and_then(|(start, end)| Some(number(start)?..number(end)?)))
 }
 
-/// A process whose wall clock can be bent from now on.
+/// A process that was patched so that its wall clock can be skewed.
 #[derive(Debug)]
 struct SkewedProcess {
     memory: File,
-    /// Where the code is in it.
+    /// The address of the code in the process.
     code: u64,
-    /// The offset that it shows, if that is known.
+    /// The current clock offset, if known.
     offset_ms: Option<i64>,
 }
 
 impl SkewedProcess {
-    /// Puts the code into a process; none if it has ended.
+    /// Patches a process; `None` if it has exited.
     fn new(vdso: &Vdso, process: u32) -> io::Result<Option<Self>> {
         let path = format!("/proc/{process}/mem");
         let memory = OpenOptions::new().read(true).write(true).open(path)?;
@@ -104,7 +104,7 @@ impl SkewedProcess {
             code: place.start + vdso.room,
             offset_ms: None,
         };
-        // A child has what its parent had when it was born.
+        // A forked child inherits its parent's patch.
         let mut there = [0; code::LENGTH];
         skewed.memory.read_exact_at(&mut there, skewed.code)?;
         if there[code::ENTRIES..] == code::code()[code::ENTRIES..] {
@@ -141,7 +141,7 @@ impl SkewedProcess {
         Ok(())
     }
 
-    /// Makes the clock show an offset; says whether the process still runs the same program.
+    /// Sets the clock offset. Returns whether the process still runs the same program.
     fn show(&mut self, offset_ms: i64) -> io::Result<bool> {
         let mut current = [0];
         if self.memory.read_at(&mut current, self.code)? == 0 {
@@ -205,7 +205,7 @@ impl Clocks {
                         new = true;
                     }
                     Err(error) if find_vdso(process).is_ok_and(|vdso| vdso.is_some()) => return Err(error),
-                    // It has ended.
+                    // The process has exited.
                     _ => {}
                 }
             }

@@ -60,7 +60,7 @@ impl StoppedThreads {
 impl Drop for StoppedThreads {
     fn drop(&mut self) {
         for (thread, signal) in &self.0 {
-            // It fails if somebody has killed the process.
+            // This fails if the process was killed.
             let _ = ptrace::detach(Pid::from_raw(*thread), *signal);
         }
     }

@@ -21,12 +21,12 @@ use super::Disk;
 use super::fuse::{KERNEL_CACHE_TTL, reply_empty, reply_entry, to_mode, to_timespec};
 use super::unsynced::{path, read_at};
 
-/// A file that the kernel knows.
+/// A file that the kernel has looked up.
 #[derive(Debug)]
 struct KnownFile {
-    /// Open only as a place, which follows the file wherever it is moved.
+    /// An `O_PATH` descriptor, which follows the file across renames.
     place: Arc<File>,
-    /// How often the kernel was told of it.
+    /// The FUSE lookup count.
     lookup_count: u64,
 }
 
@@ -78,7 +78,7 @@ impl Files {
         Ok(found)
     }
 
-    /// Finds a name in a directory, and tells the kernel of it.
+    /// Looks up a name in a directory, and increments its lookup count.
     fn find(&self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
         let parent = self.place(parent)?;
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
@@ -93,7 +93,7 @@ impl Files {
         Ok(found)
     }
 
-    /// Gives what was made the mode and the owner that it is to have, and tells the kernel of it.
+    /// Sets the mode and owner of a new file, and registers it as looked up.
     fn set_owner_and_mode(
         &self,
         parent: INodeNo,
@@ -126,14 +126,14 @@ impl Files {
         self.tables().open.get(&handle.0).cloned().ok_or_else(stale_error)
     }
 
-    /// To know what a file held one has to read it, whatever its program wants.
+    /// Opens a file for reading too, even if the program only writes: the undo log needs its old content.
     fn to_write(&self, number: INodeNo) -> io::Result<Arc<File>> {
         let mut options = OpenOptions::new();
         let file = options.read(true).write(true).open(path(&*self.place(number)?))?;
         Ok(Arc::new(file))
     }
 
-    /// A name is about to mean nothing, or another file.
+    /// Called before a name is unlinked or replaced. If it is the file's last link, drops the file's undo log.
     fn loses_name(&self, parent: &File, name: &OsStr) {
         if let Ok(found) = unix::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)
             && found.st_nlink <= 1
@@ -376,7 +376,7 @@ impl Filesystem for Files {
         };
         match create() {
             Ok((found, file)) => {
-                // The number may have belonged to a file that was deleted.
+                // The inode number may have belonged to a deleted file.
                 self.disk.reserved.release(found.ino.0, 0..u64::MAX);
                 let handle = self.keep_open(file);
                 reply.created(
@@ -436,7 +436,7 @@ impl Filesystem for Files {
                 .before_change(number.0, &file, offset..end, Instant::now())?;
             file.write_all_at(bytes, offset)?;
             let is_mapped = origin.contains(WriteFlags::FUSE_WRITE_CACHE);
-            // `O_SYNC` is this and more.
+            // `O_SYNC` includes the `O_DSYNC` bit.
             if flags.0 & libc::O_DSYNC != 0 || is_mapped && self.disk.was_just_synced(handle.0) {
                 self.disk.unsynced.forget(number.0);
             }
@@ -472,7 +472,7 @@ impl Filesystem for Files {
             .fsync(number.0, move |result| reply_empty(reply, result));
     }
 
-    /// Names count as durable as soon as they are given.
+    /// Directory entries are treated as immediately durable.
     fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
         reply.ok();
     }
@@ -491,7 +491,7 @@ impl Filesystem for Files {
         offset: u64,
         mut reply: ReplyDirectory,
     ) {
-        // Names that come and go meanwhile must not shift the others.
+        // Continue from a snapshot, so that concurrent changes do not shift the offsets.
         let before = self.tables().listed.remove(&handle.0);
         let listed = match (offset, before) {
             (1.., Some(listed)) => Ok(listed),

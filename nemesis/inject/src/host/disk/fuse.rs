@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use fuser::{FileAttr, Generation, ReplyEmpty, ReplyEntry, TimeOrNow};
 use rustix::fs::{self as unix, Mode, Timespec};
 
-/// How long the kernel may believe what it was told of a file: nobody else changes any.
+/// How long the kernel may cache a file's metadata. Nothing else modifies the files.
 pub(super) const KERNEL_CACHE_TTL: Duration = Duration::from_secs(1);
 
 pub(super) fn to_mode(mode: u32) -> Mode {

@@ -43,16 +43,16 @@ const THREADS: usize = 4;
 /// How long after a `sync` the dirty pages of a mapped file may still arrive: the kernel does not wait for FUSE to store them.
 const MAPPED_PAGES_GRACE: Duration = Duration::from_secs(5);
 
-/// The fault that fsyncs meet.
+/// The fault that applies to fsyncs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum FsyncFault {
     #[default]
     Quick,
     /// Each takes this much longer.
     Slow(Duration),
-    /// None comes to its end.
+    /// They block.
     Held,
-    /// None succeeds any more.
+    /// They fail.
     Failing,
 }
 
@@ -79,14 +79,14 @@ impl Disk {
     /// If this machine or user cannot mount it. The error suggests a fix.
     pub fn mount(directory: &Path) -> io::Result<Arc<Self>> {
         let mut options = OpenOptions::new();
-        // What is below stays in reach through this.
+        // This descriptor keeps the underlying directory reachable after the mount.
         let below = options
             .read(true)
             .custom_flags(libc::O_PATH | libc::O_DIRECTORY)
             .open(directory)?;
         let root = directory.canonicalize()?;
         namespaces::enter(CloneFlags::CLONE_NEWNS)?;
-        // Nobody else is to see it.
+        // Keep the mount from propagating to other namespaces.
         mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?;
         let device = OpenOptions::new()
             .read(true)
@@ -177,7 +177,7 @@ impl Disk {
         Ok(&bytes[..room.min(bytes.len() as u64) as usize])
     }
 
-    /// Carries out `fallocate`. On a full disk, it succeeds only for space that the file already has.
+    /// Executes `fallocate`. On a full disk, it succeeds only for space that the file already has.
     fn fallocate(&self, file: &Arc<File>, bytes: Range<u64>, flags: FallocateFlags) -> io::Result<()> {
         if !(FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE).contains(flags) {
             return Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP));
@@ -189,7 +189,7 @@ impl Disk {
                 self.allocate()?;
             }
         }
-        // Only the end moves, unless it makes a hole.
+        // Unless it punches a hole, only the length changes.
         let changes = if is_hole { bytes.clone() } else { 0..0 };
         self.unsynced
             .before_change(inode, file, changes, Instant::now())?;
@@ -241,7 +241,7 @@ impl Disk {
         self.unsynced.forget_all();
     }
 
-    /// Carries out a `sync` or `syncfs`, which is slowed down and held like an fsync.
+    /// Executes a `sync` or `syncfs`, which is delayed and blocked like an fsync.
     pub fn sync(self: &Arc<Self>, done: impl FnOnce(io::Result<()>) + Send + 'static) {
         let flush = |disk: &Disk| {
             let now = Some(Instant::now());
@@ -276,7 +276,7 @@ impl Disk {
             flush(self);
             return done(Ok(()));
         }
-        // The others are not to wait for it.
+        // On a separate thread, so that other requests are not blocked.
         let disk = Arc::clone(self);
         std::thread::spawn(move || {
             if let FsyncFault::Slow(by) = fsyncs {
@@ -305,7 +305,7 @@ impl Disk {
 pub fn try_out() -> io::Result<()> {
     let directory = tempfile::tempdir()?;
     let mut command = supervisor::command(None, Some(directory.path()))?;
-    // It ends at the end of its input, at once.
+    // The helper exits immediately, at the end of its input.
     command.arg(subprocess::RUNNING).arg(subprocess::GUARD);
     let mut kept = SupervisorHandle::new(spawn::spawn(command)?);
     let mut lines = kept

@@ -12,7 +12,7 @@ type Ranges = BTreeMap<u64, Vec<Range<u64>>>;
 #[derive(Debug, Default)]
 pub struct Reservations {
     ranges: Mutex<Ranges>,
-    /// Reservations outlive a node's process, which this one does not.
+    /// Saved to a file, because reservations must survive a restart of the node, and this process does not.
     saved_in: PathBuf,
 }
 
@@ -74,7 +74,7 @@ impl Reservations {
 
     fn save(&self, ranges: &Ranges) {
         let next = self.saved_in.with_extension("reserving");
-        // Without the file, they last until the node is restarted, which is no reason to fail its call.
+        // Best effort: without the file they still last until the node restarts, so do not fail its call.
         let _ = serde_json::to_vec(ranges)
             .map_err(std::io::Error::from)
             .and_then(|bytes| std::fs::write(&next, bytes))

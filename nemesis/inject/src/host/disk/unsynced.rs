@@ -1,4 +1,4 @@
-//! An undo log of writes that were not fsynced, for crashes.
+//! An undo log of writes that were not fsynced, to simulate crashes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -16,7 +16,7 @@ use crate::host::supervisor::{LostWrites, Tail};
 /// The unit in which data is remembered and lost.
 const PAGE: u64 = 4096;
 
-/// Disks write whole sectors: what is torn is torn between them.
+/// Disks write whole sectors, so a torn write ends at a sector boundary.
 const SECTOR: u64 = 512;
 
 /// Linux writes a file back once its oldest unsynced change is this old: the default of `vm.dirty_expire_centisecs`.
@@ -25,7 +25,7 @@ const WRITEBACK_AGE: Duration = Duration::from_secs(30);
 /// A file that has changed since it was fsynced.
 #[derive(Debug)]
 struct DirtyFile {
-    // As long as it is open, no other file gets its number.
+    // Keeping it open prevents reuse of its inode number.
     file: Arc<File>,
     /// When the kernel would write it back.
     expires: Instant,
@@ -33,11 +33,11 @@ struct DirtyFile {
     /// The first byte that changed, and the one after the last.
     from: u64,
     to: u64,
-    /// What the pages held that were written since, as far as there was anything.
+    /// The old content of each page that was written since, where the page had any.
     pages: BTreeMap<u64, Vec<u8>>,
 }
 
-/// All files that have changed since they were fsynced, by their numbers.
+/// All files that have changed since they were fsynced, by inode number.
 #[derive(Debug, Default)]
 pub struct DirtyFiles {
     files: Mutex<HashMap<u64, DirtyFile>>,
@@ -49,7 +49,7 @@ impl DirtyFiles {
         self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// These bytes of a file are about to change, or its length is. The file has to be open for reading and writing.
+    /// Call this before these bytes of a file, or its length, change. The file must be open for reading and writing.
     pub fn before_change(
         &self,
         number: u64,
@@ -98,7 +98,8 @@ impl DirtyFiles {
         self.lock().clear();
     }
 
-    /// Undoes what was neither fsynced nor written back, and names the files relative to `root`. Nobody may write any more.
+    /// Undoes the writes that were neither fsynced nor written back, and names the files relative to `root`. All
+    /// writers must have exited.
     pub fn lose_all(&self, tail: Tail, root: &Path, now: Instant) -> io::Result<LostWrites> {
         let mut lost = LostWrites {
             was_written: self.was_written.load(Ordering::Relaxed),
@@ -106,7 +107,7 @@ impl DirtyFiles {
         };
         for (_, changed) in self.lock().drain().filter(|(_, changed)| now < changed.expires) {
             let bytes = changed.undo(tail)?;
-            // A temporary file that has no name any more is no loss.
+            // An unlinked temporary file does not count as a loss.
             if bytes > 0 && changed.file.metadata()?.nlink() > 0 {
                 let name = std::fs::read_link(path(&changed.file))?;
                 let name = name.strip_prefix(root).unwrap_or(&name);
@@ -123,13 +124,13 @@ impl DirtyFiles {
 }
 
 impl DirtyFile {
-    /// Says how many bytes it undid.
+    /// Undoes the unsynced writes, and returns the number of bytes undone.
     fn undo(&self, tail: Tail) -> io::Result<u64> {
         let now = self.file.metadata()?.len();
-        // From here on everything is as it was.
+        // Everything from this offset on is restored.
         let cut = match tail {
             Tail::Lost => 0,
-            // Not past the end of a file that was cut short: the gap would hold zeros that nobody wrote.
+            // Not past the end of a truncated file: the gap would hold zeros that were never written.
             Tail::Torn => self.from.midpoint(self.to).min(now) / SECTOR * SECTOR,
         };
         for (page, bytes) in &self.pages {
@@ -137,7 +138,7 @@ impl DirtyFile {
             let kept = (cut.saturating_sub(at) as usize).min(bytes.len());
             self.file.write_all_at(&bytes[kept..], at + kept as u64)?;
         }
-        // What it had grown by stays as far as it reached the disk.
+        // Keep the part of any growth that reached the disk.
         self.file.set_len(self.length.max(cut))?;
         Ok(self.to - self.from.max(cut).min(self.to))
     }
@@ -166,7 +167,7 @@ pub fn read_at(file: &File, bytes: &mut [u8], at: u64) -> io::Result<usize> {
 mod tests {
     use super::*;
 
-    /// Writes `durable`, fsyncs, makes the changes, crashes; says what is there then.
+    /// Writes `durable`, fsyncs, applies the changes, crashes, and returns the file's content.
     fn crash(durable: &[u8], changes: &[(u64, &[u8])], tail: Tail) -> Vec<u8> {
         let file = Arc::new(tempfile::tempfile().expect("a file"));
         let unsynced = DirtyFiles::default();

@@ -59,13 +59,13 @@ impl Guard {
     pub fn dismiss(mut self) {
         self.write_line("dismiss");
         drop(self.pipe.take());
-        // It ends at once.
+        // The guard exits immediately.
         let _ = self.process.wait();
     }
 
     fn write_line(&mut self, line: &str) {
         if let Some(pipe) = &mut self.pipe {
-            // Without a guard, the other two means remain.
+            // If the guard is gone, the parent-death signal and the closed standard input remain.
             let _ = pipe.write_all(format!("{line}\n").as_bytes());
         }
     }
@@ -97,7 +97,7 @@ pub fn main() -> ExitCode {
         }
     }
     for &pid in &processes {
-        // Each node leads a process group of its own; a number that came to mean another process names none.
+        // Each node leads its own process group, so a reused PID is unlikely to name a group.
         let _ = signal::killpg(Pid::from_raw(pid), Signal::SIGKILL);
     }
     for _ in 0..100 {

@@ -51,7 +51,7 @@ pub(super) struct Watcher {
 impl Watcher {
     pub fn start(ancestor: u32) -> Self {
         let (stop, stopped) = mpsc::channel();
-        // What exists already is not ours, even if a node maps it.
+        // Existing segments are not ours, even if a node maps them.
         let mut looks: BTreeMap<Segment, u32> =
             list().into_keys().map(|segment| (segment, MAX_LOOKS)).collect();
         let thread = std::thread::spawn(move || {

@@ -34,14 +34,14 @@ pub(super) struct Namespace {
     pub wire: File,
 }
 
-/// The places of the clients and of all nodes, and the user namespace that they belong to, if one was needed.
+/// The namespaces of the clients and of all nodes, and the user namespace that owns them, if one was needed.
 #[derive(Debug)]
 pub(super) struct NamespaceSet {
     pub user: Option<OwnedFd>,
     pub places: Vec<Namespace>,
 }
 
-/// Has a helper make a place for the clients and one for each node.
+/// Runs a helper process that creates one namespace for the clients and one for each node.
 pub(super) fn create_namespaces(nodes: u16) -> io::Result<NamespaceSet> {
     let (ours, theirs) = UnixStream::pair()?;
     let mut command = spawn::this_program(None)?;
@@ -57,7 +57,7 @@ pub(super) fn create_namespaces(nodes: u16) -> io::Result<NamespaceSet> {
         &mut passed,
         RecvFlags::CMSG_CLOEXEC,
     );
-    // It has said what it has to say.
+    // Its reply has been received, so its exit status does not matter.
     let _ = helper.wait();
     let length = received?.bytes;
     let mut fds = Vec::new();
@@ -127,7 +127,7 @@ fn send_descriptors(control: &OwnedFd, text: &str, fds: &[BorrowedFd<'_>]) -> io
     Ok(())
 }
 
-/// Makes all places, or says why not and what would allow it.
+/// Creates all namespaces. The error suggests a fix.
 fn make(nodes: u16) -> Result<NamespaceSet, String> {
     let own = namespaces::enter(CloneFlags::CLONE_NEWNET).map_err(|error| error.to_string())?;
     let user = if own {

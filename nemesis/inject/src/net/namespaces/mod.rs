@@ -30,13 +30,13 @@ pub struct Namespaces {
     waker: Waker,
     thread: Option<JoinHandle<()>>,
     user: Option<OwnedFd>,
-    /// By the nodes' numbers; the first is the clients'.
+    /// Indexed by node number; 0 is the clients'.
     spaces: Vec<OwnedFd>,
     /// The number that a port has on every node.
     ports: BTreeMap<String, u16>,
 }
 
-/// The place of the clients among the addresses, which no node has.
+/// The host part of the clients' address, which no node has.
 const CLIENTS_AT: u16 = 0xfffe;
 
 fn address(node: Node) -> Ipv4Addr {
@@ -143,7 +143,7 @@ impl Drop for Namespaces {
         // It fails only if the thread has ended.
         let _ = self.waker.wake();
         if let Some(thread) = self.thread.take() {
-            // It panicked: that was printed then.
+            // A panic of the thread was already printed.
             let _ = thread.join();
         }
     }

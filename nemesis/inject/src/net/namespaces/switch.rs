@@ -18,10 +18,10 @@ use super::node_at;
 use crate::net::fate::draw_fate;
 use crate::net::faults::Links;
 
-/// The token of the control node's waker; those of the wires are their nodes' numbers.
+/// The token of the control node's waker. A TUN device's token is its node's number.
 pub(super) const WAKER: Token = Token(usize::MAX);
 
-/// How many packets of one node pass before the others have their turn.
+/// The most packets that are read from one node before the others get a turn.
 const PACKETS_PER_TURN: usize = 64;
 
 /// No packet is longer.
@@ -38,23 +38,23 @@ pub(super) struct SwitchState {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct DelayedPacket {
     due: Instant,
-    /// Of two that are due at once, the first comes first.
+    /// Keeps packets that are due at the same time in order.
     serial: u64,
     to: usize,
     packet: Vec<u8>,
 }
 
-/// The state from which a link draws its packets' fates.
+/// The per-link state for choosing the fates of packets.
 struct LinkDraws {
     rng: ChaCha8Rng,
-    /// No packet that keeps its place may arrive before this.
+    /// The earliest delivery time for a packet that is not reordered.
     not_before: Instant,
 }
 
 pub(super) struct Switch {
     poll: Poll,
     shared: Arc<SwitchState>,
-    /// By the nodes' numbers; the first is the clients'.
+    /// The TUN devices, indexed by node number; 0 is the clients'.
     wires: Vec<File>,
     ways: BTreeMap<Link, LinkDraws>,
     held: BinaryHeap<Reverse<DelayedPacket>>,
@@ -84,7 +84,7 @@ impl Switch {
 
     pub fn serve(mut self) {
         let mut events = Events::with_capacity(self.wires.len() + 1);
-        // Wires that had more to read when their turn was over: the poll does not tell of them again.
+        // Devices with unread packets after their turn: polling is edge-triggered and will not report them again.
         let mut more = vec![false; self.wires.len()];
         let mut packet = vec![0; MAX_PACKET_BYTES];
         while !self.shared.stop.load(Ordering::Acquire) {
@@ -97,7 +97,7 @@ impl Switch {
             if let Err(error) = self.poll.poll(&mut events, wait)
                 && error.kind() != io::ErrorKind::Interrupted
             {
-                // A poll that fails fails for ever; the nodes see a network that is gone.
+                // A failed poll does not recover; the nodes see the network go down.
                 return;
             }
             for event in &events {
@@ -118,7 +118,7 @@ impl Switch {
         }
     }
 
-    /// Lets those go on that are due.
+    /// Delivers the delayed packets that are due.
     fn release(&mut self) {
         while self
             .held
@@ -131,7 +131,7 @@ impl Switch {
         }
     }
 
-    /// A wire that takes no more loses packets, as any does.
+    /// A full device drops packets, like a real link.
     fn deliver(&self, to: usize, packet: &[u8]) {
         let _ = (&self.wires[to]).write(packet);
     }
@@ -147,7 +147,7 @@ impl Switch {
         let to = usize::from(to.0);
         let faults = self.shared.links.active_on(link.from, link.to);
         let Some(way) = self.ways.get_mut(&link) else {
-            // From and to clients, whom no fault touches.
+            // Faults do not affect client traffic.
             return self.deliver(to, packet);
         };
         let now = Instant::now();
@@ -176,7 +176,7 @@ impl Switch {
     }
 }
 
-/// The destination of an IPv4 packet. There are others: IPv6 introduces itself on every wire.
+/// The destination of an IPv4 packet. Other packets occur too, such as IPv6 autoconfiguration.
 fn destination(packet: &[u8]) -> Option<Node> {
     let octets: [u8; 4] = packet.get(16..20)?.try_into().ok()?;
     (packet[0] >> 4 == 4).then(|| node_at(octets.into())).flatten()

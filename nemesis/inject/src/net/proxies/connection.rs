@@ -15,10 +15,10 @@ use crate::net::LinkFault;
 use crate::net::fate::draw_fate;
 use crate::net::faults::{ActiveFault, count_stopped};
 
-/// What one direction may hold back before its sender feels it.
+/// The most bytes that one direction buffers before it applies backpressure.
 const LIMIT: usize = 1 << 20;
 
-/// A stream that always has more has to let the others go on after so many pieces.
+/// The most chunks that a busy stream forwards before the others get a turn.
 const MAX_ROUNDS: usize = 32;
 
 /// A connection that a process opened to a node.
@@ -29,19 +29,19 @@ pub(super) struct Connection {
     pub alarm: Option<Instant>,
     target: SocketAddr,
     caller_end: TcpStream,
-    /// The node's end, as soon as both directions let a handshake pass.
+    /// The socket to the node, once neither direction blocks the handshake.
     node_end: Option<TcpStream>,
     connected: bool,
     /// Whether the handshake had to wait, and whether the caller closed the connection since it began.
     waited: bool,
     hung_up: bool,
-    /// An end was lost while a link was cut: the other is told when it is healed.
+    /// One end failed during a partition; the other is reset after the heal.
     broken: bool,
-    /// There and back.
+    /// To the node, and back.
     flows: [Flow; 2],
 }
 
-/// The faults of a connection's links: there and back.
+/// The faults of a connection's links: to the node, and back.
 pub(super) type Ways<'a> = [&'a [ActiveFault]; 2];
 
 fn is_cut(faults: &[ActiveFault]) -> bool {
@@ -93,7 +93,7 @@ impl Connection {
         let cut = ways.iter().any(|faults| is_cut(faults));
         if !self.broken {
             match self.try_pump(ways, far, registry, rng, scratch) {
-                // The other end must not learn of it through a link that is cut.
+                // The reset must not cross a link that is cut.
                 Err(_) if cut => self.broken = true,
                 result => return result,
             }
@@ -158,7 +158,7 @@ impl Connection {
             return Ok(None);
         }
         if self.waited && self.hung_up {
-            // Whoever gave up before there was a connection has sent nothing.
+            // A caller that gave up before the connection existed has sent nothing.
             return Err(io::ErrorKind::ConnectionAborted.into());
         }
         let mut far = TcpStream::connect(self.target)?;
@@ -179,17 +179,17 @@ impl Connection {
 /// One direction.
 #[derive(Default)]
 struct Flow {
-    /// What was read and not yet written, and when it may be.
+    /// Buffered chunks, each with the time when it may be written.
     pieces: VecDeque<(Instant, Vec<u8>)>,
     bytes: usize,
-    /// What waited to be read when this was last looked at during a cut.
+    /// The unread bytes at the last check during a partition.
     unread: usize,
     ended: bool,
     finished: bool,
 }
 
 impl Flow {
-    /// The link is cut: what comes stays where it is, and is counted.
+    /// While the link is cut: leaves incoming data unread, and counts it as blocked.
     fn wait(&mut self, from: &TcpStream, faults: &[ActiveFault], scratch: &mut [u8]) {
         let unread = from.peek(scratch).unwrap_or(0);
         if unread > self.unread {
@@ -212,7 +212,7 @@ impl Flow {
             if self.ended || self.bytes >= LIMIT {
                 if self.ended && self.pieces.is_empty() && !self.finished {
                     self.finished = true;
-                    // If the other end is gone already, it need not be told.
+                    // This fails only if the other end is already gone.
                     let _ = to.shutdown(Shutdown::Write);
                 }
                 return Ok(next);
@@ -228,7 +228,7 @@ impl Flow {
         Ok(Some(Instant::now()))
     }
 
-    /// Takes in what was read. What nothing holds back is passed on at once.
+    /// Queues data that was read. Data that no fault delays is forwarded immediately.
     fn queue_data(
         &mut self,
         mut bytes: &[u8],
@@ -256,7 +256,7 @@ impl Flow {
         Ok(())
     }
 
-    /// Writes what is due, and says when more will be.
+    /// Writes the data that is due, and returns when more will be.
     fn write(&mut self, to: &TcpStream) -> io::Result<Option<Instant>> {
         while let Some((due, piece)) = self.pieces.front_mut() {
             if *due > Instant::now() {
@@ -270,7 +270,7 @@ impl Flow {
                         self.pieces.pop_front();
                     }
                 }
-                // Its poll says when there is room.
+                // The poll reports when the socket is writable again.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),

@@ -41,17 +41,17 @@ pub struct Proxies {
     /// The number that a port has on every node.
     ports: BTreeMap<String, u16>,
     reserved: ports::Reservations,
-    /// The ports that have a proxy, and whose they are.
+    /// The ports that have a proxy, with their nodes.
     served: BTreeMap<SocketAddrV4, Node>,
 }
 
-/// Where a node listens. Everything that begins with 127 is this machine.
+/// The address that a node listens on. All of 127.0.0.0/8 is loopback.
 fn listens_at(node: Node) -> Ipv4Addr {
     let [high, low] = node.0.to_be_bytes();
     Ipv4Addr::new(127, 1, high, low)
 }
 
-/// Where the others reach it.
+/// The address at which other nodes reach it.
 fn announced_address(node: Node) -> Ipv4Addr {
     let [high, low] = node.0.to_be_bytes();
     Ipv4Addr::new(127, 2, high, low)
@@ -119,11 +119,11 @@ impl Proxies {
         Ok(port)
     }
 
-    /// Puts a proxy before a node's port, and returns the proxy's address.
+    /// Starts a proxy for a node's port, and returns the proxy's address.
     pub(crate) fn add_proxy(&mut self, node: Node, target: SocketAddrV4) -> io::Result<SocketAddrV4> {
         let announced = SocketAddrV4::new(announced_address(node), target.port());
         if self.served.insert(target, node).is_none() {
-            // Linux lets a closed door keep its port only if it was asked for by number.
+            // On Linux, a listener that was shut down keeps its port only if it was bound to an explicit port number.
             let listener = mio::net::TcpListener::bind(announced.into())?;
             let door = ProxiedPort {
                 node,
@@ -145,7 +145,7 @@ impl Proxies {
     }
 }
 
-/// Whether the kernel says whose connection it is: tried with one of our own.
+/// Tests whether the kernel reports the owner of a connection, using one of our own.
 fn knows_callers(sockets: &Sockets) -> io::Result<()> {
     let listener = TcpListener::bind((listens_at(Node(1)), 0))?;
     let caller = TcpStream::connect(listener.local_addr()?)?;
@@ -215,7 +215,7 @@ impl Drop for Proxies {
         self.shared.stop.store(true, Ordering::Release);
         self.wake();
         if let Some(thread) = self.thread.take() {
-            // It panicked: that was printed then.
+            // A panic of the thread was already printed.
             let _ = thread.join();
         }
     }

@@ -11,7 +11,7 @@ use perjury_nemesis::Node;
 use super::sockets::{Inode, Sockets};
 use crate::host::processes;
 
-/// How long a look at all processes is believed: the numbers of those that end are given to others.
+/// How long the process list is cached. PIDs are reused, so it has to expire.
 const CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// The opener of a connection.
@@ -43,7 +43,7 @@ impl Roots {
     pub fn list_processes(&self) -> io::Result<Vec<(u32, Node)>> {
         let parents = processes::read_parents()?;
         let mut roots = self.lock();
-        // Those that have ended must go before their numbers come to mean others.
+        // Drop exited processes before their PIDs are reused.
         roots.retain(|process, _| parents.contains_key(process));
         let node = |process: u32| {
             let mut above = Some(process);
@@ -93,13 +93,13 @@ impl Callers {
         if fresh && let Some(caller) = self.find_holder(inode) {
             return Ok(caller);
         }
-        // Perhaps of a process that is new.
+        // The socket may belong to a new process.
         self.known = roots.list_processes()?;
         self.since = Some(Instant::now());
         if let Some(caller) = self.find_holder(inode) {
             return Ok(caller);
         }
-        // Somebody else's, or closed while we looked: the kernel knows.
+        // It belongs to no node, or was closed during the search; query the kernel again to see which.
         let still = self.sockets.find_connected(caller, here)?;
         Ok(still.map_or(Caller::Gone, |_| Caller::Outside))
     }
@@ -142,7 +142,7 @@ pub fn leaks(
         let Some(&node) = owners.get(&socket.inode) else {
             continue;
         };
-        // What comes in at the node's own ports is judged by the host that it comes from.
+        // Incoming connections are checked by the host that opened them.
         let mut outgoing = remote
             .filter(|ports| !ports.contains_key(&socket.local))
             .into_iter()
@@ -153,7 +153,7 @@ pub fn leaks(
             .filter(|other| **other != node);
         if let Some(other) = other {
             let (near, far) = (socket.local.port(), socket.remote.port());
-            // Without the ports that callers drew, many connections are one sentence.
+            // Omit the callers' ephemeral ports, so that many connections share one sentence.
             let ports = match remote {
                 Some(_) => format!("port {far}"),
                 None => format!("ports {near} and {far}"),

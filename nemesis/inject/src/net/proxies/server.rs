@@ -20,34 +20,34 @@ use super::owner::{Caller, Callers, Roots};
 use crate::net::LinkFault;
 use crate::net::faults::{ActiveFault, Links};
 
-/// The token of the control node's waker; those of doors and connections are even, and the far end of a connection has
-/// the one after its own.
+/// The token of the control node's waker. Listeners and callers' sockets have even tokens, and the node's end of a
+/// connection has the next odd one.
 pub(super) const WAKER: Token = Token(0);
 
-/// How often it is looked whether the nodes listen.
+/// How often to check whether the nodes are listening.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How many callers a door lets wait.
+/// The listen backlog of a proxy.
 const BACKLOG: i32 = 1024;
 
 /// State that the control node and the thread share.
 #[derive(Debug)]
 pub(super) struct ProxyState {
     pub links: Links,
-    /// The only node on this machine, if the others are on other hosts: all calls are its own, and whether the others listen
-    /// cannot be seen from here.
+    /// The only node on this machine, if the others are on other hosts. All connections then come from it, and the
+    /// others' listeners cannot be seen from here.
     pub only_node: Option<Node>,
     pub roots: Roots,
     pub stop: AtomicBool,
 }
 
 impl ProxyState {
-    /// The faults of a connection, there and back.
+    /// The faults of a connection: to the node, and back.
     fn link_faults(&self, caller: Caller, node: Node) -> [Vec<ActiveFault>; 2] {
         match caller {
             Caller::Node(from) => [self.links.active_on(from, node), self.links.active_on(node, from)],
             Caller::Outside => [Vec::new(), Vec::new()],
-            // It may be anybody's, and a cut has to hold.
+            // The caller could be any node, so every partition of a link to this node applies.
             Caller::Gone => {
                 let to = self.links.all().filter(|(link, _)| link.to == node);
                 let cut = to.flat_map(|(_, faults)| faults.active());
@@ -60,7 +60,7 @@ impl ProxyState {
     }
 }
 
-/// Where others reach a port of a node.
+/// The proxy's listener for one port of a node.
 pub(super) struct ProxiedPort {
     pub node: Node,
     pub listener: TcpListener,
@@ -71,8 +71,8 @@ pub(super) struct ProxiedPort {
 }
 
 impl ProxiedPort {
-    /// A port that nobody serves has to refuse connections, and none can be refused once it was accepted. On Linux a
-    /// listener that was shut down refuses, but keeps its port, and can listen again.
+    /// A proxy must refuse connections while its node does not listen, which is impossible once they are accepted. On
+    /// Linux, a listener that was shut down refuses connections, but keeps its port and can listen again.
     fn follow_listeners(&mut self, callers: &Callers) {
         let open = callers.has_listener(self.target);
         if open != self.open {
@@ -137,7 +137,7 @@ impl ProxyServer {
             if let Err(error) = self.poll.poll(&mut events, Some(wait))
                 && error.kind() != io::ErrorKind::Interrupted
             {
-                // A poll that fails fails for ever; the nodes see a network that is gone.
+                // A failed poll does not recover; the nodes see the network go down.
                 return;
             }
             for event in &events {
@@ -177,14 +177,14 @@ impl ProxyServer {
                     {
                         door.follow_listeners(&self.callers);
                     }
-                    // Of callers that could not be accepted, for want of descriptors, the poll does not tell again.
+                    // The poll does not report again the callers that could not be accepted for lack of descriptors.
                     self.accept(token);
                 }
             }
         }
     }
 
-    /// There are new doors, or a link is treated otherwise.
+    /// Handles new proxies and changed link faults.
     fn on_changed(&mut self) {
         while let Ok(mut door) = self.inbox.try_recv() {
             let token = self.next_token;
@@ -198,7 +198,7 @@ impl ProxyServer {
                 self.accept(token);
             }
         }
-        // The poll tells only of what is new: what came during a cut is not told again.
+        // Polling is edge-triggered: data that arrived during a partition is not reported again.
         for key in self.connections.keys().copied().collect::<Vec<_>>() {
             self.pump(key);
         }
@@ -214,11 +214,11 @@ impl ProxyServer {
                 None => self.callers.identify_caller(&self.shared.roots, caller, door.at),
             };
             let who = who.unwrap_or(Caller::Gone);
-            // What was written and closed before anybody could look may have come from any node.
+            // A connection that was closed before its caller was identified may have come from any node.
             if who == Caller::Gone && !self.shared.link_faults(who, node)[0].is_empty() {
                 continue;
             }
-            // Without it, answers wait for each other, but arrive.
+            // If this fails, Nagle's algorithm only adds latency.
             let _ = near.set_nodelay(true);
             let key = self.next_token;
             self.next_token += 2;

@@ -13,7 +13,7 @@ use rustix::net::{
 /// A socket's inode number, as shown in `/proc/PID/fd`.
 pub type Inode = u32;
 
-/// What is asked for: `SOCK_DIAG_BY_FAMILY`, with `NLM_F_REQUEST`, and `NLM_F_DUMP` for all sockets.
+/// The request type and flags: `SOCK_DIAG_BY_FAMILY`, `NLM_F_REQUEST`, and `NLM_F_DUMP` for all sockets.
 const BY_FAMILY: u16 = 20;
 const REQUEST: u16 = 0x1;
 const DUMP: u16 = 0x300;
@@ -60,7 +60,7 @@ impl Sockets {
         Ok(Sockets(kernel))
     }
 
-    /// The socket at `near` that is connected to `far`; none if there is none, or if its program has closed it.
+    /// The socket at `near` that is connected to `far`; `None` if there is none, or if its program has closed it.
     pub fn find_connected(&self, near: SocketAddrV4, far: SocketAddrV4) -> io::Result<Option<Inode>> {
         self.send_question(build_question(IPV4, TCP, ANY_STATE, REQUEST, near, far))?;
         let mut answer = [0; 1024];
@@ -126,7 +126,7 @@ impl Sockets {
     }
 }
 
-/// The first message of what was received: its type and what follows the header.
+/// The type and payload of the first netlink message in `bytes`.
 fn parse_message(bytes: &[u8]) -> Option<(u16, &[u8])> {
     let length = u32::from_ne_bytes(bytes.get(..4)?.try_into().ok()?) as usize;
     let kind = u16::from_ne_bytes(bytes.get(4..6)?.try_into().ok()?);
