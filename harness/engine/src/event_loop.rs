@@ -1,4 +1,4 @@
-//! The real-time event loop for external programs. It passes inputs to the runner, and the runner's actions to a cluster.
+//! The event loop of every test in real time. It passes inputs to the runner, and the runner's actions to a cluster.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -50,7 +50,7 @@ pub trait Cluster {
     /// Heals a fault.
     fn heal_fault(&mut self, id: u32, inbox: &mut Inbox);
 
-    /// Handles one event, if one comes in time; returns whether it did.
+    /// Handles the next events, if any come in time. Returns whether more may be waiting.
     fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool;
 
     /// Does the work that is due, and returns when more will be due.
@@ -59,8 +59,8 @@ pub trait Cluster {
     /// Which nodes are running, and which one is the leader.
     fn current_view(&mut self) -> ClusterView;
 
-    /// Called when all faults are healed, before the nodes are probed.
-    fn begin_recovery(&mut self, _inbox: &mut Inbox) {}
+    /// Called when a phase begins, before its first request.
+    fn begin_phase(&mut self, _phase: Phase, _inbox: &mut Inbox) {}
 
     /// The error of an attempt that is still pending at its deadline.
     fn timeout_error(&self) -> &'static str {
@@ -121,8 +121,8 @@ impl Inbox {
     }
 }
 
-/// Runs a test to its end.
-pub fn run(cluster: &mut dyn Cluster, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) {
+/// Runs a test to its end. Returns the instant from which the runner's times count.
+pub fn run(cluster: &mut dyn Cluster, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Instant {
     let mut inbox = Inbox {
         begin: Instant::now(),
         inputs: VecDeque::from([Input::Started]),
@@ -142,12 +142,8 @@ pub fn run(cluster: &mut dyn Cluster, step: Step<'_>, listener: &mut dyn FnMut(&
                     Action::Heal { id } => cluster.heal_fault(id, &mut inbox),
                     Action::Wake(at_ns) => wake = Some(inbox.instant_at(at_ns)),
                     Action::Notice(notice) => {
-                        if let Notice::Phase {
-                            phase: Phase::Recover,
-                            ..
-                        } = notice
-                        {
-                            cluster.begin_recovery(&mut inbox);
+                        if let Notice::Phase { phase, .. } = notice {
+                            cluster.begin_phase(phase, &mut inbox);
                         }
                         listener(&notice);
                     }
@@ -155,7 +151,7 @@ pub fn run(cluster: &mut dyn Cluster, step: Step<'_>, listener: &mut dyn FnMut(&
                 }
             }
             if finished {
-                return;
+                return inbox.begin;
             }
         }
         let due = cluster.tick(&mut inbox);

@@ -8,8 +8,8 @@ pub mod link;
 mod lockstep;
 mod members;
 mod nodes;
+mod run;
 mod status_poller;
-mod test_loop;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -6,7 +6,7 @@ use perjury_checker::Value;
 use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
 use perjury_inject::host::supervisor::Report;
 use perjury_nemesis::ResolvedFault;
-use perjury_runner::{Attempt, ClusterView, DRIVER_TIMEOUT, HarnessError, Input, Notice};
+use perjury_runner::{Attempt, ClusterView, DRIVER_TIMEOUT, HarnessError, Input, Notice, Phase};
 
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::{ExternalCluster, Inspection, LoopEvent, calls};
@@ -192,8 +192,10 @@ impl Cluster for ExternalCluster {
         self.view()
     }
 
-    fn begin_recovery(&mut self, inbox: &mut Inbox) {
-        self.reset_readiness(Duration::ZERO, inbox);
+    fn begin_phase(&mut self, phase: Phase, inbox: &mut Inbox) {
+        if phase == Phase::Recover {
+            self.reset_readiness(Duration::ZERO, inbox);
+        }
     }
 
     fn timeout_error(&self) -> &'static str {
