@@ -1,5 +1,5 @@
 name: Perjury
-description: Runs a Jepsen-style consistency test and uploads its report. Fails on a violation or an inconclusive run.
+description: Runs a Jepsen-style consistency test and uploads its report. Fails on a violation or an unknown verdict.
 inputs:
   command:
     description: The subcommand to run (test, hunt, matrix or merge).
@@ -15,7 +15,7 @@ inputs:
     default: perjury
 outputs:
   exit-code:
-    description: The exit code of perjury. 0 valid, 1 violation, 2 inconclusive, 254 usage error, 255 harness error.
+    description: The exit code of perjury. 0 valid, 1 violation, 2 unknown, 254 usage error, 255 harness error.
     value: ${{ steps.run.outputs.exit-code }}
 runs:
   using: composite

@@ -480,7 +480,7 @@ fn describe_undecided(verdict: &VerdictRecord) -> String {
             words::sanitize(missing, MAX_HEADLINE_CHARS)
         ),
         None if verdict.findings.is_empty() => "No property was checked.".to_owned(),
-        None => "The result is inconclusive.".to_owned(),
+        None => "The verdict is unknown.".to_owned(),
     }
 }
 

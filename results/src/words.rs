@@ -125,7 +125,7 @@ pub(crate) fn exit_meaning(code: u8) -> &'static str {
     match code {
         0 => "all properties hold and coverage is sufficient",
         1 => "a violation was found",
-        2 => "a check was inconclusive, or coverage was insufficient",
+        2 => "the result of a check is unknown, or coverage was insufficient",
         130 => "interrupted before a verdict",
         254 => "usage error",
         255 => "the harness failed, or the cluster could not be set up",

@@ -83,7 +83,7 @@ pub enum Kind {
     Neither,
     /// The store violates its guarantee, loses acknowledged writes, or does not converge.
     Broken,
-    /// The history is inconclusive.
+    /// The history shows too little.
     Undecided,
 }
 

@@ -178,7 +178,7 @@ pub struct TestArgs {
     /// Allow more Byzantine nodes than are tolerated. The protocol guarantees nothing in that case.
     #[arg(long = "unsafe", env = "PERJURY_UNSAFE")]
     pub unsafe_: bool,
-    /// Time limit for checking a history. Properties that are still undecided are reported as unknown.
+    /// Time limit for checking a history. After it, the remaining properties are reported as unknown.
     #[arg(long, env = "PERJURY_CHECK_LIMIT", default_value = "60s", value_parser = duration)]
     pub check_limit: Duration,
     /// Name of the test. Also names the directory for its runs in the store.

@@ -102,6 +102,7 @@ const COMMON: &[&str] = &[
     "time-limit",
     "seed",
     "runs",
+    "for",
     "model",
     "isolation",
     "format",

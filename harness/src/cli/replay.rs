@@ -32,7 +32,7 @@ pub struct ReplayArgs {
     /// The store.
     #[command(flatten)]
     pub store: StoreArg,
-    /// Time limit for checking a history. Properties that are still undecided are reported as unknown.
+    /// Time limit for checking a history. After it, the remaining properties are reported as unknown.
     #[arg(long, env = "PERJURY_CHECK_LIMIT", default_value = "60s", value_parser = duration)]
     pub check_limit: Duration,
     #[command(flatten)]

@@ -130,7 +130,7 @@ impl Tally {
     /// The totals in one line.
     pub fn summary(&self, elapsed: Duration) -> String {
         format!(
-            "{} in {}; {}, {}, {}; {} undecided, {} failed",
+            "{} in {}; {}, {}, {}; {} unknown, {} failed",
             plural(self.runs(), "run"),
             repeat::duration_arg(Duration::from_secs(elapsed.as_secs())),
             plural(self.operations, "operation"),

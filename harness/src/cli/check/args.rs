@@ -52,7 +52,7 @@ pub struct CheckArgs {
     /// By default, these may have overlapped.
     #[arg(long, env = "PERJURY_IN_ORDER")]
     pub in_order: bool,
-    /// Time limit for checking a history. Properties that are still undecided are reported as unknown.
+    /// Time limit for checking a history. After it, the remaining properties are reported as unknown.
     #[arg(long, env = "PERJURY_CHECK_LIMIT", default_value = "60s", value_parser = duration)]
     pub check_limit: Duration,
     /// Memory limit, such as 500M or 2G. Default: half of the free memory. Properties that need more are reported as unknown.

@@ -515,7 +515,7 @@ fn undecided(reading: Reading, why: &str) -> FileResult {
     let finding = Finding::new(
         "history",
         Verdict::Unknown,
-        format!("Undecided: {why}."),
+        format!("Not decided: {why}."),
         String::new(),
     );
     FileResult {

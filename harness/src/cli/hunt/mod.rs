@@ -152,7 +152,7 @@ fn report_campaign(
         );
     }
     if tally.undecided > 0 {
-        say!("runs with an undecided property: {}", tally.undecided);
+        say!("runs with an unknown result: {}", tally.undecided);
     }
     for (unit, median, limit) in tally.costs.worst_medians() {
         say!("up to {median:.2} {unit} in the median run; the budget is {limit}");

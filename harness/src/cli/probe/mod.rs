@@ -72,7 +72,7 @@ pub struct ProbeArgs {
     /// Random seed. Default: chosen at random and printed.
     #[arg(long, short, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
-    /// Time limit for checking a history. Properties that are still undecided are reported as unknown.
+    /// Time limit for checking a history. After it, the remaining properties are reported as unknown.
     #[arg(long, env = "PERJURY_CHECK_LIMIT", default_value = "60s", value_parser = duration)]
     pub check_limit: Duration,
     /// Where runs are stored.

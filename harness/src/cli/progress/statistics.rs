@@ -189,16 +189,18 @@ impl LiveStatistics {
             self.ok, self.fail, self.info
         );
         let up: Vec<_> = self.view.up.iter().map(ToString::to_string).collect();
-        let leads = self
-            .view
-            .leader
-            .map_or("no leader".into(), |(node, term)| describe_leader(node, term));
+        let leads = match self.view.leader {
+            Some((node, term)) => format!("; {}", describe_leader(node, term)),
+            None if self.announced.is_some() => "; no leader".to_owned(),
+            // The system may have no leader, or no way to report it.
+            None => String::new(),
+        };
         let faults = if self.active.is_empty() {
             "no active fault".into()
         } else {
             self.active.values().cloned().collect::<Vec<_>>().join(", ")
         };
-        [operations, format!("up: {}; {leads}", up.join(" ")), faults]
+        [operations, format!("up: {}{leads}", up.join(" ")), faults]
     }
 
     fn with_timestamp(&self, line: &str) -> String {
