@@ -7,6 +7,7 @@ use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::{IsolationLevel, Order};
 use perjury_nemesis::paced::Wait;
 use perjury_nemesis::{Node, Plan};
+use perjury_workloads::{Subject, guarantees_of};
 use serde::{Deserialize, Serialize};
 
 /// The schema version that this program writes, and the newest that it reads. Adding a field with a default does not need a
@@ -186,7 +187,8 @@ impl TestRecord {
     }
 
     fn checks_isolation(&self) -> bool {
-        perjury_workloads::guarantees_of(&self.workload).transactional && self.workload != "bank"
+        let guarantees = guarantees_of(&self.workload);
+        guarantees.transactional && guarantees.subject != Subject::TotalBalance
     }
 
     /// The guarantee under test and its source, for messages; `None` if it is a bundled system's own guarantee.
@@ -213,7 +215,8 @@ impl TestRecord {
                 requested("")
             ));
         }
-        if self.workload == "bank" {
+        let subject = guarantees_of(&self.workload).subject;
+        if subject == Subject::TotalBalance {
             return self
                 .system_file
                 .as_ref()
@@ -255,12 +258,12 @@ impl TestRecord {
         let has_registers = ["register", "cas-register", "key-value"]
             .iter()
             .any(|model| models.contains(model));
-        let what = match (&*self.workload, promise) {
-            ("set" | "counter", Promise::Linearizable | Promise::Regular) => {
+        let what = match (subject, promise) {
+            (Subject::Updates, Promise::Linearizable | Promise::Regular) => {
                 "reads see every acknowledged write"
             }
-            ("set" | "counter", _) => "every replica receives every acknowledged write",
-            ("append", _) => "lists are linearizable",
+            (Subject::Updates, _) => "every replica receives every acknowledged write",
+            (Subject::Lists, _) => "lists are linearizable",
             _ if !has_registers => return None,
             (_, Promise::Linearizable) => "registers are linearizable",
             (_, Promise::Sequential) => "registers are sequentially consistent",

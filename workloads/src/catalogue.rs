@@ -23,7 +23,18 @@ pub struct NamedWorkload {
     pub needs: Needs,
     /// The guarantees that it can check.
     pub guarantees: Guarantees,
+    /// Set if it uses queues, logs, watches, locks or ids instead of keys.
+    pub messaging: Option<Messaging>,
     pub(crate) make: fn(&Options) -> Box<dyn Workload>,
+}
+
+/// How to run a workload on an external system that may have no `read`.
+#[derive(Clone, Copy, Debug)]
+pub struct Messaging {
+    /// The operation that shows whether a node is up.
+    pub probe: &'static str,
+    /// Whether a message may arrive long after it was sent, so that the run has to wait for it.
+    pub delivers_late: bool,
 }
 
 /// What a workload needs from the system under test.
@@ -68,6 +79,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["register"],
         needs: Needs::Operations(&["read", "write"]),
         guarantees: Guarantees::REGISTERS,
+        messaging: None,
         make: |options| Box::new(register::RegisterWorkload::new(options)),
     },
     NamedWorkload {
@@ -76,6 +88,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["cas-register"],
         needs: Needs::Operations(&["read", "write", "cas"]),
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(cas::CasWorkload::new(options)),
     },
     NamedWorkload {
@@ -83,7 +96,8 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         about: "appends unique elements to lists and reads them; detects lost, duplicated and reordered elements",
         models: &["append-list"],
         needs: Needs::Operations(&["members", "append"]),
-        guarantees: Guarantees::LINEARIZABILITY,
+        guarantees: Guarantees::LISTS,
+        messaging: None,
         make: |options| Box::new(append::AppendWorkload::new(options)),
     },
     NamedWorkload {
@@ -92,6 +106,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["counter"],
         needs: Needs::Operations(&["read", "increment"]),
         guarantees: Guarantees::UPDATES,
+        messaging: None,
         make: |options| Box::new(counter::CounterWorkload::new(options)),
     },
     NamedWorkload {
@@ -100,6 +115,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["key-value"],
         needs: Needs::Operations(&["read", "write", "delete"]),
         guarantees: Guarantees::DELETES,
+        messaging: None,
         make: |options| Box::new(delete::DeleteWorkload::new(options)),
     },
     NamedWorkload {
@@ -108,6 +124,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["cas-register"],
         needs: Needs::Bundled,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(once::OnceWorkload::new(options)),
     },
     NamedWorkload {
@@ -116,6 +133,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["register"],
         needs: Needs::Operations(&["read", "write"]),
         guarantees: Guarantees::REGISTERS,
+        messaging: None,
         make: |options| Box::new(probe::ProbeWorkload::new(options)),
     },
     NamedWorkload {
@@ -124,6 +142,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["cas-register"],
         needs: Needs::Bundled,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(probe::ProbeWorkload::once(options)),
     },
     NamedWorkload {
@@ -132,6 +151,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &[],
         needs: Needs::Bundled,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(probe::ProbeWorkload::adding(options)),
     },
     NamedWorkload {
@@ -140,6 +160,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["key-value"],
         needs: Needs::Bundled,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(view::ViewWorkload::new(options)),
     },
     NamedWorkload {
@@ -148,6 +169,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["set"],
         needs: Needs::Operations(&["members", "add"]),
         guarantees: Guarantees::UPDATES,
+        messaging: None,
         make: |options| Box::new(set::SetWorkload::new(options)),
     },
     NamedWorkload {
@@ -156,6 +178,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["list-append"],
         needs: Needs::Operations(&["txn"]),
         guarantees: Guarantees::LIST_TRANSACTIONS,
+        messaging: None,
         make: |options| Box::new(transactions::TransactionsWorkload::append(options)),
     },
     NamedWorkload {
@@ -164,6 +187,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["rw-register"],
         needs: Needs::Operations(&["txn"]),
         guarantees: Guarantees::TRANSACTIONS,
+        messaging: None,
         make: |options| Box::new(transactions::TransactionsWorkload::register(options)),
     },
     NamedWorkload {
@@ -172,6 +196,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["bank"],
         needs: Needs::Operations(&["txn"]),
         guarantees: Guarantees::BANK,
+        messaging: None,
         make: |options| Box::new(bank::Bank::new(options)),
     },
     NamedWorkload {
@@ -180,6 +205,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["long-fork", "rw-register"],
         needs: Needs::Operations(&["txn"]),
         guarantees: Guarantees::LONG_FORK,
+        messaging: None,
         make: |options| Box::new(long_fork::LongFork::new(options)),
     },
     NamedWorkload {
@@ -188,6 +214,10 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["total-queue"],
         needs: Needs::Operations(&["enqueue", "dequeue"]),
         guarantees: Guarantees::MESSAGING,
+        messaging: Some(Messaging {
+            probe: "dequeue",
+            delivers_late: true,
+        }),
         make: |options| Box::new(queue::QueueWorkload::new(options)),
     },
     NamedWorkload {
@@ -196,6 +226,10 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["kafka"],
         needs: Needs::Operations(&["log_txn", "poll"]),
         guarantees: Guarantees::MESSAGING,
+        messaging: Some(Messaging {
+            probe: "poll",
+            delivers_late: true,
+        }),
         make: |options| Box::new(kafka::LogTransactions::new(options)),
     },
     NamedWorkload {
@@ -204,6 +238,10 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["watch"],
         needs: Needs::Operations(&["write", "watch"]),
         guarantees: Guarantees::MESSAGING,
+        messaging: Some(Messaging {
+            probe: "write",
+            delivers_late: true,
+        }),
         make: |options| Box::new(kafka::LogWorkload::watch(options)),
     },
     NamedWorkload {
@@ -212,6 +250,10 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["lock", "fencing"],
         needs: Needs::Operations(&["acquire", "release"]),
         guarantees: Guarantees::MESSAGING,
+        messaging: Some(Messaging {
+            probe: "acquire",
+            delivers_late: false,
+        }),
         make: |options| Box::new(lock::LockWorkload::new(options)),
     },
     NamedWorkload {
@@ -220,6 +262,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &[],
         needs: Needs::Bundled,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(commit::CommitWorkload::new(options)),
     },
     NamedWorkload {
@@ -228,6 +271,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &[],
         needs: Needs::Bundled,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(orders::OrdersWorkload::new(options)),
     },
     NamedWorkload {
@@ -236,6 +280,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &[],
         needs: Needs::Bundled,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(transfers::TransfersWorkload::new(options)),
     },
 ];

@@ -70,6 +70,19 @@ impl FromIterator<Property> for Properties {
     }
 }
 
+/// What a workload's checks are about, for the sentence that states the guarantee under test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Subject {
+    /// Whatever its models check.
+    Model,
+    /// The order of the elements of lists.
+    Lists,
+    /// That no acknowledged update is lost.
+    Updates,
+    /// That the total of all accounts is constant, at any isolation level that it accepts.
+    TotalBalance,
+}
+
 /// The consistency models and isolation levels that a workload goes with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guarantees {
@@ -83,6 +96,8 @@ pub struct Guarantees {
     pub transactional: bool,
     /// If it looks for one anomaly: the weakest level, besides snapshot isolation, that forbids it.
     pub forbidden_by: Option<Isolation>,
+    /// What its checks are about.
+    pub subject: Subject,
 }
 
 impl Guarantees {
@@ -93,6 +108,13 @@ impl Guarantees {
         tolerated: &[Linearizable],
         transactional: false,
         forbidden_by: None,
+        subject: Subject::Model,
+    };
+
+    /// Checks that lists are linearizable.
+    pub const LISTS: Self = Guarantees {
+        subject: Subject::Lists,
+        ..Self::LINEARIZABILITY
     };
 
     /// Checks any consistency model for registers.
@@ -112,6 +134,7 @@ impl Guarantees {
     /// Checks that no acknowledged update is lost.
     pub const UPDATES: Self = Guarantees {
         waits_for_replicas: true,
+        subject: Subject::Updates,
         tolerated: ALL,
         ..Self::LINEARIZABILITY
     };
@@ -138,6 +161,7 @@ impl Guarantees {
     /// Looks for read skew.
     pub const BANK: Self = Guarantees {
         forbidden_by: Some(Isolation::ConsistentView),
+        subject: Subject::TotalBalance,
         ..Self::TRANSACTIONS
     };
 

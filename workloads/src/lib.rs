@@ -41,9 +41,11 @@ pub mod transfers;
 pub mod view;
 pub mod workload;
 
-pub use catalogue::{CATALOGUE, NamedWorkload, Needs, UnknownWorkload, all, build, find, guarantees_of};
+pub use catalogue::{
+    CATALOGUE, Messaging, NamedWorkload, Needs, UnknownWorkload, all, build, find, guarantees_of,
+};
 pub use gap::{Gap, GapKind};
-pub use guarantees::{Guarantees, Properties, Property};
+pub use guarantees::{Guarantees, Properties, Property, Subject};
 pub use options::Options;
 pub use perjury_checker::anomaly::{Anomaly, AnomalyKind};
 pub use signature::{crash_signature, signature_of, signature_of_report};

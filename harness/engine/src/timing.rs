@@ -96,8 +96,9 @@ pub(crate) fn recovery_limit_ms(spec: &TestSpec, wait_ms: u64) -> u64 {
 
 /// How long a run waits for late messages by default; 0 if its workload has none.
 pub(crate) fn redelivery_ms(record: &TestRecord) -> u64 {
-    match (&record.system_file, &*record.workload) {
-        (Some(_), "queue" | "kafka" | "kafka-txn" | "watch") => REDELIVERY_MS,
+    let messaging = perjury_workloads::find(&record.workload).and_then(|row| row.messaging);
+    match messaging.filter(|_| record.system_file.is_some()) {
+        Some(messaging) if messaging.delivers_late => REDELIVERY_MS,
         _ => 0,
     }
 }

@@ -13,7 +13,7 @@ mod unique_ids;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::{Function, History, Moment, Outcome};
 
-use crate::catalogue::{NamedWorkload, Needs};
+use crate::catalogue::{Messaging, NamedWorkload, Needs};
 use crate::guarantees::Guarantees;
 use crate::kafka;
 
@@ -25,6 +25,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["echo"],
         needs: Needs::MaelstromNode,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |_| Box::new(echo::Echo::default()),
     },
     NamedWorkload {
@@ -33,6 +34,10 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["unique-ids"],
         needs: Needs::Operations(&["generate"]),
         guarantees: Guarantees::MESSAGING,
+        messaging: Some(Messaging {
+            probe: "generate",
+            delivers_late: false,
+        }),
         make: |_| Box::new(unique_ids::UniqueIds),
     },
     NamedWorkload {
@@ -41,6 +46,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["broadcast"],
         needs: Needs::MaelstromOperations,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(grow_only::GrowOnly::new("broadcast", options)),
     },
     NamedWorkload {
@@ -49,6 +55,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["g-set"],
         needs: Needs::MaelstromOperations,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(grow_only::GrowOnly::new("g-set", options)),
     },
     NamedWorkload {
@@ -57,6 +64,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["g-counter"],
         needs: Needs::MaelstromOperations,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(counter::Counter::grow_only(options)),
     },
     NamedWorkload {
@@ -65,6 +73,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["pn-counter"],
         needs: Needs::MaelstromOperations,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(counter::Counter::both_ways(options)),
     },
     NamedWorkload {
@@ -73,6 +82,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["cas-register"],
         needs: Needs::MaelstromOperations,
         guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
         make: |options| Box::new(lin_kv::LinKv::new(options)),
     },
     NamedWorkload {
@@ -81,6 +91,10 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["kafka"],
         needs: Needs::Operations(&["send", "poll"]),
         guarantees: Guarantees::MESSAGING,
+        messaging: Some(Messaging {
+            probe: "poll",
+            delivers_late: true,
+        }),
         make: |options| match options.convergence {
             Some(_) => Box::new(kafka::LogWorkload::kafka(options)),
             None => Box::new(kafka::Kafka::new(options)),
@@ -92,6 +106,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["list-append"],
         needs: Needs::MaelstromOperations,
         guarantees: Guarantees::TRANSACTIONS,
+        messaging: None,
         make: |options| Box::new(txn::Txn::new(TransactionModel::ListAppend, options)),
     },
     NamedWorkload {
@@ -100,6 +115,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         models: &["rw-register"],
         needs: Needs::MaelstromOperations,
         guarantees: Guarantees::TRANSACTIONS,
+        messaging: None,
         make: |options| Box::new(txn::Txn::new(TransactionModel::RwRegister, options)),
     },
 ];

@@ -14,16 +14,6 @@ use crate::system_file::protocol::abbreviate;
 use crate::system_file::schema::{key_of, required_keys};
 use crate::system_file::unreadable::{Unreadable, UnreadableResponses};
 
-/// The messaging workloads, each with the operation that probes a system that has no `read`.
-const PROBES: [(&str, &str); 6] = [
-    ("queue", "dequeue"),
-    ("kafka", "poll"),
-    ("kafka-txn", "poll"),
-    ("watch", "write"),
-    ("lock", "acquire"),
-    ("unique-ids", "generate"),
-];
-
 const MAX_PLACEHOLDER_CHARS: usize = 60;
 
 /// Probes write values above this, which no workload reaches.
@@ -109,10 +99,7 @@ fn to_json(value: &Value) -> Json {
 
 impl ExternalCluster {
     fn messaging_probe(&self) -> Option<&'static str> {
-        PROBES
-            .into_iter()
-            .find(|(workload, _)| *workload == self.workload)
-            .map(|(_, f)| f)
+        Some(perjury_workloads::find(&self.workload)?.messaging?.probe)
     }
 
     /// The runner's probes are reads. A system without those gets one of the workload's operations, on the probes' key.
