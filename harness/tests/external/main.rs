@@ -31,18 +31,18 @@ fn main() -> ExitCode {
         return store::main(&arguments[1..]);
     }
     let mut trials = vec![
-        Trial::test("a_good_store_passes_while_its_nodes_die_and_freeze", passes),
-        Trial::test("a_store_that_loses_writes_is_convicted", convicted),
-        Trial::test("a_description_is_checked_before_anything_starts", checked),
+        Trial::test("a_correct_store_passes_with_kills_and_pauses", passes),
+        Trial::test("a_store_that_loses_writes_is_invalid", convicted),
+        Trial::test("a_system_file_is_validated_before_anything_starts", checked),
         Trial::test("what_a_workload_lacks_is_said_with_the_line_to_add", lacking),
-        Trial::test("a_good_description_stands_the_examination", stands),
+        Trial::test("a_correct_system_file_passes_try", stands),
         Trial::test("no_program_outlives_a_control_node_that_is_killed", outlived),
         Trial::test(
             "a_fault_that_is_healed_while_it_is_injected_is_undone",
             healed_at_once,
         ),
         Trial::test(
-            "a_driver_that_lacks_operations_is_told_a_workload_that_it_serves",
+            "a_driver_that_lacks_operations_gets_a_supported_workload_suggested",
             driver_lacking,
         ),
         Trial::test("faults_that_overlap_at_a_node_are_each_reported", overlapping),
@@ -58,7 +58,7 @@ fn main() -> ExitCode {
     trials.extend(routing::trials());
     trials.extend(verdicts::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {
-        let name = format!("examined: {}", mistake.name);
+        let name = format!("try: {}", mistake.name);
         Trial::test(name, || named(mistake))
     }));
     if cfg!(target_os = "linux") {
@@ -82,13 +82,13 @@ struct Mistake {
 
 const MISTAKES: &[Mistake] = &[
     Mistake {
-        name: "an error that is taken for an answer",
+        name: "an error that is taken for a result",
         store: "hides-errors",
         written: ("", ""),
         words: "ok = \"not json.failure\"",
     },
     Mistake {
-        name: "a time-out that is called not done",
+        name: "a timeout that is classified as failed",
         store: "relays",
         written: ("[client]", "[client]\nfail = \"status == 504\""),
         words: "`fail` matches too many errors",

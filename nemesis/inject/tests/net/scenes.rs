@@ -287,7 +287,7 @@ fn reports(program: &[&str]) -> Vec<Report> {
         .collect()
 }
 
-fn a_keeper_says_how_a_program_ended() {
+fn a_supervisor_reports_how_a_program_ended() {
     let ended = |code, signal, left| vec![Report::Ended { code, signal, left }];
     assert_eq!(reports(&["sh", "-c", "exit 3"]), ended(Some(3), None, 0));
     assert_eq!(reports(&["sh", "-c", "kill -9 $$"]), ended(None, Some(9), 0));
@@ -551,8 +551,8 @@ pub fn trials() -> Vec<Trial> {
     ]);
     let alone: [(&str, fn()); 2] = [
         (
-            "a_keeper_says_how_a_program_ended",
-            a_keeper_says_how_a_program_ended,
+            "a_supervisor_reports_how_a_program_ended",
+            a_supervisor_reports_how_a_program_ended,
         ),
         (
             "nothing_outlives_a_killed_control_node",
