@@ -32,12 +32,15 @@ pub(crate) fn check_linearizable(
     if let Some(lost) = violation(queues.iter().flat_map(Queue::find_lost_by_drain).collect()) {
         return lost;
     }
-    let mut split = History::default();
-    for queue in &queues {
-        queue.split_batches(&mut split.operations);
-    }
-    let ids = renumber(&mut split.operations);
-    let finding = check(&split)
+    let split = |in_order| {
+        let mut split = History::default();
+        for queue in &queues {
+            queue.split_batches(in_order, &mut split.operations);
+        }
+        (renumber(&mut split.operations), split)
+    };
+    let (ids, concurrent) = split(false);
+    let finding = check(&concurrent)
         .map(|finding| restore_operations(finding, history, |id| ids.get(id).copied().unwrap_or(id)));
     if finding.verdict == Verdict::Invalid {
         return finding;
@@ -48,6 +51,14 @@ pub(crate) fn check_linearizable(
         .filter_map(Queue::find_reordered_batch);
     if let Some(reordered) = violation(reordered.map(|one| (AnomalyKind::Reordering, one)).collect()) {
         return reordered;
+    }
+    if is_fifo
+        && finding.verdict == Verdict::Valid
+        && queues.iter().any(Queue::has_batch_with_retried_message)
+        && check(&split(true).1).verdict != Verdict::Valid
+    {
+        let reason = "a batch may be out of order, but it has a message that was enqueued more than once. Use unique messages";
+        return mark_unknown(finding.finding, reason).into();
     }
     let may_be_drained = |queue: &Queue| !queue.missing.is_empty() && queue.open_ended().is_some();
     if finding.verdict == Verdict::Valid && queues.iter().any(may_be_drained) {
@@ -79,14 +90,23 @@ impl Queue<'_> {
         })
     }
 
+    /// Whether [`Self::find_reordered_batch`] cannot tell which enqueue some message of a batch came from.
+    fn has_batch_with_retried_message(&self) -> bool {
+        let batches = self.removals.iter().filter(|removal| removal.messages.len() > 1);
+        let mut messages = batches.flat_map(|batch| batch.messages);
+        messages.any(|message| self.enqueues.get(message).is_some_and(|all| all.len() > 1))
+    }
+
     /// Its operations, with a dequeue for each message that a removal took or may have taken, and an empty one for each drain.
-    fn split_batches(&self, parts: &mut Vec<Operation>) {
+    /// The dequeues of a batch are concurrent, which is weaker than the batch. With `in_order`, all but the first follow each
+    /// other at its completion, which is stronger.
+    fn split_batches(&self, in_order: bool, parts: &mut Vec<Operation>) {
         parts.extend(self.enqueues.values().flatten().copied().cloned());
         let enqueued: usize = self.enqueues.values().map(Vec::len).sum();
         let taken: usize = self.removals.iter().map(|removal| removal.messages.len()).sum();
         let open_ended = self.open_ended().map(|removal| removal.operation.id);
         for removal in &self.removals {
-            let whole = removal.operation;
+            let (whole, first) = (removal.operation, parts.len());
             let part = |outcome, value| Operation {
                 f: Function::from("dequeue"),
                 completion: Completion {
@@ -105,6 +125,12 @@ impl Queue<'_> {
             if removal.is_complete_drain() {
                 parts.push(part(Outcome::Ok, Value::Nil));
             }
+            if let Some(end) = whole.completion.at.filter(|_| in_order) {
+                parts
+                    .iter_mut()
+                    .skip(first + 1)
+                    .for_each(|part| part.invoked = end);
+            }
         }
     }
 }
@@ -114,11 +140,11 @@ fn renumber(parts: &mut [Operation]) -> Vec<usize> {
     parts.sort_by_key(|part| part.invoked.index);
     let mut events = Vec::new();
     for (id, part) in parts.iter().enumerate() {
-        events.push((part.invoked.index, false, id));
-        events.extend(part.completion.at.map(|at| (at.index, true, id)));
+        events.push((part.invoked.index, id, false));
+        events.extend(part.completion.at.map(|at| (at.index, id, true)));
     }
     events.sort_unstable();
-    for (index, (_, is_completion, id)) in (0..).zip(events) {
+    for (index, (_, id, is_completion)) in (0..).zip(events) {
         let part = &mut parts[id];
         match &mut part.completion.at {
             Some(at) if is_completion => at.index = index,

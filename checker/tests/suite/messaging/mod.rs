@@ -102,6 +102,24 @@ fn no_verdict_contradicts_the_definition() {
 }
 
 #[test]
+fn a_retried_message_does_not_hide_the_order_of_a_batch() {
+    for (drained, expected) in [([1, 2, 2], Verdict::Valid), ([2, 1, 2], Verdict::Unknown)] {
+        let mut history = HistoryBuilder::default();
+        for message in [1, 2, 2] {
+            history.invoke(0, 0, "enqueue", "", message).unwrap();
+            history.complete(0, 0, Outcome::Ok, message).unwrap();
+        }
+        history.invoke(0, 0, "drain", "", Value::Nil).unwrap();
+        history
+            .complete(0, 0, Outcome::Ok, Vec::from(drained.map(Value::Int)))
+            .unwrap();
+        let finding =
+            ModelName::FifoQueue.check(&history.finish(), &ModelOptions::default(), &Options::default());
+        assert_eq!(finding.verdict, expected, "{}", finding.sentence);
+    }
+}
+
+#[test]
 fn a_long_history_is_invalid_only_with_a_planted_anomaly() {
     for ((name, kind, check), seed) in CHECKS
         .into_iter()
