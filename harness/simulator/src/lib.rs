@@ -26,7 +26,7 @@
 //!   `perjury replay` reads.
 //! - [`mod@shrink`] minimises a failing run. It converts the run to a [`script`], which has no scheduling randomness,
 //!   so that a single message, timer or request can be removed without affecting the others.
-//! - [`mod@story`] selects the steps that explain the violation and prints them as a counterexample.
+//! - [`counterexample`] selects the steps that explain the violation and prints them as a counterexample.
 //!
 //! # Other modules
 //!
