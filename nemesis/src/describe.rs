@@ -4,18 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::fault::{Node, ResolvedFault};
+use crate::faults::enums::ResolvedFault;
 use crate::faults::{membership, partition, process};
-
-/// Formats nodes as `n1, n3`, or `nobody` if there are none.
-pub fn list_nodes(nodes: &BTreeSet<Node>) -> String {
-    let names: Vec<String> = nodes.iter().map(Node::to_string).collect();
-    if names.is_empty() {
-        "nobody".to_owned()
-    } else {
-        names.join(", ")
-    }
-}
+use crate::target::{Node, names};
 
 /// Describes a fault briefly, such as `{n1,n2} | {n3,n4,n5}` or `kill n3 (leader)`. `nodes` is the size of the cluster.
 pub fn describe(fault: &ResolvedFault, leader: Option<Node>, nodes: u16) -> String {
@@ -30,17 +21,6 @@ pub fn describe(fault: &ResolvedFault, leader: Option<Node>, nodes: u16) -> Stri
         ResolvedFault::Leave { nodes } => membership::describe(&name(nodes)),
         ResolvedFault::External { nodes, action } => action.describe(&name(nodes)),
     }
-}
-
-pub(crate) fn names(set: &BTreeSet<Node>, leader: Option<Node>, nodes: u16) -> String {
-    if set.len() == usize::from(nodes) && nodes > 1 {
-        return "all nodes".to_owned();
-    }
-    let named = set.iter().map(|node| match leader {
-        Some(leader) if leader == *node => format!("{node} (leader)"),
-        _ => node.to_string(),
-    });
-    named.collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]
@@ -63,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_read_as_they_are_drawn() {
+    fn a_partition_is_described_by_its_shape() {
         let leader = Target::Leader { otherwise: Node(3) };
         let cases = [
             (Shape::Groups(shapes::halves(&order(5))), "{n1,n2} | {n3,n4,n5}"),

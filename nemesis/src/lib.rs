@@ -15,12 +15,9 @@
 //! # Ok::<(), perjury_nemesis::NemesisError>(())
 //! ```
 
-pub mod catalogue;
 pub mod describe;
-pub mod draw;
-pub mod fault;
+mod error;
 pub mod faults;
-pub mod file_options;
 pub mod generals;
 pub mod paced;
 pub mod plan;
@@ -29,18 +26,24 @@ pub mod selection;
 pub mod shapes;
 pub mod situation;
 pub mod streams;
+mod target;
 
-pub use catalogue::{CATALOGUE, FaultSort, NamedNemesis};
-pub use describe::{describe, list_nodes};
-pub use draw::TargetClass;
-pub use fault::{
-    ClockFault, Crash, DiskFault, Fault, Grudge, Link, Node, Packets, ResolvedFault, Shape, Target, kinds,
-};
+pub use describe::describe;
+pub use error::NemesisError;
+pub use faults::catalogue::{self, CATALOGUE, FaultSort, NamedNemesis};
+pub use faults::clock::ClockFault;
 pub use faults::corruption::Damage;
 pub use faults::custom::FaultName;
-pub use faults::{ExternalFault, ExternalSort};
+pub use faults::disk::DiskFault;
+pub use faults::enums::{Fault, ResolvedFault, kinds};
+pub use faults::packets::Packets;
+pub use faults::partition::Shape;
+pub use faults::process::Crash;
+pub use faults::{ExternalFault, ExternalSort, file_options};
 pub use plan::{Plan, PlanError, PlanStep, StepKind};
 pub use schedule::{Options, plan};
-pub use selection::{Nemesis, NemesisError};
+pub use selection::Nemesis;
+pub use shapes::Grudge;
 pub use situation::Situation;
 pub use streams::stream;
+pub use target::{Link, Node, Target, TargetClass, list_nodes};

@@ -1,7 +1,7 @@
 //! Plans for external systems, whose timeouts are seconds long and usually unknown.
 //!
-//! A long fault lasts until the system has failed over, and a quiet period until it has recovered. Only the run can tell
-//! when that is, so the plan's clock stops at each [`Wait`].
+//! A long fault lasts until the system has failed over, and a quiet period until it has recovered. That is known only
+//! at run time, so the plan's clock stops at each [`Wait`].
 //!
 //! ```text
 //!  ──┤ isolate the leader … ├── recovery … ──┤ short faults ├── recovery … ──┤ isolate n2 … ├── recovery … ──
@@ -13,12 +13,15 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use crate::catalogue::FaultSort;
-use crate::draw::FaultGenerator;
-use crate::fault::{Fault, Node, Shape, Target};
+use crate::error::NemesisError;
+use crate::faults::catalogue::FaultSort;
+use crate::faults::enums::Fault;
+use crate::faults::generator::FaultGenerator;
+use crate::faults::partition::Shape;
 use crate::plan::{Plan, PlanStep, StepKind};
 use crate::schedule::{Options, draw_subset, plan_rounds, supported_parts, take_upgrades};
-use crate::selection::{Nemesis, NemesisError};
+use crate::selection::Nemesis;
+use crate::target::{Node, Target};
 
 /// How long a long fault continues after the system has reacted to it, so that both sides receive requests.
 pub const DWELL_MS: u64 = 4_000;
@@ -32,7 +35,7 @@ pub const MIN_PACED_LIMIT_MS: u64 = 10_000;
 /// The length of a series of short faults.
 const BURST_MS: u64 = 8_000;
 
-/// How long one of the file's own faults lasts during a long fault.
+/// How long a custom fault lasts during a long fault.
 const ACTION_MS: u64 = 500;
 
 /// The number of such series in one pass over the nodes.
@@ -176,7 +179,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Runs the file's own faults while a long one of another kind is still active. A compaction matters most when a node is
+    /// Runs the custom faults while a long one of another kind is still active. A compaction matters most when a node is
     /// far behind.
     fn add_actions(&mut self, besides: &str) {
         let defined = self.options.file.iter().flat_map(|file| &file.defined);
@@ -246,7 +249,7 @@ impl Builder<'_> {
         kinds
     }
 
-    /// A fault of one of these parts that hits `turn`, unless its name or `--target` says whom it hits.
+    /// A fault of one of these parts that hits `turn`, unless its name or `--target` fixes the target.
     fn aim(&mut self, parts: &[FaultSort], turn: Target) -> Fault {
         let needs_leader = |part| matches!(part, FaultSort::PartitionLeader | FaultSort::PartitionMinority);
         let mut fitting = parts.to_vec();
@@ -338,10 +341,10 @@ impl Builder<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalogue::without_system_file;
-    use crate::draw::TargetClass;
+    use crate::faults::catalogue::without_system_file;
     use crate::situation::Situation;
     use crate::streams::stream;
+    use crate::target::TargetClass;
 
     fn made(name: &str, options: &Options, fill: bool, seed: u64) -> PacedPlan {
         let nemesis: Nemesis = name.parse().expect("known");

@@ -5,8 +5,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::fault::{Fault, Node, Target};
+use crate::faults::enums::Fault;
 use crate::faults::partition;
+use crate::target::check_target;
 
 /// A fault schedule. It is generated from a seed and stored with the run, and `--plan` reads it back.
 ///
@@ -213,27 +214,6 @@ fn check(fault: &Fault, nodes: u16) -> Result<(), String> {
     }
 }
 
-pub(crate) fn check_target(target: &Target, nodes: u16) -> Result<(), String> {
-    match target {
-        Target::Nodes(targets) if targets.is_empty() => {
-            Err("the target is empty; name at least one node".to_owned())
-        }
-        Target::Nodes(targets) => check_nodes(targets, nodes),
-        Target::Leader { otherwise } => check_nodes([otherwise], nodes),
-        Target::LeaderAnd { otherwise, others } => {
-            check_nodes([otherwise], nodes)?;
-            check_nodes(others, nodes)
-        }
-    }
-}
-
-pub(crate) fn check_nodes<'a>(targets: impl IntoIterator<Item = &'a Node>, nodes: u16) -> Result<(), String> {
-    match targets.into_iter().find(|node| node.0 == 0 || node.0 > nodes) {
-        Some(node) => Err(format!("unknown node {node}; expected n1 to n{nodes}")),
-        None => Ok(()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -245,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_that_is_given_back_is_the_same_plan() {
+    fn a_plan_survives_a_json_round_trip() {
         let plan = parse(&format!(r#"{KILL}, {{"at_ms": 2900, "id": 1, "heal": true}}"#)).expect("valid");
         let json = serde_json::to_string(&plan).expect("JSON");
         assert_eq!(
@@ -256,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_plan_is_said_with_the_step_and_the_mend() {
+    fn an_error_names_the_step_and_the_fix() {
         let inject = |fault: &str| format!(r#"{{"at_ms": 0, "id": 1, "inject": {fault}}}"#);
         let cases = [
             (

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::catalogue::{ALL_PARTS, CATALOGUE, FaultSort, NamedNemesis, SWARM, TRAITORS};
+use crate::error::NemesisError;
+use crate::faults::catalogue::{ALL_PARTS, CATALOGUE, FaultSort, NamedNemesis, SWARM, TRAITORS};
+use crate::faults::file_options::FileOptions;
 use crate::faults::{self, custom};
-use crate::file_options::FileOptions;
 
 /// The value of `--nemesis`: one or more comma-separated names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,18 +69,6 @@ impl fmt::Display for Nemesis {
         f.write_str(&names.join(","))
     }
 }
-
-/// An invalid or unsupported nemesis.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NemesisError(pub String);
-
-impl fmt::Display for NemesisError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for NemesisError {}
 
 impl FromStr for Nemesis {
     type Err = NemesisError;
@@ -150,7 +139,7 @@ fn unknown_nemesis(name: &str, known: &[NamedNemesis]) -> NemesisError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds;
+    use crate::faults::enums::kinds;
 
     #[test]
     fn names_combine_by_commas() {

@@ -6,9 +6,16 @@
 //! ring        each node sees a majority, but no two see the same one
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::fault::{Grudge, Link, Node};
+use serde::{Deserialize, Serialize};
+
+use crate::target::{Link, Node};
+
+/// For each node, the nodes whose packets it drops. This is Jepsen's term.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Grudge(pub BTreeMap<Node, BTreeSet<Node>>);
 
 /// Splits the nodes into two halves, the smaller first. Needs two nodes.
 pub fn halves(order: &[Node]) -> Vec<BTreeSet<Node>> {
@@ -96,7 +103,7 @@ mod tests {
         (1..=count).map(Node).collect()
     }
 
-    /// Who hears whom, itself included, once these links are cut.
+    /// The nodes that each node receives from after these links are cut, itself included.
     fn heard(count: u16, cut: &BTreeSet<Link>, to: Node) -> BTreeSet<Node> {
         order(count)
             .into_iter()

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::fault::{Fault, Link, Node, ResolvedFault, Shape, Target};
+use crate::faults::enums::{Fault, ResolvedFault};
+use crate::faults::partition::Shape;
 use crate::shapes;
+use crate::target::{Link, Node, Target};
 
 /// The active faults and the current leader.
 ///
@@ -228,7 +230,10 @@ impl Situation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::{ClockFault, Crash, DiskFault, Packets};
+    use crate::faults::clock::ClockFault;
+    use crate::faults::disk::DiskFault;
+    use crate::faults::packets::Packets;
+    use crate::faults::process::Crash;
 
     fn set(nodes: &[u16]) -> BTreeSet<Node> {
         nodes.iter().copied().map(Node).collect()
@@ -252,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_is_who_leads_when_the_fault_is_injected() {
+    fn the_leader_is_resolved_at_injection() {
         let fault = Fault::Pause {
             target: Target::Leader { otherwise: Node(2) },
         };
@@ -314,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_has_one_defect_at_a_time_and_one_that_stops_its_node_keeps_others_away() {
+    fn a_disk_has_one_fault_at_a_time_and_a_full_one_stops_its_node() {
         let disk = |nodes: &[u16], defect| Fault::Disk {
             target: Target::Nodes(set(nodes)),
             defect,

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_means_the_same_test_tomorrow() {
+    fn the_stream_of_a_seed_is_stable() {
         assert_eq!(stream(7, "nemesis").next_u64(), stream(7, "nemesis").next_u64());
         assert_eq!(stream(0, "").next_u64(), 18_182_049_881_742_436_648);
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::{History, Outcome, Value};
-use perjury_nemesis::{Node, ResolvedFault};
+use perjury_nemesis::Node;
 use perjury_runner::{ClusterView, FaultRecord, Notice, Phase};
 
 use crate::agreement::AgreementRecord;
@@ -178,26 +178,19 @@ impl Evidence {
     }
 }
 
-/// The nodes that a fault hits, as the strips of their lives show it.
+/// The nodes that a fault hits, as the report draws them.
 pub(crate) fn hit_nodes(fault: &FaultRecord) -> BTreeSet<Node> {
-    match &fault.fault {
-        ResolvedFault::Kill { nodes, .. }
-        | ResolvedFault::Pause { nodes }
-        | ResolvedFault::Clock { nodes, .. }
-        | ResolvedFault::Disk { nodes, .. }
-        | ResolvedFault::External { nodes, .. }
-        | ResolvedFault::Leave { nodes } => nodes.clone(),
-        // A node counts as hit if no other loses more links: not if it only cannot reach those cut off.
-        ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => {
-            let mut lost: BTreeMap<Node, usize> = BTreeMap::new();
-            for node in links.iter().flat_map(|link| [link.from, link.to]) {
-                *lost.entry(node).or_default() += 1;
-            }
-            let most = lost.values().max().copied();
-            lost.retain(|_, links| Some(*links) == most);
-            lost.into_keys().collect()
-        }
+    let Some(links) = fault.fault.links() else {
+        return fault.fault.nodes().cloned().unwrap_or_default();
+    };
+    // Only the nodes that lose the most links count, which excludes the majority side of a partition.
+    let mut lost: BTreeMap<Node, usize> = BTreeMap::new();
+    for node in links.iter().flat_map(|link| [link.from, link.to]) {
+        *lost.entry(node).or_default() += 1;
     }
+    let most = lost.values().max().copied();
+    lost.retain(|_, links| Some(*links) == most);
+    lost.into_keys().collect()
 }
 
 fn notice_time(notice: &Notice) -> Option<u64> {

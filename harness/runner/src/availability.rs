@@ -155,7 +155,7 @@ impl FinishedTest {
         let starts = events.filter(|event| event.kind == EventKind::Invoke && event.f.name() != "heal");
         let records = self.faults.iter().filter(|record| !record.fault.is_empty());
         let periods = records.zip(starts).map(|(record, start)| {
-            let may_damage = matches!(record.fault, ResolvedFault::External { .. })
+            let may_damage = record.fault.properties().may_damage
                 && record
                     .fault
                     .nodes()
@@ -236,13 +236,13 @@ fn had_nothing_to_write(operation: &Operation) -> bool {
 
 /// The nodes that a fault impairs or separates from the majority.
 fn hit_nodes(fault: &ResolvedFault, nodes: u16) -> BTreeSet<Node> {
-    match fault {
-        ResolvedFault::Clock { .. } => BTreeSet::new(),
-        _ => fault
-            .nodes()
-            .cloned()
-            .unwrap_or_else(|| fault.isolated_nodes(nodes)),
+    if fault.properties().keeps_node_available {
+        return BTreeSet::new();
     }
+    fault
+        .nodes()
+        .cloned()
+        .unwrap_or_else(|| fault.isolated_nodes(nodes))
 }
 
 fn longest_overlap(periods: &[Range<u64>], connected: &[Range<u64>]) -> Option<Outage> {
@@ -314,7 +314,7 @@ fn has_majority(active: &[&ResolvedFault], roles: &[Vec<Node>]) -> bool {
     let is_hit = |node: &Node| {
         let hitting = active
             .iter()
-            .filter(|fault| !matches!(fault, ResolvedFault::Clock { .. }));
+            .filter(|fault| !fault.properties().keeps_node_available);
         hitting
             .filter_map(|fault| fault.nodes())
             .any(|nodes| nodes.contains(node))

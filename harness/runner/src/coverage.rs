@@ -9,11 +9,11 @@ use perjury_workloads::{Coverage, FaultCounts, Gap, GapKind, MinimumCoverage, Ou
 
 use crate::step::{ClusterView, FaultRecord};
 
-/// Operations are expected to succeed while faults of a kind are in force if these last at least this long, all
-/// together: in a shorter time every client may be waiting for the leader that was hit, or for an election.
+/// The total duration of one kind of fault from which an operation must succeed during it. In less time, every client may
+/// be waiting for the old leader or an election.
 const OPPORTUNITY_NS: u64 = 4_000_000_000;
 
-/// One kind of fault: how many are in force, and since which event there was always one.
+/// The number of active faults of one kind, and the event since which at least one was active.
 #[derive(Clone, Copy, Debug, Default)]
 struct FaultsInForce {
     kind: &'static str,
@@ -30,7 +30,7 @@ struct FunctionTally {
     last_error: Option<Arc<str>>,
 }
 
-/// Counts as the run goes on.
+/// Counts coverage during a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CoverageCounter {
     rows: Vec<FunctionTally>,
@@ -46,7 +46,7 @@ impl CoverageCounter {
         self.active.iter().position(|active| active.kind == kind)
     }
 
-    /// A fault took hold just before the event of this index.
+    /// A fault was injected just before the event with this index.
     pub(crate) fn on_injected(&mut self, kind: &'static str, index: u64) {
         let place = self.kind_index(kind).unwrap_or_else(|| {
             self.active.push(FaultsInForce {
@@ -62,7 +62,7 @@ impl CoverageCounter {
         active.faults += 1;
     }
 
-    /// A fault that had taken hold is being healed.
+    /// An injected fault is being healed.
     pub(crate) fn on_healing(&mut self, kind: &str) {
         if let Some(place) = self.kind_index(kind) {
             let active = &mut self.active[place];
@@ -70,7 +70,7 @@ impl CoverageCounter {
         }
     }
 
-    /// A request was sent. `has_majority` tells on which side of a partition, and is asked only during one.
+    /// A request was sent. `has_majority` gives its side of a partition, and is called only during one.
     pub(crate) fn on_sent(&mut self, has_majority: impl FnOnce() -> bool) {
         if self
             .kind_index(kinds::PARTITION)
@@ -125,7 +125,7 @@ impl CoverageCounter {
             .any(|row| row.name == f.name() && row.counts.ok > 0)
     }
 
-    /// The cluster looks different, in the main phase or before it.
+    /// The cluster's view changed, in the main phase or before it.
     pub(crate) fn on_view(&mut self, view: &ClusterView, main: bool) {
         let Some((node, term)) = view.leader else { return };
         match self.leader {
@@ -138,7 +138,7 @@ impl CoverageCounter {
         }
     }
 
-    /// The coverage, with what is missing of the minimum. `asked` are the kinds of faults that were to come.
+    /// The coverage, with its gaps. `asked` lists the planned kinds of faults.
     pub(crate) fn finish(
         &self,
         records: &[FaultRecord],
@@ -234,17 +234,10 @@ fn find_gaps(
     }
     for kind in asked {
         let fault_counts = coverage.faults.get(*kind).copied().unwrap_or_default();
-        // A command of the system file may be wrong, and its error says how.
         let reason = || {
-            let has_command = |record: &&FaultRecord| {
-                matches!(
-                    record.fault,
-                    ResolvedFault::External { .. } | ResolvedFault::Leave { .. }
-                )
-            };
             let mut attempts = records
                 .iter()
-                .filter(has_command)
+                .filter(|record| record.fault.properties().explains_no_effect)
                 .filter(|record| record.kind == *kind && !record.fault.is_empty());
             let reason = attempts
                 .next()
@@ -288,7 +281,7 @@ fn find_gaps(
     gaps
 }
 
-/// How long faults of a kind were in force under which operations can be expected to succeed, in nanoseconds.
+/// The total duration of the faults of a kind that left a majority, in nanoseconds.
 fn opportunity_ns(records: &[FaultRecord], kind: &str, nodes: u16) -> u64 {
     let survivable = records
         .iter()
@@ -297,7 +290,7 @@ fn opportunity_ns(records: &[FaultRecord], kind: &str, nodes: u16) -> u64 {
     spans.sum()
 }
 
-/// Whether operations can be expected to succeed while this fault is in force.
+/// Whether operations can be expected to succeed while this fault is active.
 fn leaves_a_majority(fault: &ResolvedFault, nodes: u16) -> bool {
     let (properties, nodes) = (fault.properties(), usize::from(nodes));
     match fault {

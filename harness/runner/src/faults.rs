@@ -3,26 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::EventKind;
-use perjury_nemesis::{
-    DiskFault, Fault, Link, Node, Plan, PlanStep, ResolvedFault, Situation, StepKind, describe, kinds,
-};
+use perjury_nemesis::{Fault, Link, Node, Plan, PlanStep, ResolvedFault, Situation, StepKind, describe};
 
 use crate::coverage::CoverageCounter;
 use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::record::HistoryRecorder;
 use crate::step::{Action, FaultEffect, FaultRecord, Notice};
 
-/// How often a heal that failed is tried again. (Joining again is tried for as long as there is time: it needs
-/// a cluster that works.)
+/// The number of attempts to heal a fault, unless it removed a node.
 const HEAL_TRIES: u32 = 3;
 
-/// Where a fault is between being due and being mended.
+/// The state of a fault that was due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FaultState {
-    /// Nobody was left to hit.
+    /// It had no target left.
     Skipped,
-    /// Under way, in force, or attempted and possibly half in force: to be healed.
-    Broken,
+    /// Its injection has begun, so it needs healing even if that failed.
+    Active,
     /// Being healed.
     Healing,
     /// Healed, or given up.
@@ -39,11 +36,11 @@ struct FaultProgress {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum HealResult {
-    /// As it should, or it was not waited for.
+    /// It succeeded, or no heal was pending.
     Fine,
-    /// It failed, and is to be tried again.
+    /// It failed, and will be retried.
     Again,
-    /// It failed for good.
+    /// The last attempt failed.
     Failed(String),
 }
 
@@ -55,29 +52,16 @@ pub(crate) struct FaultContext<'a> {
     pub(crate) actions: &'a mut Vec<Action>,
 }
 
-/// The course of all faults.
+/// The state of a plan's faults.
 #[derive(Debug)]
 pub(crate) struct FaultSchedule {
     plan: Plan,
     next: usize,
     situation: Situation,
     records: Vec<FaultRecord>,
-    courses: BTreeMap<u32, FaultProgress>,
+    progress: BTreeMap<u32, FaultProgress>,
     nodes: u16,
     external: bool,
-}
-
-/// Whether operations count as during this fault of an external system until it is healed, which takes most of its time.
-fn heals_slowly(fault: &ResolvedFault) -> bool {
-    matches!(
-        fault,
-        ResolvedFault::External { .. }
-            | ResolvedFault::Leave { .. }
-            | ResolvedFault::Disk {
-                defect: DiskFault::Full,
-                ..
-            }
-    )
 }
 
 fn severs(cut: &BTreeSet<Link>, one: Node, other: Node) -> bool {
@@ -97,7 +81,7 @@ impl FaultSchedule {
                 Situation::new(nodes)
             },
             records: Vec::new(),
-            courses: BTreeMap::new(),
+            progress: BTreeMap::new(),
             nodes,
             external,
         }
@@ -114,14 +98,14 @@ impl FaultSchedule {
 
     /// The fault with this id, once it was due.
     pub(crate) fn resolved(&self, id: u32) -> Option<&ResolvedFault> {
-        Some(&self.records[self.courses.get(&id)?.record].fault)
+        Some(&self.records[self.progress.get(&id)?.record].fault)
     }
 
     /// Whether the fault with this id was skipped or could not be injected.
     pub(crate) fn has_failed(&self, id: u32) -> bool {
-        self.courses
+        self.progress
             .get(&id)
-            .is_some_and(|course| self.records[course.record].error.is_some())
+            .is_some_and(|entry| self.records[entry.record].error.is_some())
     }
 
     /// Whether no fault is active or being healed.
@@ -150,10 +134,12 @@ impl FaultSchedule {
         self.situation.dead_nodes()
     }
 
-    /// Whether a fault in force pauses this node.
+    /// Whether an active fault pauses this node.
     pub(crate) fn is_paused(&self, node: Node) -> bool {
         let mut active = self.situation.active().values();
-        active.any(|fault| matches!(fault, ResolvedFault::Pause { nodes } if nodes.contains(&node)))
+        active.any(|fault| {
+            fault.properties().pauses_node && fault.nodes().is_some_and(|nodes| nodes.contains(&node))
+        })
     }
 
     /// How many steps of a rolling upgrade have not happened.
@@ -171,7 +157,7 @@ impl FaultSchedule {
                 .count()
     }
 
-    /// Whether a fault in force cuts a link between two nodes.
+    /// Whether an active fault cuts a link between two nodes.
     pub(crate) fn separates(&self, one: Node, other: Node) -> bool {
         self.cuts().any(|links| severs(links, one, other))
     }
@@ -183,14 +169,14 @@ impl FaultSchedule {
         (1..=nodes).filter(connected).count() > usize::from(nodes / 2)
     }
 
-    /// The links of each cut that is in force.
+    /// The links of each cut that is active.
     fn cuts(&self) -> impl Iterator<Item = &BTreeSet<Link>> {
-        let in_force =
-            |course: &&FaultProgress| matches!(course.state, FaultState::Broken | FaultState::Healing);
-        self.courses
+        let is_active =
+            |entry: &&FaultProgress| matches!(entry.state, FaultState::Active | FaultState::Healing);
+        self.progress
             .values()
-            .filter(in_force)
-            .filter_map(|course| match &self.records[course.record].fault {
+            .filter(is_active)
+            .filter_map(|entry| match &self.records[entry.record].fault {
                 ResolvedFault::Cut { links } => Some(links),
                 _ => None,
             })
@@ -204,7 +190,7 @@ impl FaultSchedule {
         self.situation.see_death(node);
     }
 
-    /// Carries out the next step.
+    /// Executes the next step.
     pub(crate) fn step(&mut self, out: &mut FaultContext<'_>) {
         let Some(step) = self.plan.steps.get(self.next).cloned() else {
             return;
@@ -214,9 +200,9 @@ impl FaultSchedule {
             StepKind::Inject(fault) => self.inject(step.id, &fault, out),
             StepKind::Heal => {
                 if self
-                    .courses
+                    .progress
                     .get(&step.id)
-                    .is_some_and(|course| course.state == FaultState::Broken)
+                    .is_some_and(|entry| entry.state == FaultState::Active)
                 {
                     self.heal(step.id, out);
                 }
@@ -247,9 +233,9 @@ impl FaultSchedule {
         let state = if skipped {
             FaultState::Skipped
         } else {
-            FaultState::Broken
+            FaultState::Active
         };
-        self.courses.insert(
+        self.progress.insert(
             id,
             FaultProgress {
                 record: self.records.len(),
@@ -276,18 +262,18 @@ impl FaultSchedule {
         }
     }
 
-    /// A fault was carried out, or could not be.
+    /// Records the result of an injection.
     pub(crate) fn on_injected(
         &mut self,
         id: u32,
         result: Result<FaultEffect, String>,
         out: &mut FaultContext<'_>,
     ) {
-        let Some(course) = self.courses.get_mut(&id) else {
+        let Some(entry) = self.progress.get_mut(&id) else {
             return;
         };
-        let record = &mut self.records[course.record];
-        if course.state == FaultState::Skipped || record.injected_at.is_some() || record.error.is_some() {
+        let record = &mut self.records[entry.record];
+        if entry.state == FaultState::Skipped || record.injected_at.is_some() || record.error.is_some() {
             return;
         }
         match result {
@@ -303,9 +289,9 @@ impl FaultSchedule {
                     None,
                     out.actions,
                 );
-                let is_slow = self.external && heals_slowly(&record.fault);
-                if course.state == FaultState::Broken || is_slow && course.state == FaultState::Healing {
-                    course.counted = true;
+                let is_slow = self.external && record.fault.properties().heals_slowly;
+                if entry.state == FaultState::Active || is_slow && entry.state == FaultState::Healing {
+                    entry.counted = true;
                     out.counter.on_injected(record.fault.kind(), index);
                 }
             }
@@ -324,16 +310,16 @@ impl FaultSchedule {
         out.actions.push(Action::Notice(Notice::Fault(record.clone())));
     }
 
-    /// Mends a fault, also one whose injection failed: part of it may have taken hold.
+    /// Heals a fault, even if its injection failed: part of it may have taken effect.
     pub(crate) fn heal(&mut self, id: u32, out: &mut FaultContext<'_>) {
-        let Some(course) = self.courses.get_mut(&id) else {
+        let Some(entry) = self.progress.get_mut(&id) else {
             return;
         };
-        if matches!(course.state, FaultState::Skipped | FaultState::Over) {
+        if matches!(entry.state, FaultState::Skipped | FaultState::Over) {
             return;
         }
-        let record = &self.records[course.record];
-        if course.state == FaultState::Broken {
+        let record = &self.records[entry.record];
+        if entry.state == FaultState::Active {
             out.recorder.record_nemesis(
                 out.now_ns,
                 EventKind::Invoke,
@@ -343,34 +329,34 @@ impl FaultSchedule {
                 out.actions,
             );
         }
-        if course.counted && !(self.external && heals_slowly(&record.fault)) {
-            course.counted = false;
+        if entry.counted && !(self.external && record.fault.properties().heals_slowly) {
+            entry.counted = false;
             out.counter.on_healing(&record.kind);
         }
-        course.state = FaultState::Healing;
-        course.tries += 1;
+        entry.state = FaultState::Healing;
+        entry.tries += 1;
         out.actions.push(Action::Heal { id });
     }
 
-    /// A fault was healed, or could not be.
+    /// Records the result of a heal.
     pub(crate) fn on_healed(
         &mut self,
         id: u32,
         result: Result<FaultEffect, String>,
         out: &mut FaultContext<'_>,
     ) -> HealResult {
-        let Some(course) = self.courses.get_mut(&id) else {
+        let Some(entry) = self.progress.get_mut(&id) else {
             return HealResult::Fine;
         };
-        if course.state != FaultState::Healing {
+        if entry.state != FaultState::Healing {
             return HealResult::Fine;
         }
-        let record = &mut self.records[course.record];
+        let record = &mut self.records[entry.record];
         let (kind, error) = match result {
             Ok(effect) => {
-                course.state = FaultState::Over;
+                entry.state = FaultState::Over;
                 record.healed_at = Some(out.now_ns);
-                // What bit once has bitten.
+                // Evidence from the injection still counts.
                 let took_effect = record.effect.took_effect || effect.took_effect;
                 if !effect.evidence.is_empty() || !effect.links.is_empty() || !record.effect.took_effect {
                     record.effect = effect;
@@ -379,18 +365,18 @@ impl FaultSchedule {
                 self.situation.heal(id);
                 (EventKind::Ok, None)
             }
-            Err(error) if course.tries < HEAL_TRIES || record.kind == kinds::MEMBERSHIP => {
+            Err(error) if entry.tries < HEAL_TRIES || record.fault.properties().removes_node => {
                 record.error = Some(error);
                 out.actions.push(Action::Notice(Notice::Fault(record.clone())));
                 return HealResult::Again;
             }
             Err(error) => {
-                course.state = FaultState::Over;
+                entry.state = FaultState::Over;
                 record.error = Some(error.clone());
                 (EventKind::Fail, Some(error))
             }
         };
-        if std::mem::take(&mut course.counted) {
+        if std::mem::take(&mut entry.counted) {
             out.counter.on_healing(&record.kind);
         }
         out.recorder.record_nemesis(
@@ -408,37 +394,36 @@ impl FaultSchedule {
         }
     }
 
-    /// Mends what is not being mended yet: everything but membership first, since joining needs a cluster that
-    /// works. Says whether everything is over.
+    /// Heals all active faults, removals last. Returns whether none is left.
     pub(crate) fn heal_all(&mut self, out: &mut FaultContext<'_>) -> bool {
         let rest = |faults: &Self, last: bool| -> Vec<(u32, FaultState)> {
-            let open = faults.courses.iter().filter(|(_, course)| {
-                matches!(course.state, FaultState::Broken | FaultState::Healing)
-                    && (faults.records[course.record].kind == kinds::MEMBERSHIP) == last
+            let open = faults.progress.iter().filter(|(_, entry)| {
+                matches!(entry.state, FaultState::Active | FaultState::Healing)
+                    && faults.records[entry.record].fault.properties().removes_node == last
             });
-            open.map(|(id, course)| (*id, course.state)).collect()
+            open.map(|(id, entry)| (*id, entry.state)).collect()
         };
         let mut open = rest(self, false);
         if open.is_empty() {
             open = rest(self, true);
         }
         for (id, state) in &open {
-            if *state == FaultState::Broken {
+            if *state == FaultState::Active {
                 self.heal(*id, out);
             }
         }
         open.is_empty()
     }
 
-    /// Gives up what could not be mended in time: the descriptions, and the nodes that did not join again.
+    /// Abandons the faults that were not healed in time. Returns their errors, and the nodes that did not rejoin.
     pub(crate) fn give_up(&mut self, out: &mut FaultContext<'_>) -> (Vec<HarnessError>, Vec<Node>) {
-        let (mut unmended, mut outside) = (Vec::new(), Vec::new());
-        for course in self.courses.values_mut() {
-            if !matches!(course.state, FaultState::Broken | FaultState::Healing) {
+        let (mut unhealed, mut outside) = (Vec::new(), Vec::new());
+        for entry in self.progress.values_mut() {
+            if !matches!(entry.state, FaultState::Active | FaultState::Healing) {
                 continue;
             }
-            course.state = FaultState::Over;
-            let record = &mut self.records[course.record];
+            entry.state = FaultState::Over;
+            let record = &mut self.records[entry.record];
             let kind = match record.error {
                 Some(_) => HarnessErrorKind::HealFailed,
                 None => HarnessErrorKind::HealTimeout,
@@ -447,9 +432,11 @@ impl FaultSchedule {
                 .error
                 .get_or_insert_with(|| "healing did not end in time".to_owned())
                 .clone();
-            match &record.fault {
-                ResolvedFault::Leave { nodes } => outside.extend(nodes.iter().copied()),
-                _ => unmended.push(HarnessError::new(
+            match record.fault.nodes() {
+                Some(nodes) if record.fault.properties().removes_node => {
+                    outside.extend(nodes.iter().copied())
+                }
+                _ => unhealed.push(HarnessError::new(
                     kind,
                     format!("{}: {error}", record.description),
                 )),
@@ -464,7 +451,7 @@ impl FaultSchedule {
             );
             out.actions.push(Action::Notice(Notice::Fault(record.clone())));
         }
-        (unmended, outside)
+        (unhealed, outside)
     }
 
     pub(crate) fn into_records(self) -> Vec<FaultRecord> {

@@ -102,9 +102,10 @@ impl<'f> DetectionInput<'f> {
 fn outage_of(record: &FaultRecord, bound_ns: u64) -> Outage {
     let sure = record.error.is_none() && record.injected_at.is_some();
     let (effect, lingers_ns) = match &record.fault {
-        ResolvedFault::Kill { nodes, .. } | ResolvedFault::Pause { nodes } if sure => {
-            (Effect::Down(nodes.iter().map(|node| node.0).collect()), 0)
-        }
+        fault if sure && fault.properties().stops_at_once => (
+            Effect::Down(fault.nodes().into_iter().flatten().map(|node| node.0).collect()),
+            0,
+        ),
         ResolvedFault::Cut { links } => (
             Effect::Cut(links.iter().map(|link| (link.from.0, link.to.0)).collect()),
             0,
@@ -113,7 +114,7 @@ fn outage_of(record: &FaultRecord, bound_ns: u64) -> Outage {
             Effect::Unknown,
             packets.delay_ms.saturating_mul(LONGEST_DELAY * MILLISECOND),
         ),
-        ResolvedFault::Leave { .. } => (Effect::Unknown, bound_ns / 2),
+        fault if fault.properties().removes_node => (Effect::Unknown, bound_ns / 2),
         _ => (Effect::Unknown, 0),
     };
     // Members leave and disks fail one by one, for an unknown time before the fault is recorded.

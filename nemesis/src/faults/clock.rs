@@ -3,9 +3,10 @@
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use crate::catalogue::{FaultSort, NamedNemesis};
-use crate::draw::{FaultGenerator, UNEQUAL};
-use crate::fault::Fault;
+use super::Properties;
+use super::catalogue::{FaultSort, NamedNemesis};
+use super::enums::Fault;
+use super::generator::{FaultGenerator, UNEQUAL};
 
 /// A clock fault. It affects only the node's own clock, never the machine's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +30,11 @@ pub enum ClockFault {
         every_ms: u64,
     },
 }
+
+pub(super) const PROPERTIES: Properties = Properties {
+    keeps_node_available: true,
+    ..Properties::NONE
+};
 
 pub(crate) const NEMESES: &[NamedNemesis] = &[
     NamedNemesis {

@@ -3,10 +3,11 @@
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
+use super::catalogue::{FaultSort, NamedNemesis};
+use super::enums::kinds;
+use super::generator::FaultGenerator;
 use super::{Definition, ExternalSort, Properties};
-use crate::catalogue::{FaultSort, NamedNemesis};
-use crate::draw::FaultGenerator;
-use crate::fault::{Target, kinds};
+use crate::target::Target;
 
 /// The node is killed and one of its files is damaged; healing restarts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,7 +91,7 @@ impl Definition for Corrupt {
     fn properties(self) -> Properties {
         Properties {
             stops_node: true,
-            ..Properties::default()
+            ..Properties::NONE
         }
     }
 

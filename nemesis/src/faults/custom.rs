@@ -7,10 +7,10 @@ use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
+use super::catalogue::{FaultSort, NamedNemesis};
+use super::generator::FaultGenerator;
 use super::{Definition, ExternalSort, Properties};
-use crate::catalogue::{FaultSort, NamedNemesis};
-use crate::draw::{FaultGenerator, TargetClass};
-use crate::fault::Target;
+use crate::target::{Target, TargetClass};
 
 /// A custom fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +67,7 @@ impl Definition for Defined {
         Properties {
             stops_node: self.stopped,
             is_action: true,
-            ..Properties::default()
+            ..Properties::NONE
         }
     }
 

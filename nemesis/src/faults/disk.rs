@@ -3,12 +3,15 @@
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
+use super::Properties;
+use super::catalogue::{FaultSort, NamedNemesis};
 use super::corruption::{self, Damage};
-use crate::catalogue::{FaultSort, NamedNemesis};
-use crate::draw::{FaultGenerator, STOPPED, TargetClass, UNEQUAL};
-use crate::fault::{Crash, Fault};
+use super::enums::Fault;
+use super::generator::{FaultGenerator, STOPPED, UNEQUAL};
+use super::process::Crash;
+use crate::target::TargetClass;
 
-/// The longest that a plan may have an fsync take, in milliseconds.
+/// The maximum fsync delay in a plan, in milliseconds.
 const LONGEST_FSYNC_MS: u64 = 60_000;
 
 /// A disk fault.
@@ -28,6 +31,14 @@ pub enum DiskFault {
 }
 
 impl DiskFault {
+    pub(super) fn properties(self) -> Properties {
+        Properties {
+            stops_node: self.stops_node(),
+            heals_slowly: self == DiskFault::Full,
+            ..Properties::NONE
+        }
+    }
+
     /// Whether the node is down while this fault is active.
     pub fn stops_node(self) -> bool {
         !matches!(self, DiskFault::Slow { .. })
@@ -92,7 +103,7 @@ pub(crate) const NEMESES: &[NamedNemesis] = &[
     },
 ];
 
-/// What was not fsynced is lost for good only if every copy is lost at once, so many nodes are hit together.
+/// An unsynced write is lost only if all its copies are lost at once, so large targets are preferred.
 const CRASHED: &[(TargetClass, u32)] = &[
     (TargetClass::One, 10),
     (TargetClass::Leader, 20),

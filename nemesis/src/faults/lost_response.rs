@@ -3,10 +3,11 @@
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
+use super::catalogue::{FaultSort, NamedNemesis};
+use super::enums::kinds;
+use super::generator::{FaultGenerator, PACKET_TARGETS};
 use super::{Definition, ExternalSort};
-use crate::catalogue::{FaultSort, NamedNemesis};
-use crate::draw::{FaultGenerator, PACKET_TARGETS};
-use crate::fault::{Target, kinds};
+use crate::target::Target;
 
 /// Its kind, and the name of its nemesis.
 pub const KIND: &str = "lost-response";

@@ -2,9 +2,19 @@
 
 use rand::RngExt;
 
-use crate::catalogue::{FaultSort, NamedNemesis};
-use crate::draw::FaultGenerator;
-use crate::fault::{Fault, Target};
+use super::Properties;
+use super::catalogue::{FaultSort, NamedNemesis};
+use super::enums::Fault;
+use super::generator::FaultGenerator;
+use crate::target::Target;
+
+pub(super) const PROPERTIES: Properties = Properties {
+    stops_node: true,
+    removes_node: true,
+    heals_slowly: true,
+    explains_no_effect: true,
+    ..Properties::NONE
+};
 
 pub(crate) const NEMESES: &[NamedNemesis] = &[NamedNemesis {
     name: "membership",

@@ -3,10 +3,14 @@
 //! Faults that need a system file implement `Definition` and have a row in the table at the end of this file. The others are
 //! variants of [`Fault`], because the simulator and the bundled nodes inject them too.
 
+pub mod catalogue;
 pub mod clock;
 pub mod corruption;
 pub mod custom;
 pub mod disk;
+pub(crate) mod enums;
+pub mod file_options;
+pub(crate) mod generator;
 pub mod lost_response;
 pub(crate) mod membership;
 pub mod packets;
@@ -16,22 +20,52 @@ pub mod upgrade;
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalogue::{FaultSort, NamedNemesis};
-use crate::draw::FaultGenerator;
-use crate::fault::{Fault, Target, kinds};
+use crate::target::Target;
+use catalogue::{FaultSort, NamedNemesis};
+use enums::Fault;
+use generator::FaultGenerator;
 
 /// Why an environment without system files cannot inject an [`ExternalFault`].
 pub const NEEDS_SYSTEM_FILE: &str = "this fault needs a system file";
 
 /// What other code needs to know about a fault, whichever it is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Properties {
     /// Its nodes are down at some time during the fault, so no other fault targets them.
     pub stops_node: bool,
+    /// Its nodes are down from its injection until it is healed.
+    pub stops_at_once: bool,
+    /// Its nodes accept connections, and respond after it is healed.
+    pub pauses_node: bool,
+    /// Its nodes still count towards an available majority.
+    pub keeps_node_available: bool,
+    /// Its nodes leave the cluster. Healing needs a working cluster, so it comes last and is retried for as long as there is time.
+    pub removes_node: bool,
+    /// Its nodes may lose data that healing does not restore.
+    pub may_damage: bool,
+    /// On an external system, healing takes most of its time, so operations count as during the fault until it is healed.
+    pub heals_slowly: bool,
+    /// If it has no effect, its evidence gives the reason, such as a wrong command in the system file.
+    pub explains_no_effect: bool,
     /// Healing leaves it in place. It is never skipped or repeated, and a run that lacks one of them has a coverage gap.
     pub is_permanent: bool,
     /// It may block the cluster or be over at once, so no operation has to succeed during it.
     pub is_action: bool,
+}
+
+impl Properties {
+    const NONE: Self = Properties {
+        stops_node: false,
+        stops_at_once: false,
+        pauses_node: false,
+        keeps_node_available: false,
+        removes_node: false,
+        may_damage: false,
+        heals_slowly: false,
+        explains_no_effect: false,
+        is_permanent: false,
+        is_action: false,
+    };
 }
 
 /// A fault that needs a system file. The implementing type holds its parameters, which plans and runs store.
@@ -68,7 +102,7 @@ trait Definition: Copy {
     }
 
     fn properties(self) -> Properties {
-        Properties::default()
+        Properties::NONE
     }
 
     /// Its line in the history, given the names of its nodes.
@@ -76,14 +110,24 @@ trait Definition: Copy {
 }
 
 pub(crate) fn generate(sort: FaultSort, generator: &mut FaultGenerator) -> Fault {
-    match (sort, sort.kind()) {
-        (FaultSort::External(sort), _) => sort.generate(generator),
-        (_, kinds::PARTITION) => partition::generate(sort, generator),
-        (_, kinds::CLOCK) => clock::generate(sort, generator),
-        (_, kinds::PACKETS) => packets::generate(sort, generator),
-        (_, kinds::DISK) => disk::generate(sort, generator),
-        (_, kinds::MEMBERSHIP) => membership::generate(generator),
-        _ => process::generate(sort, generator),
+    use FaultSort::*;
+    match sort {
+        PartitionHalves
+        | PartitionOne
+        | PartitionLeader
+        | PartitionMinority
+        | PartitionMajoritiesRing
+        | PartitionBridge
+        | PartitionOneWay
+        | PartitionFlapping => partition::generate(sort, generator),
+        Kill | Pause => process::generate(sort, generator),
+        ClockJump | ClockDrift | ClockStrobe => clock::generate(sort, generator),
+        PacketsDelay | PacketsLoss | PacketsDuplicate | PacketsReorder => packets::generate(sort, generator),
+        DiskLoseUnsynced | DiskTornWrite | DiskSlow | DiskFull | DiskFlippedBit => {
+            disk::generate(sort, generator)
+        }
+        Membership => membership::generate(generator),
+        External(sort) => sort.generate(generator),
     }
 }
 

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
+use super::catalogue::{FaultSort, NamedNemesis};
+use super::enums::Fault;
+use super::generator::{FaultGenerator, PACKET_TARGETS};
 use super::partition::describe_arrows;
-use crate::catalogue::{FaultSort, NamedNemesis};
-use crate::describe::names;
-use crate::draw::{FaultGenerator, PACKET_TARGETS};
-use crate::fault::{Fault, Link, Node};
+use crate::target::{Link, Node, names};
 
 /// The parameters of a packet fault. A field that is zero, or omitted in JSON, has no effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,11 +6,11 @@ use std::fmt::Write as _;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use crate::catalogue::{FaultSort, NamedNemesis};
-use crate::draw::{FaultGenerator, TargetClass};
-use crate::fault::{Fault, Link, Node, Target};
-use crate::plan::{check_nodes, check_target};
-use crate::shapes;
+use super::catalogue::{FaultSort, NamedNemesis};
+use super::enums::Fault;
+use super::generator::FaultGenerator;
+use crate::shapes::{self, Grudge};
+use crate::target::{Link, Node, Target, TargetClass, check_nodes, check_target};
 
 /// The shape of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,11 +32,6 @@ pub enum Shape {
         inbound: bool,
     },
 }
-
-/// For each node, the nodes whose packets it drops. This is Jepsen's term.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Grudge(pub BTreeMap<Node, BTreeSet<Node>>);
 
 pub(crate) const NEMESES: &[NamedNemesis] = &[
     NamedNemesis {
@@ -95,7 +90,7 @@ pub(crate) const NEMESES: &[NamedNemesis] = &[
     },
 ];
 
-/// A node that does not hear, or is not heard.
+/// Cuts either the inbound or the outbound links of a node.
 const DEAF: &[(TargetClass, u32)] = &[
     (TargetClass::Leader, 50),
     (TargetClass::One, 30),
@@ -190,7 +185,7 @@ fn describe_shape(cut: &BTreeSet<Link>, nodes: u16) -> String {
     if !symmetric {
         return describe_one_way(cut, &everyone).unwrap_or_else(|| describe_reachability(cut, &everyone));
     }
-    // A bridge talks to everyone, the rest falls apart without it.
+    // A bridge reaches all nodes, which are disconnected without it.
     let touched: BTreeSet<Node> = cut.iter().flat_map(|link| [link.from, link.to]).collect();
     let bridges: BTreeSet<Node> = everyone.difference(&touched).copied().collect();
     let sides = connected_components(cut, &touched);

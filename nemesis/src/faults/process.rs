@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalogue::{FaultSort, NamedNemesis};
-use crate::draw::{FaultGenerator, STOPPED};
-use crate::fault::Fault;
+use super::Properties;
+use super::catalogue::{FaultSort, NamedNemesis};
+use super::enums::Fault;
+use super::generator::{FaultGenerator, STOPPED};
 
 /// The part of a killed node's unsynced writes that its disk keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +18,17 @@ pub enum Crash {
     /// A prefix, with the last record torn.
     TornWrite,
 }
+
+pub(super) const KILL: Properties = Properties {
+    stops_node: true,
+    stops_at_once: true,
+    ..Properties::NONE
+};
+
+pub(super) const PAUSE: Properties = Properties {
+    pauses_node: true,
+    ..KILL
+};
 
 pub(crate) const NEMESES: &[NamedNemesis] = &[
     NamedNemesis {

@@ -4,11 +4,12 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
+use super::catalogue::{FaultSort, NamedNemesis};
+use super::enums::{Fault, kinds};
+use super::file_options::FileOptions;
+use super::generator::FaultGenerator;
 use super::{Definition, ExternalFault, ExternalSort, Properties};
-use crate::catalogue::{FaultSort, NamedNemesis};
-use crate::draw::FaultGenerator;
-use crate::fault::{Fault, Target, kinds};
-use crate::file_options::FileOptions;
+use crate::target::Target;
 
 /// Its kind, and the name of its nemesis.
 pub const KIND: &str = "upgrade";
@@ -51,6 +52,7 @@ impl Definition for Upgrade {
             stops_node: true,
             is_permanent: true,
             is_action: true,
+            ..Properties::NONE
         }
     }
 

@@ -15,13 +15,15 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-use crate::catalogue::FaultSort;
-use crate::draw::{FaultGenerator, TargetClass};
-use crate::fault::{Fault, Node, kinds};
+use crate::error::NemesisError;
+use crate::faults::catalogue::FaultSort;
+use crate::faults::enums::{Fault, kinds};
+use crate::faults::file_options::FileOptions;
+use crate::faults::generator::FaultGenerator;
 use crate::faults::upgrade;
-use crate::file_options::FileOptions;
 use crate::plan::{Plan, PlanStep, StepKind};
-use crate::selection::{Nemesis, NemesisError};
+use crate::selection::Nemesis;
+use crate::target::{Node, TargetClass};
 
 /// The shortest main phase in which a fault fits.
 pub const MIN_TIME_LIMIT_MS: u64 = 500;
@@ -140,7 +142,7 @@ pub(crate) fn plan_rounds(parts: &BTreeSet<FaultSort>, options: &Options, rng: &
     Rounds::new(parts, FaultTiming::new(options, parts), options, rng).plan()
 }
 
-/// The parts that were asked for and can be had.
+/// The requested faults that are supported.
 pub(crate) fn supported_parts(
     nemesis: &Nemesis,
     options: &Options,
@@ -203,7 +205,7 @@ pub(crate) fn draw_subset(parts: &BTreeSet<FaultSort>, rng: &mut ChaCha8Rng) -> 
     chosen
 }
 
-/// How often and how long.
+/// The frequency and duration of faults.
 #[derive(Clone, Copy)]
 struct FaultTiming {
     limit_ms: u64,
@@ -235,20 +237,20 @@ impl FaultTiming {
         }
     }
 
-    /// Mean length of the health between two rounds.
-    fn health_ms(&self) -> u64 {
+    /// The mean fault-free time between two rounds.
+    fn quiet_ms(&self) -> u64 {
         self.interval_ms
             .saturating_sub(self.duration_ms)
             .max(self.interval_ms / 5)
     }
 
-    /// When everything is to be mended: a bit of health is left at the end.
+    /// The time by which all faults are healed, shortly before the limit.
     fn end_ms(&self) -> u64 {
-        self.limit_ms - (self.health_ms() / 2).min(500).min(self.limit_ms / 10)
+        self.limit_ms - (self.quiet_ms() / 2).min(500).min(self.limit_ms / 10)
     }
 }
 
-/// Deals parts so that every kind comes up before any comes twice, and within a kind every part.
+/// A shuffled deck: every kind occurs before any is repeated, and so does every fault within a kind.
 struct Deck {
     kinds: Vec<&'static str>,
     parts: Vec<FaultSort>,
@@ -262,7 +264,7 @@ impl Deck {
         }
     }
 
-    /// The next part, of none of these kinds; none if there is no other.
+    /// The next fault whose kind is not in `not`, if there is one.
     fn next_part(
         &mut self,
         all: &BTreeSet<FaultSort>,
@@ -279,19 +281,19 @@ impl Deck {
             fresh.shuffle(rng);
             self.kinds.splice(0..0, fresh);
         }
-        let place = self.kinds.iter().rposition(|kind| !not.contains(kind))?;
-        let kind = self.kinds.remove(place);
+        let index = self.kinds.iter().rposition(|kind| !not.contains(kind))?;
+        let kind = self.kinds.remove(index);
         if !self.parts.iter().any(|part| part.kind() == kind) {
             let mut fresh: Vec<FaultSort> = all.iter().filter(|part| part.kind() == kind).copied().collect();
             fresh.shuffle(rng);
             self.parts.extend(fresh);
         }
-        let place = self.parts.iter().rposition(|part| part.kind() == kind)?;
-        Some(self.parts.remove(place))
+        let index = self.parts.iter().rposition(|part| part.kind() == kind)?;
+        Some(self.parts.remove(index))
     }
 }
 
-/// A fault in time.
+/// A fault with the times of its injection and healing.
 struct TimedFault {
     from_ms: u64,
     to_ms: u64,
@@ -324,19 +326,19 @@ impl<'a> Rounds<'a> {
 
     fn plan(mut self) -> Plan {
         let end_ms = self.pace.end_ms();
-        // The first fault comes early: a short run is to see some.
+        // The first fault comes early, so that short runs have one.
         let mut at_ms = self.draw_jitter(self.pace.interval_ms / 3).min(end_ms / 3);
         let upgrades = self.spans.len();
         while !self.parts.is_empty()
             && (at_ms + self.pace.duration_ms / 3 < end_ms || self.spans.len() == upgrades)
         {
             let over_ms = self.plan_round(at_ms, end_ms);
-            at_ms = over_ms + self.draw_jitter(self.pace.health_ms()).max(50);
+            at_ms = over_ms + self.draw_jitter(self.pace.quiet_ms()).max(50);
         }
         self.into_steps()
     }
 
-    /// One round, and when everything in it is mended.
+    /// Plans one round, and returns the time of its last heal.
     fn plan_round(&mut self, at_ms: u64, end_ms: u64) -> u64 {
         let first = self.spans.len();
         let mut dealt: Vec<&str> = Vec::new();
@@ -352,10 +354,9 @@ impl<'a> Rounds<'a> {
             };
             dealt.push(part.kind());
             let lasts_ms = self.draw_duration().min(end_ms.saturating_sub(start_ms)).max(1);
-            self.place_part(part, start_ms, lasts_ms);
+            self.schedule_part(part, start_ms, lasts_ms);
             over_ms = over_ms.max(start_ms + lasts_ms);
-            // The next one begins while this one is in force; or just when it is mended, as that is when a
-            // node that has fallen behind can be chosen to lead.
+            // The next fault overlaps this one, or begins as it is healed, when a lagging node can be elected.
             start_ms += if self.draw.rng.random_range(0..100) < 35 {
                 (lasts_ms + self.draw.rng.random_range(0..=80)).saturating_sub(40)
             } else {
@@ -369,7 +370,7 @@ impl<'a> Rounds<'a> {
         over_ms
     }
 
-    /// Mostly about the mean; a quarter of them much shorter, as a process that is restarted at once.
+    /// A duration near the mean. One in four is much shorter, like an immediate restart.
     fn draw_duration(&mut self) -> u64 {
         let percent = if self.draw.rng.random_bool(0.25) {
             10..=35
@@ -379,8 +380,8 @@ impl<'a> Rounds<'a> {
         (self.pace.duration_ms * self.draw.rng.random_range(percent) / 100).max(20)
     }
 
-    /// Puts a part into this time.
-    fn place_part(&mut self, part: FaultSort, from_ms: u64, lasts_ms: u64) {
+    /// Schedules a fault, or a series of them, in this period.
+    fn schedule_part(&mut self, part: FaultSort, from_ms: u64, lasts_ms: u64) {
         let again = match part {
             FaultSort::PartitionFlapping => self.draw.rng.random_range(3..=6),
             // One after the other, as in a rolling restart, or a leader killed as soon as it is elected.
@@ -405,10 +406,10 @@ impl<'a> Rounds<'a> {
         for turn in 0..again {
             let fault = flap.clone().unwrap_or_else(|| self.draw.draw_fault(part));
             let begin_ms = from_ms + turn * slot_ms;
-            let broken_ms = slot_ms * self.draw.rng.random_range(40..=80) / 100;
+            let active_ms = slot_ms * self.draw.rng.random_range(40..=80) / 100;
             self.spans.push(TimedFault {
                 from_ms: begin_ms,
-                to_ms: begin_ms + broken_ms,
+                to_ms: begin_ms + active_ms,
                 fault,
             });
         }
@@ -419,7 +420,7 @@ impl<'a> Rounds<'a> {
         mean_ms * self.draw.rng.random_range(50..=150) / 100
     }
 
-    /// The spans as steps in order, faults numbered from 1 as they begin.
+    /// Sorts the steps by time, and numbers the faults from 1 in order of injection.
     fn into_steps(mut self) -> Plan {
         self.spans.sort_by_key(|span| span.from_ms);
         let mut steps = Vec::with_capacity(2 * self.spans.len());

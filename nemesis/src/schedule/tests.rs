@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::catalogue::without_system_file;
-use crate::fault::DiskFault;
+use crate::faults::catalogue::without_system_file;
+use crate::faults::disk::DiskFault;
 use crate::streams::stream;
 
 fn made(name: &str, options: &Options, seed: u64) -> Plan {
@@ -10,7 +10,7 @@ fn made(name: &str, options: &Options, seed: u64) -> Plan {
     plan(&nemesis, options, &mut stream(seed, "nemesis")).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
-/// From when to when each fault is in force.
+/// The period in which each fault is active.
 fn spans(plan: &Plan) -> Vec<(u64, u64)> {
     let mut from = BTreeMap::new();
     let mut spans = Vec::new();
@@ -27,7 +27,7 @@ fn spans(plan: &Plan) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn every_plan_is_valid_and_heals_what_it_breaks_before_the_end() {
+fn every_plan_is_valid_and_heals_all_faults_before_the_end() {
     for entry in without_system_file() {
         for nodes in entry.least_nodes()..=9 {
             for limit_ms in [500, 1_000, 3_000, 10_000, 30_000, 120_000] {
@@ -37,7 +37,7 @@ fn every_plan_is_valid_and_heals_what_it_breaks_before_the_end() {
                         .unwrap_or_else(|error| panic!("{} {nodes}: {error}", entry.name));
                     assert_eq!(
                         plan.steps.is_empty(),
-                        // Traitors lie all the time.
+                        // A node is Byzantine for the whole run.
                         entry.parts.is_empty(),
                         "{} {limit_ms}",
                         entry.name
@@ -56,7 +56,7 @@ fn every_plan_is_valid_and_heals_what_it_breaks_before_the_end() {
 }
 
 #[test]
-fn faults_leave_health_in_between() {
+fn rounds_have_fault_free_periods_between_them() {
     for entry in without_system_file() {
         for seed in 0..50 {
             let options = Options::new(5, 60_000);
@@ -77,7 +77,7 @@ fn faults_leave_health_in_between() {
 }
 
 #[test]
-fn every_kind_that_was_asked_for_comes_up() {
+fn every_requested_kind_occurs() {
     for (name, limit_ms) in [
         ("all", 30_000),
         ("all", 10_000),
@@ -97,7 +97,7 @@ fn every_kind_that_was_asked_for_comes_up() {
 }
 
 #[test]
-fn what_cannot_be_done_is_refused_if_named_and_left_out_of_all() {
+fn an_unsupported_fault_is_rejected_if_named_and_skipped_by_all() {
     let mut options = Options::new(3, 10_000);
     let error = |name: &str, options: &Options| {
         let nemesis: Nemesis = name.parse().expect("known");
@@ -116,7 +116,7 @@ fn what_cannot_be_done_is_refused_if_named_and_left_out_of_all() {
 }
 
 #[test]
-fn what_is_drawn_only_if_it_is_named_is_left_out_of_all_and_swarm() {
+fn all_and_swarm_skip_faults_that_must_be_named() {
     let mut options = Options::new(5, 30_000);
     let all = |options: &Options| -> Vec<Plan> {
         let seeds = 0..50;
@@ -141,8 +141,8 @@ fn what_is_drawn_only_if_it_is_named_is_left_out_of_all_and_swarm() {
 }
 
 #[test]
-fn targets_that_were_asked_for_are_the_only_ones() {
-    use crate::fault::Target;
+fn only_requested_targets_are_used() {
+    use crate::target::Target;
     let mut options = Options::new(5, 30_000);
     options.targets = BTreeSet::from([TargetClass::All]);
     for (_, fault) in made("kill", &options, 3).faults() {
@@ -165,8 +165,8 @@ fn targets_that_were_asked_for_are_the_only_ones() {
 }
 
 #[test]
-fn drift_stays_within_what_the_system_bears() {
-    use crate::fault::ClockFault;
+fn drift_stays_within_the_tolerated_rate() {
+    use crate::faults::clock::ClockFault;
     let mut options = Options::new(5, 60_000);
     options.drift_limit_ppm = 50_000;
     for seed in 0..50 {

@@ -279,12 +279,6 @@ fn fit_to_nodes(fault: &mut Fault, nodes: u16) -> bool {
                 !grudge.0.is_empty()
             }
         },
-        Fault::Kill { target: who, .. }
-        | Fault::Pause { target: who }
-        | Fault::Clock { target: who, .. }
-        | Fault::Packets { target: who, .. }
-        | Fault::Disk { target: who, .. }
-        | Fault::External { target: who, .. }
-        | Fault::Leave { target: who } => target(who),
+        _ => fault.target_mut().is_some_and(target),
     }
 }

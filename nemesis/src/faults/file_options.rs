@@ -1,8 +1,7 @@
 //! What planning needs to know about a system file.
 
-use crate::draw::TargetClass;
-use crate::fault::Node;
-use crate::faults::custom::FaultName;
+use super::custom::FaultName;
+use crate::target::{Node, TargetClass};
 
 /// A custom fault, as planning sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]

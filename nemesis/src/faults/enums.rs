@@ -1,110 +1,16 @@
-//! The types that describe faults and their targets.
+//! The enums of all faults, before and after their targets are resolved.
 
 use std::collections::BTreeSet;
-use std::fmt;
-use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::faults::clock::ClockFault;
-pub use crate::faults::disk::DiskFault;
-pub use crate::faults::packets::Packets;
-pub use crate::faults::partition::{Grudge, Shape};
-pub use crate::faults::process::Crash;
-use crate::faults::{ExternalFault, Properties};
-
-/// A node of the cluster, numbered from 1. It is displayed and serialized as `n1`; JSON input may also use the bare number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Node(pub u16);
-
-impl fmt::Display for Node {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "n{}", self.0)
-    }
-}
-
-impl FromStr for Node {
-    type Err = String;
-
-    /// Parses `n1` or `1`.
-    ///
-    /// # Errors
-    /// If the text has neither form.
-    fn from_str(text: &str) -> Result<Self, String> {
-        let number = text.strip_prefix('n').unwrap_or(text);
-        match number.parse() {
-            Ok(number) if number > 0 => Ok(Node(number)),
-            _ => Err(format!("{text:?} is not a node: nodes are named n1, n2, …")),
-        }
-    }
-}
-
-impl Serialize for Node {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if serializer.is_human_readable() {
-            serializer.collect_str(self)
-        } else {
-            serializer.serialize_u16(self.0)
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for Node {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Name;
-        impl serde::de::Visitor<'_> for Name {
-            type Value = Node;
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a node such as \"n1\"")
-            }
-            fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Node, E> {
-                text.parse().map_err(E::custom)
-            }
-            fn visit_u64<E: serde::de::Error>(self, number: u64) -> Result<Node, E> {
-                match u16::try_from(number) {
-                    Ok(number) if number > 0 => Ok(Node(number)),
-                    _ => Err(E::custom(format!(
-                        "{number} is not a node: nodes are numbered from 1"
-                    ))),
-                }
-            }
-        }
-        if deserializer.is_human_readable() {
-            deserializer.deserialize_any(Name)
-        } else {
-            u16::deserialize(deserializer).map(Node)
-        }
-    }
-}
-
-/// A directed link between two nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Link {
-    /// The sender.
-    pub from: Node,
-    /// The receiver.
-    pub to: Node,
-}
-
-/// The target of a fault. The leader is resolved when the fault is injected.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Target {
-    /// Exactly these nodes.
-    Nodes(BTreeSet<Node>),
-    /// The leader at the time of injection.
-    Leader {
-        /// The fallback if there is no leader.
-        otherwise: Node,
-    },
-    /// The leader and some other nodes.
-    LeaderAnd {
-        /// The fallback if there is no leader.
-        otherwise: Node,
-        /// The other nodes. The set may include the leader.
-        others: BTreeSet<Node>,
-    },
-}
+use super::clock::ClockFault;
+use super::disk::DiskFault;
+use super::packets::Packets;
+use super::partition::Shape;
+use super::process::Crash;
+use super::{ExternalFault, Properties};
+use crate::target::{Link, Node, Target};
 
 /// A planned fault, whose target is not resolved yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -191,6 +97,23 @@ impl Fault {
         }
     }
 
+    /// Its target; `None` for a partition that lists its groups or links.
+    pub fn target_mut(&mut self) -> Option<&mut Target> {
+        match self {
+            Fault::Partition { shape } => match shape {
+                Shape::Alone(target) | Shape::Minority(target) | Shape::OneWay { target, .. } => Some(target),
+                Shape::Groups(_) | Shape::Grudge(_) => None,
+            },
+            Fault::Kill { target, .. }
+            | Fault::Pause { target }
+            | Fault::Clock { target, .. }
+            | Fault::Packets { target, .. }
+            | Fault::Disk { target, .. }
+            | Fault::Leave { target }
+            | Fault::External { target, .. } => Some(target),
+        }
+    }
+
     /// Whether healing leaves it in place.
     pub fn is_permanent(&self) -> bool {
         matches!(self, Fault::External { action, .. } if action.properties().is_permanent)
@@ -216,15 +139,19 @@ impl ResolvedFault {
 
     /// How it affects its nodes.
     pub fn properties(&self) -> Properties {
-        let stops_node = match self {
-            ResolvedFault::Kill { .. } | ResolvedFault::Pause { .. } | ResolvedFault::Leave { .. } => true,
-            ResolvedFault::Cut { .. } | ResolvedFault::Clock { .. } | ResolvedFault::Packets { .. } => false,
-            ResolvedFault::Disk { defect, .. } => defect.stops_node(),
-            ResolvedFault::External { action, .. } => return action.properties(),
-        };
-        Properties {
-            stops_node,
-            ..Properties::default()
+        match self {
+            ResolvedFault::Cut { .. } | ResolvedFault::Packets { .. } => Properties::NONE,
+            ResolvedFault::Kill { .. } => super::process::KILL,
+            ResolvedFault::Pause { .. } => super::process::PAUSE,
+            ResolvedFault::Clock { .. } => super::clock::PROPERTIES,
+            ResolvedFault::Leave { .. } => super::membership::PROPERTIES,
+            ResolvedFault::Disk { defect, .. } => defect.properties(),
+            ResolvedFault::External { action, .. } => Properties {
+                heals_slowly: true,
+                explains_no_effect: true,
+                may_damage: true,
+                ..action.properties()
+            },
         }
     }
 
@@ -232,7 +159,7 @@ impl ResolvedFault {
     pub fn isolated_nodes(&self, nodes: u16) -> BTreeSet<Node> {
         let all = || (1..=nodes).map(Node);
         match self {
-            ResolvedFault::Kill { nodes, .. } | ResolvedFault::Pause { nodes } => nodes.clone(),
+            _ if self.properties().stops_at_once => self.nodes().cloned().unwrap_or_default(),
             ResolvedFault::Cut { links } => {
                 let is_cut = |from, to| links.contains(&Link { from, to });
                 let reached = |node| {

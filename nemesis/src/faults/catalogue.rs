@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use crate::fault::kinds;
+use super::enums::kinds;
 use crate::faults::{self, ExternalSort};
 
 /// A specific type of fault that a plan can contain.

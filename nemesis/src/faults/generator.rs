@@ -1,78 +1,23 @@
 //! Chooses the targets of faults at random.
 
 use std::collections::BTreeSet;
-use std::fmt;
-use std::str::FromStr;
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-use crate::catalogue::FaultSort;
-use crate::fault::{Fault, Node, Target};
+use super::catalogue::FaultSort;
+use super::enums::Fault;
+use super::file_options::FileOptions;
 use crate::faults;
-use crate::file_options::FileOptions;
-use crate::selection::NemesisError;
+use crate::target::TargetClass;
+use crate::target::{Node, Target};
 
-/// Which nodes a process, clock or packet fault affects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum TargetClass {
-    /// One random node.
-    One,
-    /// Fewer than half of the nodes. The leader is explicitly included half of the time.
-    Minority,
-    /// More than half of the nodes, but not all if the cluster is large enough.
-    Majority,
-    /// The leader.
-    Leader,
-    /// All nodes.
-    All,
-}
-
-impl TargetClass {
-    /// All classes.
-    pub const ALL: [TargetClass; 5] = [
-        TargetClass::One,
-        TargetClass::Minority,
-        TargetClass::Majority,
-        TargetClass::Leader,
-        TargetClass::All,
-    ];
-}
-
-impl fmt::Display for TargetClass {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            TargetClass::One => "one",
-            TargetClass::Minority => "minority",
-            TargetClass::Majority => "majority",
-            TargetClass::Leader => "leader",
-            TargetClass::All => "all",
-        })
-    }
-}
-
-impl FromStr for TargetClass {
-    type Err = NemesisError;
-
-    fn from_str(text: &str) -> Result<Self, NemesisError> {
-        let text = text.trim();
-        TargetClass::ALL
-            .into_iter()
-            .find(|class| class.to_string() == text)
-            .ok_or_else(|| {
-                NemesisError(format!(
-                    "unknown target {text:?}; expected one of: one, minority, majority, leader, all"
-                ))
-            })
-    }
-}
-
-/// Draws faults for a cluster.
+/// Generates faults for a cluster.
 pub(crate) struct FaultGenerator<'a> {
     pub(crate) rng: &'a mut ChaCha8Rng,
     pub(crate) nodes: u16,
-    /// Empty: a mix that suits the fault.
+    /// The classes of `--target`; empty for each fault's default mix.
     pub(crate) classes: &'a BTreeSet<TargetClass>,
     pub(crate) drift_limit_ppm: u32,
     pub(crate) file: Option<&'a FileOptions>,
@@ -80,8 +25,7 @@ pub(crate) struct FaultGenerator<'a> {
     pub(crate) pool: Vec<Node>,
 }
 
-/// How often each class is drawn when none was asked for. Stopping a majority or all leaves nothing to succeed,
-/// so it is rarer than hitting the few that matter.
+/// The default weights for faults that stop nodes. No operation succeeds without a majority, so large targets are rare.
 pub(crate) const STOPPED: &[(TargetClass, u32)] = &[
     (TargetClass::One, 30),
     (TargetClass::Leader, 35),
@@ -89,7 +33,7 @@ pub(crate) const STOPPED: &[(TargetClass, u32)] = &[
     (TargetClass::Majority, 8),
     (TargetClass::All, 7),
 ];
-/// Clocks matter as they differ from each other, and so does how fast disks are.
+/// The weights for clock skew and slow disks, which matter most when nodes differ.
 pub(crate) const UNEQUAL: &[(TargetClass, u32)] = &[
     (TargetClass::One, 30),
     (TargetClass::Leader, 30),
@@ -97,7 +41,7 @@ pub(crate) const UNEQUAL: &[(TargetClass, u32)] = &[
     (TargetClass::Majority, 15),
     (TargetClass::All, 5),
 ];
-/// Packets matter most where there are many of them.
+/// The weights for packet faults, which matter most on busy links.
 pub(crate) const PACKET_TARGETS: &[(TargetClass, u32)] = &[
     (TargetClass::All, 45),
     (TargetClass::Leader, 25),
@@ -106,7 +50,7 @@ pub(crate) const PACKET_TARGETS: &[(TargetClass, u32)] = &[
 ];
 
 impl FaultGenerator<'_> {
-    /// Chooses among `nodes`, or among the usual ones if that is empty.
+    /// Chooses among `nodes`, or among the default pool if that is empty.
     pub(crate) fn among<T>(&mut self, nodes: &[Node], draw: impl FnOnce(&mut Self) -> T) -> T {
         let usual = self.pool.clone();
         if !nodes.is_empty() {
@@ -122,7 +66,7 @@ impl FaultGenerator<'_> {
         self.pool.len() == usize::from(self.nodes)
     }
 
-    /// A fault of this sort. (A flapping partition is one of its cuts.)
+    /// A fault of this sort. For a flapping partition, it is one of the cuts.
     pub(crate) fn draw_fault(&mut self, sort: FaultSort) -> Fault {
         faults::generate(sort, self)
     }
@@ -161,7 +105,7 @@ impl FaultGenerator<'_> {
             }
             TargetClass::Minority => {
                 let most = ((nodes - 1) / 2).max(1);
-                // The larger ones are the interesting ones: with two of five down, every ack counts.
+                // Prefer the largest minority: with two of five down, every ack counts.
                 let count = if self.rng.random_bool(0.6) {
                     most
                 } else {
@@ -176,7 +120,7 @@ impl FaultGenerator<'_> {
         }
     }
 
-    /// The leader and as many others as make up `count`, itself included.
+    /// A target of `count` nodes that includes the leader.
     pub(crate) fn leader_and(&mut self, count: usize) -> Target {
         let mut order = self.draw_order();
         let otherwise = order.pop().unwrap_or(Node(1));
