@@ -170,11 +170,11 @@ pub mod anomaly;
 pub mod budget;
 pub mod cap;
 mod check;
-mod collections;
 pub mod commitment;
 pub mod convergence;
 pub mod counter;
 pub mod detection;
+mod dispatch;
 pub mod formats;
 pub mod generate;
 pub mod history;
@@ -187,6 +187,7 @@ pub mod mentions;
 pub mod messaging;
 pub mod models;
 pub mod quorum;
+mod recognise;
 #[doc(hidden)]
 pub mod recorded;
 pub mod replicated;
@@ -194,7 +195,6 @@ pub mod sets;
 pub mod transactions;
 pub mod unique_ids;
 pub mod verdict;
-mod versions;
 #[doc(hidden)]
 pub mod words;
 

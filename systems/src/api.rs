@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::replica::NodeId;
+use crate::ids::NodeId;
 
 /// A value in the store. Its JSON form is untagged: `null`, `7`, `"x"`, `[1, 2]`.
 // `perjury-sim` exports this type, so it is permanent.

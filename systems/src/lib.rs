@@ -41,17 +41,18 @@ pub mod api;
 pub mod atomicity;
 #[cfg(feature = "bundled")]
 pub mod commit;
-pub mod context;
 pub mod digest;
 pub mod driver;
 #[cfg(feature = "bundled")]
 pub mod gossip;
 #[cfg(feature = "bundled")]
 pub mod hashed;
+mod ids;
 pub mod invariants;
 pub mod kv;
 #[cfg(feature = "bundled")]
 pub mod machine;
+pub mod marks;
 #[cfg(feature = "bundled")]
 pub mod node_map;
 #[cfg(feature = "bundled")]
@@ -74,12 +75,14 @@ pub mod skeleton;
 mod slow_apply;
 #[cfg(feature = "bundled")]
 mod snapshot_transfer;
+mod traces;
 pub mod traitor;
 pub mod wal;
 #[cfg(feature = "bundled")]
 pub mod zab;
 
 pub use api::{Command, Failure, MicroOp, Request, RequestOptions, Response, Value};
-pub use context::{Context, LogWrite, Output};
 pub use driver::Driver;
-pub use replica::{Cluster, Durable, Event, Lsn, NodeId, Replica, RequestId, Role, Status};
+pub use replica::{
+    Cluster, Context, Durable, Event, LogWrite, Lsn, NodeId, Output, Replica, RequestId, Role, Status,
+};

@@ -16,7 +16,7 @@
 
 use std::fmt;
 
-use crate::replica::Lsn;
+use crate::ids::Lsn;
 
 /// Bytes before the payload.
 pub const HEADER_BYTES: usize = 16;

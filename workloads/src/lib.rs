@@ -10,6 +10,7 @@ mod common;
 mod cut_short;
 mod guarantees;
 mod keys;
+mod named;
 mod options;
 mod rows;
 #[cfg(test)]
@@ -41,11 +42,10 @@ pub mod transfers;
 pub mod view;
 pub mod workload;
 
-pub use catalogue::{
-    CATALOGUE, Messaging, NamedWorkload, Needs, UnknownWorkload, all, build, find, guarantees_of,
-};
+pub use catalogue::{CATALOGUE, UnknownWorkload, all, build, find, guarantees_of};
 pub use gap::{Gap, GapKind};
 pub use guarantees::{Guarantees, Properties, Property, Subject};
+pub use named::{Messaging, NamedWorkload, Needs};
 pub use options::Options;
 pub use perjury_checker::anomaly::{Anomaly, AnomalyKind};
 pub use signature::{crash_signature, signature_of, signature_of_report};

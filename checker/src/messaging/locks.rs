@@ -10,8 +10,8 @@ use super::{by_key, end_time, is_ok};
 use crate::anomaly::{AnomalyKind, Classified, undecided};
 use crate::budget::{Budget, Deadline};
 use crate::history::{History, Operation, Outcome, Value};
-use crate::linearizability::Options;
-use crate::models::{ModelName, ModelOptions};
+use crate::linearizability::{self, Options};
+use crate::models::Mutex;
 use crate::recorded::mark_unknown;
 use crate::verdict::{Verdict, Witness};
 use crate::words::{count, duration, sanitize};
@@ -362,8 +362,6 @@ fn may_name_locks(history: &History, options: &Options) -> bool {
     for operation in &mut by_name.operations {
         operation.key = Some(operation.argument.to_string().into());
     }
-    ModelName::Mutex
-        .check(&by_name, &ModelOptions::default(), options)
-        .verdict
-        == Verdict::Valid
+    !by_name.operations.is_empty()
+        && linearizability::classify(&by_name, &Mutex, options).verdict == Verdict::Valid
 }

@@ -20,6 +20,7 @@
 //! defaults.
 
 mod cell;
+mod collections;
 mod counter;
 mod fenced_lock;
 mod multi_register;
@@ -27,10 +28,9 @@ mod mutex;
 mod name;
 mod nondeterministic;
 mod queues;
-mod recognise;
-mod set;
 pub(crate) mod sums;
 mod versioned_register;
+mod versions;
 
 use std::fmt;
 use std::hash::Hash;
@@ -39,6 +39,8 @@ use crate::budget::Budget;
 use crate::history::{Operation, Value};
 use crate::words;
 
+pub use crate::recognise::{Unrecognised, recognise, transactions_of};
+pub use crate::sets::model::{Set, SetAction};
 pub use cell::{Cell, CellAction, NilRead};
 pub use counter::{Counter, CounterAction};
 pub use fenced_lock::{FencedLock, FencedLockAction};
@@ -47,8 +49,6 @@ pub use mutex::{Mutex, MutexAction};
 pub use name::{ModelName, ModelOptions, UnknownModel};
 pub use nondeterministic::{Nondeterministic, NondeterministicModel};
 pub use queues::{FifoQueue, QueueAction, Stack, UnorderedQueue};
-pub use recognise::{Unrecognised, recognise, transactions_of};
-pub use set::{Set, SetAction};
 pub use versioned_register::{VersionedAction, VersionedRegister, VersionedState};
 
 /// A sequential specification.

@@ -1,47 +1,37 @@
 //! Models by name, for command lines and configuration files.
 
-use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
-use super::{
-    Cell, Counter, FencedLock, FifoQueue, MultiRegister, Mutex, NilRead, Nondeterministic, Stack,
-    UnorderedQueue, VersionedRegister,
-};
-use crate::anomaly::Classified;
-use crate::history::{Completion, Function, History, Operation, Outcome, Value};
-use crate::linearizability::{Options, classify};
-use crate::messaging::queues;
-use crate::recorded::finals;
-use crate::verdict::{Finding, Verdict};
-use crate::words;
+use super::NilRead;
+use crate::history::{Function, Value};
 
 /// The name of a bundled model, or of a checker that needs no model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ModelName {
-    /// [`Cell::register`].
+    /// [`Cell::register`](super::Cell::register).
     Register,
-    /// [`Cell::cas_register`].
+    /// [`Cell::cas_register`](super::Cell::cas_register).
     CasRegister,
-    /// [`Cell::append_list`].
+    /// [`Cell::append_list`](super::Cell::append_list).
     AppendList,
-    /// [`Cell::key_value`].
+    /// [`Cell::key_value`](super::Cell::key_value).
     KeyValue,
-    /// [`MultiRegister`].
+    /// [`MultiRegister`](super::MultiRegister).
     MultiRegister,
-    /// [`VersionedRegister`].
+    /// [`VersionedRegister`](super::VersionedRegister).
     VersionedRegister,
-    /// [`Mutex`].
+    /// [`Mutex`](super::Mutex).
     Mutex,
-    /// [`FencedLock`].
+    /// [`FencedLock`](super::FencedLock).
     FencedLock,
     /// [`crate::leases::check`].
     Lease,
-    /// [`FifoQueue`].
+    /// [`FifoQueue`](super::FifoQueue).
     FifoQueue,
-    /// [`UnorderedQueue`].
+    /// [`UnorderedQueue`](super::UnorderedQueue).
     UnorderedQueue,
-    /// [`Stack`].
+    /// [`Stack`](super::Stack).
     Stack,
     /// [`crate::sets::check`].
     Set,
@@ -148,7 +138,7 @@ impl ModelName {
     }
 
     /// Whether it knows all of these.
-    pub(super) fn knows_all(self, functions: &[&Function]) -> bool {
+    pub(crate) fn knows_all(self, functions: &[&Function]) -> bool {
         let known = self.functions();
         functions.iter().all(|function| known.contains(&function.name()))
     }
@@ -162,105 +152,6 @@ impl ModelName {
             .map(ModelName::name)
             .collect()
     }
-
-    /// Checks a history against this model. An empty history is `unknown`.
-    pub fn check(self, history: &History, model: &ModelOptions, options: &Options) -> Finding {
-        self.classify(history, model, options).finding
-    }
-
-    pub(crate) fn classify(self, history: &History, model: &ModelOptions, options: &Options) -> Classified {
-        let finding = self.dispatch(history, model, options);
-        if finding.verdict != Verdict::Valid || !history.operations.is_empty() {
-            return finding;
-        }
-        Finding {
-            verdict: Verdict::Unknown,
-            sentence: words::describe_undecided(&["the history has no operations".to_owned()]),
-            ..finding.finding
-        }
-        .into()
-    }
-
-    fn dispatch(self, history: &History, model: &ModelOptions, options: &Options) -> Classified {
-        let cell = |cell: Cell| {
-            let cell = cell.nil_read(model.nil_read);
-            let cell = match &model.initial {
-                Some(initial) => cell.initial(initial.clone()),
-                None => cell,
-            };
-            classify(history, &cell, options)
-        };
-        let known = match self {
-            ModelName::Set
-            | ModelName::LinearizableSet
-            | ModelName::Counter
-            | ModelName::LinearizableCounter
-            | ModelName::VersionedRegister => without_nil_reads(history, model.nil_read),
-            // The others read no value, or know themselves what `nil` says.
-            _ => Cow::Borrowed(history),
-        };
-        let history = &*known;
-        let initial = model.initial.clone().unwrap_or_default();
-        let sum = match initial {
-            Value::Int(sum) => sum,
-            Value::Nil => 0,
-            ref other if matches!(self, ModelName::Counter | ModelName::LinearizableCounter) => {
-                let sentence = words::describe_undecided(&[format!(
-                    "the initial value of a counter must be an integer, not {other}"
-                )]);
-                return Finding::new("counter", Verdict::Unknown, sentence, String::new()).into();
-            }
-            _ => 0,
-        };
-        match self {
-            ModelName::Register => cell(Cell::register()),
-            ModelName::CasRegister => cell(Cell::cas_register()),
-            ModelName::AppendList => cell(Cell::append_list()),
-            ModelName::KeyValue => cell(Cell::key_value()),
-            ModelName::MultiRegister => {
-                let registers = MultiRegister::new(initial).nil_read(model.nil_read);
-                classify(history, &registers, options)
-            }
-            ModelName::VersionedRegister => classify(history, &VersionedRegister::new(initial), options),
-            ModelName::Mutex => classify(history, &Mutex, options),
-            ModelName::FencedLock => classify(history, &FencedLock, options),
-            ModelName::Lease => crate::leases::check_within(history, &options.budget),
-            ModelName::FifoQueue => {
-                queues::check_linearizable(history, true, |history| classify(history, &FifoQueue, options))
-            }
-            ModelName::UnorderedQueue => queues::check_linearizable(history, false, |history| {
-                classify(history, &Nondeterministic(UnorderedQueue), options)
-            }),
-            ModelName::Stack => classify(history, &Stack, options),
-            ModelName::LinearizableSet => classify(history, &super::Set, options),
-            ModelName::UniqueIds => crate::unique_ids::check_within(history, &options.budget),
-            ModelName::Set => finals::check_set(history, &options.budget),
-            ModelName::Counter => crate::counter::classify(history, sum, &options.budget),
-            ModelName::LinearizableCounter => classify(history, &Counter::new(sum), options),
-        }
-    }
-}
-
-/// The history without what reads of `nil` completed with, where that says nothing.
-fn without_nil_reads(history: &History, nil_read: NilRead) -> Cow<'_, History> {
-    let silent = |operation: &Operation| {
-        let Completion { outcome, value, .. } = &operation.completion;
-        nil_read == NilRead::Unknown
-            && operation.f == Function::Read
-            && (*outcome, value) == (Outcome::Ok, &Value::Nil)
-    };
-    if !history.operations.iter().any(silent) {
-        return Cow::Borrowed(history);
-    }
-    let mut history = history.clone();
-    for operation in history
-        .operations
-        .iter_mut()
-        .filter(|operation| silent(operation))
-    {
-        operation.completion = Completion::pending();
-    }
-    Cow::Owned(history)
 }
 
 /// The initial value of a model, and how it interprets reads of `nil`.

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use super::collections::{self, RemovalOrder};
 use super::{Decision, Model, NondeterministicModel, Unsupported};
 use crate::budget::Budget;
-use crate::collections::{self, RemovalOrder};
 use crate::history::{Function, Operation, Outcome, Value};
 
 /// An operation on a queue or a stack.

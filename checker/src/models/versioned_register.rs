@@ -1,10 +1,10 @@
 //! A register whose store reports a version number with each value.
 
+use super::versions;
 use super::{Decision, Model, Unsupported};
 use crate::budget::Budget;
 use crate::history::{Operation, Value};
 use crate::models::{Cell, CellAction};
-use crate::versions;
 
 /// A register with compare-and-set and delete, whose completions may carry the store's `version`. A read or a failed
 /// compare-and-set reports the version that it saw, and a write the version that it created. Versions increase with every write

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::num::NonZero;
 
+use super::model::{Set, SetAction};
 use crate::budget::Budget;
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::linearizability::{Options, check_keys};
-use crate::models::{Cell, Decision, Model, Refutation, Set, SetAction};
+use crate::models::{Cell, Decision, Model, Refutation};
 use crate::verdict::Verdict;
 use crate::words;
 

@@ -6,9 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::model::{Set, SetAction};
 use crate::budget::Budget;
 use crate::history::{Function, Operation, Outcome, Value};
-use crate::models::{Decision, Model, Refutation, Set, SetAction};
+use crate::models::{Decision, Model, Refutation};
 use crate::words;
 
 /// Bytes that are held for each operation and each element of a read, at most.

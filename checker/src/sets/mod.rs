@@ -12,8 +12,9 @@
 //! element that was acknowledged or read before it began. An element missing from a final read is lost; an earlier read that
 //! misses one may just be stale.
 
-pub(crate) mod elements;
-pub(crate) mod growing;
+mod elements;
+mod growing;
+pub(crate) mod model;
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;

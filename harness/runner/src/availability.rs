@@ -6,71 +6,13 @@ use std::ops::Range;
 use perjury_checker::{EventKind, Operation, Outcome, Value};
 use perjury_nemesis::{Link, Node, ResolvedFault};
 use perjury_workloads::{Gap, GapKind, is_write};
-use serde::{Deserialize, Serialize};
 
 use crate::options::MS;
 use crate::step::{DRIVER_TIMEOUT, FaultRecord, Phase};
-use crate::summary::{Failure, FinishedTest};
-
-/// The availability of the cluster during a run. Times are nanoseconds since the start.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Availability {
-    /// The longest time in which a majority was connected, writes were attempted, and none succeeded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub longest_outage: Option<Outage>,
-    /// The leader changes of an external system.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failovers: Vec<ObservedFailover>,
-    /// The faults that outlasted its failover time without the other nodes taking over.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub missed_failovers: Vec<MissedFailover>,
-}
-
-/// A time without a successful write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outage {
-    /// When it began.
-    pub at: u64,
-    /// How long it lasted.
-    pub lasted_ns: u64,
-}
-
-/// A change of the leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ObservedFailover {
-    /// When it was seen.
-    pub at: u64,
-    /// The previous leader.
-    pub from: Node,
-    /// The new leader.
-    pub to: Node,
-}
-
-/// A fault that left a majority, which did not take over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MissedFailover {
-    /// The fault's id.
-    pub fault: u32,
-    /// How long it lasted.
-    pub waited_ns: u64,
-}
+use crate::summary::{Failure, FinishedTest, Outage};
 
 /// An outage is proven only if its attempts follow each other at least this closely.
 const MAX_UNTRIED_NS: u64 = 1_000 * MS;
-
-/// What the measurement needs to know of the cluster.
-#[derive(Debug)]
-pub(crate) struct ClusterFacts {
-    pub nodes: u16,
-    /// The nodes of each role. A majority of each is needed.
-    pub roles: Vec<Vec<Node>>,
-    pub damaged: BTreeSet<Node>,
-    pub failover_ms: u64,
-    pub max_outage_ms: Option<u64>,
-    pub has_unconfirmed_heal: bool,
-    /// When the writes that follow the final reads were failing.
-    pub failed_write_check: Option<Range<u64>>,
-}
 
 /// A write, from its invocation to its completion.
 #[derive(Clone)]

@@ -12,11 +12,11 @@ use perjury_nemesis::paced::{DWELL_MS, QUIET_MS};
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_workloads::{Coverage, Failovers, Gap, GapKind};
 
-use crate::availability::{Availability, MissedFailover, ObservedFailover};
 use crate::clients::OpenOperation;
 use crate::options::{External, Failover, MS};
 use crate::probes::suggests_silence;
 use crate::step::Answer;
+use crate::summary::{Availability, MissedFailover, ObservedFailover};
 
 /// A node is presumed to lead once it has accepted this many writes in a row.
 const STREAK: u32 = 20;

@@ -25,28 +25,24 @@ mod faults;
 mod final_reads;
 mod harness_error;
 mod messages;
-mod operations;
 pub mod options;
-mod pacing;
-mod phase;
 mod probes;
 mod rate_limiter;
 mod record;
-mod recovery;
 mod runner;
-mod script;
 pub mod step;
 pub mod summary;
 mod timers;
 
-pub use availability::{Availability, MissedFailover, ObservedFailover, Outage};
 pub use harness_error::{HarnessError, HarnessErrorKind};
 pub use messages::{Fate, Message, Messages};
 pub use options::{External, Failover, Lull, Options, OptionsError};
 pub use probes::PROBE_KEY;
-pub use runner::Runner;
-pub use script::ScriptedOperation;
+pub use runner::{Runner, ScriptedOperation};
 pub use step::{
     Action, Answer, Attempt, ClusterView, DRIVER_TIMEOUT, FaultEffect, FaultRecord, Input, Notice, Phase,
 };
-pub use summary::{Failure, FinishedTest, Recovery, RecoveryEvidence, Summary};
+pub use summary::{
+    Availability, Failure, FinishedTest, MissedFailover, ObservedFailover, Outage, Recovery,
+    RecoveryEvidence, Summary,
+};

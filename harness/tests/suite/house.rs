@@ -215,18 +215,17 @@ fn imported_modules(text: &str, prefix: &str) -> Vec<String> {
 }
 
 #[test]
-fn modules_import_each_other_in_no_circle() {
-    // `models` holds the trait that every method takes, and also the catalogue that calls the methods by a model's name.
-    for (folder, prefix, exempt) in [
-        ("checker/src", "crate::", "models"),
-        ("results/src", "crate::", ""),
-        ("harness/simulator/src", "crate::", ""),
-        ("harness/engine/src", "crate::", ""),
-        ("harness/bundled/src", "crate::", ""),
-        ("harness/src/api", "crate::api::", ""),
-        ("harness/src/cli", "crate::cli::", ""),
-    ] {
-        let source = root().join(folder);
+fn modules_import_each_other_in_no_cycle() {
+    let crates = STANDS_ON.map(|(folder, _)| (format!("{folder}/src"), "crate::"));
+    let modules = [
+        ("harness/src/api", "crate::api::"),
+        ("harness/src/cli", "crate::cli::"),
+        ("harness/external/src/system_file", "crate::system_file::"),
+    ]
+    .map(|(folder, prefix)| (folder.to_owned(), prefix));
+    let mut found = 0;
+    for (folder, prefix) in crates.into_iter().chain(modules) {
+        let source = root().join(&folder);
         let mut files = Vec::new();
         sources(&source, &mut files);
         let mut imports: BTreeSet<(String, String)> = BTreeSet::new();
@@ -238,20 +237,20 @@ fn modules_import_each_other_in_no_circle() {
             let module = path.iter().next().expect("a name").to_string_lossy().into_owned();
             let text = std::fs::read_to_string(&file).expect("a source file");
             let mut others = imported_modules(&text, prefix);
-            if path.iter().filter(|part| *part != "mod").count() == 1 {
-                others.extend(imported_modules(&text, "super::"));
-            }
+            let depth = path.iter().filter(|part| *part != "mod").count();
+            others.extend(imported_modules(&text, &"super::".repeat(depth.max(1))));
             imports.extend(others.into_iter().map(|other| (module.clone(), other)));
         }
-        imports.retain(|(from, to)| from != to && from != exempt);
-        assert!(imports.len() > 3, "only {imports:?} were found in {folder}");
-        // Imports are peeled off at both ends until only circles are left.
+        imports.retain(|(from, to)| from != to);
+        found += imports.len();
+        // Imports are peeled off at both ends until only cycles are left.
         for _ in 0..imports.len() {
             let (importers, imported): (BTreeSet<_>, BTreeSet<_>) = imports.iter().cloned().unzip();
             imports.retain(|(from, to)| imported.contains(from) && importers.contains(to));
         }
-        assert!(imports.is_empty(), "a circle in {folder}: {imports:?}");
+        assert!(imports.is_empty(), "a cycle in {folder}: {imports:?}");
     }
+    assert!(found > 500, "only {found} imports were found");
 }
 
 #[test]

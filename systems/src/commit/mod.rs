@@ -27,10 +27,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::context::Context;
 use crate::invariants::{CheckTrace, Narration};
 use crate::replica::{
-    Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Promise, Replica, Role, Status,
+    Cluster, ConfigError, Context, Durable, Event, MutantCounts, NodeId, Promise, Replica, Role, Status,
 };
 
 mod admission;

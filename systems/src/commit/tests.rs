@@ -6,9 +6,8 @@ use rand_chacha::rand_core::SeedableRng;
 use super::types::BranchStage;
 use super::*;
 use crate::api::{Command, MicroOp, Request};
-use crate::context::{LogWrite, Output};
 use crate::driver::Driver;
-use crate::replica::RequestId;
+use crate::replica::{LogWrite, Output, RequestId};
 
 /// One of four nodes, whose disk syncs only when it is told to.
 struct Node {

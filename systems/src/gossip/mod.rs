@@ -25,13 +25,13 @@ use std::time::Duration;
 use rand::RngExt as _;
 
 use crate::api::{Command, Failure, Reply, Request, Response, Tag, Value};
-use crate::context::Context;
 use crate::invariants::CheckTrace;
+use crate::marks::Marks;
 use crate::observation::{Health, Observation};
 use crate::replica::{
-    Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Promise, Replica, RequestId, Role, Status,
+    Cluster, ConfigError, Context, Durable, Event, MutantCounts, NodeId, Promise, Replica, RequestId, Role,
+    Status,
 };
-use crate::skeleton::marks::Marks;
 
 mod compare;
 mod detect;

@@ -1,6 +1,6 @@
 //! Coverage marks: the rare code paths that a campaign should reach.
 
-use crate::skeleton::marks::marks;
+use crate::marks::marks;
 
 marks! {
     OlderIgnored = "older-ignored": "a replica had a newer version than the one that it was sent",

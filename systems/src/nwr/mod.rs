@@ -27,14 +27,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::context::Context;
 use crate::invariants::CheckTrace;
+use crate::marks::Marks;
 use crate::replica::{
-    Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Promise, Replica, Role, Status,
+    Cluster, ConfigError, Context, Durable, Event, Lsn, MutantCounts, NodeId, Promise, Replica, Role, Status,
 };
 use crate::ring::Ring;
 use crate::skeleton::Loopback;
-use crate::skeleton::marks::Marks;
 use crate::wal::Decoder;
 
 mod answers;

@@ -1,6 +1,6 @@
 //! Coverage marks: the rare code paths that a campaign should reach.
 
-use crate::skeleton::marks::marks;
+use crate::marks::marks;
 
 marks! {
     SecondRefused = "second-proposal-refused": "a backup rejects a second proposal for a sequence number in one view",

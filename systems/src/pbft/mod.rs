@@ -18,14 +18,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::context::Context;
 use crate::invariants::CheckTrace;
 use crate::machine::StateMachine;
+use crate::marks::Marks;
 use crate::node_map::NodeMap;
 use crate::replica::{
-    Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Replica, Role, Status,
+    Cluster, ConfigError, Context, Durable, Event, Lsn, MutantCounts, NodeId, Replica, Role, Status,
 };
-use crate::skeleton::marks::Marks;
 use crate::snapshot_transfer::Chunk;
 use crate::traitor::Forger;
 

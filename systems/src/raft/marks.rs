@@ -1,6 +1,6 @@
 //! Coverage marks: the rare code paths that a campaign should reach.
 
-use crate::skeleton::marks::marks;
+use crate::marks::marks;
 
 marks! {
     SplitVote = "split-vote": "a candidate's election ended without a leader, and it campaigned again",

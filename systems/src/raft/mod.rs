@@ -9,15 +9,14 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::context::Context;
 use crate::invariants::CheckTrace;
 use crate::machine::StateMachine;
+use crate::marks::Marks;
 use crate::node_map::NodeMap;
 use crate::replica::{
-    Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Replica, Role, Status,
+    Cluster, ConfigError, Context, Durable, Event, Lsn, MutantCounts, NodeId, Replica, Role, Status,
 };
 use crate::skeleton::identity::{Identity, Registers, Registration};
-use crate::skeleton::marks::Marks;
 use crate::snapshot_transfer::IncomingSnapshot;
 use crate::wal::Decoder;
 

@@ -5,8 +5,8 @@ mod bundled;
 
 use std::collections::BTreeMap;
 
+use crate::marks::Mark;
 use crate::replica::MutantInfo;
-use crate::skeleton::marks::Mark;
 use crate::skeleton::settings::Setting;
 #[cfg(feature = "bundled")]
 pub use bundled::{SYSTEMS, run_by, settings_of};

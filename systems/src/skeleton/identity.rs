@@ -15,8 +15,7 @@ use std::time::Duration;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 
-use crate::context::Context;
-use crate::replica::{NodeId, Replica};
+use crate::replica::{Context, NodeId, Replica};
 
 /// A disk's ID, chosen at random when an empty disk is first used.
 pub type Disk = u64;

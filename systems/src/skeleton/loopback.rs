@@ -2,8 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::context::Context;
-use crate::replica::{Lsn, NodeId, Replica};
+use crate::replica::{Context, Lsn, NodeId, Replica};
 
 /// Sends messages to any node. Those to this node wait for the disk like the others, but skip the network.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | settings, with their parser and help | [`settings`] |
 //! | rules that a mutant can replace | [`rules`] |
-//! | coverage of rare code paths | [`marks`] |
+//! | coverage of rare code paths | [`marks`](crate::marks) |
 //! | preventing votes after a disk was wiped | [`identity`] |
 //! | messages from a node to itself | `Loopback` |
 //! | invariants about durable state | `Unsynced` |
@@ -15,7 +15,6 @@
 pub mod identity;
 #[cfg(feature = "bundled")]
 mod loopback;
-pub mod marks;
 pub mod rules;
 pub mod settings;
 #[cfg(feature = "bundled")]

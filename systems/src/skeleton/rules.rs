@@ -4,8 +4,8 @@
 
 use std::cell::Cell;
 
+use crate::marks::Marks;
 use crate::replica::{ConfigError, MutantCounts, MutantInfo};
-use crate::skeleton::marks::Marks;
 
 /// When a message may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,12 +13,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::context::Context;
 use crate::invariants::CheckTrace;
+use crate::marks::Marks;
 use crate::replica::{
-    Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Promise, Replica, Role, Status,
+    Cluster, ConfigError, Context, Durable, Event, Lsn, MutantCounts, NodeId, Promise, Replica, Role, Status,
 };
-use crate::skeleton::marks::Marks;
 
 mod apply;
 mod broadcast;

@@ -13,9 +13,9 @@ mod unique_ids;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::{Function, History, Moment, Outcome};
 
-use crate::catalogue::{Messaging, NamedWorkload, Needs};
 use crate::guarantees::Guarantees;
 use crate::kafka;
+use crate::named::{Messaging, NamedWorkload, Needs};
 
 /// Maelstrom's workloads.
 pub const CATALOGUE: &[NamedWorkload] = &[

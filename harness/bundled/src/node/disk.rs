@@ -7,8 +7,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 use std::{io, thread};
 
-use perjury_systems::context::LogWrite;
-use perjury_systems::replica::{Lsn, Replica};
+use perjury_systems::replica::{LogWrite, Lsn, Replica};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 

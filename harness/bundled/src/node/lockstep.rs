@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use perjury_simulator::lockstep::effect_hash;
 use perjury_systems::api::{Request, Response};
-use perjury_systems::context::Output;
 use perjury_systems::driver::{self, Driver};
-use perjury_systems::replica::{Event, Lsn, NodeId, Replica, RequestId};
+use perjury_systems::replica::{Event, Lsn, NodeId, Output, Replica, RequestId};
 use rustc_hash::FxHashMap;
 use tokio::sync::{mpsc, oneshot};
 

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use perjury_systems::api::{Failure, Request, Response};
-use perjury_systems::context::Output;
 use perjury_systems::driver::{Clocks, Driver};
-use perjury_systems::replica::{Event, NodeId, Replica, RequestId, Status};
+use perjury_systems::replica::{Event, NodeId, Output, Replica, RequestId, Status};
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 use tokio::net::TcpListener;

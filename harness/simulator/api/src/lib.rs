@@ -38,8 +38,6 @@
 //! - `PERJURY_SEED`: makes [`Simulation::hunt`] run only this seed. A failed test prints the command.
 //! - `PERJURY_STORE`: the folder that runs are kept in, by default `target/perjury`.
 
-mod adapter;
-mod context;
 mod operation;
 mod protocol;
 mod report;
@@ -47,10 +45,9 @@ mod simulation;
 #[doc(hidden)]
 pub mod stored;
 
-pub use context::Context;
 pub use operation::{MembershipChange, Operation, RequestId, Response, Step, Store};
 pub use perjury_checker::Verdict;
 pub use perjury_systems::{NodeId, Value};
-pub use protocol::Protocol;
+pub use protocol::{Context, Protocol};
 pub use report::{Error, Report, Result};
 pub use simulation::Simulation;

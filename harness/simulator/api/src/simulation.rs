@@ -24,8 +24,7 @@ use perjury_simulator::{
 };
 use perjury_systems::replica::ConfigError;
 
-use crate::adapter::Adapter;
-use crate::protocol::Protocol;
+use crate::protocol::{Adapter, Protocol};
 use crate::report::{Error, Report, Result};
 use crate::stored;
 

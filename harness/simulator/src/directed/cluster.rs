@@ -9,11 +9,11 @@ use perjury_checker::{Event as Recorded, EventKind, Function, History, HistoryBu
 use perjury_nemesis::stream;
 use perjury_runner::Answer;
 use perjury_systems::api::{Command, Reconfigure, Request, Response};
-use perjury_systems::context::{LogWrite, Output};
 use perjury_systems::driver::{Clocks, Driver};
 use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::{
-    Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Replica, RequestId, Role,
+    Cluster, ConfigError, Durable, Event, LogWrite, Lsn, MutantCounts, NodeId, Output, Replica, RequestId,
+    Role,
 };
 use perjury_workloads::Call;
 

@@ -3,10 +3,9 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use perjury_systems::context::{LogWrite, Output};
 use perjury_systems::driver::{Clocks, Driver};
 use perjury_systems::invariants::InvariantViolation;
-use perjury_systems::replica::{Cluster, Durable, Event, Lsn, NodeId, RequestId};
+use perjury_systems::replica::{Cluster, Durable, Event, LogWrite, Lsn, NodeId, Output, RequestId};
 use perjury_systems::{Request, Response};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;

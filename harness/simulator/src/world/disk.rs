@@ -2,8 +2,7 @@
 
 use std::collections::VecDeque;
 
-use perjury_systems::context::LogWrite;
-use perjury_systems::replica::{Durable, Lsn, Replica};
+use perjury_systems::replica::{Durable, LogWrite, Lsn, Replica};
 use perjury_systems::wal::{CorruptRecord, Decoder};
 use rand_chacha::ChaCha8Rng;
 

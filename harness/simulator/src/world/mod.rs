@@ -27,11 +27,10 @@ pub(crate) mod turns;
 
 use perjury_nemesis::{Link, Node, Packets, stream};
 use perjury_systems::api::{Request, Response};
-use perjury_systems::context::Output;
 use perjury_systems::driver::Driver;
 use perjury_systems::invariants::{InvariantViolation, Narration};
-use perjury_systems::replica::{Cluster, Event, MutantCounts, NodeId, Replica};
-use perjury_systems::skeleton::marks::Marks;
+use perjury_systems::marks::Marks;
+use perjury_systems::replica::{Cluster, Event, MutantCounts, NodeId, Output, Replica};
 use rand_chacha::ChaCha8Rng;
 
 use crate::datum::{Datum, in_words, variant_name};

@@ -4,10 +4,9 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use perjury_systems::context::Output;
 use perjury_systems::driver::{Clocks, Driver};
-use perjury_systems::replica::{MutantCounts, Replica};
-use perjury_systems::skeleton::marks::Marks;
+use perjury_systems::marks::Marks;
+use perjury_systems::replica::{MutantCounts, Output, Replica};
 use rand_chacha::ChaCha8Rng;
 
 use super::clock::Clock;

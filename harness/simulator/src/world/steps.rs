@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use perjury_nemesis::{Node, stream};
 use perjury_systems::api::Request;
-use perjury_systems::context::Output;
 use perjury_systems::driver::{Clocks, Driver};
 use perjury_systems::invariants::InvariantViolation;
-use perjury_systems::replica::{Event, Lsn, NodeId, Replica, RequestId};
+use perjury_systems::replica::{Event, Lsn, NodeId, Output, Replica, RequestId};
 use perjury_systems::wal::Decoder;
 
 use super::chance::{MILLION, draw_below, hash_uniform, heavy_tailed_of};

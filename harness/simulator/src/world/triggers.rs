@@ -3,8 +3,7 @@
 use std::fmt;
 
 use perjury_nemesis::{Link, Node};
-use perjury_systems::context::{LogWrite, Output};
-use perjury_systems::replica::Replica;
+use perjury_systems::replica::{LogWrite, Output, Replica};
 use serde::{Deserialize, Serialize};
 
 use super::{MILLISECOND, PlannedEvent, Topic, World, WorldNotice, links_around};

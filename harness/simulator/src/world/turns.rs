@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use perjury_nemesis::Node;
 use perjury_runner::Input;
 use perjury_systems::api::Request;
-use perjury_systems::context::{LogWrite, Output};
 use perjury_systems::driver::Clocks;
-use perjury_systems::replica::{Lsn, NodeId, Replica};
+use perjury_systems::replica::{LogWrite, Lsn, NodeId, Output, Replica};
 
 use super::RollingHash;
 

@@ -1,6 +1,6 @@
 //! Coverage marks: the rare code paths that a campaign should reach.
 
-use crate::skeleton::marks::marks;
+use crate::marks::marks;
 
 marks! {
     LowBallotRefused = "low-ballot-refused": "an acceptor rejects a Prepare below its promised ballot",

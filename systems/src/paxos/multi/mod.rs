@@ -10,13 +10,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::context::Context;
 use crate::invariants::CheckTrace;
 use crate::machine::StateMachine;
-use crate::replica::{Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Replica, Role, Status};
+use crate::marks::Marks;
+use crate::replica::{
+    Cluster, ConfigError, Context, Durable, Event, MutantCounts, NodeId, Replica, Role, Status,
+};
 use crate::skeleton::Loopback;
 use crate::skeleton::identity::{Identity, Registers, Registration};
-use crate::skeleton::marks::Marks;
 use crate::snapshot_transfer::{Chunk, IncomingSnapshot};
 
 mod acceptor;

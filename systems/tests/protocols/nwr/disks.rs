@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use perjury_systems::api::{Reconfigure, Tag, Value};
-use perjury_systems::context::LogWrite;
 use perjury_systems::nwr::types::{Record, Version};
 use perjury_systems::nwr::{Message, Nwr, RingView};
+use perjury_systems::replica::LogWrite;
 use perjury_systems::{Driver, Durable, Event, Lsn, NodeId, Output};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;

@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use super::client::TemplateClient;
 use super::meaning::{Outcome, Rules};
-use super::message::{ACCEPTS, ASK, Hello, RawExchange, Request, Response, SETUP, Welcome};
+use super::message::{Hello, RawExchange, Request, Response, SETUP, Welcome};
 use super::routes::{Route, Routes};
 use crate::system_file::layout::Layout;
 use crate::system_file::protocol::secrets::Secrets;
 use crate::system_file::protocol::{self, Connection, Destination, Settings};
 use crate::system_file::schema::SystemFile;
+use crate::system_file::syntax::{ACCEPTS, ASK};
 
 /// State that all clients share.
 struct DriverState {

@@ -11,9 +11,9 @@ use super::meaning::{
     MAX_QUOTED_CHARS, Outcome, Rules, answer_context, history_result, is_read, normalize, with_reads,
 };
 use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response};
-use crate::system_file::protocol::http::is_http;
 use crate::system_file::protocol::{Connection, Destination, Exchange, Reply, json, zookeeper};
 use crate::system_file::schema::{RequestTemplate, SystemFile};
+use crate::system_file::syntax::is_http;
 
 /// The operations that are one request. Any other may consist of several HTTP requests.
 const KEY_VALUE: [&str; 9] = [

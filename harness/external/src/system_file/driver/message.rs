@@ -61,12 +61,6 @@ pub struct Welcome {
     pub ops: Vec<String>,
 }
 
-/// A request to the built-in driver: check whether the address in `key` accepts connections.
-pub const ACCEPTS: &str = "accepts";
-
-/// A request to the built-in driver: send the HTTP request in `key` to the address in `node`.
-pub const ASK: &str = "ask";
-
 /// A request to the built-in driver: run the line of the client `setup` in `key`.
 pub const SETUP: &str = "setup";
 

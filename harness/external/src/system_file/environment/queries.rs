@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use super::{ExternalCluster, LoopEvent};
 use crate::system_file::driver::meaning::answer_context;
-use crate::system_file::driver::message::{ACCEPTS, ASK, RawExchange, Request, Response};
-use crate::system_file::protocol::{Exchange, Reply, http};
+use crate::system_file::driver::message::{RawExchange, Request, Response};
+use crate::system_file::protocol::{Exchange, Reply};
 use crate::system_file::schema::{RequestTemplate, is_true, split_command, text_of, unprotect};
+use crate::system_file::syntax::{ACCEPTS, ASK, is_http};
 use perjury_engine::StartError;
 use perjury_inject::host::command::Output;
 
@@ -92,7 +93,7 @@ impl ExternalCluster {
         purpose: QueryPurpose,
     ) -> Result<u64, String> {
         let process = &self.programs.get(place).process;
-        if http::is_http(line) {
+        if is_http(line) {
             let port = self.system_file.groups[process.group].main_port();
             let address = port.and_then(|port| process.ports.get(port));
             let request = Request {

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use super::ExternalCluster;
 use super::directories::{self, Modes};
 use super::queries::{QueryPurpose, is_affirmative};
-use crate::system_file::protocol::http;
 use crate::system_file::schema::{DEFAULT_START_TIMEOUT, LocatedTemplate, unprotect};
+use crate::system_file::syntax::is_http;
 use perjury_engine::StartError;
 
 /// The pause before a retry.
@@ -251,7 +251,7 @@ impl ExternalCluster {
         line: &str,
         key: &str,
     ) -> Result<Result<(), String>, StartError> {
-        let limit = if http::is_http(line) {
+        let limit = if is_http(line) {
             REQUEST_LIMIT
         } else {
             self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)

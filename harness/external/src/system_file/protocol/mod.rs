@@ -136,22 +136,6 @@ pub(crate) fn without_colours(text: &str) -> Cow<'_, str> {
     COLOUR.replace_all(text, "")
 }
 
-/// Splits a string at a separator that is neither quoted nor escaped as in a shell.
-pub(crate) fn split_unquoted(text: &str, separator: char) -> impl Iterator<Item = &str> {
-    let (mut quote, mut escaped) = (None, false);
-    text.split(move |letter| {
-        match (quote, letter) {
-            _ if escaped => escaped = false,
-            (None | Some('"'), '\\') => escaped = true,
-            (Some(open), _) if open == letter => quote = None,
-            (None, '"' | '\'') => quote = Some(letter),
-            (None, _) => return letter == separator,
-            _ => {}
-        }
-        false
-    })
-}
-
 /// The settings of connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {

@@ -8,8 +8,7 @@ use regex::Regex;
 
 use super::check::{ANSWER_NAMES, Validator, has_default};
 use super::{CLIENT_PREFIX, FaultTable, LocatedTemplate, MembershipTable, ProcessGroup, SystemFile};
-use crate::system_file::protocol::http::is_http;
-use crate::system_file::protocol::split_unquoted;
+use crate::system_file::syntax::{is_http, split_unquoted};
 
 /// The variables of `leave` and `join`, besides those of the node.
 const MEMBERSHIP_NAMES: &[&str] = &["via", "member"];
@@ -248,7 +247,7 @@ impl<'a> Validator<'a> {
     }
 }
 
-pub(super) fn is_request(line: &LocatedTemplate) -> bool {
+pub(crate) fn is_request(line: &LocatedTemplate) -> bool {
     let source = line.template.source();
     is_http(source) || source.starts_with(CLIENT_PREFIX)
 }

@@ -16,7 +16,6 @@ mod check_tables;
 mod keys;
 mod operations;
 mod placement;
-mod programs;
 mod read;
 mod read_tables;
 mod tables;
@@ -34,6 +33,7 @@ use perjury_nemesis::Node;
 use perjury_runner::Failover;
 use perjury_workloads::Property;
 
+pub(super) use check_tables::is_request;
 pub use keys::schema;
 pub(crate) use operations::key_of;
 pub use operations::{OPERATIONS, OperationTemplate, required_keys};
@@ -102,7 +102,7 @@ pub struct RequestTemplate {
 impl RequestTemplate {
     /// Whether it is an HTTP request, and not a command or a statement.
     pub fn is_http(&self) -> bool {
-        crate::system_file::protocol::http::is_http(self.text.template.source())
+        crate::system_file::syntax::is_http(self.text.template.source())
     }
 }
 

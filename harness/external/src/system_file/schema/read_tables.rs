@@ -15,7 +15,7 @@ use super::{
     DEFAULT_SCRIPT_TIMEOUT, FaultTable, LocatedTemplate, MembershipTable, ProcessGroup, Script, Template,
     WorkloadTable,
 };
-use crate::system_file::driver::message::{ACCEPTS, ASK};
+use crate::system_file::syntax::{ACCEPTS, ASK};
 
 /// Validates a pattern of `corrupt`.
 pub(super) fn file_pattern(word: &str) -> Result<FilePattern, String> {

@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use perjury_simulator::{Invariants, NoInvariants, Simulated};
 use perjury_systems::api::{Command, Failure, Reply, Request, Response, Value};
-use perjury_systems::context::Context;
 use perjury_systems::replica::{
-    Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Replica, RequestId, Role, Status,
+    Cluster, ConfigError, Context, Durable, Event, MutantCounts, NodeId, Replica, RequestId, Role, Status,
 };
 use serde::{Deserialize, Serialize};
 

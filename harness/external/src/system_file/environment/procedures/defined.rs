@@ -9,8 +9,8 @@ use perjury_workloads::{Gap, GapKind};
 
 use super::steps::{LineError, Steps};
 use super::{Outcome, Procedure};
-use crate::system_file::protocol::http::is_http;
 use crate::system_file::schema::{FaultTable, LocatedTemplate};
+use crate::system_file::syntax::is_http;
 
 /// How long after `undo` or a restart an exit is still attributed to the fault.
 const AFTERMATH: Duration = Duration::from_millis(500);

@@ -17,8 +17,8 @@ use super::{Outcome, Procedure};
 use crate::system_file::driver::meaning::answer_context;
 use crate::system_file::layout::Process;
 use crate::system_file::protocol::abbreviate;
-use crate::system_file::protocol::http::is_http;
 use crate::system_file::schema::{DEFAULT_SCRIPT_TIMEOUT, MembershipTable, Script};
+use crate::system_file::syntax::is_http;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 

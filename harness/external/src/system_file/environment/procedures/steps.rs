@@ -13,11 +13,11 @@ use crate::system_file::driver::meaning::{answer_context, reports_error};
 use crate::system_file::driver::message::{Request, Response, SETUP};
 use crate::system_file::environment::queries::{QueryPurpose, is_affirmative, run_exchange};
 use crate::system_file::environment::{ExternalCluster, LoopEvent};
-use crate::system_file::protocol::http::is_http;
 use crate::system_file::protocol::{Exchange, Reply, abbreviate};
 use crate::system_file::schema::{
     CLIENT_PREFIX, DEFAULT_START_TIMEOUT, LocatedTemplate, SystemFile, unprotect_request,
 };
+use crate::system_file::syntax::is_http;
 
 const GONE: &str = "the run has ended";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

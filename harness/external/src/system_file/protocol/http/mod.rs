@@ -13,21 +13,13 @@ use reqwest::{Certificate, Client, Method, StatusCode, Url, retry};
 use tokio::runtime::{Builder, Runtime};
 
 use super::{Connection, Destination, Exchange, Headers, Reply, Settings, json};
-
-/// The methods that make a line a request.
-const METHODS: [&str; 6] = ["GET", "PUT", "POST", "DELETE", "PATCH", "HEAD"];
+use crate::system_file::syntax::METHODS;
 
 /// More redirects than this are treated as a loop.
 const MAX_REDIRECTS: usize = 5;
 
 /// How long a stream is read at least. A long poll sends its headers only when its time is up.
 const LEAST_LISTENING: Duration = Duration::from_millis(200);
-
-/// Whether a line is an HTTP request.
-pub fn is_http(line: &str) -> bool {
-    let method = line.split_whitespace().next();
-    method.is_some_and(|method| METHODS.contains(&method))
-}
 
 /// One client's HTTP connections.
 struct Http {

@@ -1,6 +1,6 @@
 //! Redis commands as a system file writes them: one per line, quoted as in a shell.
 
-use crate::system_file::protocol::split_unquoted;
+use crate::system_file::syntax::split_unquoted;
 
 /// Options that may begin the second line of a long command.
 const OPTIONS: &[&str] = &[

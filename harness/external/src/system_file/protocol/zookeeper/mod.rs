@@ -23,7 +23,8 @@ mod wire;
 
 use std::time::{Duration, Instant};
 
-use super::{Connection, Destination, Exchange, Reply, Settings, split_unquoted};
+use super::{Connection, Destination, Exchange, Reply, Settings};
+use crate::system_file::syntax::split_unquoted;
 use session::{NoAnswer, Session};
 use wire::{Answer, Command, ErrorCode};
 

@@ -48,8 +48,8 @@ macro_rules! marks {
         }
 
         /// All marks, in the order of `Place`.
-        pub const MARKS: &[$crate::skeleton::marks::Mark] = &[
-            $($crate::skeleton::marks::Mark { name: $name, about: $about },)*
+        pub const MARKS: &[$crate::marks::Mark] = &[
+            $($crate::marks::Mark { name: $name, about: $about },)*
         ];
 
         const _: () = assert!(MARKS.len() <= 64, "a set of marks has 64 places");

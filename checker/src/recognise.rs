@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::ModelName;
 use crate::history::{Function, History, Operation, Outcome, Value};
+use crate::models::ModelName;
 use crate::transactions::{TransactionModel, step_names};
 use crate::words;
 

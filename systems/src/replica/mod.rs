@@ -16,6 +16,8 @@
 //! messages that it sends before the notification are lost. The simulator models such connections directly, and node
 //! processes build them from stamped frames.
 
+mod context;
+
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::time::Duration;
@@ -24,34 +26,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::api::Request;
-use crate::context::Context;
-use crate::invariants::{CheckTrace, Narration};
+use crate::marks::Marks;
 use crate::observation::Observation;
-use crate::skeleton::marks::Marks;
+use crate::traces::{CheckTrace, Narration};
 use crate::traitor::{Forger, Lie};
 use crate::wal::Decoder;
 
-/// A node of the cluster, counted from 1; shown as `n1`.
-// `perjury-sim` exports this type, so it is permanent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct NodeId(pub u16);
-
-impl fmt::Display for NodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "n{}", self.0)
-    }
-}
-
-/// A position in a node's log (log sequence number). It counts all records and snapshots that the node has written,
-/// across restarts, including this one. 0 precedes the first.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Lsn(pub u64);
-
-/// The ID of a client request, unique within one incarnation of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct RequestId(pub u64);
+pub use crate::ids::{Lsn, NodeId, RequestId};
+pub use context::{Context, LogWrite, Output};
 
 /// The configuration that every node starts with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,9 +6,8 @@ use std::time::Duration;
 use perjury_systems::{Cluster, NodeId};
 use rand::RngExt;
 
-use crate::adapter::Adapter;
 use crate::operation::{RequestId, Response};
-use crate::protocol::Protocol;
+use crate::protocol::{Adapter, Protocol};
 
 /// Everything outside the node.
 ///

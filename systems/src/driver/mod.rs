@@ -3,14 +3,16 @@
 //! A [`Driver`] owns a replica and its context, and is the only interface that an environment uses. It does no I/O: it
 //! turns events into [`Output`]s that can be executed immediately.
 
+mod liar;
+
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 
 use crate::api::{Failure, Response};
-use crate::context::{Context, Output};
-use crate::replica::{Cluster, Durable, Event, Lsn, NodeId, Replica};
-use crate::traitor::{FalseMessage, Liar};
+use crate::replica::{Cluster, Context, Durable, Event, Lsn, NodeId, Output, Replica};
+use crate::traitor::FalseMessage;
+use liar::Liar;
 
 /// The current readings of a node's monotonic clock and wall clock.
 pub type Clocks = (Duration, Duration);

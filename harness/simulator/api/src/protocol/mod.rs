@@ -1,13 +1,17 @@
 //! The trait that a user's protocol implements.
 
+mod adapter;
+mod context;
+
 use std::fmt::Debug;
 
 use perjury_systems::NodeId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::context::Context;
 use crate::operation::{MembershipChange, Operation, RequestId, Response};
+pub(crate) use adapter::Adapter;
+pub use context::Context;
 
 /// One node of a replicated key-value store, as a state machine without I/O.
 ///

@@ -11,10 +11,10 @@
 use perjury_nemesis::Node;
 use perjury_workloads::GapKind;
 
+use super::recovery::WriteCheck;
 use crate::clients::Purpose;
 use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::options::MS;
-use crate::recovery::WriteCheck;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Notice, Phase};
 use crate::summary::Failure;

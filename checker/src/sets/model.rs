@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{Decision, Model, Unsupported};
+use super::{elements, growing};
 use crate::budget::Budget;
 use crate::history::{Function, Operation, Outcome, Value};
-use crate::sets;
+use crate::models::{Decision, Model, Unsupported};
 
 /// A set, initially empty.
 ///
@@ -129,9 +129,9 @@ impl Model for Set {
     fn decide(&self, operations: &[&Operation], budget: &Budget) -> Option<Decision> {
         let whole = operations.iter().any(|operation| operation.f == Function::Read);
         if whole {
-            sets::growing::decide(self, operations, budget)
+            growing::decide(self, operations, budget)
         } else {
-            sets::elements::decide(self, operations, budget)
+            elements::decide(self, operations, budget)
         }
     }
 }

@@ -13,9 +13,8 @@ use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::{ConfigError, MutantCounts};
 use perjury_systems::{Cluster, Durable, Event, Lsn, NodeId, Replica, Role, Status};
 
-use crate::context::Context;
 use crate::operation::{MembershipChange, Operation, RequestId};
-use crate::protocol::Protocol;
+use crate::protocol::{Context, Protocol};
 
 pub(crate) struct Adapter<P> {
     node: P,

@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
-use super::check_tables::is_request;
-use super::{LocatedTemplate, Problem, SystemFile, protect, split_command};
-use crate::system_file::layout::Layout;
+use super::layout::Layout;
+use super::schema::{LocatedTemplate, Problem, SystemFile, is_request, protect, split_command};
 
 /// Stands for the data directory, which does not exist yet.
 const DATA: &str = "/perjury-data";

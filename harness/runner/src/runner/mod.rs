@@ -1,12 +1,17 @@
 //! The runner's state machine: it receives inputs with their times, and returns actions.
 
+mod operations;
+mod pacing;
+mod phase;
+mod recovery;
+mod script;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 
 use perjury_nemesis::{Node, Plan};
 use perjury_workloads::{Gap, GapKind, Workload};
 
-use crate::availability::ClusterFacts;
 use crate::clients::{Client, Purpose};
 use crate::coverage::CoverageCounter;
 use crate::failover::FailoverWatch;
@@ -14,15 +19,15 @@ use crate::faults::{FaultContext, FaultSchedule, HealResult};
 use crate::final_reads::FinalReads;
 use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::options::{MS, Options, OptionsError};
-use crate::pacing::Pacing;
 use crate::probes::Probes;
 use crate::rate_limiter::RateLimiter;
 use crate::record::HistoryRecorder;
-use crate::recovery::WriteCheck;
-use crate::script::ScriptedOperation;
 use crate::step::{Action, Answer, ClusterView, Input, Notice, Phase};
-use crate::summary::{Failure, FinishedTest, Recovery};
+use crate::summary::{ClusterFacts, Failure, FinishedTest, Recovery};
 use crate::timers::{Timer, Timers};
+use pacing::Pacing;
+use recovery::WriteCheck;
+pub use script::ScriptedOperation;
 
 /// Pause before a heal that failed is tried again.
 const HEAL_PAUSE_NS: u64 = 250 * MS;

@@ -1,0 +1,32 @@
+//! The syntax of requests, which both the validation of a system file and the clients need.
+
+/// A request to the built-in driver: check whether the address in `key` accepts connections.
+pub const ACCEPTS: &str = "accepts";
+
+/// A request to the built-in driver: send the HTTP request in `key` to the address in `node`.
+pub const ASK: &str = "ask";
+
+/// The methods that make a line a request.
+pub const METHODS: [&str; 6] = ["GET", "PUT", "POST", "DELETE", "PATCH", "HEAD"];
+
+/// Whether a line is an HTTP request.
+pub fn is_http(line: &str) -> bool {
+    let method = line.split_whitespace().next();
+    method.is_some_and(|method| METHODS.contains(&method))
+}
+
+/// Splits a string at a separator that is neither quoted nor escaped as in a shell.
+pub fn split_unquoted(text: &str, separator: char) -> impl Iterator<Item = &str> {
+    let (mut quote, mut escaped) = (None, false);
+    text.split(move |letter| {
+        match (quote, letter) {
+            _ if escaped => escaped = false,
+            (None | Some('"'), '\\') => escaped = true,
+            (Some(open), _) if open == letter => quote = None,
+            (None, '"' | '\'') => quote = Some(letter),
+            (None, _) => return letter == separator,
+            _ => {}
+        }
+        false
+    })
+}
