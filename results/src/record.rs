@@ -254,10 +254,7 @@ impl TestRecord {
             ),
             (None, None) => return None,
         };
-        let models = perjury_workloads::find(&self.workload)?.models;
-        let has_registers = ["register", "cas-register", "key-value"]
-            .iter()
-            .any(|model| models.contains(model));
+        let has_registers = perjury_workloads::find(&self.workload)?.has_registers();
         let what = match (subject, promise) {
             (Subject::Updates, Promise::Linearizable | Promise::Regular) => {
                 "reads see every acknowledged write"

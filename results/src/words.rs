@@ -6,6 +6,7 @@ pub(crate) use perjury_checker::words::{
 };
 use perjury_checker::{Function, Operation, Outcome, Value};
 use perjury_runner::FaultRecord;
+use perjury_workloads::operations::{self, Kind};
 
 /// The most lines of a quoted log that are shown.
 const MAX_QUOTED_LINES: usize = 200;
@@ -83,10 +84,11 @@ pub(crate) fn describe_fault(fault: &FaultRecord, limit: usize) -> String {
 /// A result, in short: `→ 3`, `ok`, `differs: 4`, `failed`, `unknown`. For `alike` see [`observed_value`].
 pub(crate) fn describe_result(operation: &Operation, limit: usize, alike: usize) -> String {
     let completion = &operation.completion;
+    let kind = || operations::find(operation.f.name()).map(|row| row.kind);
     match completion.outcome {
         Outcome::Ok => match operation.f {
             _ if completion.value == Value::Nil
-                && matches!(operation.f.name(), "enqueue" | "acquire" | "release") =>
+                && matches!(kind(), Some(Kind::Write | Kind::Acquire | Kind::Release)) =>
             {
                 "ok".to_owned()
             }
@@ -103,7 +105,7 @@ pub(crate) fn describe_result(operation: &Operation, limit: usize, alike: usize)
         },
         Outcome::Fail if operation.precondition_failed() => match &completion.observed {
             Some(observed) => format!("differs: {}", observed_value(observed, limit, alike)),
-            None if matches!(operation.f.name(), "acquire" | "release") => "rejected".to_owned(),
+            None if matches!(kind(), Some(Kind::Acquire | Kind::Release)) => "rejected".to_owned(),
             None => "differs".to_owned(),
         },
         Outcome::Fail => "failed".to_owned(),

@@ -156,6 +156,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         guarantees: Guarantees::MESSAGING,
         messaging: Some(Messaging {
             probe: "dequeue",
+            reads_consume: true,
             delivers_late: true,
         }),
         make: |options| Box::new(queue::QueueWorkload::new(options)),
@@ -168,6 +169,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         guarantees: Guarantees::MESSAGING,
         messaging: Some(Messaging {
             probe: "poll",
+            reads_consume: false,
             delivers_late: true,
         }),
         make: |options| Box::new(kafka::LogTransactions::new(options)),
@@ -180,6 +182,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         guarantees: Guarantees::MESSAGING,
         messaging: Some(Messaging {
             probe: "write",
+            reads_consume: false,
             delivers_late: true,
         }),
         make: |options| Box::new(kafka::LogWorkload::watch(options)),
@@ -192,6 +195,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         guarantees: Guarantees::MESSAGING,
         messaging: Some(Messaging {
             probe: "acquire",
+            reads_consume: false,
             delivers_late: false,
         }),
         make: |options| Box::new(lock::LockWorkload::new(options)),

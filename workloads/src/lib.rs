@@ -30,6 +30,7 @@ pub mod lock;
 pub mod long_fork;
 pub mod maelstrom;
 pub mod once;
+pub mod operations;
 pub mod orders;
 pub mod probe;
 pub mod queue;

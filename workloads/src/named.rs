@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use perjury_checker::models::ModelName;
+
 use crate::guarantees::Guarantees;
 use crate::options::Options;
 use crate::workload::Workload;
@@ -29,6 +31,8 @@ pub struct NamedWorkload {
 pub struct Messaging {
     /// The operation that shows whether a node is up.
     pub probe: &'static str,
+    /// Whether reading a message removes it, so that recovery has to be probed with writes.
+    pub reads_consume: bool,
     /// Whether a message may arrive long after it was sent, so that the run has to wait for it.
     pub delivers_late: bool,
 }
@@ -50,6 +54,13 @@ impl NamedWorkload {
     /// Builds the workload.
     pub fn make(&self, options: &Options) -> Box<dyn Workload> {
         (self.make)(options)
+    }
+
+    /// Whether it checks each key as a register.
+    pub fn has_registers(&self) -> bool {
+        [ModelName::Register, ModelName::CasRegister, ModelName::KeyValue]
+            .iter()
+            .any(|model| self.models.contains(&model.name()))
     }
 
     /// The keys under `[client]` that it needs; empty if a system file cannot express it.

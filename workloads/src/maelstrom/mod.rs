@@ -36,6 +36,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         guarantees: Guarantees::MESSAGING,
         messaging: Some(Messaging {
             probe: "generate",
+            reads_consume: false,
             delivers_late: false,
         }),
         make: |_| Box::new(unique_ids::UniqueIds),
@@ -93,6 +94,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         guarantees: Guarantees::MESSAGING,
         messaging: Some(Messaging {
             probe: "poll",
+            reads_consume: false,
             delivers_late: true,
         }),
         make: |options| match options.convergence {

@@ -385,7 +385,9 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
         healing_ms: healing_ms(system_file),
         waits: record.waits.clone(),
         has_ready_check: system_file.groups.iter().any(|group| group.ready.is_some()),
-        probes_with_writes: record.workload == "queue",
+        probes_with_writes: perjury_workloads::find(&record.workload)
+            .and_then(|row| row.messaging)
+            .is_some_and(|messaging| messaging.reads_consume),
         has_own_operations: perjury_workloads::find(&record.workload).is_none(),
         roles: system_file
             .groups

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 use perjury_workloads::kafka::{COMPACTED, WATCH};
+use perjury_workloads::operations;
 use serde_json::Value as Json;
 
 use super::meaning::{
@@ -14,19 +15,6 @@ use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response};
 use crate::system_file::protocol::{Connection, Destination, Exchange, Reply, json, zookeeper};
 use crate::system_file::schema::{RequestTemplate, SystemFile};
 use crate::system_file::syntax::is_http;
-
-/// The operations that are one request. Any other may consist of several HTTP requests.
-const KEY_VALUE: [&str; 9] = [
-    "read",
-    "write",
-    "cas",
-    "delete",
-    "append",
-    "add",
-    "members",
-    "increment",
-    "txn",
-];
 
 /// Performs operations as a system file defines them.
 pub struct TemplateClient<'a> {
@@ -46,7 +34,7 @@ impl TemplateClient<'_> {
         let (mut raws, began) = (Vec::new(), SystemTime::now());
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
         let outcome = match self.system_file.clients.operations.get(&request.f) {
-            Some(action) if !KEY_VALUE.contains(&request.f.as_str()) => {
+            Some(action) if operations::find(&request.f).is_none_or(|row| !row.is_single_request) => {
                 self.run_sequence(request, action, connection, deadline, &mut raws)
             }
             Some(action) if action.text.template.names().contains("version") => {

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::operations::OPERATIONS;
 use super::read::find_nearest;
 use super::{Expression, LocatedTemplate, Problem, Problems, ProcessGroup, RequestTemplate, SystemFile};
 
@@ -215,21 +214,15 @@ impl Validator<'_> {
 
     fn check_operation(&mut self, key: &str, action: &RequestTemplate, used: &mut BTreeSet<String>) {
         self.check_meaning(key, action.meaning.as_ref(), action.text.line);
-        let Some(asked) = OPERATIONS.iter().find(|asked| asked.key == key) else {
+        let Some(asked) = perjury_workloads::operations::find(key) else {
             return self.check_names(&action.text, None, &["value"], used);
         };
         self.check_names(&action.text, None, asked.names, used);
         let names = action.text.template.names();
         let says = |name: &str| names.iter().any(|one| one.split('.').next() == Some(name));
-        for name in std::iter::once("key").chain(asked.names.iter().copied()) {
-            // A counter's step may be fixed, and a compare-and-set may compare versions instead of `old`. Messaging operations
-            // need `key`, since probes use their own key and must not take a test's messages or locks.
-            let may_lack = match name {
-                "key" => !["enqueue", "dequeue", "send", "poll", "watch", "acquire"].contains(&key),
-                "old" => says("version"),
-                "listen_ms" => true,
-                _ => ["increment", "acquire", "release"].contains(&key),
-            };
+        for &name in asked.required {
+            // A compare-and-set may compare versions instead.
+            let may_lack = name == "old" && says("version");
             if !says(name) && !may_lack {
                 let what = format!(
                     "`{key}` does not use {{{{ {name} }}}}\nhint: for example, {key} = {}",

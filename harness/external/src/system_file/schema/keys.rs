@@ -4,7 +4,7 @@ use perjury_checker::transactions::IsolationLevel;
 use perjury_workloads::Property;
 use serde_json::{Map, Value, json};
 
-use super::operations::OPERATIONS;
+use super::OPERATIONS;
 
 /// A key, with the text that an editor shows for it.
 pub(super) struct Key {

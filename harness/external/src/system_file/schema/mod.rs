@@ -36,8 +36,9 @@ use perjury_workloads::Property;
 pub(super) use check_tables::is_request;
 pub use keys::schema;
 pub(crate) use operations::key_of;
-pub use operations::{OPERATIONS, OperationTemplate, required_keys};
+pub use operations::required_keys;
 pub use perjury_engine::Guarantee;
+pub use perjury_workloads::operations::OPERATIONS;
 pub use placement::Placement;
 pub use tables::{
     CLIENT_PREFIX, DEFAULT_SCRIPT_TIMEOUT, FaultTable, LogPattern, MembershipTable, Script, WorkloadTable,

@@ -10,8 +10,8 @@ use perjury_workloads::Property;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
+use super::OPERATIONS;
 use super::keys::{self, CLIENT, NODE, TOP};
-use super::operations::OPERATIONS;
 use super::placement::{self, Placement};
 use super::read_tables::file_pattern;
 use super::{

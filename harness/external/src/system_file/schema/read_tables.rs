@@ -47,7 +47,8 @@ fn operation_name(word: &str) -> Result<String, String> {
         ));
     }
     // These have arguments of their own, or another meaning to the built-in driver.
-    if ["cas", "txn", "log_txn", "poll", "watch", ACCEPTS, ASK].contains(&word)
+    if perjury_workloads::operations::find(word).is_some_and(|row| row.has_special_arguments())
+        || [ACCEPTS, ASK].contains(&word)
         || keys::names(CLIENT).contains(&word)
     {
         return Err(format!("the name {word:?} is reserved; choose another"));

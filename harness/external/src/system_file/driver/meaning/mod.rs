@@ -12,7 +12,8 @@ mod tests;
 
 use minijinja::value::Serde;
 use minijinja::{Value, context};
-use perjury_workloads::kafka::{COMPACTED, LOG_TXN};
+use perjury_workloads::kafka::COMPACTED;
+use perjury_workloads::operations::{self, Kind};
 use serde_json::Value as Json;
 
 use super::message::{PRECONDITION, Response, SETUP};
@@ -67,49 +68,13 @@ impl Outcome {
     }
 }
 
-/// The groups of operations that the table distinguishes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    /// Returns the current value, which may be null.
-    Read,
-    /// A read whose revision may have been compacted.
-    Watch,
-    /// It has no result.
-    Write,
-    Delete,
-    Cas,
-    Txn,
-    Acquire,
-    Release,
-    /// Any other operation with a result.
-    Call,
-    Setup,
-}
-
-impl Kind {
-    fn of(system_file: &SystemFile, f: &str) -> Kind {
-        let is_own_read = || {
-            let mut finals = system_file.workloads.iter().flat_map(|table| &table.finals);
-            finals.any(|name| name == f)
-        };
-        match f {
-            "read" | "members" | "dequeue" | "poll" => Kind::Read,
-            "watch" => Kind::Watch,
-            "write" | "append" | "add" | "increment" | "enqueue" => Kind::Write,
-            "delete" => Kind::Delete,
-            "cas" => Kind::Cas,
-            "txn" => Kind::Txn,
-            "acquire" => Kind::Acquire,
-            "release" => Kind::Release,
-            "send" | "generate" | LOG_TXN => Kind::Call,
-            SETUP => Kind::Setup,
-            _ if is_own_read() => Kind::Read,
-            _ => Kind::Call,
-        }
-    }
-
-    fn reads(self) -> bool {
-        matches!(self, Kind::Read | Kind::Watch)
+fn kind_of(system_file: &SystemFile, f: &str) -> Kind {
+    let mut finals = system_file.workloads.iter().flat_map(|table| &table.finals);
+    match operations::find(f) {
+        Some(row) => row.kind,
+        None if f == SETUP => Kind::Setup,
+        None if finals.any(|name| name == f) => Kind::Read,
+        None => Kind::Call,
     }
 }
 
@@ -129,7 +94,7 @@ impl<'a> Rules<'a> {
         let clients = &system_file.clients;
         Rules {
             f,
-            kind: Kind::of(system_file, f),
+            kind: kind_of(system_file, f),
             ok: clients.ok.as_ref(),
             fail: clients.fail.as_ref(),
             result: clients
