@@ -96,13 +96,14 @@ impl Test {
             }
         });
         let tally = tally.map_err(Error::of_engine)?;
+        let totals = tally.totals();
         let (summary, failures) = (tally.summary(began.elapsed()), tally.describe_failures(&|_| None));
-        let text = sanitize_lines(&format!("{summary}\n{failures}{}", tally.conclusion()));
-        if tally.exit_code() == exit::HARNESS {
+        let text = sanitize_lines(&format!("{summary}\n{failures}{}", totals.conclusion()));
+        if totals.exit_code() == exit::HARNESS {
             return Err(Error::harness(text));
         }
         Ok(HuntReport {
-            verdict: verdict_of(tally.exit_code()),
+            verdict: verdict_of(totals.exit_code()),
             runs: tally.runs(),
             failures: tally.failures().map(Report::read).collect::<Result<_>>()?,
             text,

@@ -4,6 +4,7 @@
 
 mod choices;
 mod tally;
+mod totals;
 
 use std::path::Path;
 use std::sync::mpsc;
@@ -19,6 +20,7 @@ use crate::launcher::{Launcher, ScratchRun, default_jobs};
 pub use choices::Choices;
 use tally::{HARNESS_ERROR, KeptRun};
 pub use tally::{RunLine, Tally};
+pub use totals::Totals;
 
 /// A hunt ends if this many runs had a harness error before any had a verdict.
 const MAX_FIRST_ERRORS: u64 = 3;
@@ -178,7 +180,7 @@ impl Finished {
             let evidence = self.result.as_ref().ok().and_then(|one| one.evidence().ok());
             let reason = evidence.map_or_else(String::new, |one| format!(". {}", one.headline()));
             let seed = self.spec.seed;
-            format!("seed {seed}: not counted, because the hunt ended before the run was decided{reason}")
+            format!("seed {seed}: not counted, because the hunt ended before the run had a verdict{reason}")
         })
     }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use perjury_engine::repeat;
 use perjury_results::{RunFolder, RunOutcome, plural};
-use perjury_runner::exit;
 use serde::{Deserialize, Serialize};
+
+use super::Totals;
 
 /// The kind of a run that had a harness error.
 pub(super) const HARNESS_ERROR: &str = "harness error";
@@ -100,21 +100,18 @@ impl Tally {
         self.groups.contains_key(kind)
     }
 
-    fn undecided_workloads(&self) -> Vec<&str> {
-        let undecided = self.decided.iter().filter(|(_, is_decided)| !**is_decided);
-        undecided.map(|(workload, _)| workload.as_str()).collect()
-    }
-
-    /// Valid only if each workload had a valid run, and no run failed.
-    pub fn exit_code(&self) -> u8 {
-        if self.count(RunOutcome::Invalid) > 0 {
-            exit::VIOLATION
-        } else if self.count(RunOutcome::HarnessFailed) > 0 {
-            exit::HARNESS
-        } else if self.count(RunOutcome::Valid) == 0 || !self.undecided_workloads().is_empty() {
-            exit::UNKNOWN
-        } else {
-            exit::VALID
+    /// How the runs ended.
+    pub fn totals(&self) -> Totals {
+        let unknown = self.decided.iter().filter(|(_, is_decided)| !**is_decided);
+        let failed = self.count(RunOutcome::Invalid);
+        let harness_errors = self.count(RunOutcome::HarnessFailed);
+        Totals {
+            runs: self.runs(),
+            failed,
+            unknown: self.runs() - self.count(RunOutcome::Valid) - failed - harness_errors,
+            harness_errors,
+            exceeded_budgets: 0,
+            unknown_workloads: unknown.map(|(workload, _)| workload.clone()).collect(),
         }
     }
 
@@ -129,31 +126,12 @@ impl Tally {
 
     /// The totals in one line.
     pub fn summary(&self, elapsed: Duration) -> String {
-        format!(
-            "{} in {}; {}, {}, {}; {} unknown, {} failed",
-            plural(self.runs(), "run"),
-            repeat::duration_arg(Duration::from_secs(elapsed.as_secs())),
+        let work = [
             plural(self.operations, "operation"),
             plural(self.faults, "fault"),
             plural(self.failovers, "failover"),
-            self.count(RunOutcome::Unknown) + self.count(RunOutcome::HarnessFailed),
-            self.count(RunOutcome::Invalid),
-        )
-    }
-
-    /// The result in one line.
-    pub fn conclusion(&self) -> String {
-        let (valid, failed) = (self.count(RunOutcome::Valid), self.count(RunOutcome::Invalid));
-        let (undecided, runs) = (self.undecided_workloads(), plural(self.runs(), "run"));
-        match (failed, valid) {
-            (0, 0) if self.runs() == 0 => "unknown: no run finished".to_owned(),
-            (0, 0) => format!("unknown: none of {runs} was decided"),
-            (0, _) if !undecided.is_empty() => {
-                format!("unknown: no run of {} was decided", undecided.join(" or "))
-            }
-            (0, _) => format!("no violation in {runs}, of which {valid} decided"),
-            _ => format!("{failed} of {runs} failed"),
-        }
+        ];
+        self.totals().summary(elapsed, &work.join(", "))
     }
 
     /// Some lines for each kind of failure. `shrink` returns the command that shrinks the run with an id, if there is one.
@@ -192,21 +170,21 @@ impl Tally {
             })
         };
         let failures = self.groups.iter().filter(|(kind, _)| *kind != HARNESS_ERROR);
-        serde_json::json!({
-            "runs": self.runs(),
-            "failed": self.count(RunOutcome::Invalid),
-            "undecided": self.count(RunOutcome::Unknown),
-            "undecided_workloads": self.undecided_workloads(),
+        let totals = self.totals();
+        totals.to_json(serde_json::json!({
+            "undecided_workloads": totals.unknown_workloads,
             "operations": self.operations,
             "failovers": self.failovers,
             "found": failures.map(describe).collect::<Vec<_>>(),
             "harness_error": self.groups.get_key_value(HARNESS_ERROR).map(describe),
-        })
+        }))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use perjury_runner::exit;
+
     use super::*;
 
     fn code(runs: &[(&str, RunOutcome)]) -> u8 {
@@ -214,7 +192,20 @@ mod tests {
         for (workload, outcome) in runs {
             tally.add(RunLine::new(1, Some((*workload).to_owned()), *outcome));
         }
-        tally.exit_code()
+        tally.totals().exit_code()
+    }
+
+    #[test]
+    fn text_and_json_count_harness_errors_apart_from_unknown_runs() {
+        let mut tally = Tally::default();
+        for outcome in [RunOutcome::Valid, RunOutcome::Unknown, RunOutcome::HarnessFailed] {
+            tally.add(RunLine::new(1, None, outcome));
+        }
+        let summary = tally.summary(Duration::ZERO);
+        assert!(summary.ends_with("1 unknown, 0 failed, 1 with a harness error"));
+        assert_eq!(tally.totals().conclusion(), "1 of 3 runs had a harness error");
+        assert_eq!(tally.to_json()["undecided"], 1);
+        assert_eq!(tally.to_json()["harness_errors"], 1);
     }
 
     #[test]

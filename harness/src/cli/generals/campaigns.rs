@@ -1,12 +1,14 @@
 //! `hunt` and `matrix` for the Byzantine generals: runs many agreements and reports which mutants they detect.
 
 use std::io::Write;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use perjury_generals::mutants::{MUTANTS, Mutant};
 use perjury_generals::{AgreementTally, Campaign, MessageKind};
 use perjury_nemesis::catalogue::TRAITORS;
+use perjury_results::plural;
 use perjury_runner::exit;
+use perjury_search::hunt::Totals;
 
 use super::{AGREEMENTS, Protocol, run_once};
 use crate::cli::args::{HuntArgs, MatrixArgs};
@@ -56,7 +58,17 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
     let (campaign, mutant) = super::campaign(&test, protocol)?;
     let began = Instant::now();
     let over = || args.limit.is_some_and(|limit| began.elapsed() >= limit);
-    run_once(&test, protocol, &campaign, mutant, &over)
+    run_once(&test, protocol, &campaign, mutant, &over, &print_summary)
+}
+
+/// Each agreement counts as a run, as it does for `--runs`.
+fn print_summary(tally: &AgreementTally, elapsed: Duration) {
+    let totals = Totals {
+        runs: tally.agreements,
+        failed: tally.failed,
+        ..Totals::default()
+    };
+    say!("{}", totals.summary(elapsed, &plural(tally.messages, "message")));
 }
 
 const HEADS: [&str; 7] = [

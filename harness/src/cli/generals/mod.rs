@@ -123,7 +123,7 @@ pub fn test_command(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
             output: args.output,
         };
         let (campaign, mutant) = campaign(&test, protocol)?;
-        let code = run_once(&test, protocol, &campaign, mutant, &|| false)?;
+        let code = run_once(&test, protocol, &campaign, mutant, &|| false, &|_, _| ())?;
         if code != exit::VALID {
             return Ok(code);
         }
@@ -260,13 +260,14 @@ fn parse_strategy(name: &str, protocol: &Protocol) -> Result<Strategy, CommandEr
     )))
 }
 
-/// Tries what is to be tried, or as much as can be until `over`, and leaves a run behind.
+/// Runs the campaign until it ends or `over` holds, and stores it as one run. `summarize` precedes the verdict.
 fn run_once(
     test: &GeneralsTest<'_>,
     protocol: &Protocol,
     campaign: &Campaign,
     mutant: Option<&Mutant>,
     over: &dyn Fn() -> bool,
+    summarize: &dyn Fn(&AgreementTally, Duration),
 ) -> Outcome {
     let record = record(test, protocol, campaign, mutant)?;
     let writer = RunStore::at(&test.store.dir).create(&record)?;
@@ -278,6 +279,7 @@ fn run_once(
     let tally = campaign.run(&|| stopped.load(Ordering::SeqCst) || over());
     let took = began.elapsed();
     drop(armed);
+    summarize(&tally, took);
     let interrupted = stopped.load(Ordering::SeqCst);
     let findings = build_findings(&tally);
     let invalid = findings.iter().any(|finding| finding.verdict == Verdict::Invalid);

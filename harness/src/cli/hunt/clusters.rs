@@ -13,10 +13,10 @@ use perjury_search::Launcher;
 use perjury_search::hunt::{Choices, Event, Hunt, Tally};
 use perjury_simulator::Shard;
 
-use super::{end_progress, print_progress};
+use super::{end_progress, exit_code, print_progress};
 use crate::cli::args::{HuntArgs, TestArgs};
 use crate::cli::child::Children;
-use crate::cli::interrupt::{InterruptGuard, is_interrupted};
+use crate::cli::interrupt::InterruptGuard;
 use crate::cli::listener::{self, Detail};
 use crate::cli::shards::{self, MergeArgs, ShardKind, ShardSet, ShardWriter};
 use crate::cli::store::StoreArg;
@@ -139,7 +139,8 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
 
 /// Prints the result, and returns the exit code.
 fn report(tally: &Tally, elapsed: Duration, store: &StoreArg, as_json: bool) -> Outcome {
-    let (summary, conclusion) = (tally.summary(elapsed), tally.conclusion());
+    let totals = tally.totals();
+    let (summary, conclusion) = (tally.summary(elapsed), totals.conclusion());
     say!("{summary}");
     ci::add(&format!("### hunt: {conclusion}\n\n{summary}\n"));
     let mut out = stdout::lock();
@@ -159,8 +160,5 @@ fn report(tally: &Tally, elapsed: Duration, store: &StoreArg, as_json: bool) -> 
             sanitize_lines(&tally.describe_failures(&shrink))
         )?;
     }
-    Ok(match tally.exit_code() {
-        exit::VALID | exit::UNKNOWN if is_interrupted() => exit::INTERRUPTED,
-        code => code,
-    })
+    Ok(exit_code(&totals))
 }

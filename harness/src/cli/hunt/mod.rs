@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use perjury_results::plural;
 use perjury_runner::{Options, exit};
+use perjury_search::hunt::Totals;
 use perjury_simulator::{
     Campaign, FailedRun, FailureGroup, Setup, Shard, ShrinkBudget, Swarm, Tally, all_marks, group_failures,
 };
@@ -146,13 +147,7 @@ fn report_campaign(
         say!("coverage marks never reached: {}", unreached.join(", "));
     }
     if let Some((seed, harness_error)) = &tally.first_harness_error {
-        say!(
-            "runs without a verdict: {}; the first is seed {seed}: {harness_error}",
-            tally.harness_errors
-        );
-    }
-    if tally.undecided > 0 {
-        say!("runs with an unknown result: {}", tally.undecided);
+        say!("first harness error, with seed {seed}: {harness_error}");
     }
     for (unit, median, limit) in tally.costs.worst_medians() {
         say!("up to {median:.2} {unit} in the median run; the budget is {limit}");
@@ -188,16 +183,12 @@ fn report_campaign(
             .map_err(CommandError::usage)?;
         costly.push(store_failure(&options.drawn, store, &run));
     }
-    let took = format_line(tally, &all, elapsed);
-    let overspent = tally.costs.overspent.join("\n");
-    ci::add(&match tally.found.len() {
-        0 if !overspent.is_empty() => format!("### hunt: budget exceeded\n\n{overspent}\n\n{took}\n"),
-        0 => format!("### hunt: no violation found\n\n{took}\n"),
-        found => format!(
-            "### hunt: {found} failed (distinct failures: {})\n\n{took}\n",
-            kinds.len()
-        ),
-    });
+    let totals = totals(tally);
+    let mut paragraphs = vec![format!("### hunt: {}", totals.conclusion())];
+    paragraphs.extend((!kinds.is_empty()).then(|| plural(kinds.len() as u64, "distinct failure")));
+    paragraphs.extend(tally.costs.overspent.iter().cloned());
+    paragraphs.push(format_line(tally, &all, elapsed));
+    ci::add(&(paragraphs.join("\n\n") + "\n"));
     let mut out = crate::cli::stdout::lock();
     if as_json {
         writeln!(out, "{}", to_json(tally, &kinds, &kept, &costly))?;
@@ -225,23 +216,30 @@ fn report_campaign(
                 writeln!(out, "  saved in {}", folder.display())?;
             }
         }
-        if tally.is_clean() && tally.runs > 0 && tally.undecided == tally.runs {
-            writeln!(out, "unknown: none of {} was decided", plural(tally.runs, "run"))?;
-        } else if tally.is_clean() {
-            writeln!(out, "no violation in {}", plural(tally.runs, "run"))?;
+        if tally.is_clean() {
+            writeln!(out, "{}", totals.conclusion())?;
         }
     }
-    Ok(if !tally.is_clean() {
-        exit::VIOLATION
-    } else if tally.harness_errors > 0 {
-        exit::HARNESS
-    } else if is_interrupted() {
-        exit::INTERRUPTED
-    } else if tally.undecided == tally.runs {
-        exit::UNKNOWN
-    } else {
-        exit::VALID
-    })
+    Ok(exit_code(&totals))
+}
+
+fn totals(tally: &Tally) -> Totals {
+    Totals {
+        runs: tally.runs,
+        failed: tally.failed,
+        unknown: tally.undecided,
+        harness_errors: tally.harness_errors,
+        exceeded_budgets: tally.costs.overspent.len() as u64,
+        unknown_workloads: Vec::new(),
+    }
+}
+
+/// An interruption does not hide a violation or a harness error.
+fn exit_code(totals: &Totals) -> u8 {
+    match totals.exit_code() {
+        exit::VALID | exit::UNKNOWN if is_interrupted() => exit::INTERRUPTED,
+        code => code,
+    }
 }
 
 /// What runs are drawn from.
@@ -296,25 +294,19 @@ fn format_line(tally: &Tally, all: &[&str], took: Duration) -> String {
         String::new()
     } else {
         format!(
-            " in {seconds:.1} s ({:.1} per second, {:.0} s of virtual time per second)",
+            "{:.1} runs and {:.0} s of virtual time per second; ",
             tally.runs as f64 / seconds,
             tally.virtual_ns as f64 / 1e9 / seconds
         )
     };
     let faults: u64 = tally.faults.values().sum::<u64>() + tally.struck;
-    let overspent = match tally.costs.overspent.len() {
-        0 => String::new(),
-        budgets => format!(", {} exceeded", plural(budgets as u64, "cost budget")),
-    };
-    format!(
-        "{}{speed}; {}, {}; {} of {} coverage marks reached; {} failed{overspent}",
-        plural(tally.runs, "run"),
+    let work = format!(
+        "{speed}{}, {}; {reached} of {} coverage marks reached",
         plural(tally.operations, "operation"),
         plural(faults, "fault"),
-        reached,
-        all.len(),
-        tally.failed,
-    )
+        all.len()
+    );
+    totals(tally).summary(took, &work)
 }
 
 fn print_failure(out: &mut impl Write, found: &FailedRun) -> std::io::Result<()> {
@@ -422,10 +414,7 @@ fn to_json(
             })
         })
         .collect();
-    serde_json::json!({
-        "runs": tally.runs,
-        "failed": tally.failed,
-        "undecided": tally.undecided,
+    totals(tally).to_json(serde_json::json!({
         "overspent": tally.costs.overspent,
         "overspent_again": costly.iter().map(|kept| &kept.repeat_command).collect::<Vec<_>>(),
         "events": tally.events,
@@ -436,5 +425,5 @@ fn to_json(
         "reached": tally.mutant.reached,
         "differed": tally.mutant.differed,
         "found": found,
-    })
+    }))
 }
