@@ -218,7 +218,7 @@ impl Classified {
     }
 }
 
-/// The finding of a check that could not be made. `reason` follows "Not decided: ".
+/// The finding of a check that could not be made. `reason` follows "Verdict unknown: ".
 pub(crate) fn undecided(history: &History, property: &str, reason: impl std::fmt::Display) -> Classified {
     let sentence = words::describe_undecided(&[reason.to_string()]);
     Finding::new(property, Verdict::Unknown, sentence, String::new())

@@ -77,7 +77,7 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
             ),
         ),
         None if checked == 0 => {
-            let why = "Not decided: no read began long enough after the last write.";
+            let why = "Verdict unknown: no read began long enough after the last write.";
             (Verdict::Unknown, why.to_owned())
         }
         None => {

@@ -162,7 +162,7 @@ pub fn reconcile_orders(reading: &Reading, loose: Finding, strict: Finding) -> F
         (Verdict::Unknown, Verdict::Valid) => return strict,
         (Verdict::Valid, Verdict::Unknown) => strict.sentence,
         (Verdict::Valid, Verdict::Invalid) => format!(
-            "Not decided: {why}. If the operations overlapped, the history is valid. If they ran in file \
+            "Verdict unknown: {why}. If the operations overlapped, the history is valid. If they ran in file \
              order, this is a violation: {} Pass --in-order if they ran in file order.",
             strict.sentence
         ),
@@ -213,7 +213,7 @@ fn check_by_keys(
     let ((mut whole, read_as), (by_key, _)) = (whole()?, by_key);
     if whole.verdict != by_key.verdict {
         whole.sentence = format!(
-            "Not decided: the values are pairs that may start with a key. The history is {} if they are plain \
+            "Verdict unknown: the values are pairs that may start with a key. The history is {} if they are plain \
              values, and {} if they are [key value] pairs. Pass --keys field or --keys values.",
             whole.verdict, by_key.verdict
         );
@@ -315,7 +315,7 @@ impl<'a> Interpretation<'a> {
         if finding.verdict == Verdict::Invalid && self.reading.blind > 0 {
             finding.verdict = Verdict::Unknown;
             finding.sentence = format!(
-                "Not decided: the value to write is missing from {} with an unknown outcome. That may \
+                "Verdict unknown: the value to write is missing from {} with an indeterminate outcome. That may \
                  explain this violation: {}",
                 words::count(self.reading.blind, "operation"),
                 finding.sentence
@@ -370,7 +370,7 @@ impl<'a> Interpretation<'a> {
             return (strict, Some(NilRead::Absent));
         }
         let sentence = format!(
-            "Not decided: the verdict depends on {} of null. If null means that the value was not \
+            "Verdict unknown: the verdict depends on {} of null. If null means that the value was not \
              recorded, the history is valid. If it means that the key was absent, this is a violation: {} \
              Pass --nil-read absent or --nil-read unknown.",
             words::count(silent, "read"),
@@ -403,7 +403,7 @@ impl<'a> Interpretation<'a> {
         Finding {
             verdict: Verdict::Unknown,
             sentence: format!(
-                "Not decided: the history is valid for an unordered queue, but not for a FIFO queue. {} \
+                "Verdict unknown: the history is valid for an unordered queue, but not for a FIFO queue. {} \
                  Pass --model {} or --model {weaker}.",
                 finding.sentence, self.model
             ),

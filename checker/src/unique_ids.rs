@@ -55,7 +55,7 @@ pub fn check_within(history: &History, budget: &Budget) -> Classified {
             Verdict::Valid,
             format!("No duplicates among {}.", words::count(given, "id")),
         ),
-        ([], Some(reason)) => (Verdict::Unknown, format!("Not decided: {reason}.")),
+        ([], Some(reason)) => (Verdict::Unknown, format!("Verdict unknown: {reason}.")),
         ([(id, by), ..], _) => {
             let others = match doubled.len() - 1 {
                 0 => String::new(),

@@ -14,7 +14,7 @@ use crate::words;
 pub enum Verdict {
     /// The history satisfies the property.
     Valid,
-    /// Not decided; the finding's sentence gives the reason.
+    /// Verdict unknown; the finding's sentence gives the reason.
     Unknown,
     /// The history proves a violation.
     Invalid,

@@ -202,7 +202,7 @@ fn write_recorded(out: &mut String, evidence: &Evidence, paint: Styler) -> std::
     };
     writeln!(
         out,
-        "  {} {} ok, {} fail, {} info; {}{duration}",
+        "  {} {} ok, {} fail, {} indeterminate; {}{duration}",
         paint.dim("recorded "),
         words::count(ok),
         words::count(fail),

@@ -19,7 +19,7 @@ pub(crate) const MAX_HEADLINE_CHARS: usize = 1_000;
 /// The maximum length of a headline. With `✗ INVALID` before it, it fits 120 columns.
 const MAX_LINE_CHARS: usize = 109;
 
-/// A shorter clause, such as `Not decided`, says too little to be a headline.
+/// A shorter clause, such as `Verdict unknown`, says too little to be a headline.
 const MIN_CLAUSE_CHARS: usize = 24;
 
 /// The maximum length of a fault in a headline; enough for a seven-node partition with a different view per node.
@@ -509,7 +509,10 @@ mod tests {
 
     #[test]
     fn a_text_without_clauses_is_truncated_and_repeated_in_full() {
-        for text in [format!("Not decided: {}", "größer ".repeat(30)), "é".repeat(300)] {
+        for text in [
+            format!("Verdict unknown: {}", "größer ".repeat(30)),
+            "é".repeat(300),
+        ] {
             let (line, rest) = split_headline(text.clone(), None);
             assert!(line.ends_with('…'), "{line}");
             assert!((100..=MAX_LINE_CHARS).contains(&line.chars().count()), "{line}");

@@ -81,7 +81,7 @@ pub(crate) fn describe_fault(fault: &FaultRecord, limit: usize) -> String {
     format!("{} …", &cut[..end.unwrap_or(cut.len())])
 }
 
-/// A result, in short: `→ 3`, `ok`, `differs: 4`, `failed`, `unknown`. For `alike` see [`observed_value`].
+/// A result, in short: `→ 3`, `ok`, `differs: 4`, `failed`, `indeterminate`. For `alike` see [`observed_value`].
 pub(crate) fn describe_result(operation: &Operation, limit: usize, alike: usize) -> String {
     let completion = &operation.completion;
     let kind = || operations::find(operation.f.name()).map(|row| row.kind);
@@ -109,7 +109,7 @@ pub(crate) fn describe_result(operation: &Operation, limit: usize, alike: usize)
             None => "differs".to_owned(),
         },
         Outcome::Fail => "failed".to_owned(),
-        Outcome::Info => "unknown".to_owned(),
+        Outcome::Info => "indeterminate".to_owned(),
     }
 }
 

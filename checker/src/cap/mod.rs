@@ -95,7 +95,7 @@ impl fmt::Display for Kind {
             Kind::CpWrites => "CP writes, AP reads",
             Kind::Neither => "neither",
             Kind::Broken => "broken",
-            Kind::Undecided => "undecided",
+            Kind::Undecided => "unknown",
         })
     }
 }

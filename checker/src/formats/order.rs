@@ -513,7 +513,7 @@ fn describe_conflict(
                 "{who} invokes {f} here, while {}, which it invoked at line {}, is still open",
                 open.event.f, open.line
             ),
-            "complete that operation first, with type info if its outcome is unknown; concurrent \
+            "complete that operation first, with type info if it is indeterminate; concurrent \
              operations need different processes, and --field process=NAME selects their field",
         ),
         (Problem::OtherFunction | Problem::OtherKey, Some(open)) => (

@@ -83,7 +83,7 @@ pub(crate) enum KeyVerdict {
     Yes,
     /// It has not, and why.
     No(String),
-    /// Not decided, and why.
+    /// Verdict unknown, and why.
     Unknown(String),
 }
 
@@ -202,7 +202,7 @@ pub(crate) fn merge(keys: &[(String, KeyLevels)], open: bool) -> Vec<Level> {
             _ => None,
         });
         let open = open || checked().count() < keys.len();
-        let unknown = unknown.or_else(|| open.then(|| "some keys were not decided".to_owned()));
+        let unknown = unknown.or_else(|| open.then(|| "the verdict of some keys is unknown".to_owned()));
         let (verdict, reason) = match (broken, unknown) {
             (Some(reason), _) => (Verdict::Invalid, reason),
             (None, Some(reason)) => (Verdict::Unknown, reason),
@@ -240,7 +240,7 @@ fn merge_k(keys: &[(String, KeyLevels)], open: bool) -> Option<Level> {
         Some(_) => Level {
             name: "k-atomic".to_owned(),
             verdict: Verdict::Unknown,
-            reason: "some keys were not decided".to_owned(),
+            reason: "the verdict of some keys is unknown".to_owned(),
         },
         None if low == u64::MAX => Level {
             name: "k-atomic".to_owned(),
@@ -250,7 +250,7 @@ fn merge_k(keys: &[(String, KeyLevels)], open: bool) -> Option<Level> {
         None => Level {
             name: "k-atomic".to_owned(),
             verdict: Verdict::Unknown,
-            reason: format!("not {}-atomic; larger values of k were not decided", low - 1),
+            reason: format!("not {}-atomic; larger values of k are unknown", low - 1),
         },
     })
 }

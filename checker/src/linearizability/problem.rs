@@ -182,7 +182,7 @@ pub(crate) enum MethodResult {
     Legal,
     /// There is none.
     Illegal(IllegalityEvidence),
-    /// Not decided, and why.
+    /// Verdict unknown, and why.
     Unknown(String),
 }
 

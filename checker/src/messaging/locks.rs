@@ -139,7 +139,7 @@ pub fn mutual_exclusion(history: &History, budget: &Budget) -> Classified {
             Some(grant) => (
                 Verdict::Unknown,
                 format!(
-                    "Not decided: process {} acquired {} while it was held, unless an earlier release of the holder took effect \
+                    "Verdict unknown: process {} acquired {} while it was held, unless an earlier release of the holder took effect \
                      late. Give each acquire a holder of its own.",
                     grant.process,
                     lock_of(grant)

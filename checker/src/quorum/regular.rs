@@ -207,7 +207,7 @@ impl Irregularities {
             .sort_by_key(|(_, witness)| witness.operations.len());
         match self.witnesses.first() {
             None if self.unknown => {
-                let why = "Not decided: the history has an operation that registers do not support.";
+                let why = "Verdict unknown: the history has an operation that registers do not support.";
                 self.build_finding(Verdict::Unknown, why.to_owned())
             }
             None => self.build_finding(Verdict::Valid, valid(reads)),

@@ -50,7 +50,7 @@ pub fn sequential_consistency(history: &History, options: &Options) -> Finding {
                 format!("Not sequentially consistent on {keys}. {why}"),
             )
         }
-        (None, Some(why)) => (Verdict::Unknown, format!("Not decided: {why}.")),
+        (None, Some(why)) => (Verdict::Unknown, format!("Verdict unknown: {why}.")),
         (None, None) => {
             let reads = history.operations.iter().filter(|operation| is_read(operation));
             let sentence = format!(

@@ -8,11 +8,11 @@ use crate::transactions::{omitted_read, step_names};
 use crate::verdict::{Finding, StoryLine, Verdict};
 use crate::words;
 
-/// Replaces a finding's verdict with `unknown`. `reason` follows "Not decided: ".
+/// Replaces a finding's verdict with `unknown`. `reason` follows "Verdict unknown: ".
 pub fn mark_unknown(finding: Finding, reason: &str) -> Finding {
     Finding {
         verdict: Verdict::Unknown,
-        sentence: format!("Not decided: {reason}."),
+        sentence: format!("Verdict unknown: {reason}."),
         witnesses: Vec::new(),
         linearizations: Vec::new(),
         levels: Vec::new(),

@@ -420,7 +420,7 @@ impl<'a> EvidenceBuilder<'a> {
             let failed = match operation.completion.outcome {
                 Outcome::Ok => "",
                 Outcome::Fail => ", failed",
-                Outcome::Info => ", outcome unknown",
+                Outcome::Info => ", indeterminate",
             };
             Member {
                 operation: operation.id,

@@ -48,7 +48,7 @@ impl Analysis<'_> {
                 "The history is {level}. Strongest level that holds: {}.",
                 self.describe_strongest(level)
             ),
-            Verdict::Unknown => format!("Not decided: {why_unknown}."),
+            Verdict::Unknown => format!("Verdict unknown: {why_unknown}."),
             Verdict::Invalid if self.is_refuted_by_losses(level) => self.describe_losses(level, &evidence),
             Verdict::Invalid => {
                 let found: Vec<_> = match self.searched_evidence(level) {
@@ -87,7 +87,7 @@ impl Analysis<'_> {
             (names, false) if names.is_empty() => "no level".to_owned(),
             (names, true) if names.is_empty() => "no level that could be decided".to_owned(),
             (names, false) => names,
-            (names, true) => format!("{names} (some other levels were not decided)"),
+            (names, true) => format!("{names} (some other levels are unknown)"),
         }
     }
 

@@ -60,7 +60,7 @@ pub fn check(transactions: &Transactions) -> Finding {
     .with_evidence(transactions.len() as u64, Vec::new());
     if reads == 0 {
         finding.verdict = Verdict::Unknown;
-        finding.sentence = "Not decided: no read-only transaction read several keys.".to_owned();
+        finding.sentence = "Verdict unknown: no read-only transaction read several keys.".to_owned();
     }
     // Only reads of the same group are compared.
     let mut grouped = vec![false; transactions.keys.len()];
@@ -70,7 +70,7 @@ pub fn check(transactions: &Transactions) -> Finding {
     if has_other_shape {
         finding.verdict = Verdict::Unknown;
         finding.sentence =
-            "Not decided: the transactions do not fit the long-fork model. Each must write one key, or \
+            "Verdict unknown: the transactions do not fit the long-fork model. Each must write one key, or \
              read one of several disjoint groups of keys. Try --model rw-register."
                 .to_owned();
     }
@@ -78,7 +78,7 @@ pub fn check(transactions: &Transactions) -> Finding {
         let name = words::short_value(transactions.key_names.get(key));
         finding.verdict = Verdict::Unknown;
         finding.sentence = format!(
-            "Not decided: {name} had several values, but long-fork needs keys that are written once. Try \
+            "Verdict unknown: {name} had several values, but long-fork needs keys that are written once. Try \
              --model rw-register."
         );
         return finding;

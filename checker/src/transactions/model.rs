@@ -84,7 +84,7 @@ impl TransactionModel {
             Err(problem) => Finding::new(
                 self.name().to_owned(),
                 Verdict::Unknown,
-                format!("Not decided: {problem}."),
+                format!("Verdict unknown: {problem}."),
                 String::new(),
             )
             .with_evidence(history.operations.len() as u64, Vec::new())

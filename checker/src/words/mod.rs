@@ -66,7 +66,7 @@ const MAX_REASONS: usize = 3;
 /// Describes an `unknown` verdict. The first reason is the headline, and the others follow in a second sentence.
 pub(crate) fn describe_undecided(reasons: &[String]) -> String {
     let (first, others) = reasons.split_at(reasons.len().min(1));
-    let mut sentence = format!("Not decided: {}.", first.concat());
+    let mut sentence = format!("Verdict unknown: {}.", first.concat());
     if !others.is_empty() {
         let (listed, rest) = others.split_at(others.len().min(MAX_REASONS - 1));
         sentence += &format!(" Also: {}", listed.join("; "));

@@ -207,7 +207,7 @@ fn predicate_with(operation: &Operation, window: Option<Precision>, alike: usize
             None => format!("rejected{after}: its precondition did not hold"),
         },
         Outcome::Fail => format!("definitely failed{after}{}", error_suffix(operation)),
-        Outcome::Info => format!("outcome unknown{}", error_suffix(operation)),
+        Outcome::Info => format!("indeterminate{}", error_suffix(operation)),
     };
     Predicate {
         before: format!("{request}; {told}."),

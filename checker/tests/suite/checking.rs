@@ -488,7 +488,7 @@ fn orders_begin_with_what_operations_that_are_not_shown_had_left() {
     // And it says what was considered of the write that never completed.
     let considered = witness.story.last().expect("a story");
     assert!(
-        considered.starts_with("The write of 77 by process 9 has an unknown outcome"),
+        considered.starts_with("The write of 77 by process 9 is indeterminate"),
         "{considered}"
     );
 }

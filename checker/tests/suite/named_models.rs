@@ -49,7 +49,7 @@ fn a_history_without_operations_is_not_valid() {
             finding.sentence
         );
         assert!(
-            finding.sentence.starts_with("Not decided"),
+            finding.sentence.starts_with("Verdict unknown"),
             "{}",
             finding.sentence
         );

@@ -101,7 +101,7 @@ fn withdraw_unfounded_passes(mut verdict: VerdictRecord) -> VerdictRecord {
                 "Not checked: no operation succeeded."
             }
             Verdict::Valid if verdict.outcome == RunOutcome::HarnessFailed => {
-                "Not decided: the harness failed. The recorded part of the run shows no violation."
+                "Verdict unknown: the harness failed. The recorded part of the run shows no violation."
             }
             _ => continue,
         };

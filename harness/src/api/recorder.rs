@@ -66,7 +66,7 @@ struct ClientState {
 
 /// An operation in progress. If it is dropped, as by a timeout or a crashed task, its outcome is unknown.
 #[derive(Debug)]
-#[must_use = "the outcome is unknown unless the invocation is completed"]
+#[must_use = "the operation is indeterminate unless the invocation is completed"]
 pub struct Invocation {
     recorder: Recorder,
     operation: Operation,
@@ -195,7 +195,7 @@ fn undecided(reason: &str) -> Finding {
     Finding::new(
         "history",
         Verdict::Unknown,
-        format!("Not decided: {reason}."),
+        format!("Verdict unknown: {reason}."),
         String::new(),
     )
 }

@@ -202,10 +202,10 @@ fn what_the_first_release_stored_still_opens() {
         &[],
     );
     for (arguments, code, said) in [
-        ("show ./run", 0, "54 ok, 0 fail, 0 info; 1 fault"),
+        ("show ./run", 0, "54 ok, 0 fail, 0 indeterminate; 1 fault"),
         ("check ./run", 1, "a stale read"),
         ("report ./run", 0, "report.html"),
-        ("show run.zip", 0, "54 ok, 0 fail, 0 info; 1 fault"),
+        ("show run.zip", 0, "54 ok, 0 fail, 0 indeterminate; 1 fault"),
         ("check run.zip", 1, "a stale read"),
         (
             "test --env sim --nodes 3 --time-limit 3s --seed 1 --plan run/test.json",

@@ -296,7 +296,7 @@ impl Sides {
                 "requests",
                 "ok",
                 "failed",
-                "unknown",
+                "indeterminate",
                 "median",
                 "errors",
             ]
@@ -408,7 +408,7 @@ fn kinds_rows(evidence: &Evidence) -> Table {
             "operation",
             "completed",
             "failed",
-            "unknown",
+            "indeterminate",
             "median",
             "95 %",
             "99 %",

@@ -104,7 +104,7 @@ fn describe_transaction(operation: &Operation, member: &Member) -> Piece {
     let end = match operation.completion.outcome {
         Outcome::Ok => "It committed",
         Outcome::Fail => "It failed",
-        Outcome::Info => "Its outcome is unknown",
+        Outcome::Info => "Its outcome is indeterminate",
     };
     let steps = match member.steps.is_empty() {
         true => String::new(),

@@ -248,7 +248,9 @@ pub(crate) struct Table {
 /// Successes by function: in all, and while each kind of fault was active.
 pub(crate) fn function_rows(verdict: &VerdictRecord) -> Table {
     let coverage = &verdict.coverage;
-    let mut heads: Vec<String> = ["operation", "ok", "fail", "info"].map(str::to_owned).into();
+    let mut heads: Vec<String> = ["operation", "ok", "fail", "indeterminate"]
+        .map(str::to_owned)
+        .into();
     heads.extend(
         coverage
             .during
@@ -422,7 +424,7 @@ pub(crate) fn setup_rows(evidence: &Evidence) -> Vec<(&'static str, String)> {
         (
             "operations",
             format!(
-                "{} ok, {} fail, {} info",
+                "{} ok, {} fail, {} indeterminate",
                 words::count(ok),
                 words::count(fail),
                 words::count(info)

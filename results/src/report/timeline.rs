@@ -153,8 +153,8 @@ impl Timeline {
             columns.a.push(names.intern_string(asked));
             let told = match operation.completion.outcome {
                 Outcome::Info => operation.completion.error.as_deref().map_or_else(
-                    || "unknown".to_owned(),
-                    |error| format!("unknown: {}", words::sanitize(error, MAX_VALUE_CHARS)),
+                    || "indeterminate".to_owned(),
+                    |error| format!("indeterminate: {}", words::sanitize(error, MAX_VALUE_CHARS)),
                 ),
                 Outcome::Fail if !operation.precondition_failed() => {
                     operation.completion.error.as_deref().map_or_else(

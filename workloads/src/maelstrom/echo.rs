@@ -76,17 +76,17 @@ pub(crate) fn check(history: &History, budget: &Budget) -> Finding {
             let sentence = format!("Client {} sent {request} and received {response}.", wrong.process);
             (Verdict::Invalid, sentence)
         }
-        _ if budget.expired() => (Verdict::Unknown, format!("Not decided: {}.", Spent::Time)),
+        _ if budget.expired() => (Verdict::Unknown, format!("Verdict unknown: {}.", Spent::Time)),
         (None, Some(other)) => {
             let (id, name) = (other.id, sanitize(other.f.name(), 40));
             (
                 Verdict::Unknown,
-                format!("Not decided: operation {id} is `{name}`, not `echo`."),
+                format!("Verdict unknown: operation {id} is `{name}`, not `echo`."),
             )
         }
         _ if answered().all(|operation| operation.argument == Value::Nil) => (
             Verdict::Unknown,
-            "Not decided: no request with a value succeeded.".to_owned(),
+            "Verdict unknown: no request with a value succeeded.".to_owned(),
         ),
         _ => (
             Verdict::Valid,

@@ -142,7 +142,7 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
         match &pending[..] {
             [] => None,
             [one] => Some(format!(
-                "{} has an unknown outcome; the violation holds whether it took effect at any later time \
+                "{} is indeterminate; the violation holds whether it took effect at any later time \
                  or never.",
                 words::capitalize(&named(one))
             )),
@@ -152,7 +152,7 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
                     names.push(format!("{} more", many.len() - SHOWN_PENDING));
                 }
                 Some(format!(
-                    "{} operations have unknown outcomes ({}); the violation holds whether each took \
+                    "{} operations are indeterminate ({}); the violation holds whether each took \
                      effect at any later time or never.",
                     many.len(),
                     names.join(", ")

@@ -123,7 +123,8 @@ pub(super) fn check(analysis: &Analysis, settle: Duration) -> Result<Classified,
         Some(reason) => (Verdict::Unknown, reason),
         None => {
             let transactions = count(indeterminate.len(), "transaction");
-            let sentence = format!("Of {transactions} with an unknown outcome, none was visible in part.");
+            let sentence =
+                format!("Of {transactions} with an indeterminate outcome, none was visible in part.");
             (Verdict::Valid, sentence)
         }
     };

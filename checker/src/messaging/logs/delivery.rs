@@ -30,7 +30,7 @@ impl Open {
         let Terms { poll, message, .. } = analysis.terms;
         let unseen = self.example.map(|example| {
             format!(
-                "Not decided: no {poll} returned {} of the acknowledged {message}s, such as {example}, which is lost, very \
+                "Verdict unknown: no {poll} returned {} of the acknowledged {message}s, such as {example}, which is lost, very \
                  late or was never asked for.",
                 self.unseen
             )
@@ -70,7 +70,7 @@ impl<'h> ObservedLog<'h> {
         };
         let retry = self.find_ambiguous_retry().map(|message| {
             format!(
-                "Not decided: {} was sent to {} more than once, and the verdict depends on which attempts were stored. Use \
+                "Verdict unknown: {} was sent to {} more than once, and the verdict depends on which attempts were stored. Use \
                  unique {}s.",
                 short_value(message),
                 key_name(self.key),

@@ -39,9 +39,7 @@ impl<'h> Queue<'h> {
             (1, _) => "it is lost".to_owned(),
             (count, 0) => format!("{count} messages are lost"),
             (count, _) => {
-                format!(
-                    "{count} messages are missing, and dequeues with unknown outcomes explain at most {timeouts}"
-                )
+                format!("{count} messages are missing, and indeterminate dequeues explain at most {timeouts}")
             }
         };
         let explain = |enqueue: &&Operation| {
@@ -153,7 +151,7 @@ impl<'h> Queue<'h> {
                 None => "but too many are missing to rule out a loss".to_owned(),
             };
             tally.undecided = Some(format!(
-                "{} of {} may be lost. Dequeues with unknown outcomes could have taken them, {doubt}.",
+                "{} of {} may be lost. Indeterminate dequeues could have taken them, {doubt}.",
                 missing.len(),
                 count(self.acknowledged().count(), "acknowledged message")
             ));
@@ -165,7 +163,7 @@ impl<'h> Queue<'h> {
                 count(missing.len(), "message")
             ),
             unknown => format!(
-                "at least {}. Of {} that were acknowledged and never dequeued, dequeues with unknown outcomes may have taken {unknown}",
+                "at least {}. Of {} that were acknowledged and never dequeued, indeterminate dequeues may have taken {unknown}",
                 missing.len() - unknown,
                 missing.len()
             ),

@@ -102,7 +102,7 @@ fn tally(history: &History, rules: Rules, budget: &Budget) -> Result<Tally, Stri
             }
             _ => {
                 tally.undecided = Some(format!(
-                    "Not decided: {} not dequeued. Either no drain succeeded afterwards, or indeterminate removals may \
+                    "Verdict unknown: {} not dequeued. Either no drain succeeded afterwards, or indeterminate removals may \
                      account for the difference.",
                     count(tally.missing, "acknowledged message")
                 ));
@@ -126,7 +126,7 @@ pub fn check(history: &History, rules: Rules, budget: &Budget) -> Vec<Classified
                 0 => ("none lost or unexpected", String::new()),
                 missing => (
                     "none unexpected",
-                    format!(" Dequeues with unknown outcomes may have taken the {missing} missing."),
+                    format!(" Indeterminate dequeues may have taken the {missing} missing."),
                 ),
             };
             let (delivered, twice, late) = (count(delivered, "message"), tally.duplicated, tally.reordered);
@@ -154,7 +154,7 @@ pub fn check(history: &History, rules: Rules, budget: &Budget) -> Vec<Classified
                 late => (
                     Verdict::Unknown,
                     format!(
-                        "{} came out of order, and no dequeue with an unknown outcome was pending at that time.",
+                        "{} came out of order, and no indeterminate dequeue was pending at that time.",
                         count(late, "message")
                     ),
                 ),

@@ -237,6 +237,6 @@ fn an_expired_budget_gives_unknown_whenever_it_expires() {
         .collect();
     assert!(!undecided.is_empty());
     for finding in undecided {
-        assert_eq!(finding.sentence, format!("Not decided: {}.", Spent::Time));
+        assert_eq!(finding.sentence, format!("Verdict unknown: {}.", Spent::Time));
     }
 }

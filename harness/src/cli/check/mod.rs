@@ -515,7 +515,7 @@ fn undecided(reading: Reading, why: &str) -> FileResult {
     let finding = Finding::new(
         "history",
         Verdict::Unknown,
-        format!("Not decided: {why}."),
+        format!("Verdict unknown: {why}."),
         String::new(),
     );
     FileResult {

@@ -185,7 +185,7 @@ impl LiveStatistics {
             )
         };
         let operations = format!(
-            "{rate:.0} ops/s: {} ok, {} fail, {} info{latency}",
+            "{rate:.0} ops/s: {} ok, {} fail, {} indeterminate{latency}",
             self.ok, self.fail, self.info
         );
         let up: Vec<_> = self.view.up.iter().map(ToString::to_string).collect();
