@@ -221,9 +221,9 @@ impl Sides {
         let partitions = words::plural(self.partitions, "partition");
         if minority == 0 {
             let larger = match majority {
-                0 => "no request was sent".to_owned(),
+                0 => "no request completed".to_owned(),
                 _ => format!(
-                    "{} to the majority succeeded, and none was sent to the minority",
+                    "{} to the majority succeeded, and none to the minority completed",
                     format_requests(majority_ok, majority)
                 ),
             };

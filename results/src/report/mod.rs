@@ -15,6 +15,7 @@ mod messages;
 mod nodes;
 mod page;
 mod picture;
+mod prose;
 mod quorum;
 mod scale;
 pub mod store;

@@ -47,7 +47,7 @@ pub(crate) fn verdict_rows(evidence: &Evidence) -> Vec<VerdictRow> {
         class: css_class(finding.verdict),
         mark: headline::mark(finding.verdict),
         word: finding.verdict.to_string(),
-        sentence: sentence(finding, verdict),
+        sentence: sentence(finding, verdict) + &describe_omitted(finding, evidence),
     }));
     if verdict.is_check_only() {
         return rows;
@@ -82,6 +82,21 @@ fn sentence(finding: &perjury_checker::Finding, verdict: &VerdictRecord) -> Stri
         sentence += &format!(" {}", words::sanitize(&still, 600));
     }
     sentence
+}
+
+/// Explains why the linearizability check counts fewer operations than the run has.
+fn describe_omitted(finding: &perjury_checker::Finding, evidence: &Evidence) -> String {
+    let recorded = evidence.history.operations.len() as u64;
+    let is_linearizable = finding.property == "linearizability" && finding.verdict == Verdict::Valid;
+    if !is_linearizable || !(1..recorded).contains(&finding.operations) {
+        return String::new();
+    }
+    format!(
+        " The check omits {} of the {} recorded: operations that do not constrain the order, such as failed writes and \
+         indeterminate reads.",
+        words::count(recorded - finding.operations),
+        words::count(recorded)
+    )
 }
 
 fn finding_row(finding: &perjury_checker::Finding, verdict: &VerdictRecord) -> String {

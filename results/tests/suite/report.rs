@@ -158,6 +158,14 @@ fn an_unknown_verdict_reports_what_is_missing() {
 }
 
 #[test]
+fn a_valid_report_explains_its_two_operation_counts() {
+    let mut evidence = run(&Sample::default());
+    let finding = &mut evidence.verdict.as_mut().expect("a verdict").findings[0];
+    finding.operations = evidence.history.operations.len() as u64 - 6;
+    assert!(written("counts", &evidence).contains("The check omits 6 of the"));
+}
+
+#[test]
 fn a_harness_error_comes_first() {
     let mut evidence = run(&Sample {
         operations: 500,
