@@ -1,6 +1,6 @@
 //! For each exemption of an invariant, a mutant shows that a bug in the exempted state is still detected.
 //!
-//! The cases are the rows of `docs/reference/invariant-exemptions.md`: situation, exemption, mutant with settings, and report.
+//! The cases are the rows of `invariant-exemptions.md`: situation, exemption, mutant with settings, and report.
 
 use crate::campaigns;
 
@@ -30,11 +30,7 @@ fn is_reported(bug: &str, settings: &[&str], report: &[&str]) -> bool {
 
 #[test]
 fn every_exemption_has_a_planted_bug_that_is_seen_despite_it() {
-    let page = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/reference/invariant-exemptions.md"
-    );
-    let page = std::fs::read_to_string(page).expect("the page");
+    let page = include_str!("invariant-exemptions.md");
     let rows: Vec<&str> = page
         .lines()
         .filter(|line| line.starts_with('|'))
