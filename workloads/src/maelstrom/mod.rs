@@ -13,9 +13,9 @@ mod unique_ids;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::{Function, History, Moment, Outcome};
 
-use crate::catalogue::{Messaging, NamedWorkload, Needs};
 use crate::guarantees::Guarantees;
 use crate::kafka;
+use crate::named::{Messaging, NamedWorkload, Needs};
 
 /// Maelstrom's workloads.
 pub const CATALOGUE: &[NamedWorkload] = &[
@@ -36,6 +36,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         guarantees: Guarantees::MESSAGING,
         messaging: Some(Messaging {
             probe: "generate",
+            reads_consume: false,
             delivers_late: false,
         }),
         make: |_| Box::new(unique_ids::UniqueIds),
@@ -93,6 +94,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         guarantees: Guarantees::MESSAGING,
         messaging: Some(Messaging {
             probe: "poll",
+            reads_consume: false,
             delivers_late: true,
         }),
         make: |options| match options.convergence {
