@@ -289,9 +289,12 @@ mod tests {
                 "at least 1",
             ),
         ];
-        for (steps, place, mend) in cases {
+        for (steps, position, mend) in cases {
             let error = parse(&steps).expect_err(&steps);
-            assert!(error.contains(place) && error.contains(mend), "{steps}\n{error}");
+            assert!(
+                error.contains(position) && error.contains(mend),
+                "{steps}\n{error}"
+            );
         }
         assert!(Plan::parse("[]", 5).is_err());
     }

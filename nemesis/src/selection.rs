@@ -23,7 +23,7 @@ impl Nemesis {
         self.entries
             .iter()
             .flat_map(|entry| entry.parts)
-            .chain(self.optional.iter().filter(|_| self.takes_what_there_is()))
+            .chain(self.optional.iter().filter(|_| self.skips_unsupported()))
             .copied()
             .collect()
     }
@@ -39,7 +39,7 @@ impl Nemesis {
     }
 
     /// Whether it is `all` or `swarm`, which skip unsupported faults instead of failing.
-    pub fn takes_what_there_is(&self) -> bool {
+    pub fn skips_unsupported(&self) -> bool {
         self.entries
             .iter()
             .any(|entry| entry.parts.len() == ALL_PARTS.len())
@@ -47,7 +47,7 @@ impl Nemesis {
 
     /// The smallest cluster that supports every nemesis that was named.
     pub fn least_nodes(&self) -> u16 {
-        if self.takes_what_there_is() {
+        if self.skips_unsupported() {
             return 1;
         }
         self.entries

@@ -51,7 +51,7 @@ pub fn majorities_ring(order: &[Node]) -> Grudge {
     let mut grudge = Grudge::default();
     for start in 0..count {
         let heard: BTreeSet<Node> = (start..start + majority)
-            .map(|place| order[place % count])
+            .map(|position| order[position % count])
             .collect();
         let middle = order[(start + majority / 2) % count];
         grudge.0.insert(

@@ -9,16 +9,16 @@ use std::path::{Path, PathBuf};
 pub struct StoreError {
     path: PathBuf,
     problem: String,
-    mend: &'static str,
+    remedy: &'static str,
     source: Option<io::Error>,
 }
 
 impl StoreError {
-    pub(crate) fn new(path: &Path, problem: impl Into<String>, mend: &'static str) -> Self {
+    pub(crate) fn new(path: &Path, problem: impl Into<String>, remedy: &'static str) -> Self {
         StoreError {
             path: path.to_path_buf(),
             problem: problem.into(),
-            mend,
+            remedy,
             source: None,
         }
     }
@@ -27,7 +27,7 @@ impl StoreError {
     pub(crate) fn io(path: &Path, tried: &'static str) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_path_buf();
         move |error| {
-            let mend = match error.kind() {
+            let remedy = match error.kind() {
                 io::ErrorKind::PermissionDenied => {
                     "check the permissions, or choose another folder with --store"
                 }
@@ -43,7 +43,7 @@ impl StoreError {
             StoreError {
                 path,
                 problem: format!("cannot {tried}: {error}"),
-                mend,
+                remedy,
                 source: Some(error),
             }
         }
@@ -65,10 +65,10 @@ impl StoreError {
 impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.path.display(), self.problem)?;
-        if self.mend.is_empty() {
+        if self.remedy.is_empty() {
             Ok(())
         } else {
-            write!(f, "; {}", self.mend)
+            write!(f, "; {}", self.remedy)
         }
     }
 }

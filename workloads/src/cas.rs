@@ -68,9 +68,9 @@ impl Workload for CasWorkload {
     }
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
-        let (place, key, fresh) = self.keys.draw(rng);
+        let (position, key, fresh) = self.keys.draw(rng);
         if fresh {
-            self.seen[place] = SeenValues::default();
+            self.seen[position] = SeenValues::default();
         }
         if chance_percent(rng, READS_PERCENT) {
             return common::read(key);
@@ -83,7 +83,7 @@ impl Workload for CasWorkload {
                 value: new,
             };
         }
-        let seen = &self.seen[place];
+        let seen = &self.seen[position];
         let expected = if chance_percent(rng, OUTDATED_PERCENT) {
             &seen.before
         } else {
@@ -98,7 +98,7 @@ impl Workload for CasWorkload {
     }
 
     fn on_completed(&mut self, operation: &Operation) {
-        let Some(place) = operation.key.as_ref().and_then(|key| self.keys.find_place(key)) else {
+        let Some(position) = operation.key.as_ref().and_then(|key| self.keys.find_index(key)) else {
             return;
         };
         let completion = &operation.completion;
@@ -113,7 +113,7 @@ impl Workload for CasWorkload {
             _ => None,
         };
         if let Some(seen) = seen {
-            self.seen[place].record_value(seen);
+            self.seen[position].record_value(seen);
         }
     }
 

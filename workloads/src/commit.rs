@@ -69,12 +69,12 @@ impl Workload for CommitWorkload {
         let count = rng.random_range(2..=4);
         let appends = rows::draw(count, rng).into_iter();
         let mut parts: Vec<Value> = appends
-            .map(|place| part("append", &row(&key, place), number.clone()))
+            .map(|position| part("append", &row(&key, position), number.clone()))
             .collect();
         if chance_percent(rng, REFUSED_PERCENT) {
             let account = format!("empty.{}", rng.random_range(0..ROWS));
-            let place = rng.random_range(0..=parts.len());
-            parts.insert(place, part("add", &account, Value::Int(-1)));
+            let position = rng.random_range(0..=parts.len());
+            parts.insert(position, part("add", &account, Value::Int(-1)));
         }
         transaction(key, parts)
     }

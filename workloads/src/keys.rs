@@ -47,8 +47,8 @@ impl RotatingKeys {
     }
 
     /// Notes that the key just chosen from this slot is only read, which does not count against a write limit.
-    pub(crate) fn note_read(&mut self, place: usize) {
-        self.active[place].uses_left += u64::from(!self.counts_reads);
+    pub(crate) fn note_read(&mut self, position: usize) {
+        self.active[position].uses_left += u64::from(!self.counts_reads);
     }
 
     fn fresh_key(&mut self) -> ActiveKey {
@@ -62,19 +62,19 @@ impl RotatingKeys {
 
     /// Chooses a key at random. Returns its slot, the key, and whether it is fresh.
     pub(crate) fn draw(&mut self, rng: &mut ChaCha8Rng) -> (usize, Key, bool) {
-        let place = rng.random_range(0..self.active.len());
-        let spent = self.active[place].uses_left == 0;
+        let position = rng.random_range(0..self.active.len());
+        let spent = self.active[position].uses_left == 0;
         if spent {
-            self.active[place] = self.fresh_key();
+            self.active[position] = self.fresh_key();
         }
-        let active = &mut self.active[place];
+        let active = &mut self.active[position];
         let fresh = spent || active.uses_left == self.share;
         active.uses_left -= 1;
-        (place, active.key.clone(), fresh)
+        (position, active.key.clone(), fresh)
     }
 
     /// The slot of a key; `None` once it was replaced.
-    pub(crate) fn find_place(&self, key: &Key) -> Option<usize> {
+    pub(crate) fn find_index(&self, key: &Key) -> Option<usize> {
         self.active.iter().position(|active| active.key == *key)
     }
 

@@ -88,14 +88,14 @@ impl Workload for LongFork {
     }
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
-        let place = rng.random_range(0..self.groups.len());
+        let position = rng.random_range(0..self.groups.len());
         if chance_percent(rng, self.reads) {
-            return read(&self.groups[place]);
+            return read(&self.groups[position]);
         }
-        if self.groups[place].unwritten.is_empty() {
-            self.groups[place] = self.build_group();
+        if self.groups[position].unwritten.is_empty() {
+            self.groups[position] = self.build_group();
         }
-        let group = &mut self.groups[place];
+        let group = &mut self.groups[position];
         let next = group
             .unwritten
             .swap_remove(rng.random_range(0..group.unwritten.len()));

@@ -63,14 +63,14 @@ impl Workload for OrdersWorkload {
             };
         }
         let number = Value::Int(self.numbers.next(rng));
-        let places = rows::draw(rng.random_range(2..=3), rng);
-        let appends = places
+        let positions = rows::draw(rng.random_range(2..=3), rng);
+        let appends = positions
             .iter()
-            .map(|place| part("append", &row(&key, *place), number.clone()));
+            .map(|position| part("append", &row(&key, *position), number.clone()));
         let mut parts: Vec<Value> = appends.collect();
         if chance_percent(rng, REFUSED_PERCENT) {
             // The account belongs to the participant that owns the first row.
-            let account = format!("empty.{}", places[0]);
+            let account = format!("empty.{}", positions[0]);
             parts.insert(1, part("add", &account, Value::Int(-1)));
         }
         transaction(key, parts)

@@ -118,7 +118,7 @@ impl ProbeWorkload {
             write_kind: does,
             writes_per_key,
             shared: shared
-                .map(|place| KeySlot::new(format!("all{place}"), writes_per_key))
+                .map(|position| KeySlot::new(format!("all{position}"), writes_per_key))
                 .collect(),
             own: Vec::new(),
             used: Vec::new(),
@@ -126,34 +126,34 @@ impl ProbeWorkload {
             promise: options.promise,
             agrees_within_ms: options.agrees_within_ms,
         };
-        probe.used = probe.shared.iter().map(|place| place.key.clone()).collect();
+        probe.used = probe.shared.iter().map(|position| position.key.clone()).collect();
         probe
     }
 
-    fn slot_mut(&mut self, shared: bool, place: usize) -> &mut KeySlot {
+    fn slot_mut(&mut self, shared: bool, position: usize) -> &mut KeySlot {
         if shared {
-            &mut self.shared[place]
+            &mut self.shared[position]
         } else {
-            &mut self.own[place]
+            &mut self.own[position]
         }
     }
 
-    fn renew(&mut self, shared: bool, place: usize) {
+    fn renew(&mut self, shared: bool, position: usize) {
         let writes = self.writes_per_key;
-        let place = self.slot_mut(shared, place);
-        place.renew(writes);
-        let fresh = place.key.clone();
+        let position = self.slot_mut(shared, position);
+        position.renew(writes);
+        let fresh = position.key.clone();
         self.used.push(fresh);
     }
 
     /// The key for the next write to a slot.
-    fn draw(&mut self, shared: bool, place: usize) -> Key {
-        if self.slot_mut(shared, place).writes_left == 0 {
-            self.renew(shared, place);
+    fn draw(&mut self, shared: bool, position: usize) -> Key {
+        if self.slot_mut(shared, position).writes_left == 0 {
+            self.renew(shared, position);
         }
-        let place = self.slot_mut(shared, place);
-        place.writes_left -= 1;
-        place.key.clone()
+        let position = self.slot_mut(shared, position);
+        position.writes_left -= 1;
+        position.key.clone()
     }
 }
 
@@ -186,25 +186,25 @@ impl Workload for ProbeWorkload {
 
     fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call {
         while self.own.len() <= client {
-            let place = KeySlot::new(format!("c{}", self.own.len()), self.writes_per_key);
-            self.used.push(place.key.clone());
-            self.own.push(place);
+            let position = KeySlot::new(format!("c{}", self.own.len()), self.writes_per_key);
+            self.used.push(position.key.clone());
+            self.own.push(position);
         }
         if chance_percent(rng, READS_PERCENT) {
             let drawn = rng.random_range(0..self.shared.len() + self.own.len());
-            let place = match drawn.checked_sub(self.shared.len()) {
+            let position = match drawn.checked_sub(self.shared.len()) {
                 None => &self.shared[drawn],
                 Some(own) => &self.own[own],
             };
-            let before = place
+            let before = position
                 .before
                 .clone()
                 .filter(|_| chance_percent(rng, EARLIER_PERCENT));
-            return common::read(before.unwrap_or_else(|| place.key.clone()));
+            return common::read(before.unwrap_or_else(|| position.key.clone()));
         }
         let key = if chance_percent(rng, SHARED_PERCENT) {
-            let place = rng.random_range(0..self.shared.len());
-            self.draw(true, place)
+            let position = rng.random_range(0..self.shared.len());
+            self.draw(true, position)
         } else {
             self.draw(false, client)
         };
@@ -227,10 +227,10 @@ impl Workload for ProbeWorkload {
             return;
         }
         for shared in [true, false] {
-            let places = if shared { &self.shared } else { &self.own };
-            let of = |place: &KeySlot| Some(&place.key) == operation.key.as_ref();
-            if let Some(place) = places.iter().position(of) {
-                self.renew(shared, place);
+            let positions = if shared { &self.shared } else { &self.own };
+            let of = |position: &KeySlot| Some(&position.key) == operation.key.as_ref();
+            if let Some(position) = positions.iter().position(of) {
+                self.renew(shared, position);
             }
         }
     }

@@ -62,9 +62,9 @@ impl Workload for TransfersWorkload {
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, fresh) = self.keys.draw(rng);
-        let add = |place, amount| part("add", &row(&key, place), Value::Int(amount));
+        let add = |position, amount| part("add", &row(&key, position), Value::Int(amount));
         if fresh || chance_percent(rng, DEPOSITS_PERCENT) {
-            let deposits = (0..ROWS).map(|place| add(place, DEPOSIT)).collect();
+            let deposits = (0..ROWS).map(|position| add(position, DEPOSIT)).collect();
             return transaction(key, deposits);
         }
         if chance_percent(rng, COUNTS_PERCENT) {
@@ -79,14 +79,14 @@ impl Workload for TransfersWorkload {
         } else {
             1
         };
-        let mut places = rows::draw(payers + 1, rng);
-        let payee = places.remove(0);
+        let mut positions = rows::draw(payers + 1, rng);
+        let payee = positions.remove(0);
         let mut sum = 0;
         let mut parts = Vec::new();
-        for place in places {
+        for position in positions {
             let amount = rng.random_range(1..=MAX_AMOUNT);
             sum += amount;
-            parts.push(add(place, -amount));
+            parts.push(add(position, -amount));
         }
         parts.push(add(payee, sum));
         transaction(key.clone(), parts)

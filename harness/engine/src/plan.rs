@@ -84,7 +84,7 @@ fn left_out(
     unsupported: UnsupportedFaults,
     external: bool,
 ) -> Result<BTreeSet<FaultSort>> {
-    let is_required = external || !nemesis.takes_what_there_is();
+    let is_required = external || !nemesis.skips_unsupported();
     for entry in nemesis.entries().iter().filter(|_| is_required) {
         if let Some(reason) = entry.parts.first().and_then(|sort| unsupported.get(sort))
             && entry.parts.iter().all(|sort| unsupported.contains_key(sort))
@@ -104,7 +104,7 @@ pub fn never_planned(record: &TestRecord) -> Vec<&str> {
     let mut never = BTreeSet::new();
     for name in &record.nemesis {
         let kinds: Vec<&str> = match name.parse::<Nemesis>() {
-            Ok(nemesis) if nemesis.takes_what_there_is() => return Vec::new(),
+            Ok(nemesis) if nemesis.skips_unsupported() => return Vec::new(),
             Ok(nemesis) => nemesis.parts().iter().map(|part| part.kind()).collect(),
             // A fault that the system file defines.
             Err(_) => vec![name],

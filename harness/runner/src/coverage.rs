@@ -48,14 +48,14 @@ impl CoverageCounter {
 
     /// A fault was injected just before the event with this index.
     pub(crate) fn on_injected(&mut self, kind: &'static str, index: u64) {
-        let place = self.kind_index(kind).unwrap_or_else(|| {
+        let position = self.kind_index(kind).unwrap_or_else(|| {
             self.active.push(FaultsInForce {
                 kind,
                 ..FaultsInForce::default()
             });
             self.active.len() - 1
         });
-        let active = &mut self.active[place];
+        let active = &mut self.active[position];
         if active.faults == 0 {
             active.since_index = index;
         }
@@ -64,8 +64,8 @@ impl CoverageCounter {
 
     /// An injected fault is being healed.
     pub(crate) fn on_healing(&mut self, kind: &str) {
-        if let Some(place) = self.kind_index(kind) {
-            let active = &mut self.active[place];
+        if let Some(position) = self.kind_index(kind) {
+            let active = &mut self.active[position];
             active.faults = active.faults.saturating_sub(1);
         }
     }
@@ -74,7 +74,7 @@ impl CoverageCounter {
     pub(crate) fn on_sent(&mut self, has_majority: impl FnOnce() -> bool) {
         if self
             .kind_index(kinds::PARTITION)
-            .is_some_and(|place| self.active[place].faults > 0)
+            .is_some_and(|position| self.active[position].faults > 0)
         {
             if has_majority() {
                 self.requests_to_majority += 1;
@@ -161,13 +161,13 @@ impl CoverageCounter {
                 fault_counts.injected += 1;
                 fault_counts.took_effect += u64::from(record.effect.took_effect);
                 let during = coverage.during.entry(record.kind.clone()).or_default();
-                if let (Some(place), true) = (self.kind_index(&record.kind), during.is_empty()) {
+                if let (Some(position), true) = (self.kind_index(&record.kind), during.is_empty()) {
                     for row in self
                         .rows
                         .iter()
-                        .filter(|row| row.during.get(place).is_some_and(|count| *count > 0))
+                        .filter(|row| row.during.get(position).is_some_and(|count| *count > 0))
                     {
-                        during.insert(row.name.clone(), row.during[place]);
+                        during.insert(row.name.clone(), row.during[position]);
                     }
                 }
             }

@@ -55,9 +55,9 @@ impl FinalReads {
         };
         let old = calls.len().saturating_sub(everywhere);
         let mut waiting = VecDeque::new();
-        for (place, call) in calls.into_iter().enumerate() {
-            if place < old {
-                waiting.extend(alive.get(place % alive.len().max(1)).map(|node| (*node, call)));
+        for (position, call) in calls.into_iter().enumerate() {
+            if position < old {
+                waiting.extend(alive.get(position % alive.len().max(1)).map(|node| (*node, call)));
             } else {
                 waiting.extend(alive.iter().map(|node| (*node, call.clone())));
             }

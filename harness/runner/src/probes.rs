@@ -148,8 +148,8 @@ impl Probes {
             .is_some_and(|probe| probe.failures > 0 && probe.failures.is_multiple_of(2))
     }
 
-    pub(crate) fn mark_sent(&mut self, place: usize, attempt: u64, deadline_ns: u64) {
-        if let Some(probe) = self.probes.get_mut(place) {
+    pub(crate) fn mark_sent(&mut self, position: usize, attempt: u64, deadline_ns: u64) {
+        if let Some(probe) = self.probes.get_mut(position) {
             (probe.attempt, probe.deadline_ns) = (Some(attempt), deadline_ns);
         }
     }
@@ -158,14 +158,14 @@ impl Probes {
     pub(crate) fn on_answered(
         &mut self,
         now_ns: u64,
-        place: usize,
+        position: usize,
         attempt: u64,
         responder: Option<Node>,
         answer: Answer,
     ) -> bool {
         let Some(probe) = self
             .probes
-            .get_mut(place)
+            .get_mut(position)
             .filter(|probe| probe.attempt == Some(attempt))
         else {
             return false;
@@ -174,7 +174,7 @@ impl Probes {
         let (error, hint, is_definite) = match answer {
             Answer::Ok { .. } => {
                 probe.served = Some(match responder {
-                    Some(other) if usize::from(other.0) != place + 1 => RecoveryEvidence::Delegated,
+                    Some(other) if usize::from(other.0) != position + 1 => RecoveryEvidence::Delegated,
                     _ => RecoveryEvidence::Served,
                 });
                 self.first_served_ns.get_or_insert(now_ns);
@@ -192,9 +192,9 @@ impl Probes {
     }
 
     /// Whether a node has to be probed (again).
-    pub(crate) fn needs_probe(&self, place: usize) -> bool {
+    pub(crate) fn needs_probe(&self, position: usize) -> bool {
         self.probes
-            .get(place)
+            .get(position)
             .is_some_and(|probe| probe.served.is_none() && probe.attempt.is_none())
     }
 

@@ -67,7 +67,7 @@ impl HuntCoverage {
     pub fn new(workloads: &[String], nemesis: &Nemesis, membership: bool) -> Self {
         let is_required = |kind: &&str| match *kind {
             kinds::MEMBERSHIP => membership,
-            _ => !nemesis.takes_what_there_is(),
+            _ => !nemesis.skips_unsupported(),
         };
         let faults = nemesis.parts().into_iter().map(FaultSort::kind);
         HuntCoverage {

@@ -150,7 +150,7 @@ pub(crate) fn supported_parts(
     if options.nodes == 0 {
         return Err(NemesisError("a cluster needs at least one node".to_owned()));
     }
-    let left_out = |part: &FaultSort| nemesis.takes_what_there_is() && options.unless_named.contains(part);
+    let left_out = |part: &FaultSort| nemesis.skips_unsupported() && options.unless_named.contains(part);
     let can = |part: &FaultSort| {
         let has_kind = options.supported_kinds.contains(part.kind())
             || part.needs_system_file() && options.file.is_some();
@@ -162,7 +162,7 @@ pub(crate) fn supported_parts(
     };
     let able = |part: &FaultSort| fits(part) && can(part) && !left_out(part);
     let parts: BTreeSet<FaultSort> = nemesis.parts().into_iter().filter(able).collect();
-    if !nemesis.takes_what_there_is() {
+    if !nemesis.skips_unsupported() {
         for entry in nemesis.entries() {
             if entry.parts.is_empty() || entry.parts.iter().any(|part| parts.contains(part)) {
                 continue;

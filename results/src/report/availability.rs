@@ -140,15 +140,15 @@ impl Answers {
     fn describe_errors(&self) -> String {
         let mut errors: Vec<_> = self.errors.iter().collect();
         errors.sort_by(|a, b| b.1.cmp(a.1).then(a.0.cmp(b.0)));
-        let told: Vec<String> = errors
+        let phrases: Vec<String> = errors
             .into_iter()
             .take(3)
             .map(|(error, count)| format!("{error} {}", words::plural(*count, "time")))
             .collect();
-        if told.is_empty() {
+        if phrases.is_empty() {
             "–".to_owned()
         } else {
-            told.join(", ")
+            phrases.join(", ")
         }
     }
 }

@@ -111,7 +111,7 @@ fn skew_at(evidence: &Evidence, node: &str, at: u64) -> String {
             }
             _ => None,
         });
-    let told: Vec<String> = skews
+    let phrases: Vec<String> = skews
         .map(|(skew, since)| match skew {
             ClockFault::Jump { offset_ms } => format!("{offset_ms:+} ms"),
             ClockFault::Drift { rate_ppm } => {
@@ -123,7 +123,7 @@ fn skew_at(evidence: &Evidence, node: &str, at: u64) -> String {
             ClockFault::Strobe { offset_ms, .. } => format!("0 or {offset_ms:+} ms"),
         })
         .collect();
-    told.join("; ")
+    phrases.join("; ")
 }
 
 /// The time of each line, in nanoseconds since the start. A line without a timestamp takes that of the next line that

@@ -18,7 +18,7 @@ pub fn check(history: &History, messages: &Messages, goals: &EfficiencyGoals) ->
         .sum();
     let operations = history.operations.len();
     let per_operation = sent as f64 / operations.max(1) as f64;
-    let mut told = vec![format!("{per_operation:.1} messages between nodes per operation")];
+    let mut phrases = vec![format!("{per_operation:.1} messages between nodes per operation")];
     let mut missed = Vec::new();
     if let Some(most) = goals.messages_per_op
         && per_operation > most
@@ -29,12 +29,12 @@ pub fn check(history: &History, messages: &Messages, goals: &EfficiencyGoals) ->
     }
     let (latencies, missing) = stable_latencies(history);
     if missing > 0 {
-        told.push(format!(
+        phrases.push(format!(
             "elements left out of the latencies because some node never returned them: {missing}"
         ));
     }
     if let (Some(median), Some(longest)) = (latencies.get(latencies.len() / 2), latencies.last()) {
-        told.push(format!(
+        phrases.push(format!(
             "median latency until every node has an element: {} ms, maximum: {} ms",
             median.as_millis(),
             longest.as_millis()
@@ -60,7 +60,7 @@ pub fn check(history: &History, messages: &Messages, goals: &EfficiencyGoals) ->
     } else {
         Verdict::Invalid
     };
-    let mut sentence = if missed.is_empty() { told } else { missed }.join("; ");
+    let mut sentence = if missed.is_empty() { phrases } else { missed }.join("; ");
     if let Some(first) = sentence.get_mut(..1) {
         first.make_ascii_uppercase();
     }

@@ -96,9 +96,9 @@ impl Nodes {
             .env(DATA, &data);
         let mut process = spawn::spawn(command).map_err(cannot)?;
         self.guard.watch(process.id());
-        let place = usize::from(node.0) - 1;
-        self.starts[place] += 1;
-        let start = self.starts[place];
+        let position = usize::from(node.0) - 1;
+        self.starts[position] += 1;
+        let start = self.starts[position];
         let output = process.stdout.take();
         std::thread::spawn(move || {
             let lines = output
@@ -129,7 +129,7 @@ impl Nodes {
                 }
             }
         });
-        self.running[place] = Some(NodeProcess { process, input });
+        self.running[position] = Some(NodeProcess { process, input });
         Ok(())
     }
 
@@ -147,8 +147,8 @@ impl Nodes {
 
     /// Whether `start` identifies the node's running process.
     pub fn is_current(&self, node: Node, start: u64) -> bool {
-        let place = usize::from(node.0) - 1;
-        self.running[place].is_some() && self.starts[place] == start
+        let position = usize::from(node.0) - 1;
+        self.running[position].is_some() && self.starts[position] == start
     }
 
     /// Kills a node and its child processes; returns whether it was running.
@@ -164,18 +164,18 @@ impl Nodes {
     }
 
     /// Pauses or resumes a node and its child processes; returns whether it is running.
-    pub fn freeze_node(&mut self, node: Node, frozen: bool) -> bool {
+    pub fn set_paused(&mut self, node: Node, paused: bool) -> bool {
         let Some(running) = self.get(node) else {
             return false;
         };
-        let signal = if frozen { Signal::SIGSTOP } else { Signal::SIGCONT };
+        let signal = if paused { Signal::SIGSTOP } else { Signal::SIGCONT };
         killpg(Pid::from_raw(running.process.id().cast_signed()), signal).is_ok()
     }
 
     /// The running nodes.
     pub fn running_nodes(&self) -> Vec<Node> {
-        let runs = |(place, running): (usize, &Option<NodeProcess>)| {
-            running.as_ref().map(|_| Node(place as u16 + 1))
+        let runs = |(position, running): (usize, &Option<NodeProcess>)| {
+            running.as_ref().map(|_| Node(position as u16 + 1))
         };
         self.running.iter().enumerate().filter_map(runs).collect()
     }
@@ -237,8 +237,8 @@ impl Nodes {
 
 impl Drop for Nodes {
     fn drop(&mut self) {
-        for place in 0..self.running.len() {
-            self.kill(Node(place as u16 + 1));
+        for position in 0..self.running.len() {
+            self.kill(Node(position as u16 + 1));
         }
     }
 }

@@ -143,7 +143,7 @@ impl SequentialStore {
         *seen = rng.random_range(*seen..=self.changes);
         let values = self.past.get(&key(asked)).map_or(&[][..], Vec::as_slice);
         let known = values.partition_point(|(change, _)| change <= seen);
-        read(known.checked_sub(1).map(|place| &values[place].1))
+        read(known.checked_sub(1).map(|position| &values[position].1))
     }
 }
 

@@ -54,7 +54,7 @@ impl Topology {
                 Topology::Tree(children) => (high - 1) / children == low,
             }
         };
-        let node = |place: usize| Node(place as u16 + 1);
+        let node = |position: usize| Node(position as u16 + 1);
         (0..count)
             .map(|one| {
                 let others = (0..count).filter(|other| linked(one, *other));

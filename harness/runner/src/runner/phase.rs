@@ -186,8 +186,8 @@ impl Runner {
                 .collect();
             let limit_ms = self.options.start_limit_ms;
             // A node that does not respond may not have started; one that reports "no leader" has.
-            let told = |(_, error): &(Node, String)| OWN_WORDS.contains(&&**error);
-            if self.options.external.is_none() && !waiting.is_empty() && waiting.iter().all(told) {
+            let is_own_error = |(_, error): &(Node, String)| OWN_WORDS.contains(&&**error);
+            if self.options.external.is_none() && !waiting.is_empty() && waiting.iter().all(is_own_error) {
                 self.failures.push(Failure::NeverServed {
                     nodes: waiting,
                     limit_ms,
@@ -220,8 +220,8 @@ impl Runner {
     }
 
     fn heal(&mut self, out: &mut Vec<Action>) {
-        let mut mended = self.with_faults(out, |faults, out| faults.heal_all(out));
-        if !mended && self.is_due() {
+        let mut healed = self.with_faults(out, |faults, out| faults.heal_all(out));
+        if !healed && self.is_due() {
             let (unmended, outside) = self.with_faults(out, |faults, out| faults.give_up(out));
             let limit_ms = self.heal_limit_ms();
             for problem in unmended {
@@ -241,9 +241,9 @@ impl Runner {
                     limit_ms,
                 });
             }
-            mended = true;
+            healed = true;
         }
-        if !mended {
+        if !healed {
             return;
         }
         let dead = self.faults.dead_nodes().len();

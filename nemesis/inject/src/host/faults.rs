@@ -97,8 +97,8 @@ impl Faults {
     }
 
     /// Executes a command, and returns its report if it has one.
-    pub fn obey(&mut self, order: SupervisorCommand) -> Option<Report> {
-        let result = match order {
+    pub fn execute(&mut self, command: SupervisorCommand) -> Option<Report> {
+        let result = match command {
             SupervisorCommand::WriteBack => {
                 self.disk.as_ref()?.write_back();
                 return None;

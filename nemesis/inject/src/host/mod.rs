@@ -36,13 +36,13 @@ use std::time::Duration;
 /// A supervised program, local or remote. Dropping it kills the program and its descendants.
 pub trait Supervised: std::fmt::Debug + Send {
     /// Sends a command to the supervisor; the result arrives as a report.
-    fn send_order(&mut self, order: supervisor::SupervisorCommand) -> io::Result<()>;
+    fn send_command(&mut self, order: supervisor::SupervisorCommand) -> io::Result<()>;
 
     /// Pauses its processes, and returns their number.
-    fn freeze(&self) -> io::Result<usize>;
+    fn pause(&self) -> io::Result<usize>;
 
     /// Resumes its processes, and returns their number.
-    fn thaw(&self) -> io::Result<usize>;
+    fn resume(&self) -> io::Result<usize>;
 
     /// The addresses that it actually listens on.
     fn listeners(&self) -> Vec<String>;

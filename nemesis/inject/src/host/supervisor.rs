@@ -261,18 +261,18 @@ impl SupervisorHandle {
 }
 
 impl Supervised for SupervisorHandle {
-    fn send_order(&mut self, order: SupervisorCommand) -> io::Result<()> {
+    fn send_command(&mut self, order: SupervisorCommand) -> io::Result<()> {
         let mut line = serde_json::to_string(&order)?;
         line.push('\n');
         let input = self.input.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
         input.write_all(line.as_bytes())
     }
 
-    fn freeze(&self) -> io::Result<usize> {
+    fn pause(&self) -> io::Result<usize> {
         processes::signal_descendants(self.id(), Signal::SIGSTOP)
     }
 
-    fn thaw(&self) -> io::Result<usize> {
+    fn resume(&self) -> io::Result<usize> {
         processes::signal_descendants(self.id(), Signal::SIGCONT)
     }
 
@@ -326,7 +326,7 @@ fn run_supervisor(mut arguments: impl Iterator<Item = OsString>) -> io::Result<(
                 _ = kill(Pid::from_raw(program.cast_signed()), Signal::SIGTERM)
             }
             Next::SupervisorCommand(order) => {
-                faults.obey(order).iter().for_each(send_report);
+                faults.execute(order).iter().for_each(send_report);
                 if matches!(order, SupervisorCommand::Crash(_)) {
                     return Ok(());
                 }
@@ -439,7 +439,7 @@ impl Faults {
 
     fn intercept_system_calls(&mut self, _: bool) {}
 
-    fn obey(&mut self, order: SupervisorCommand) -> Option<Report> {
+    fn execute(&mut self, order: SupervisorCommand) -> Option<Report> {
         (order != SupervisorCommand::WriteBack)
             .then(|| Report::NotDone("clock and disk faults require Linux".to_owned()))
     }

@@ -197,7 +197,7 @@ impl Agent {
             AgentRequest::Forward { node, target } => {
                 return Ok(json!(self.proxies()?.add_proxy(node, target)?));
             }
-            AgentRequest::Mistreat { fault, link, how } => self
+            AgentRequest::Impair { fault, link, how } => self
                 .proxies()?
                 .impair_link(fault, link, how)
                 .map_err(io::Error::other)?,
@@ -241,9 +241,9 @@ impl Agent {
             log,
         } = self.programs.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
         match control {
-            ProgramRequest::Tell(order) => kept.send_order(order).map(Json::from),
-            ProgramRequest::Freeze => kept.freeze().map(Json::from),
-            ProgramRequest::Thaw => kept.thaw().map(Json::from),
+            ProgramRequest::Command(order) => kept.send_command(order).map(Json::from),
+            ProgramRequest::Pause => kept.pause().map(Json::from),
+            ProgramRequest::Resume => kept.resume().map(Json::from),
             ProgramRequest::Listeners => Ok(kept.listeners().into()),
             ProgramRequest::Kill => {
                 kept.kill();

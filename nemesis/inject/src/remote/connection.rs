@@ -229,16 +229,16 @@ impl std::fmt::Debug for RemoteProgram {
 }
 
 impl Supervised for RemoteProgram {
-    fn send_order(&mut self, order: SupervisorCommand) -> io::Result<()> {
-        self.control(ProgramRequest::Tell(order))
+    fn send_command(&mut self, order: SupervisorCommand) -> io::Result<()> {
+        self.control(ProgramRequest::Command(order))
     }
 
-    fn freeze(&self) -> io::Result<usize> {
-        self.control(ProgramRequest::Freeze)
+    fn pause(&self) -> io::Result<usize> {
+        self.control(ProgramRequest::Pause)
     }
 
-    fn thaw(&self) -> io::Result<usize> {
-        self.control(ProgramRequest::Thaw)
+    fn resume(&self) -> io::Result<usize> {
+        self.control(ProgramRequest::Resume)
     }
 
     fn listeners(&self) -> Vec<String> {

@@ -235,7 +235,7 @@ impl Net for Hosts {
     }
 
     fn impair_link(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
-        let request = AgentRequest::Mistreat { fault, link, how };
+        let request = AgentRequest::Impair { fault, link, how };
         self.ends(link)
             .try_for_each(|connection| connection.call(&request))
             .map_err(|error| error.to_string())

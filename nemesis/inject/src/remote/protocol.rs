@@ -62,7 +62,7 @@ pub enum AgentRequest {
         node: Node,
         target: SocketAddrV4,
     },
-    Mistreat {
+    Impair {
         fault: u32,
         link: Link,
         how: LinkFault,
@@ -81,9 +81,9 @@ pub enum AgentRequest {
 /// A request about a running program: the methods of [`Supervised`](crate::host::Supervised).
 #[derive(Debug, Serialize, Deserialize)]
 pub enum ProgramRequest {
-    Tell(SupervisorCommand),
-    Freeze,
-    Thaw,
+    Command(SupervisorCommand),
+    Pause,
+    Resume,
     Listeners,
     Kill,
 }

@@ -49,7 +49,7 @@ fn serve(at: &str) -> io::Result<()> {
         std::thread::spawn(move || {
             let mut lines = BufReader::new(stream.try_clone()?).lines();
             while let Some(Ok(line)) = lines.next() {
-                let answer = obey(&line, &state).unwrap_or_else(|error| format!("{:?}", error.kind()));
+                let answer = execute(&line, &state).unwrap_or_else(|error| format!("{:?}", error.kind()));
                 writeln!(&stream, "{answer}")?;
             }
             io::Result::Ok(())
@@ -58,7 +58,7 @@ fn serve(at: &str) -> io::Result<()> {
     Ok(())
 }
 
-fn obey(line: &str, state: &Mutex<State>) -> io::Result<String> {
+fn execute(line: &str, state: &Mutex<State>) -> io::Result<String> {
     let words: Vec<&str> = line.split(' ').collect();
     let lock = || state.lock().expect("no panic");
     match words[..] {

@@ -31,12 +31,12 @@ impl MaelstromCluster {
                 ))
             }
             ResolvedFault::Pause { nodes } => {
-                let frozen = nodes
+                let paused = nodes
                     .iter()
-                    .filter(|node| self.nodes.freeze_node(**node, true))
+                    .filter(|node| self.nodes.set_paused(**node, true))
                     .count();
                 Ok(FaultEffect::new(
-                    frozen > 0,
+                    paused > 0,
                     format!("paused {}", list_nodes(nodes)),
                 ))
             }
@@ -66,12 +66,12 @@ impl MaelstromCluster {
                 ))
             }
             ResolvedFault::Pause { nodes } => {
-                let thawed = nodes
+                let resumed = nodes
                     .iter()
-                    .filter(|node| self.nodes.freeze_node(**node, false))
+                    .filter(|node| self.nodes.set_paused(**node, false))
                     .count();
                 Ok(FaultEffect::new(
-                    thawed > 0,
+                    resumed > 0,
                     format!("paused {}", list_nodes(&nodes)),
                 ))
             }

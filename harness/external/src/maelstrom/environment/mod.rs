@@ -217,11 +217,11 @@ impl MaelstromCluster {
 
     fn send_topology(&mut self, node: Node) {
         // The topology counts nodes from 1, and `node_ids` from 0.
-        let name = |place: &Node| self.names.at(place.0 - 1);
+        let name = |position: &Node| self.names.at(position.0 - 1);
         let neighbours = self.config.settings.topology.neighbours(self.config.nodes);
         let topology = neighbours
             .iter()
-            .map(|(place, others)| (name(place), others.iter().map(name).collect::<Json>()));
+            .map(|(position, others)| (name(position), others.iter().map(name).collect::<Json>()));
         let fields = [("msg_id", TOPOLOGY.into()), ("topology", topology.collect())];
         self.send_request(node, HARNESS, &build_body("topology", fields));
     }

@@ -67,21 +67,21 @@ fn run() -> Result<(), String> {
 }
 
 fn prepare(hello: Hello) -> Result<DriverState, String> {
-    let told = hello
+    let config = hello
         .system_file
         .ok_or("the built-in driver needs a system file; only perjury itself can start it")?;
-    let system_file = SystemFile::parse_cluster(&told.file, &told.folder, &told.text, &told.settings)
+    let system_file = SystemFile::parse_cluster(&config.file, &config.folder, &config.text, &config.settings)
         .map_err(|problems| problems.to_string())?;
     let clients = &system_file.clients;
     let mut settings = Settings {
         certificate: clients
             .certificate
             .as_ref()
-            .map(|file| told.folder.join(file).display().to_string()),
-        secrets: Secrets::of(&system_file, told.layout.password.as_deref()),
+            .map(|file| config.folder.join(file).display().to_string()),
+        secrets: Secrets::of(&system_file, config.layout.password.as_deref()),
         ..Settings::default()
     };
-    for process in &told.layout.processes {
+    for process in &config.layout.processes {
         for (port, address) in &process.ports {
             let real = address.direct.to_string();
             settings
@@ -95,11 +95,11 @@ fn prepare(hello: Hello) -> Result<DriverState, String> {
                 .insert(real, (process.node.to_string(), port.clone()));
         }
     }
-    let routes = Routes::new(&system_file, &told.layout)?;
+    let routes = Routes::new(&system_file, &config.layout)?;
     Ok(DriverState {
         protocol: protocol::find_by_name(&routes.scheme)?,
         system_file,
-        layout: told.layout,
+        layout: config.layout,
         routes,
         settings,
         answers: Mutex::new(io::stdout()),

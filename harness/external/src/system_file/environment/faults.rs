@@ -13,14 +13,14 @@ use perjury_inject::host::supervisor::{LostWrites, Report, SupervisorCommand, Ta
 use perjury_inject::net::LinkFault;
 
 /// How often a restarted program is checked for an open port.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const RESTART_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The faults that are active.
 #[derive(Debug, Default)]
 pub(super) struct ActiveFaults {
     active: BTreeMap<u32, ActiveFault>,
     /// The pending supervisor commands as (program index, fault id), oldest first, which is the order of a supervisor's reports.
-    orders: Vec<(usize, u32)>,
+    commands: Vec<(usize, u32)>,
     pub done: Vec<Input>,
 }
 
@@ -55,10 +55,10 @@ impl ActiveFaults {
     }
 
     fn awaits_reports(&self, id: u32) -> bool {
-        self.orders.iter().any(|(_, fault)| *fault == id)
+        self.commands.iter().any(|(_, fault)| *fault == id)
     }
 
-    /// When [`ExternalCluster::look_at_restarted`] is next due.
+    /// When [`ExternalCluster::poll_restarted`] is next due.
     pub fn next(&self) -> Option<Instant> {
         let waits = |active: &&ActiveFault| !active.waiting.is_empty();
         self.active
@@ -162,20 +162,20 @@ impl ExternalCluster {
                 let targets = self.programs_of(nodes);
                 if targets.len() > 1 {
                     // A kill waits for the exit. Meanwhile the other targets would notice it and flush their logs.
-                    for &place in &targets {
-                        let _ = self.programs.freeze_program(place);
+                    for &index in &targets {
+                        let _ = self.programs.pause(index);
                     }
                 }
                 let mut killed = 0;
-                for place in targets {
-                    killed += usize::from(self.kill_program(place));
+                for index in targets {
+                    killed += usize::from(self.kill_program(index));
                 }
                 Ok(FaultEffect::new(
                     killed > 0,
                     format!("killed {}", list_nodes(nodes)),
                 ))
             }
-            ResolvedFault::Pause { nodes } => self.freeze_all(nodes),
+            ResolvedFault::Pause { nodes } => self.pause_all(nodes),
             ResolvedFault::Cut { links } => self
                 .impair_links(id, links, LinkFault::Cut)
                 .map(|()| FaultEffect::new(false, format!("links cut: {}", links.len()))),
@@ -183,7 +183,7 @@ impl ExternalCluster {
                 .impair_links(id, links, LinkFault::Packets(*packets))
                 .map(|()| FaultEffect::new(false, format!("links with packet faults: {}", links.len()))),
             other => match supervisor_command(other) {
-                Some(order) => return self.send_orders(id, order),
+                Some(command) => return self.command_supervisors(id, command),
                 None => Err(format!("this {} fault is for bundled systems only", other.kind())),
             },
         };
@@ -194,7 +194,7 @@ impl ExternalCluster {
     }
 
     /// Sends a command to the supervisors of a fault's nodes. The fault proceeds once all have reported.
-    fn send_orders(&mut self, id: u32, order: SupervisorCommand) {
+    fn command_supervisors(&mut self, id: u32, command: SupervisorCommand) {
         let Some(nodes) = self
             .faults
             .active
@@ -204,10 +204,10 @@ impl ExternalCluster {
             return;
         };
         let mut asked = self.programs_of(&nodes);
-        asked.retain(|place| self.programs.command_supervisor(*place, order));
+        asked.retain(|index| self.programs.command_supervisor(*index, command));
         self.faults
-            .orders
-            .extend(asked.into_iter().map(|place| (place, id)));
+            .commands
+            .extend(asked.into_iter().map(|index| (index, id)));
         if let Some(active) = self.faults.active.get_mut(&id) {
             active.reports.clear();
         }
@@ -215,14 +215,14 @@ impl ExternalCluster {
     }
 
     /// Handles a supervisor's report on its oldest pending command.
-    pub(super) fn on_reported(&mut self, place: usize, report: Report) {
-        let Some(oldest) = self.faults.orders.iter().position(|(asked, _)| *asked == place) else {
+    pub(super) fn on_reported(&mut self, index: usize, report: Report) {
+        let Some(oldest) = self.faults.commands.iter().position(|(asked, _)| *asked == index) else {
             return;
         };
-        let (_, id) = self.faults.orders.remove(oldest);
+        let (_, id) = self.faults.commands.remove(oldest);
         if matches!(report, Report::Crashed(_)) {
             // The supervisor has exited too.
-            self.kill_program(place);
+            self.kill_program(index);
         }
         if let Some(active) = self.faults.active.get_mut(&id) {
             active.reports.push(report);
@@ -231,12 +231,12 @@ impl ExternalCluster {
     }
 
     /// Kills a program and drops its supervisor's pending commands. Returns whether it was running.
-    pub(super) fn kill_program(&mut self, place: usize) -> bool {
-        let ran = self.programs.kill(place);
+    pub(super) fn kill_program(&mut self, index: usize) -> bool {
+        let ran = self.programs.kill(index);
         let unanswered: Vec<_> = self
             .faults
-            .orders
-            .extract_if(.., |(asked, _)| *asked == place)
+            .commands
+            .extract_if(.., |(asked, _)| *asked == index)
             .collect();
         for (_, id) in unanswered {
             self.all_reported(id);
@@ -276,17 +276,14 @@ impl ExternalCluster {
             .collect()
     }
 
-    fn freeze_all(&mut self, nodes: &BTreeSet<Node>) -> Result<FaultEffect, String> {
-        let mut frozen = 0;
-        for place in self.programs_of(nodes) {
-            frozen += self
-                .programs
-                .freeze_program(place)
-                .map_err(|error| error.to_string())?;
+    fn pause_all(&mut self, nodes: &BTreeSet<Node>) -> Result<FaultEffect, String> {
+        let mut paused = 0;
+        for index in self.programs_of(nodes) {
+            paused += self.programs.pause(index).map_err(|error| error.to_string())?;
         }
         Ok(FaultEffect::new(
-            frozen > 0,
-            format!("paused {} (processes: {frozen})", list_nodes(nodes)),
+            paused > 0,
+            format!("paused {} (processes: {paused})", list_nodes(nodes)),
         ))
     }
 
@@ -315,26 +312,26 @@ impl ExternalCluster {
         }
         let lasted = active.since.elapsed().as_secs_f64();
         let result = match active.fault.clone() {
-            ResolvedFault::Kill { nodes, .. } => return self.start_again(id, &nodes),
+            ResolvedFault::Kill { nodes, .. } => return self.restart(id, &nodes),
             ResolvedFault::Clock { .. } => {
                 active.healing = true;
                 let right = SupervisorCommand::Clock {
                     offset_ms: 0,
                     flips_every_ms: None,
                 };
-                return self.send_orders(id, right);
+                return self.command_supervisors(id, right);
             }
             ResolvedFault::Disk { .. } => {
                 active.healing = true;
-                return self.send_orders(id, SupervisorCommand::SlowDisk { fsync_ms: 0 });
+                return self.command_supervisors(id, SupervisorCommand::SlowDisk { fsync_ms: 0 });
             }
             ResolvedFault::Pause { nodes } => {
-                let thawed: Result<usize, _> = self
+                let resumed: Result<usize, _> = self
                     .programs_of(&nodes)
                     .into_iter()
-                    .map(|place| self.programs.thaw(place))
+                    .map(|index| self.programs.resume(index))
                     .sum();
-                thawed
+                resumed
                     .map(|count| {
                         FaultEffect::new(
                             count > 0,
@@ -377,12 +374,12 @@ impl ExternalCluster {
         self.faults.done.push(Input::Healed { id, result });
     }
 
-    fn start_again(&mut self, id: u32, nodes: &BTreeSet<Node>) {
-        let places = self.programs_of(nodes);
+    fn restart(&mut self, id: u32, nodes: &BTreeSet<Node>) {
+        let indexes = self.programs_of(nodes);
         if let Some(active) = self.faults.active.get_mut(&id) {
             active.deadline =
                 Instant::now() + self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
-            active.to_start = places;
+            active.to_start = indexes;
         }
         self.continue_restart(id);
     }
@@ -393,7 +390,7 @@ impl ExternalCluster {
         let Some(active) = self.faults.active.get_mut(&id) else {
             return;
         };
-        let group_of = |place: &usize| self.programs.get(*place).process.group;
+        let group_of = |index: &usize| self.programs.get(*index).process.group;
         let Some(group) = active.to_start.iter().map(group_of).min() else {
             let lasted = active.since.elapsed().as_secs_f64();
             let evidence = format!("{}, restarted after {lasted:.1} s", active.effect.evidence);
@@ -401,12 +398,12 @@ impl ExternalCluster {
             return self.report_healed(id, Ok(effect));
         };
         let to_start = std::mem::take(&mut active.to_start).into_iter();
-        (active.waiting, active.to_start) = to_start.partition(|place| group_of(place) == group);
+        (active.waiting, active.to_start) = to_start.partition(|index| group_of(index) == group);
         active.next_check = Instant::now();
-        for place in active.waiting.clone() {
+        for index in active.waiting.clone() {
             // A heal may be requested twice.
-            if !self.programs.is_running(place)
-                && let Err(why) = self.programs.start(place, &mut *self.net, &self.event_sender)
+            if !self.programs.is_running(index)
+                && let Err(why) = self.programs.start(index, &mut *self.net, &self.event_sender)
             {
                 return self.report_healed(id, Err(why));
             }
@@ -414,28 +411,28 @@ impl ExternalCluster {
     }
 
     /// Checks whether restarted programs are listening, if a check is due.
-    pub(super) fn look_at_restarted(&mut self, now: Instant) {
+    pub(super) fn poll_restarted(&mut self, now: Instant) {
         let mut asked = Vec::new();
         for active in self.faults.active.values_mut() {
             if !active.waiting.is_empty() && active.next_check <= now {
-                active.next_check = now + LOOK_EVERY;
+                active.next_check = now + RESTART_POLL_INTERVAL;
                 asked.extend(active.waiting.iter().copied());
             }
         }
-        for place in asked {
-            let purpose = QueryPurpose::Listens { place };
+        for index in asked {
+            let purpose = QueryPurpose::Listens { index };
             if self.open_queries.values().any(|asked| *asked == purpose) {
                 continue;
             }
-            let process = &self.programs.get(place).process;
+            let process = &self.programs.get(index).process;
             let port = self.system_file.groups[process.group]
                 .main_port()
                 .map(str::to_owned);
             match port {
                 Some(port) => {
-                    self.ask_if_it_listens(place, &port, purpose);
+                    self.probe_port(index, &port, purpose);
                 }
-                None => self.on_listens(place),
+                None => self.on_listens(index),
             }
         }
         let late: Vec<u32> = self
@@ -454,10 +451,10 @@ impl ExternalCluster {
     }
 
     /// Continues the heals that wait for this program, which now listens or has exited.
-    pub(super) fn on_listens(&mut self, place: usize) {
+    pub(super) fn on_listens(&mut self, index: usize) {
         let mut done = Vec::new();
         for (id, active) in &mut self.faults.active {
-            if active.waiting.remove(&place) && active.waiting.is_empty() {
+            if active.waiting.remove(&index) && active.waiting.is_empty() {
                 done.push(*id);
             }
         }

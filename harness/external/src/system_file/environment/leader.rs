@@ -31,9 +31,9 @@ pub(super) struct Leaders {
 
 impl Leaders {
     /// Records the leader that a program on `node` named.
-    fn record(&mut self, place: usize, node: Node, named: Option<Node>) {
-        self.votes.remove(&place);
-        self.votes.extend(named.map(|leader| (place, leader)));
+    fn record(&mut self, index: usize, node: Node, named: Option<Node>) {
+        self.votes.remove(&index);
+        self.votes.extend(named.map(|leader| (index, leader)));
         if named != Some(node) && !self.claims().contains(&node) {
             self.seniority.retain(|other| *other != node);
         }
@@ -65,7 +65,7 @@ impl Leaders {
 
 impl ExternalCluster {
     /// Queries all nodes for the leader, if a poll is due.
-    pub(super) fn ask_who_leads(&mut self, now: Instant) {
+    pub(super) fn poll_leader(&mut self, now: Instant) {
         if !self.system_file.reports_leader() || self.leaders.next.is_some_and(|next| next > now) {
             return;
         }
@@ -73,24 +73,24 @@ impl ExternalCluster {
         let system_file = Arc::clone(&self.system_file);
         for (group, kind) in system_file.groups.iter().enumerate() {
             let Some(leader) = &kind.leader else { continue };
-            for place in self.programs.indexes_of_group(group) {
-                let purpose = QueryPurpose::Leader { place };
-                if !self.programs.is_well(place) {
-                    self.leaders.votes.remove(&place);
+            for index in self.programs.indexes_of_group(group) {
+                let purpose = QueryPurpose::Leader { index };
+                if !self.programs.is_active(index) {
+                    self.leaders.votes.remove(&index);
                 } else if !self.open_queries.values().any(|asked| *asked == purpose) {
                     // The query was validated at startup, so an error only skips this poll.
-                    let _ = self.ask_action(place, leader, POLL_INTERVAL * 5, purpose);
+                    let _ = self.send_check(index, leader, POLL_INTERVAL * 5, purpose);
                 }
             }
         }
     }
 
     /// Records a program's response to the leader query.
-    pub(super) fn record_leader_answer(&mut self, place: usize, response: &Response) {
-        let process = &self.programs.get(place).process;
+    pub(super) fn record_leader_answer(&mut self, index: usize, response: &Response) {
+        let process = &self.programs.get(index).process;
         let (node, group) = (process.node, process.group);
         let Exchange::Answered(reply) = run_exchange(response) else {
-            self.leaders.votes.remove(&place);
+            self.leaders.votes.remove(&index);
             return;
         };
         let meaning = self.system_file.groups[group]
@@ -106,7 +106,7 @@ impl ExternalCluster {
         };
         let leads_itself = is_true(&value) && matches!(&*text_of(&value), "true" | "True" | "yes" | "1");
         let named = self.node_named(&text_of(&value)).or(leads_itself.then_some(node));
-        self.leaders.record(place, node, named);
+        self.leaders.record(index, node, named);
     }
 
     /// The node with this name or address.

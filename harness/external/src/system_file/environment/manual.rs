@@ -59,7 +59,7 @@ impl ExternalCluster {
             listen_ms: (f == "watch").then_some(LISTEN_MS),
             raw: self.clients.is_none(),
         };
-        let driver = self.clients.as_mut().unwrap_or(&mut self.asker);
+        let driver = self.clients.as_mut().unwrap_or(&mut self.built_in_driver);
         driver
             .send(&request)
             .map_err(|error| StartError::new(format!("cannot send a request to the driver: {error}")))?;
@@ -154,7 +154,7 @@ impl ExternalCluster {
 
     /// The command that runs a program on the clients' side of the network, if the nodes cannot be reached from outside.
     pub fn client_shell(&self) -> Option<String> {
-        let client = self.asker.id();
+        let client = self.built_in_driver.id();
         let is_separate = |kind: &str| {
             let of = |process: &str| std::fs::read_link(format!("/proc/{process}/ns/{kind}")).ok();
             of(&client.to_string()) != of("self")
@@ -170,7 +170,7 @@ impl ExternalCluster {
 
     /// The operations that the driver or the system file supports.
     pub fn operations(&self) -> &[String] {
-        &self.clients.as_ref().unwrap_or(&self.asker).operations
+        &self.clients.as_ref().unwrap_or(&self.built_in_driver).operations
     }
 
     /// The workload that the driver was started for.
@@ -180,13 +180,13 @@ impl ExternalCluster {
 
     /// How many requests were sent outside a test; it makes keys unique.
     pub fn queries_sent(&self) -> u64 {
-        self.next_question
+        self.next_query
     }
 
     /// Kills a node.
     pub fn kill(&mut self, node: Node) {
-        for place in self.programs.indexes_of_node(node) {
-            self.programs.kill(place);
+        for index in self.programs.indexes_of_node(node) {
+            self.programs.kill(index);
         }
     }
 
@@ -197,24 +197,24 @@ impl ExternalCluster {
     pub fn restart_nodes(&mut self, nodes: &[Node]) -> Result<(), StartError> {
         let mut earlier = Vec::new();
         for group in 0..self.system_file.groups.len() {
-            let mut places = self.programs.indexes_of_group(group);
-            places.retain(|place| nodes.contains(&self.programs.get(*place).process.node));
-            if places.is_empty() {
+            let mut indexes = self.programs.indexes_of_group(group);
+            indexes.retain(|index| nodes.contains(&self.programs.get(*index).process.node));
+            if indexes.is_empty() {
                 continue;
             }
             let deadline = Instant::now() + self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
-            for place in earlier {
-                while !self.passes_ready_check(place)? && Instant::now() < deadline {
+            for index in earlier {
+                while !self.passes_ready_check(index)? && Instant::now() < deadline {
                     std::thread::sleep(READY_PAUSE);
                 }
             }
-            for place in &places {
+            for index in &indexes {
                 self.programs
-                    .start(*place, &mut *self.net, &self.event_sender)
+                    .start(*index, &mut *self.net, &self.event_sender)
                     .map_err(StartError::new)?;
             }
-            places.iter().try_for_each(|place| self.await_again(*place))?;
-            earlier = places;
+            indexes.iter().try_for_each(|index| self.await_again(*index))?;
+            earlier = indexes;
         }
         Ok(())
     }
@@ -224,21 +224,21 @@ impl ExternalCluster {
     /// # Errors
     /// If a program ended meanwhile.
     pub fn first_unready(&mut self) -> Result<Option<String>, StartError> {
-        for place in 0..self.layout.processes.len() {
-            if !self.programs.get(place).is_damaged && !self.passes_ready_check(place)? {
-                return Ok(Some(self.programs.get(place).process.name.clone()));
+        for index in 0..self.layout.processes.len() {
+            if !self.programs.get(index).is_damaged && !self.passes_ready_check(index)? {
+                return Ok(Some(self.programs.get(index).process.name.clone()));
             }
         }
         Ok(None)
     }
 
-    fn passes_ready_check(&mut self, place: usize) -> Result<bool, StartError> {
+    fn passes_ready_check(&mut self, index: usize) -> Result<bool, StartError> {
         let system_file = std::sync::Arc::clone(&self.system_file);
-        let Some(ready) = &system_file.groups[self.programs.get(place).process.group].ready else {
+        let Some(ready) = &system_file.groups[self.programs.get(index).process.group].ready else {
             return Ok(true);
         };
         let id = self
-            .ask_action(place, ready, Duration::from_secs(2), QueryPurpose::Waited)
+            .send_check(index, ready, Duration::from_secs(2), QueryPurpose::Waited)
             .map_err(StartError::new)?;
         Ok(is_affirmative(Some(ready), &self.wait_for(id)?).is_ok())
     }
@@ -247,12 +247,12 @@ impl ExternalCluster {
     ///
     /// # Errors
     /// If its processes cannot be found.
-    pub fn freeze_node(&mut self, node: Node, frozen: bool) -> io::Result<()> {
-        for place in self.programs.indexes_of_node(node) {
-            if frozen {
-                self.programs.freeze_program(place)?;
+    pub fn set_paused(&mut self, node: Node, paused: bool) -> io::Result<()> {
+        for index in self.programs.indexes_of_node(node) {
+            if paused {
+                self.programs.pause(index)?;
             } else {
-                self.programs.thaw(place)?;
+                self.programs.resume(index)?;
             }
         }
         Ok(())
@@ -266,12 +266,12 @@ impl ExternalCluster {
         let system_file = std::sync::Arc::clone(&self.system_file);
         for (group, kind) in system_file.groups.iter().enumerate() {
             let Some(leader) = &kind.leader else { continue };
-            for place in self.programs.indexes_of_group(group) {
+            for index in self.programs.indexes_of_group(group) {
                 let id = self
-                    .ask_action(place, leader, Duration::from_secs(2), QueryPurpose::Waited)
+                    .send_check(index, leader, Duration::from_secs(2), QueryPurpose::Waited)
                     .map_err(StartError::new)?;
                 let response = self.wait_for(id)?;
-                self.record_leader_answer(place, &response);
+                self.record_leader_answer(index, &response);
             }
         }
         Ok(self.leaders.claims())
@@ -285,11 +285,11 @@ impl ExternalCluster {
         let system_file = std::sync::Arc::clone(&self.system_file);
         let mut versions = Vec::new();
         for (group, kind) in system_file.groups.iter().enumerate() {
-            let place = self.programs.indexes_of_group(group).into_iter().next();
-            let Some((query, place)) = kind.version.as_ref().zip(place) else {
+            let index = self.programs.indexes_of_group(group).into_iter().next();
+            let Some((query, index)) = kind.version.as_ref().zip(index) else {
                 continue;
             };
-            let text = match self.ask_action(place, query, Duration::from_secs(5), QueryPurpose::Waited) {
+            let text = match self.send_check(index, query, Duration::from_secs(5), QueryPurpose::Waited) {
                 Ok(id) => text_of_answer(query, &self.wait_for(id)?),
                 Err(problem) => Err(problem),
             };

@@ -105,7 +105,7 @@ enum LoopEvent {
     },
     /// A supervisor sent a report about its program.
     Reported {
-        place: usize,
+        index: usize,
         /// The number of the start that the report is about.
         start: u64,
         report: Report,
@@ -125,7 +125,7 @@ pub struct ExternalCluster {
     // Fields drop in order, and drivers and programs must exit before their network is removed.
     embedded: Option<SendRequest>,
     clients: Option<Driver>,
-    asker: Driver,
+    built_in_driver: Driver,
     relay: Option<Relay>,
     /// The logs of the built-in driver and of the user's driver.
     driver_logs: [Log; 2],
@@ -136,7 +136,7 @@ pub struct ExternalCluster {
     events: Receiver<LoopEvent>,
     event_sender: Sender<LoopEvent>,
     open_queries: HashMap<u64, QueryPurpose>,
-    next_question: u64,
+    next_query: u64,
     faults: ActiveFaults,
     procedures: procedures::Procedures,
     /// The pending attempts that went to another node than the runner chose, because of its role.
@@ -213,19 +213,19 @@ impl ExternalCluster {
             &secrets,
         )
         .map_err(failed)?;
-        for place in (0..layout.processes.len()).filter(|_| upgrades) {
-            programs.use_release(&system_file, place, 0).map_err(failed)?;
+        for index in (0..layout.processes.len()).filter(|_| upgrades) {
+            programs.use_release(&system_file, index, 0).map_err(failed)?;
         }
         let mut client_layout = layout.clone();
         let relay = relay.then(|| start_relay(&mut *net, program.as_deref(), &mut client_layout));
         let relay = relay
             .transpose()
             .map_err(|error| cannot("cannot start the relay", error))?;
-        let (happened, events) = mpsc::channel();
+        let (sender, events) = mpsc::channel();
         for host in (1..=nodes).filter_map(|node| net.remote_host(Node(node))) {
-            let happened = happened.clone();
+            let sender = sender.clone();
             host.on_loss(Box::new(move |why| {
-                drop(happened.send(LoopEvent::Silent {
+                drop(sender.send(LoopEvent::Silent {
                     what: "a host",
                     kind: HarnessErrorKind::HostLost,
                     why,
@@ -238,10 +238,10 @@ impl ExternalCluster {
             workload: workload.clone(),
             system_file: None,
         };
-        let hear = |what: &'static str| {
-            let (happened, secrets, kills) = (happened.clone(), Arc::clone(&secrets), programs.kills.clone());
-            move |said| {
-                let event = match said {
+        let on_output = |what: &'static str| {
+            let (sender, secrets, kills) = (sender.clone(), Arc::clone(&secrets), programs.kills.clone());
+            move |output| {
+                let event = match output {
                     DriverOutput::Answer(response) => {
                         LoopEvent::Answered(responses::screen(response, &secrets, &kills))
                     }
@@ -252,14 +252,14 @@ impl ExternalCluster {
                     },
                 };
                 // Sending fails only if the run is over.
-                let _ = happened.send(event);
+                let _ = sender.send(event);
             }
         };
         let mut built_in = perjury_inject::host::spawn::this_program(program.as_deref())
             .map_err(|error| cannot("cannot start the clients", error))?;
         built_in.arg(subprocess::CLIENTS);
         let mut logs = ["clients", "driver"].map(|name| Log::new(&folder, name, &secrets));
-        let told = Hello {
+        let built_in_hello = Hello {
             system_file: Some(Box::new(DriverConfig {
                 file: system_file.file.clone(),
                 folder: system_file.folder.clone(),
@@ -269,15 +269,15 @@ impl ExternalCluster {
             })),
             ..hello.clone()
         };
-        let asker = start_driver(
+        let built_in_driver = start_driver(
             &mut *net,
             built_in,
-            &told,
+            &built_in_hello,
             &mut logs[0],
-            hear("the built-in driver"),
+            on_output("the built-in driver"),
         )
         .map_err(|error| error.reword(|why| secrets.redact(&format!("the built-in driver: {why}"))))?;
-        let embedded = client.map(|client| client.start(&hello, Arc::new(hear("the client"))));
+        let embedded = client.map(|client| client.start(&hello, Arc::new(on_output("the client"))));
         let clients = match system_file.clients.driver.as_ref().filter(|_| embedded.is_none()) {
             Some(text) => {
                 let context = client_layout.client_context(
@@ -289,7 +289,7 @@ impl ExternalCluster {
                     split_command(&system_file.render(text, &context).map_err(failed)?).map_err(failed)?;
                 let mut command = Command::new(&words[0]);
                 command.args(&words[1..]).current_dir(&system_file.folder);
-                let driver = start_driver(&mut *net, command, &hello, &mut logs[1], hear("the driver"));
+                let driver = start_driver(&mut *net, command, &hello, &mut logs[1], on_output("the driver"));
                 let driver = driver
                     .map_err(|error| error.reword(|why| secrets.redact(&format!("the driver: {why}"))))?;
                 guard.watch(driver.id());
@@ -304,7 +304,7 @@ impl ExternalCluster {
             progress,
             embedded,
             clients,
-            asker,
+            built_in_driver,
             relay,
             procedures: Default::default(),
             rerouted: HashMap::new(),
@@ -314,9 +314,9 @@ impl ExternalCluster {
             commands: Commands::new(program),
             net,
             events,
-            event_sender: happened,
+            event_sender: sender,
             open_queries: HashMap::new(),
-            next_question: 0,
+            next_query: 0,
             faults: ActiveFaults::default(),
             held: Default::default(),
             crash_signatures: BTreeMap::new(),
@@ -408,13 +408,13 @@ fn start_driver(
     mut command: Command,
     hello: &Hello,
     log: &mut Log,
-    hear: impl Fn(DriverOutput) + Send + 'static,
+    on_output: impl Fn(DriverOutput) + Send + 'static,
 ) -> Result<Driver, StartError> {
     command.stderr(
         log.open()
             .map_err(|error| StartError::new(format!("cannot open its log: {error}")))?,
     );
-    Driver::start(net, command, hello, hear).map_err(|error| match log.last_lines() {
+    Driver::start(net, command, hello, on_output).map_err(|error| match log.last_lines() {
         last if last.is_empty() => error,
         last => error.reword(|why| format!("{why}\nits last output:\n{last}")),
     })

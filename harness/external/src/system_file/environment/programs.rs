@@ -41,7 +41,7 @@ pub(super) struct Program {
     pub exit: Option<String>,
     /// Its supervisor's full-disk reports: their number, and the total of failed writes.
     pub refusals: (u64, u64),
-    frozen: bool,
+    paused: bool,
     started: Instant,
     starts: u64,
 }
@@ -89,7 +89,7 @@ impl Programs {
                 refusals: (0, 0),
                 log: Log::new(logs, &process.name, secrets),
                 supervisor: None,
-                frozen: false,
+                paused: false,
                 started: Instant::now(),
                 starts: 0,
             });
@@ -110,12 +110,12 @@ impl Programs {
         self.all.iter().map(line).collect()
     }
 
-    pub fn get(&self, place: usize) -> &Program {
-        &self.all[place]
+    pub fn get(&self, index: usize) -> &Program {
+        &self.all[index]
     }
 
-    pub fn get_mut(&mut self, place: usize) -> &mut Program {
-        &mut self.all[place]
+    pub fn get_mut(&mut self, index: usize) -> &mut Program {
+        &mut self.all[index]
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Program> {
@@ -126,10 +126,10 @@ impl Programs {
     pub fn set_variables(
         &mut self,
         system_file: &SystemFile,
-        place: usize,
+        index: usize,
         variables: Value,
     ) -> Result<(), String> {
-        let program = &mut self.all[place];
+        let program = &mut self.all[index];
         program.context = minijinja::context! { ..variables, ..program.context.clone() };
         let start = &system_file.groups[program.process.group].start;
         program.command = split_command(&system_file.render(start, &program.context)?)?;
@@ -140,17 +140,17 @@ impl Programs {
     pub fn use_release(
         &mut self,
         system_file: &SystemFile,
-        place: usize,
         index: usize,
+        release_index: usize,
     ) -> Result<Option<String>, String> {
         let release = system_file
-            .releases_of(self.all[place].process.group)
+            .releases_of(self.all[index].process.group)
             .into_iter()
-            .nth(index);
+            .nth(release_index);
         if let Some(release) = &release {
             self.set_variables(
                 system_file,
-                place,
+                index,
                 minijinja::context! { release => protect(release) },
             )?;
         }
@@ -158,8 +158,8 @@ impl Programs {
     }
 
     /// Whether it is running or paused.
-    pub fn is_running(&self, place: usize) -> bool {
-        self.all[place].is_running()
+    pub fn is_running(&self, index: usize) -> bool {
+        self.all[index].is_running()
     }
 
     /// Whether a fault allows any running program to exit by itself.
@@ -182,22 +182,22 @@ impl Programs {
 
     fn indexes_where(&self, which: impl Fn(&Program) -> bool) -> Vec<usize> {
         (0..self.all.len())
-            .filter(|place| which(&self.all[*place]))
+            .filter(|index| which(&self.all[*index]))
             .collect()
     }
 
     /// Starts a program.
     pub fn start(
         &mut self,
-        place: usize,
+        index: usize,
         net: &mut dyn Net,
-        happened: &Sender<LoopEvent>,
+        sender: &Sender<LoopEvent>,
     ) -> Result<(), String> {
-        let program = &mut self.all[place];
+        let program = &mut self.all[index];
         let name = &program.process.name;
         let cannot = |error: std::io::Error| format!("cannot start {name}: {error}");
         let log = program.log.open().map_err(cannot)?;
-        self.kills.finish(place);
+        self.kills.finish(index);
         let disk = self.disks.then_some(&*program.process.data);
         let steady_clock = (!self.clocks).then(|| supervisor::STEADY_CLOCK.to_owned());
         let variables = program
@@ -209,84 +209,92 @@ impl Programs {
             .chain(variables)
             .chain(program.command.clone())
             .collect();
-        let (happened, start) = (happened.clone(), program.starts + 1);
+        let (sender, start) = (sender.clone(), program.starts + 1);
         // Sending fails only if the run is over.
         let on_report =
-            Box::new(move |report| drop(happened.send(LoopEvent::Reported { place, start, report })));
-        let kept = match net.remote_host(program.process.node) {
+            Box::new(move |report| drop(sender.send(LoopEvent::Reported { index, start, report })));
+        let handle = match net.remote_host(program.process.node) {
             Some(host) => host.start(&words, disk, log, on_report).map_err(cannot)?,
             None => {
                 let mut command = supervisor::command(self.this.as_deref(), disk).map_err(cannot)?;
                 command.args(&words).current_dir(&self.folder).stderr(log);
-                let mut kept =
+                let mut handle =
                     SupervisorHandle::new(net.spawn(program.process.node, command).map_err(cannot)?);
-                kept.forward_reports(on_report);
-                Box::new(kept)
+                handle.forward_reports(on_report);
+                Box::new(handle)
             }
         };
-        program.supervisor = Some(kept);
+        program.supervisor = Some(handle);
         program.exit = None;
-        program.frozen = false;
+        program.paused = false;
         program.started = Instant::now();
         program.starts += 1;
         Ok(())
     }
 
     /// Kills a program and its child processes; returns whether it was running.
-    pub fn kill(&mut self, place: usize) -> bool {
-        self.kills.begin(place);
-        let ran = self.all[place].supervisor.take().is_some();
-        self.kills.finish(place);
+    pub fn kill(&mut self, index: usize) -> bool {
+        self.kills.begin(index);
+        let ran = self.all[index].supervisor.take().is_some();
+        self.kills.finish(index);
         ran
     }
 
     pub fn kill_all(&mut self) {
-        for place in 0..self.all.len() {
-            self.kill(place);
+        for index in 0..self.all.len() {
+            self.kill(index);
         }
     }
 
     /// Sends a command to a program's supervisor; returns whether it has one.
-    pub fn command_supervisor(&mut self, place: usize, order: SupervisorCommand) -> bool {
-        let kept = self.all[place].supervisor.as_mut();
-        if kept.is_some() && matches!(order, SupervisorCommand::Crash(_) | SupervisorCommand::Terminate) {
-            self.kills.begin(place);
+    pub fn command_supervisor(&mut self, index: usize, command: SupervisorCommand) -> bool {
+        let handle = self.all[index].supervisor.as_mut();
+        if handle.is_some()
+            && matches!(
+                command,
+                SupervisorCommand::Crash(_) | SupervisorCommand::Terminate
+            )
+        {
+            self.kills.begin(index);
         }
-        kept.is_some_and(|kept| kept.send_order(order).is_ok())
+        handle.is_some_and(|handle| handle.send_command(command).is_ok())
     }
 
     /// Makes everything durable that the programs have written so far.
     pub fn write_back(&mut self) {
-        for place in 0..self.all.len() {
-            self.command_supervisor(place, SupervisorCommand::WriteBack);
+        for index in 0..self.all.len() {
+            self.command_supervisor(index, SupervisorCommand::WriteBack);
         }
     }
 
     /// Pauses a program and its child processes; returns the number of processes.
-    pub fn freeze_program(&mut self, place: usize) -> std::io::Result<usize> {
-        let program = &mut self.all[place];
-        let Some(kept) = &program.supervisor else {
+    pub fn pause(&mut self, index: usize) -> std::io::Result<usize> {
+        let program = &mut self.all[index];
+        let Some(handle) = &program.supervisor else {
             return Ok(0);
         };
-        program.frozen = true;
-        kept.freeze()
+        program.paused = true;
+        handle.pause()
     }
 
-    pub fn thaw(&mut self, place: usize) -> std::io::Result<usize> {
-        let program = &mut self.all[place];
-        program.frozen = false;
-        program.supervisor.as_ref().map_or(Ok(0), |kept| kept.thaw())
+    pub fn resume(&mut self, index: usize) -> std::io::Result<usize> {
+        let program = &mut self.all[index];
+        program.paused = false;
+        program
+            .supervisor
+            .as_ref()
+            .map_or(Ok(0), |handle| handle.resume())
     }
 
     /// Whether `start` identifies the running process, and not one that was killed.
-    pub fn is_current(&self, place: usize, start: u64) -> bool {
-        self.all[place].supervisor.is_some() && self.all[place].starts == start
+    pub fn is_current(&self, index: usize, start: u64) -> bool {
+        self.all[index].supervisor.is_some() && self.all[index].starts == start
     }
 
     /// Whether it is running and not paused.
-    pub fn is_well(&self, place: usize) -> bool {
-        let program = &self.all[place];
-        program.supervisor.is_some() && !program.frozen
+    pub fn is_active(&self, index: usize) -> bool {
+        let program = &self.all[index];
+        program.supervisor.is_some() && !program.paused
     }
 
     /// The nodes all of whose programs run.
@@ -301,8 +309,8 @@ impl Programs {
     }
 
     /// Describes how a program exited, with its last output and the likely error in the system file.
-    pub fn describe_exit(&self, place: usize, report: &Report) -> String {
-        let program = &self.all[place];
+    pub fn describe_exit(&self, index: usize, report: &Report) -> String {
+        let program = &self.all[index];
         if let Report::NotStarted(why) = report {
             return format!("cannot run {}: {why}", program.command[0]);
         }
@@ -357,7 +365,7 @@ impl Program {
     pub fn listeners(&self) -> Vec<String> {
         self.supervisor
             .as_ref()
-            .map(|kept| kept.listeners())
+            .map(|handle| handle.listeners())
             .unwrap_or_default()
     }
 }

@@ -29,38 +29,38 @@ pub(super) enum QueryPurpose {
     /// The caller blocks until the response arrives.
     Waited,
     /// Whether a program is the leader.
-    Leader { place: usize },
+    Leader { index: usize },
     /// Whether a program is ready again after a heal.
-    Ready { place: usize },
+    Ready { index: usize },
     /// Whether a restarted program is listening, which completes a heal.
-    Listens { place: usize },
+    Listens { index: usize },
     /// A procedure's thread waits for the response.
     Procedure,
 }
 
 impl ExternalCluster {
     /// Sends a query and returns its id. The response arrives as [`LoopEvent::Answered`].
-    pub(super) fn ask_question(&mut self, place: usize, purpose: QueryPurpose, request: Request) -> u64 {
+    pub(super) fn send_query(&mut self, index: usize, purpose: QueryPurpose, request: Request) -> u64 {
         let id = self.register_query(purpose);
         // A client handles one request at a time, and a fault's request may hang.
         let client = match purpose {
             QueryPurpose::Procedure => FIRST_PROCEDURE_CLIENT + self.procedures.free_client(id),
-            _ => FIRST_QUERY_CLIENT + place,
+            _ => FIRST_QUERY_CLIENT + index,
         };
         let request = Request {
             id,
             client,
             ..request
         };
-        if let Err(error) = self.asker.send(&request) {
+        if let Err(error) = self.built_in_driver.send(&request) {
             self.answered_here(id, Exchange::NotDone(error.to_string()));
         }
         id
     }
 
     pub(super) fn register_query(&mut self, purpose: QueryPurpose) -> u64 {
-        self.next_question += 1;
-        let id = FIRST_QUERY_ID + self.next_question;
+        self.next_query += 1;
+        let id = FIRST_QUERY_ID + self.next_query;
         self.open_queries.insert(id, purpose);
         id
     }
@@ -73,26 +73,26 @@ impl ExternalCluster {
     }
 
     /// Queries whether a program's port accepts connections.
-    pub(super) fn ask_if_it_listens(&mut self, place: usize, port: &str, purpose: QueryPurpose) -> u64 {
-        let address = self.programs.get(place).process.ports.get(port);
+    pub(super) fn probe_port(&mut self, index: usize, port: &str, purpose: QueryPurpose) -> u64 {
+        let address = self.programs.get(index).process.ports.get(port);
         let request = Request {
             f: ACCEPTS.to_owned(),
             key: address.map_or_else(String::new, |address| address.direct.to_string()),
             timeout_ms: 1_000,
             ..Request::default()
         };
-        self.ask_question(place, purpose, request)
+        self.send_query(index, purpose, request)
     }
 
     /// Runs a rendered line of the system file for a program: an HTTP request or a command.
-    pub(super) fn ask_line(
+    pub(super) fn send_line(
         &mut self,
-        place: usize,
+        index: usize,
         line: &str,
         limit: Duration,
         purpose: QueryPurpose,
     ) -> Result<u64, String> {
-        let process = &self.programs.get(place).process;
+        let process = &self.programs.get(index).process;
         if is_http(line) {
             let port = self.system_file.groups[process.group].main_port();
             let address = port.and_then(|port| process.ports.get(port));
@@ -103,27 +103,27 @@ impl ExternalCluster {
                 timeout_ms: limit.as_millis() as u64,
                 ..Request::default()
             };
-            return Ok(self.ask_question(place, purpose, request));
+            return Ok(self.send_query(index, purpose, request));
         }
         let least = if purpose == QueryPurpose::Procedure {
             limit
         } else {
             PROGRAM_LIMIT
         };
-        self.ask_program(place, line, limit.max(least), purpose)
+        self.send_command_query(index, line, limit.max(least), purpose)
     }
 
     /// Runs a command on a program's node. Its exit code and output are the response.
-    fn ask_program(
+    fn send_command_query(
         &mut self,
-        place: usize,
+        index: usize,
         line: &str,
         limit: Duration,
         purpose: QueryPurpose,
     ) -> Result<u64, String> {
         let words = split_command(line)?;
         let id = self.register_query(purpose);
-        let (happened, line) = (self.event_sender.clone(), unprotect(line));
+        let (sender, line) = (self.event_sender.clone(), unprotect(line));
         let on_exit = Box::new(
             move |Output {
                       code,
@@ -146,10 +146,10 @@ impl ExternalCluster {
                     )),
                 };
                 // The receiver lives as long as the cluster.
-                let _ = happened.send(LoopEvent::Answered(to_response(id, line, got)));
+                let _ = sender.send(LoopEvent::Answered(to_response(id, line, got)));
             },
         );
-        let node = self.programs.get(place).process.node;
+        let node = self.programs.get(index).process.node;
         let started = match self.net.remote_host(node) {
             Some(host) => host.run(&words, limit, on_exit),
             None => {
@@ -172,16 +172,16 @@ impl ExternalCluster {
     }
 
     /// Renders a request template in a program's context, and runs it.
-    pub(super) fn ask_action(
+    pub(super) fn send_check(
         &mut self,
-        place: usize,
+        index: usize,
         action: &RequestTemplate,
         limit: Duration,
         purpose: QueryPurpose,
     ) -> Result<u64, String> {
-        let context = self.programs.get(place).context.clone();
+        let context = self.programs.get(index).context.clone();
         let line = action.text.template.fill(&context)?;
-        self.ask_line(place, line.trim(), limit, purpose)
+        self.send_line(index, line.trim(), limit, purpose)
     }
 
     /// Waits for the response to a query. Fails if a program exits unexpectedly meanwhile.
@@ -204,12 +204,12 @@ impl ExternalCluster {
                 }
                 Ok(LoopEvent::Answered(_)) => {}
                 Ok(LoopEvent::Call(call)) => call(self),
-                Ok(LoopEvent::Reported { place, start, report }) => {
-                    if self.programs.is_current(place, start) && self.programs.get(place).is_damaged {
-                        self.programs.kill(place);
-                    } else if self.programs.is_current(place, start) {
-                        let name = &self.programs.get(place).process.name;
-                        let how = self.programs.describe_exit(place, &report);
+                Ok(LoopEvent::Reported { index, start, report }) => {
+                    if self.programs.is_current(index, start) && self.programs.get(index).is_damaged {
+                        self.programs.kill(index);
+                    } else if self.programs.is_current(index, start) {
+                        let name = &self.programs.get(index).process.name;
+                        let how = self.programs.describe_exit(index, &report);
                         return Err(StartError::new(format!("{name} failed: {how}")));
                     }
                 }

@@ -29,9 +29,9 @@ impl ExternalCluster {
     pub(super) fn reset_readiness(&mut self, delay: Duration, inbox: &mut Inbox) {
         self.open_queries
             .retain(|_, purpose| !matches!(purpose, QueryPurpose::Ready { .. }));
-        let places = 0..self.layout.processes.len();
-        self.readiness.pending = places
-            .map(|place| (place, "no response to the readiness check".to_owned()))
+        let indexes = 0..self.layout.processes.len();
+        self.readiness.pending = indexes
+            .map(|index| (index, "no response to the readiness check".to_owned()))
             .collect();
         self.readiness.next = Some(Instant::now() + delay);
         inbox.push(self.unready_nodes());
@@ -42,8 +42,8 @@ impl ExternalCluster {
         self.reset_readiness(POLL_INTERVAL, inbox);
     }
 
-    fn ready_check(&self, place: usize) -> Option<&RequestTemplate> {
-        self.system_file.groups[self.programs.get(place).process.group]
+    fn ready_check(&self, index: usize) -> Option<&RequestTemplate> {
+        self.system_file.groups[self.programs.get(index).process.group]
             .ready
             .as_ref()
     }
@@ -53,10 +53,10 @@ impl ExternalCluster {
             return;
         }
         self.readiness.next = Some(now + POLL_INTERVAL);
-        for place in Vec::from_iter(self.readiness.pending.keys().copied()) {
+        for index in Vec::from_iter(self.readiness.pending.keys().copied()) {
             if let Some(input) = self
-                .check_readiness(place)
-                .and_then(|result| self.set_readiness(place, result))
+                .check_readiness(index)
+                .and_then(|result| self.set_readiness(index, result))
             {
                 inbox.push(input);
             }
@@ -64,43 +64,43 @@ impl ExternalCluster {
     }
 
     /// Starts a program's check, or returns its result if that is known at once.
-    fn check_readiness(&mut self, place: usize) -> Option<Result<(), String>> {
-        let purpose = QueryPurpose::Ready { place };
-        if !self.programs.is_well(place) {
+    fn check_readiness(&mut self, index: usize) -> Option<Result<(), String>> {
+        let purpose = QueryPurpose::Ready { index };
+        if !self.programs.is_active(index) {
             return Some(Err("it is not running".to_owned()));
         }
         if self.open_queries.values().any(|open| *open == purpose) {
             return None;
         }
-        let (system_file, process) = (Arc::clone(&self.system_file), &self.programs.get(place).process);
+        let (system_file, process) = (Arc::clone(&self.system_file), &self.programs.get(index).process);
         if let Some(ready) = &system_file.groups[process.group].ready {
-            return self.ask_action(place, ready, TIMEOUT, purpose).err().map(Err);
+            return self.send_check(index, ready, TIMEOUT, purpose).err().map(Err);
         }
         // As at the start, one open port is enough.
         let ports = Vec::from_iter(process.ports.keys().cloned());
         for port in &ports {
-            self.ask_if_it_listens(place, port, purpose);
+            self.probe_port(index, port, purpose);
         }
         ports.is_empty().then_some(Ok(()))
     }
 
-    pub(super) fn record_readiness(&mut self, place: usize, response: &Response) -> Option<Input> {
-        let result = match self.ready_check(place) {
+    pub(super) fn record_readiness(&mut self, index: usize, response: &Response) -> Option<Input> {
+        let result = match self.ready_check(index) {
             Some(ready) => is_affirmative(Some(ready), response)
                 .map_err(|why| format!("`ready` failed: {}", self.secrets.redact(&why))),
             None if response.ok => Ok(()),
             None => Err("it is not listening".to_owned()),
         };
-        self.set_readiness(place, result)
+        self.set_readiness(index, result)
     }
 
     /// Returns the input for the runner if anything has changed.
-    fn set_readiness(&mut self, place: usize, result: Result<(), String>) -> Option<Input> {
-        let known = self.readiness.pending.get_mut(&place)?;
+    fn set_readiness(&mut self, index: usize, result: Result<(), String>) -> Option<Input> {
+        let known = self.readiness.pending.get_mut(&index)?;
         match result {
             Err(why) if why == *known => return None,
             Err(why) => *known = why,
-            Ok(()) => drop(self.readiness.pending.remove(&place)),
+            Ok(()) => drop(self.readiness.pending.remove(&index)),
         }
         if self.readiness.pending.is_empty() {
             self.readiness.next = None;
@@ -109,8 +109,8 @@ impl ExternalCluster {
     }
 
     fn unready_nodes(&self) -> Input {
-        let nodes = self.readiness.pending.iter().map(|(place, why)| {
-            let process = &self.programs.get(*place).process;
+        let nodes = self.readiness.pending.iter().map(|(index, why)| {
+            let process = &self.programs.get(*index).process;
             match process.name == process.node.to_string() {
                 true => (process.node, why.clone()),
                 false => (process.node, format!("{}: {why}", process.name)),

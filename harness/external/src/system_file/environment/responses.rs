@@ -22,13 +22,13 @@ impl Kills {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn begin(&self, place: usize) {
-        self.times().under_way.insert(place);
+    pub fn begin(&self, index: usize) {
+        self.times().under_way.insert(index);
     }
 
-    pub fn finish(&self, place: usize) {
+    pub fn finish(&self, index: usize) {
         let mut times = self.times();
-        if times.under_way.remove(&place) {
+        if times.under_way.remove(&index) {
             times.last_finished = Some(SystemTime::now());
         }
     }

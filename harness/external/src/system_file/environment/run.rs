@@ -31,9 +31,9 @@ impl ExternalCluster {
     pub(super) fn on_event(&mut self, event: LoopEvent) -> Option<Input> {
         match event {
             LoopEvent::Answered(response) => match self.open_queries.remove(&response.id)? {
-                QueryPurpose::Leader { place } => self.record_leader_answer(place, &response),
-                QueryPurpose::Ready { place } => return self.record_readiness(place, &response),
-                QueryPurpose::Listens { place } if response.ok => self.on_listens(place),
+                QueryPurpose::Leader { index } => self.record_leader_answer(index, &response),
+                QueryPurpose::Ready { index } => return self.record_readiness(index, &response),
+                QueryPurpose::Listens { index } if response.ok => self.on_listens(index),
                 QueryPurpose::Procedure => self.procedures.deliver(response),
                 QueryPurpose::Listens { .. } | QueryPurpose::Waited => {}
             },
@@ -41,19 +41,19 @@ impl ExternalCluster {
                 let message = format!("{what} stopped responding: {why}");
                 return Some(Input::HarnessError(HarnessError::new(kind, message)));
             }
-            LoopEvent::Reported { place, start, .. } if !self.programs.is_current(place, start) => {}
+            LoopEvent::Reported { index, start, .. } if !self.programs.is_current(index, start) => {}
             LoopEvent::Reported {
-                place,
+                index,
                 report: Report::Refused(writes),
                 ..
             } => {
-                let (reports, total) = &mut self.programs.get_mut(place).refusals;
+                let (reports, total) = &mut self.programs.get_mut(index).refusals;
                 (*reports, *total) = (*reports + 1, *total + writes);
             }
-            LoopEvent::Reported { place, report, .. } if report.is_end() => {
-                return self.on_exit(place, &report);
+            LoopEvent::Reported { index, report, .. } if report.is_end() => {
+                return self.on_exit(index, &report);
             }
-            LoopEvent::Reported { place, report, .. } => self.on_reported(place, report),
+            LoopEvent::Reported { index, report, .. } => self.on_reported(index, report),
             LoopEvent::Call(call) => call(self),
             LoopEvent::Interrupted => {
                 self.procedures.is_interrupted = true;
@@ -81,11 +81,11 @@ impl ExternalCluster {
         }
     }
 
-    fn on_exit(&mut self, place: usize, report: &Report) -> Option<Input> {
-        let reason = self.programs.describe_exit(place, report);
-        self.on_listens(place);
-        self.kill_program(place);
-        let program = self.programs.get_mut(place);
+    fn on_exit(&mut self, index: usize, report: &Report) -> Option<Input> {
+        let reason = self.programs.describe_exit(index, report);
+        self.on_listens(index);
+        self.kill_program(index);
+        let program = self.programs.get_mut(index);
         program.exit = Some(reason.clone());
         let (name, node) = (&program.process.name, program.process.node);
         if program.may_exit > 0 {
@@ -129,7 +129,11 @@ impl Cluster for ExternalCluster {
         // If the driver does not accept the request, the operation times out and is indeterminate.
         let _ = match &mut self.embedded {
             Some(send) => send(request),
-            None => self.clients.as_mut().unwrap_or(&mut self.asker).send(&request),
+            None => self
+                .clients
+                .as_mut()
+                .unwrap_or(&mut self.built_in_driver)
+                .send(&request),
         };
         inbox.await_answer(id, call, Duration::from_millis(attempt.timeout_ms) + GRACE);
     }
@@ -144,8 +148,8 @@ impl Cluster for ExternalCluster {
 
     fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant> {
         let now = Instant::now();
-        self.ask_who_leads(now);
-        self.look_at_restarted(now);
+        self.poll_leader(now);
+        self.poll_restarted(now);
         self.poll_readiness(now, inbox);
         while let Some(response) = self.held.release(now, &self.programs.kills) {
             self.on_response(response, inbox);

@@ -24,37 +24,37 @@ impl ExternalCluster {
     pub(super) fn set_up_nodes(
         &mut self,
         setup: &LocatedTemplate,
-        places: &[usize],
+        indexes: &[usize],
         deadline: Instant,
     ) -> Result<(), StartError> {
-        let Some(first) = places.first() else {
+        let Some(first) = indexes.first() else {
             return Ok(());
         };
         let script = lines_of(&self.fill_text(*first, setup)?);
         let mut scripts = vec![(*first, script.clone())];
         // `others` differs between nodes, so a script that uses it cannot switch nodes halfway through.
         if !setup.template.uses("others") {
-            for place in &places[1..] {
-                let lines = self.fill_text(*place, setup).map(|text| lines_of(&text));
+            for index in &indexes[1..] {
+                let lines = self.fill_text(*index, setup).map(|text| lines_of(&text));
                 scripts.extend(
                     lines
                         .ok()
                         .filter(|lines| lines.len() == script.len())
-                        .map(|lines| (*place, lines)),
+                        .map(|lines| (*index, lines)),
                 );
             }
         }
         let mut current = 0;
-        for index in 0..script.len() {
+        for position in 0..script.len() {
             let began = Instant::now();
             let mut reason = String::new();
             loop {
-                let (place, lines) = &scripts[current];
-                let Err(why) = self.carry_out(*place, &lines[index], "setup")? else {
+                let (index, lines) = &scripts[current];
+                let Err(why) = self.run_startup_line(*index, &lines[position], "setup")? else {
                     break;
                 };
                 if current == 0 || reason.is_empty() {
-                    reason = format!("could not be set up: {}: {why}", lines[index]);
+                    reason = format!("could not be set up: {}: {why}", lines[position]);
                 }
                 self.wait_on(*first, deadline, |_| reason.clone())?;
                 if began.elapsed() >= HEAD_START {
@@ -122,7 +122,7 @@ impl ExternalCluster {
             timeout_ms: REQUEST_LIMIT.as_millis() as u64,
             ..Request::default()
         };
-        let id = self.ask_question(0, QueryPurpose::Waited, request);
+        let id = self.send_query(0, QueryPurpose::Waited, request);
         let response = self.wait_for(id)?;
         Ok((!response.ok).then(|| response.fail.unwrap_or_default()))
     }
@@ -131,9 +131,9 @@ impl ExternalCluster {
 /// The first node's error, and those of the other nodes where they differ: a standby's error hides the primary's.
 fn by_node(reasons: &[String]) -> String {
     let mut text = reasons[0].clone();
-    for (index, reason) in reasons.iter().enumerate() {
-        if !reason.is_empty() && !reasons[..index].contains(reason) && index > 0 {
-            text += &format!("; on n{}: {reason}", index + 1);
+    for (position, reason) in reasons.iter().enumerate() {
+        if !reason.is_empty() && !reasons[..position].contains(reason) && position > 0 {
+            text += &format!("; on n{}: {reason}", position + 1);
         }
     }
     text

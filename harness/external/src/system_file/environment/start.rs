@@ -35,42 +35,42 @@ impl ExternalCluster {
 
     fn start_groups(&mut self) -> Result<(), StartError> {
         let system_file = std::sync::Arc::clone(&self.system_file);
-        let patience = system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+        let timeout = system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
         for (group, kind) in system_file.groups.iter().enumerate() {
-            let places = self.programs.indexes_of_group(group);
-            let deadline = Instant::now() + patience;
-            for place in &places {
-                self.write_files(*place)?;
+            let indexes = self.programs.indexes_of_group(group);
+            let deadline = Instant::now() + timeout;
+            for index in &indexes {
+                self.write_files(*index)?;
                 if let Some(init) = &kind.init {
-                    let line = self.fill_text(*place, init)?;
-                    if let Err(why) = self.carry_out(*place, &line, "init")? {
-                        let name = &self.programs.get(*place).process.name;
+                    let line = self.fill_text(*index, init)?;
+                    if let Err(why) = self.run_startup_line(*index, &line, "init")? {
+                        let name = &self.programs.get(*index).process.name;
                         return Err(self.error_at(init.line, &format!("`init` of {name}: {line}: {why}")));
                     }
                 }
             }
-            for place in &places {
+            for index in &indexes {
                 self.programs
-                    .start(*place, &mut *self.net, &self.event_sender)
+                    .start(*index, &mut *self.net, &self.event_sender)
                     .map_err(StartError::new)?;
             }
-            for place in &places {
-                self.await_listener(*place, deadline)?;
+            for index in &indexes {
+                self.await_listener(*index, deadline)?;
             }
             if let Some(setup) = &kind.setup {
-                self.set_up_nodes(setup, &places, deadline)?;
+                self.set_up_nodes(setup, &indexes, deadline)?;
             }
-            for place in &places {
+            for index in &indexes {
                 let Some(ready) = &kind.ready else { continue };
                 loop {
                     let id = self
-                        .ask_action(*place, ready, Duration::from_secs(2), QueryPurpose::Waited)
+                        .send_check(*index, ready, Duration::from_secs(2), QueryPurpose::Waited)
                         .map_err(|why| self.error_at(ready.text.line, &format!("`ready`: {why}")))?;
                     let response = self.wait_for(id)?;
                     match is_affirmative(Some(ready), &response) {
                         Ok(()) => break,
                         Err(why) => {
-                            self.wait_on(*place, deadline, |_| {
+                            self.wait_on(*index, deadline, |_| {
                                 format!(
                                     "is not ready: the check `{}` failed: {why}",
                                     ready.text.template.source()
@@ -81,7 +81,7 @@ impl ExternalCluster {
                 }
             }
         }
-        self.set_up_clients(Instant::now() + patience)?;
+        self.set_up_clients(Instant::now() + timeout)?;
         if system_file.durable_setup {
             self.programs.write_back();
         }
@@ -93,14 +93,14 @@ impl ExternalCluster {
     }
 
     /// Renders a template in a program's context.
-    pub(super) fn fill_text(&self, place: usize, text: &LocatedTemplate) -> Result<String, StartError> {
+    pub(super) fn fill_text(&self, index: usize, text: &LocatedTemplate) -> Result<String, StartError> {
         text.template
-            .fill(&self.programs.get(place).context)
+            .fill(&self.programs.get(index).context)
             .map_err(|why| self.error_at(text.line, &format!("`{}`: {why}", text.key)))
     }
 
-    fn write_files(&mut self, place: usize) -> Result<(), StartError> {
-        let process = self.programs.get(place).process.clone();
+    fn write_files(&mut self, index: usize) -> Result<(), StartError> {
+        let process = self.programs.get(index).process.clone();
         let host = self.net.remote_host(process.node);
         let created = match &host {
             Some(host) => host.create_dir(&process.data),
@@ -112,7 +112,7 @@ impl ExternalCluster {
             let mode = Modes::of(&self.system_file).data;
             let line = format!("chmod {mode:o} {}", shlex::try_quote(&data).unwrap_or_default());
             let restricted = self
-                .carry_out(place, &line, "data")
+                .run_startup_line(index, &line, "data")
                 .map_err(|error| error.message)
                 .and_then(|result| result);
             // A minimal container has no `chmod`, which matters only if the directory will hold a password.
@@ -122,17 +122,17 @@ impl ExternalCluster {
                 return Err(StartError::new(format!("{}: {line}: {why}", process.name)));
             }
         }
-        self.write_configuration(place)
+        self.write_configuration(index)
     }
 
     /// Writes a program's `file` entries.
-    pub(super) fn write_configuration(&self, place: usize) -> Result<(), StartError> {
-        let host = self.net.remote_host(self.programs.get(place).process.node);
+    pub(super) fn write_configuration(&self, index: usize) -> Result<(), StartError> {
+        let host = self.net.remote_host(self.programs.get(index).process.node);
         let create_dir = |path: &Path| match &host {
             Some(host) => host.create_dir(path),
             None => std::fs::create_dir_all(path),
         };
-        for (file, content) in self.fill_files(place)? {
+        for (file, content) in self.fill_files(index)? {
             if let Some(folder) = file.parent() {
                 create_dir(folder).map_err(|error| cannot(folder, error))?;
             }
@@ -146,14 +146,14 @@ impl ExternalCluster {
     }
 
     /// The rendered paths and contents of a program's files.
-    fn fill_files(&self, place: usize) -> Result<Vec<(PathBuf, String)>, StartError> {
-        let process = &self.programs.get(place).process;
+    fn fill_files(&self, index: usize) -> Result<Vec<(PathBuf, String)>, StartError> {
+        let process = &self.programs.get(index).process;
         let files = self.system_file.groups[process.group].files.iter();
         files
             .map(|(path, content)| {
                 // A relative path is in the process's data directory.
-                let file = process.data.join(self.fill_text(place, path)?);
-                Ok((file, unprotect(&self.fill_text(place, content)?)))
+                let file = process.data.join(self.fill_text(index, path)?);
+                Ok((file, unprotect(&self.fill_text(index, content)?)))
             })
             .collect()
     }
@@ -163,9 +163,9 @@ impl ExternalCluster {
     /// # Errors
     /// If a template cannot be rendered.
     pub fn first_files(&self) -> Result<Vec<(PathBuf, String)>, StartError> {
-        let places = self.programs.indexes_of_node(perjury_nemesis::Node(1));
+        let indexes = self.programs.indexes_of_node(perjury_nemesis::Node(1));
         let files: Result<Vec<_>, StartError> =
-            places.into_iter().map(|place| self.fill_files(place)).collect();
+            indexes.into_iter().map(|index| self.fill_files(index)).collect();
         let files = files?.into_iter().flatten();
         Ok(files
             .map(|(path, content)| (path, self.secrets.redact(&content)))
@@ -173,31 +173,31 @@ impl ExternalCluster {
     }
 
     /// Waits until a restarted program listens.
-    pub(super) fn await_again(&mut self, place: usize) -> Result<(), StartError> {
-        let patience = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
-        self.await_listener(place, Instant::now() + patience)
+    pub(super) fn await_again(&mut self, index: usize) -> Result<(), StartError> {
+        let timeout = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+        self.await_listener(index, Instant::now() + timeout)
     }
 
     /// Waits until a program listens on any of its ports. Some ports open only after `setup`.
-    fn await_listener(&mut self, place: usize, deadline: Instant) -> Result<(), StartError> {
-        let ports: Vec<String> = self.programs.get(place).process.ports.keys().cloned().collect();
+    fn await_listener(&mut self, index: usize, deadline: Instant) -> Result<(), StartError> {
+        let ports: Vec<String> = self.programs.get(index).process.ports.keys().cloned().collect();
         if ports.is_empty() {
             return Ok(());
         }
         loop {
             for port in &ports {
-                let id = self.ask_if_it_listens(place, port, QueryPurpose::Waited);
+                let id = self.probe_port(index, port, QueryPurpose::Waited);
                 if self.wait_for(id)?.ok {
                     return Ok(());
                 }
             }
-            self.wait_on(place, deadline, |cluster| cluster.explain_not_listening(place))?;
+            self.wait_on(index, deadline, |cluster| cluster.explain_not_listening(index))?;
         }
     }
 
     /// Explains why a running program does not listen on its assigned ports.
-    fn explain_not_listening(&self, place: usize) -> String {
-        let program = self.programs.get(place);
+    fn explain_not_listening(&self, index: usize) -> String {
+        let program = self.programs.get(index);
         let given: Vec<String> = program
             .process
             .ports
@@ -218,25 +218,25 @@ impl ExternalCluster {
     /// Pauses before a retry, or fails after the deadline. Prints `why` once if the wait is long.
     pub(super) fn wait_on(
         &mut self,
-        place: usize,
+        index: usize,
         deadline: Instant,
         why: impl FnOnce(&Self) -> String,
     ) -> Result<(), StartError> {
-        let patience = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+        let timeout = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
         let left = deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {
-            let name = &self.programs.get(place).process.name;
+            let name = &self.programs.get(index).process.name;
             return Err(StartError::timeout(format!(
                 "{name} exceeded its start timeout of {1} s: it {0}\n\
                  hint: if it needs more time, set start_timeout = \"2m\" under [node]",
                 why(self),
-                patience.as_secs()
+                timeout.as_secs()
             )));
         }
-        if left + QUIET_PERIOD < patience && self.announced_waits.insert(place) {
+        if left + QUIET_PERIOD < timeout && self.announced_waits.insert(index) {
             self.progress.note(format_args!(
                 "waiting: {} {}",
-                self.programs.get(place).process.name,
+                self.programs.get(index).process.name,
                 self.secrets.redact(&why(self))
             ));
         }
@@ -245,9 +245,9 @@ impl ExternalCluster {
     }
 
     /// Runs a startup command or request for a program. The inner error is the reason why it failed.
-    pub(super) fn carry_out(
+    pub(super) fn run_startup_line(
         &mut self,
-        place: usize,
+        index: usize,
         line: &str,
         key: &str,
     ) -> Result<Result<(), String>, StartError> {
@@ -257,7 +257,7 @@ impl ExternalCluster {
             self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
         };
         let id = self
-            .ask_line(place, line, limit, QueryPurpose::Waited)
+            .send_line(index, line, limit, QueryPurpose::Waited)
             .map_err(|why| StartError::new(format!("`{key}`: {why}")))?;
         let response = self.wait_for(id)?;
         Ok(is_affirmative(None, &response))

@@ -37,7 +37,7 @@ impl Trial<'_, '_> {
         let (f, before, mut unread) = (marker.operation(), self.report.mistakes(), 0);
         let ends = BTreeSet::from([self.serving, self.nodes[self.nodes.len() - 1]]);
         for paused in ends.into_iter().rev() {
-            self.cluster.freeze_node(paused, true)?;
+            self.cluster.set_paused(paused, true)?;
             let mut failed = Vec::new();
             for node in self.nodes.clone() {
                 let (id, answer) = self.write_marker(marker, node, BLOCKED_LIMIT)?;
@@ -48,7 +48,7 @@ impl Trial<'_, '_> {
                     failed.push((node, id, why));
                 }
             }
-            self.cluster.freeze_node(paused, false)?;
+            self.cluster.set_paused(paused, false)?;
             self.await_recovery(&format!("{paused} was resumed"))?;
             if !self.is_healthy {
                 return Ok(self
@@ -122,7 +122,7 @@ impl Trial<'_, '_> {
         let can_compare = count > 1
             && f == "write"
             && self.has_operation("cas")
-            && self.ask(left, f, "try-cas-alone", json!(1))?.is_ok()
+            && self.perform(left, f, "try-cas-alone", json!(1))?.is_ok()
             && self.read_until("read", "try-cas-alone", &Json::Null, |value| *value == 1)?
                 == Answer::Ok(json!(1));
         for node in &killed {

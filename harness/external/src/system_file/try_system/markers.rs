@@ -139,17 +139,17 @@ impl<'a> Trial<'a, '_> {
         Ok(None)
     }
 
-    /// Whether any node returns a marker within the timeout `patience`; `None` if that cannot be established.
+    /// Whether any node returns a marker within the timeout `timeout`; `None` if that cannot be established.
     pub(super) fn find_marker(
         &mut self,
         marker: Marker<'_>,
         id: u64,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Option<bool>> {
         if matches!(marker, Marker::Opaque(_)) {
             return Ok(None);
         }
-        let (deadline, mut found, mut may_be_consumed) = (Instant::now() + patience, None, false);
+        let (deadline, mut found, mut may_be_consumed) = (Instant::now() + timeout, None, false);
         loop {
             self.refresh_leader()?;
             for node in self.serving_first() {

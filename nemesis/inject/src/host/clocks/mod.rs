@@ -44,16 +44,16 @@ impl Vdso {
     fn new() -> io::Result<Self> {
         let unknown = || io::Error::other("this kernel's vDSO has an unexpected layout");
         let own = std::process::id();
-        let place = find_vdso(own)?.ok_or_else(unknown)?;
-        let mut image = vec![0; (place.end - place.start) as usize];
-        File::open("/proc/self/mem")?.read_exact_at(&mut image, place.start)?;
+        let location = find_vdso(own)?.ok_or_else(unknown)?;
+        let mut image = vec![0; (location.end - location.start) as usize];
+        File::open("/proc/self/mem")?.read_exact_at(&mut image, location.start)?;
         let sections = image.get(40..48).and_then(|bytes| bytes.try_into().ok());
         let room = u64::from_le_bytes(sections.ok_or_else(unknown)?).next_multiple_of(64);
         let file = object::File::parse(&*image).map_err(|_| unknown())?;
         let mut functions = [0; 3];
-        for (place, name) in functions.iter_mut().zip(FUNCTIONS) {
+        for (location, name) in functions.iter_mut().zip(FUNCTIONS) {
             let symbol = file.dynamic_symbols().find(|symbol| symbol.name() == Ok(name));
-            *place = symbol.ok_or_else(unknown)?.address();
+            *location = symbol.ok_or_else(unknown)?.address();
         }
         if room + code::LENGTH as u64 > image.len() as u64 {
             return Err(unknown());
@@ -91,17 +91,17 @@ impl SkewedProcess {
     fn new(vdso: &Vdso, process: u32) -> io::Result<Option<Self>> {
         let path = format!("/proc/{process}/mem");
         let memory = OpenOptions::new().read(true).write(true).open(path)?;
-        let Some(place) = self::find_vdso(process)? else {
+        let Some(location) = self::find_vdso(process)? else {
             return Ok(None);
         };
         let mut header = vec![0; vdso.header.len()];
-        memory.read_exact_at(&mut header, place.start)?;
+        memory.read_exact_at(&mut header, location.start)?;
         if header != vdso.header {
             return Err(io::Error::other("not a 64-bit program"));
         }
         let skewed = SkewedProcess {
             memory,
-            code: place.start + vdso.room,
+            code: location.start + vdso.room,
             offset_ms: None,
         };
         // A forked child inherits its parent's patch.
@@ -110,7 +110,7 @@ impl SkewedProcess {
         if there[code::ENTRIES..] == code::code()[code::ENTRIES..] {
             return Ok(Some(skewed));
         }
-        let functions = vdso.functions.map(|function| place.start + function);
+        let functions = vdso.functions.map(|function| location.start + function);
         for _ in 0..MAX_TRIES {
             let stopped = StoppedThreads::all(process)?;
             let inside = |at: &u64| {
@@ -152,8 +152,8 @@ impl SkewedProcess {
             let nanos = offset_ms.rem_euclid(1000) * 1_000_000;
             let mut offset = offset_ms.div_euclid(1000).to_le_bytes().to_vec();
             offset.extend(nanos.to_le_bytes());
-            let place = self.code + (code::OFFSETS + usize::from(other) * code::OFFSET) as u64;
-            self.memory.write_all_at(&offset, place)?;
+            let location = self.code + (code::OFFSETS + usize::from(other) * code::OFFSET) as u64;
+            self.memory.write_all_at(&offset, location)?;
             self.memory.write_all_at(&[other], self.code)?;
             self.offset_ms = Some(offset_ms);
         }

@@ -52,8 +52,8 @@ impl StoppedThreads {
 
     /// The program counter of each thread.
     pub fn program_counters(&self) -> io::Result<Vec<u64>> {
-        let place = |thread: &i32| ptrace::getregs(Pid::from_raw(*thread)).map(|registers| registers.rip);
-        Ok(self.0.keys().map(place).collect::<Result<_, _>>()?)
+        let location = |thread: &i32| ptrace::getregs(Pid::from_raw(*thread)).map(|registers| registers.rip);
+        Ok(self.0.keys().map(location).collect::<Result<_, _>>()?)
     }
 }
 

@@ -25,7 +25,7 @@ use super::unsynced::{path, read_at};
 #[derive(Debug)]
 struct KnownFile {
     /// An `O_PATH` descriptor, which follows the file across renames.
-    place: Arc<File>,
+    descriptor: Arc<File>,
     /// The FUSE lookup count.
     lookup_count: u64,
 }
@@ -63,30 +63,30 @@ impl Files {
         self.tables.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn place(&self, number: INodeNo) -> io::Result<Arc<File>> {
+    fn descriptor(&self, number: INodeNo) -> io::Result<Arc<File>> {
         if number == INodeNo::ROOT {
             return Ok(Arc::clone(&self.root));
         }
         let tables = self.tables();
         let known = tables.known.get(&number.0).ok_or_else(stale_error)?;
-        Ok(Arc::clone(&known.place))
+        Ok(Arc::clone(&known.descriptor))
     }
 
     fn describe(&self, number: INodeNo) -> io::Result<FileAttr> {
-        let mut found = FileAttr::try_from(&self.place(number)?.metadata()?)?;
+        let mut found = FileAttr::try_from(&self.descriptor(number)?.metadata()?)?;
         found.ino = number;
         Ok(found)
     }
 
     /// Looks up a name in a directory, and increments its lookup count.
     fn find(&self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
-        let parent = self.place(parent)?;
+        let parent = self.descriptor(parent)?;
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let place = File::from(unix::openat(&parent, name, flags, Mode::empty())?);
-        let found = FileAttr::try_from(&place.metadata()?)?;
+        let descriptor = File::from(unix::openat(&parent, name, flags, Mode::empty())?);
+        let found = FileAttr::try_from(&descriptor.metadata()?)?;
         let mut tables = self.tables();
         let known = tables.known.entry(found.ino.0).or_insert_with(|| KnownFile {
-            place: Arc::new(place),
+            descriptor: Arc::new(descriptor),
             lookup_count: 0,
         });
         known.lookup_count += 1;
@@ -101,14 +101,20 @@ impl Files {
         wanted: Option<u32>,
         owner: Owner,
     ) -> io::Result<FileAttr> {
-        let place = self.place(parent)?;
+        let descriptor = self.descriptor(parent)?;
         let own = (nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw());
         if (owner.uid, owner.gid) != own {
             let (user, group) = (Uid::from_raw(owner.uid), Gid::from_raw(owner.gid));
-            unix::chownat(&place, name, Some(user), Some(group), AtFlags::SYMLINK_NOFOLLOW)?;
+            unix::chownat(
+                &descriptor,
+                name,
+                Some(user),
+                Some(group),
+                AtFlags::SYMLINK_NOFOLLOW,
+            )?;
         }
         if let Some(wanted) = wanted {
-            unix::chmodat(&place, name, to_mode(wanted), AtFlags::empty())?;
+            unix::chmodat(&descriptor, name, to_mode(wanted), AtFlags::empty())?;
         }
         self.find(parent, name)
     }
@@ -129,7 +135,10 @@ impl Files {
     /// Opens a file for reading too, even if the program only writes: the undo log needs its old content.
     fn to_write(&self, number: INodeNo) -> io::Result<Arc<File>> {
         let mut options = OpenOptions::new();
-        let file = options.read(true).write(true).open(path(&*self.place(number)?))?;
+        let file = options
+            .read(true)
+            .write(true)
+            .open(path(&*self.descriptor(number)?))?;
         Ok(Arc::new(file))
     }
 
@@ -147,7 +156,7 @@ impl Files {
         for name in [".", ".."] {
             listed.push((directory.0, FileType::Directory, OsStr::new(name).into()));
         }
-        for entry in std::fs::read_dir(path(&*self.place(directory)?))? {
+        for entry in std::fs::read_dir(path(&*self.descriptor(directory)?))? {
             let entry = entry?;
             if let Some(kind) = FileType::from_std(entry.file_type()?) {
                 listed.push((entry.ino(), kind, entry.file_name().into_boxed_os_str()));
@@ -202,7 +211,7 @@ impl Filesystem for Files {
             if let Some(size) = size {
                 self.disk.resize(&self.to_write(number)?, size)?;
             }
-            let path = path(&*self.place(number)?);
+            let path = path(&*self.descriptor(number)?);
             if let Some(wanted) = wanted {
                 unix::chmodat(unix::CWD, &path, to_mode(wanted), AtFlags::empty())?;
             }
@@ -227,8 +236,8 @@ impl Filesystem for Files {
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
         let target = self
-            .place(number)
-            .and_then(|place| Ok(unix::readlinkat(&place, "", Vec::new())?));
+            .descriptor(number)
+            .and_then(|descriptor| Ok(unix::readlinkat(&descriptor, "", Vec::new())?));
         match target {
             Ok(target) => reply.data(target.as_bytes()),
             Err(error) => reply.error(error.into()),
@@ -248,7 +257,13 @@ impl Filesystem for Files {
     ) {
         let make = || {
             let kind = unix::FileType::from_raw_mode(wanted);
-            unix::mknodat(self.place(parent)?, name, kind, to_mode(wanted), device.into())?;
+            unix::mknodat(
+                self.descriptor(parent)?,
+                name,
+                kind,
+                to_mode(wanted),
+                device.into(),
+            )?;
             self.set_owner_and_mode(parent, name, Some(wanted), owner)
         };
         reply_entry(reply, make());
@@ -266,7 +281,7 @@ impl Filesystem for Files {
     ) {
         let make = || {
             self.disk.allocate()?;
-            unix::mkdirat(self.place(parent)?, name, to_mode(wanted))?;
+            unix::mkdirat(self.descriptor(parent)?, name, to_mode(wanted))?;
             self.set_owner_and_mode(parent, name, Some(wanted), owner)
         };
         reply_entry(reply, make());
@@ -274,7 +289,7 @@ impl Filesystem for Files {
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let remove = || {
-            let parent = self.place(parent)?;
+            let parent = self.descriptor(parent)?;
             self.loses_name(&parent, name);
             Ok(unix::unlinkat(&parent, name, AtFlags::empty())?)
         };
@@ -282,7 +297,13 @@ impl Filesystem for Files {
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let remove = || Ok(unix::unlinkat(self.place(parent)?, name, AtFlags::REMOVEDIR)?);
+        let remove = || {
+            Ok(unix::unlinkat(
+                self.descriptor(parent)?,
+                name,
+                AtFlags::REMOVEDIR,
+            )?)
+        };
         reply_empty(reply, remove());
     }
 
@@ -296,7 +317,7 @@ impl Filesystem for Files {
         reply: ReplyEntry,
     ) {
         let make = || {
-            unix::symlinkat(target, self.place(parent)?, name)?;
+            unix::symlinkat(target, self.descriptor(parent)?, name)?;
             self.set_owner_and_mode(parent, name, None, owner)
         };
         reply_entry(reply, make());
@@ -314,7 +335,7 @@ impl Filesystem for Files {
         reply: ReplyEmpty,
     ) {
         let rename = || {
-            let (from, to) = (self.place(parent)?, self.place(new_parent)?);
+            let (from, to) = (self.descriptor(parent)?, self.descriptor(new_parent)?);
             if flags.is_empty() {
                 self.loses_name(&to, new_name);
             }
@@ -326,11 +347,11 @@ impl Filesystem for Files {
 
     fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let link = || {
-            let from = path(&*self.place(number)?);
+            let from = path(&*self.descriptor(number)?);
             unix::linkat(
                 unix::CWD,
                 &from,
-                self.place(parent)?,
+                self.descriptor(parent)?,
                 name,
                 AtFlags::SYMLINK_FOLLOW,
             )?;
@@ -342,10 +363,13 @@ impl Filesystem for Files {
     fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
         let open = || {
             if flags.0 & libc::O_ACCMODE == libc::O_RDONLY {
-                return File::open(path(&*self.place(number)?));
+                return File::open(path(&*self.descriptor(number)?));
             }
             let mut options = OpenOptions::new();
-            options.read(true).write(true).open(path(&*self.place(number)?))
+            options
+                .read(true)
+                .write(true)
+                .open(path(&*self.descriptor(number)?))
         };
         match open() {
             Ok(file) => reply.opened(self.keep_open(file), FopenFlags::FOPEN_KEEP_CACHE),
@@ -368,7 +392,7 @@ impl Filesystem for Files {
         let create = || {
             let only_new = OFlags::from_bits_retain(flags as u32) & OFlags::EXCL;
             let flags = OFlags::CREATE | OFlags::RDWR | OFlags::CLOEXEC | only_new;
-            let file = unix::openat(self.place(parent)?, name, flags, to_mode(wanted))?;
+            let file = unix::openat(self.descriptor(parent)?, name, flags, to_mode(wanted))?;
             Ok((
                 self.set_owner_and_mode(parent, name, Some(wanted), owner)?,
                 File::from(file),
@@ -499,8 +523,8 @@ impl Filesystem for Files {
         };
         match listed {
             Ok(listed) => {
-                for (place, (number, kind, name)) in listed.iter().enumerate().skip(offset as usize) {
-                    if reply.add(INodeNo(*number), place as u64 + 1, *kind, name) {
+                for (index, (number, kind, name)) in listed.iter().enumerate().skip(offset as usize) {
+                    if reply.add(INodeNo(*number), index as u64 + 1, *kind, name) {
                         break;
                     }
                 }

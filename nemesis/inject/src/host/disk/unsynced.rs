@@ -145,8 +145,8 @@ impl DirtyFile {
 }
 
 /// The path of a file descriptor, which is the only form that every system call accepts.
-pub fn path(place: &File) -> PathBuf {
-    Path::new("/proc/self/fd").join(place.as_raw_fd().to_string())
+pub fn path(descriptor: &File) -> PathBuf {
+    Path::new("/proc/self/fd").join(descriptor.as_raw_fd().to_string())
 }
 
 /// Reads until the buffer is full or the file ends.

@@ -62,7 +62,7 @@ impl Sockets {
 
     /// The socket at `near` that is connected to `far`; `None` if there is none, or if its program has closed it.
     pub fn find_connected(&self, near: SocketAddrV4, far: SocketAddrV4) -> io::Result<Option<Inode>> {
-        self.send_question(build_question(IPV4, TCP, ANY_STATE, REQUEST, near, far))?;
+        self.send_request(build_request(IPV4, TCP, ANY_STATE, REQUEST, near, far))?;
         let mut answer = [0; 1024];
         let (length, _) = recv(&self.0, &mut answer[..], RecvFlags::empty())?;
         let (kind, body) = parse_message(&answer[..length]).ok_or(io::ErrorKind::InvalidData)?;
@@ -92,7 +92,7 @@ impl Sockets {
         let nobody = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
         let mut answer = vec![0; 64 << 10];
         for family in [IPV4, IPV6] {
-            self.send_question(build_question(
+            self.send_request(build_request(
                 family,
                 protocol,
                 states,
@@ -120,7 +120,7 @@ impl Sockets {
         Ok(found)
     }
 
-    fn send_question(&self, question: Vec<u8>) -> io::Result<()> {
+    fn send_request(&self, question: Vec<u8>) -> io::Result<()> {
         send(&self.0, &question, SendFlags::empty())?;
         Ok(())
     }
@@ -133,7 +133,7 @@ fn parse_message(bytes: &[u8]) -> Option<(u16, &[u8])> {
     Some((kind, bytes.get(HEADER..length)?))
 }
 
-fn build_question(
+fn build_request(
     family: u8,
     protocol: u8,
     states: u32,

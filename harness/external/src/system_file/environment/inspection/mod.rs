@@ -136,8 +136,8 @@ impl ExternalCluster {
         let at_ns = inbox.now_ns();
         if at_ns >= self.next_sample_ns {
             self.next_sample_ns = at_ns + SAMPLE_INTERVAL_NS;
-            for place in 0..self.layout.processes.len() {
-                let program = self.programs.get_mut(place);
+            for index in 0..self.layout.processes.len() {
+                let program = self.programs.get_mut(index);
                 program.evidence.sample(at_ns, program.log.length());
             }
         }
@@ -147,16 +147,16 @@ impl ExternalCluster {
     /// Stops all programs and checks their output.
     pub fn inspect(&mut self) -> Inspection {
         // Nodes log errors when their peers disappear or they shut down, so all are paused and then killed.
-        for place in 0..self.layout.processes.len() {
-            let _ = self.programs.freeze_program(place);
+        for index in 0..self.layout.processes.len() {
+            let _ = self.programs.pause(index);
         }
         self.programs.kill_all();
         let (mut with_patterns, mut with_assertions) = (Vec::new(), Vec::new());
-        for (index, group) in self.system_file.groups.iter().enumerate() {
+        for (group_index, group) in self.system_file.groups.iter().enumerate() {
             let outputs = || -> Vec<Output> {
                 let programs = self.programs.iter();
                 programs
-                    .filter(|program| program.process.group == index)
+                    .filter(|program| program.process.group == group_index)
                     .map(|program| Output {
                         name: &program.process.name,
                         log: program.log.complete_path(),
@@ -164,7 +164,7 @@ impl ExternalCluster {
                     })
                     .collect()
             };
-            if self.programs.indexes_of_group(index).is_empty() {
+            if self.programs.indexes_of_group(group_index).is_empty() {
                 continue;
             }
             with_patterns

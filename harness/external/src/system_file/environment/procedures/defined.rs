@@ -23,7 +23,7 @@ pub(super) struct Defined {
     node: Node,
     table: FaultTable,
     /// The program that the scripts are for, once the fault has begun.
-    place: Option<usize>,
+    index: Option<usize>,
     /// Why `do` did not succeed.
     error: Option<LineError>,
 }
@@ -33,20 +33,20 @@ impl Defined {
         Defined {
             node,
             table,
-            place: None,
+            index: None,
             error: None,
         }
     }
 
-    fn run(&self, steps: &Steps, script: &[LocatedTemplate], place: usize) -> Result<(), LineError> {
+    fn run(&self, steps: &Steps, script: &[LocatedTemplate], index: usize) -> Result<(), LineError> {
         steps
-            .run_script(script, place, place, &context! {}, self.table.timeout)
+            .run_script(script, index, index, &context! {}, self.table.timeout)
             .map(drop)
     }
 
     /// Runs `undo`, and reports to the runner if a part of the fault may remain.
-    fn undo(&self, steps: &Steps, place: usize) -> Result<(), String> {
-        let failure = self.try_undo(steps, place)?;
+    fn undo(&self, steps: &Steps, index: usize) -> Result<(), String> {
+        let failure = self.try_undo(steps, index)?;
         let Some(action) = self.error.as_ref().filter(|_| !self.table.undo.is_empty()) else {
             return failure.map_or(Ok(()), |error| Err(error.why));
         };
@@ -65,7 +65,7 @@ impl Defined {
     }
 
     /// Retries `undo` while another fault may be why it fails, and returns its last error.
-    fn try_undo(&self, steps: &Steps, place: usize) -> Result<Option<LineError>, String> {
+    fn try_undo(&self, steps: &Steps, index: usize) -> Result<Option<LineError>, String> {
         let needs_node = self.table.undo.iter().any(|line| is_http(line.template.source()));
         let was_rejected = self
             .error
@@ -74,7 +74,7 @@ impl Defined {
         let mut calm_since = None;
         loop {
             let was_calm = steps.is_calm()?;
-            let Err(error) = self.run(steps, &self.table.undo, place) else {
+            let Err(error) = self.run(steps, &self.table.undo, index) else {
                 return Ok(None);
             };
             // A node that has exited has forgotten the request.
@@ -144,15 +144,18 @@ impl Defined {
 
 impl Procedure for Defined {
     fn inject(&mut self, steps: &Steps) -> Outcome {
-        let (node, place) = (self.node, steps.place(self.node, self.table.role.as_deref())?);
-        self.place = Some(place);
+        let (node, index) = (
+            self.node,
+            steps.program_of(self.node, self.table.role.as_deref())?,
+        );
+        self.index = Some(index);
         if self.table.stopped {
             steps.kill(node)?;
         }
         if self.table.crashes {
             steps.begin_excuse(node)?;
         }
-        let Err(error) = self.run(&steps.interruptible(), &self.table.action, place) else {
+        let Err(error) = self.run(&steps.interruptible(), &self.table.action, index) else {
             return Ok(FaultEffect::new(true, format!("`do` succeeded on {node}")));
         };
         if self.table.crashes && steps.exit_within(node, AFTERMATH)?.is_some() {
@@ -168,10 +171,10 @@ impl Procedure for Defined {
     }
 
     fn heal(&mut self, steps: &Steps) -> Outcome {
-        let Some(place) = self.place else {
+        let Some(index) = self.index else {
             return Ok(FaultEffect::default());
         };
-        self.undo(steps, place)?;
+        self.undo(steps, index)?;
         if self.table.crashes {
             return self.recover_from_crash(steps);
         }

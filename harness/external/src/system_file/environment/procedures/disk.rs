@@ -148,17 +148,17 @@ impl FullDisk {
     /// Fills or frees the disk, and returns how many writes failed since the last call.
     fn set(&self, steps: &Steps, is_full: bool) -> Result<u64, String> {
         let mut refused = 0;
-        for place in steps.places(self.node)? {
+        for index in steps.programs_of(self.node)? {
             steps.call(move |cluster| {
-                cluster.programs.get_mut(place).refusals = (0, 0);
+                cluster.programs.get_mut(index).refusals = (0, 0);
                 cluster
                     .programs
-                    .command_supervisor(place, SupervisorCommand::FullDisk(is_full))
+                    .command_supervisor(index, SupervisorCommand::FullDisk(is_full))
             })?;
             steps.wait_until(REPORT_LIMIT, move |cluster| {
-                cluster.programs.get(place).refusals.0 > 0 || !cluster.programs.is_running(place)
+                cluster.programs.get(index).refusals.0 > 0 || !cluster.programs.is_running(index)
             })?;
-            refused += steps.call(move |cluster| cluster.programs.get(place).refusals.1)?;
+            refused += steps.call(move |cluster| cluster.programs.get(index).refusals.1)?;
         }
         Ok(refused)
     }

@@ -49,7 +49,7 @@ impl Views {
         self.views
             .iter()
             .filter(|(_, view)| view.contains_key(&node) == is_member)
-            .map(|(place, _)| *place)
+            .map(|(index, _)| *index)
             .collect()
     }
 
@@ -77,7 +77,7 @@ pub(super) struct Removal {
     node: Node,
     table: MembershipTable,
     stage: Stage,
-    place: usize,
+    index: usize,
     attempts: usize,
     /// Whether a `leave` may still be on its way.
     may_be_delayed: bool,
@@ -92,7 +92,7 @@ impl Removal {
             node,
             table,
             stage: Stage::Member,
-            place: 0,
+            index: 0,
             attempts: 0,
             may_be_delayed: false,
             is_added: false,
@@ -102,9 +102,9 @@ impl Removal {
 
     /// The processes that can be members.
     fn processes(&self, steps: &Steps) -> Result<Vec<Process>, String> {
-        let place = self.place;
+        let index = self.index;
         steps.call(move |cluster| {
-            let group = cluster.programs.get(place).process.group;
+            let group = cluster.programs.get(index).process.group;
             cluster
                 .layout
                 .processes
@@ -115,7 +115,7 @@ impl Removal {
         })
     }
 
-    fn view_of(&self, steps: &Steps, place: usize) -> Result<View, String> {
+    fn view_of(&self, steps: &Steps, index: usize) -> Result<View, String> {
         let members = &self.table.members;
         let limit = if is_http(members.text.template.source()) {
             VIEW_LIMIT
@@ -125,8 +125,8 @@ impl Removal {
         let reply = steps
             .run_script(
                 std::slice::from_ref(&members.text),
-                place,
-                place,
+                index,
+                index,
                 &context! {},
                 limit,
             )
@@ -146,22 +146,22 @@ impl Removal {
     }
 
     fn views(&self, steps: &Steps) -> Result<Views, String> {
-        let own = self.place;
+        let own = self.index;
         let others: Vec<(usize, bool)> = steps.call(move |cluster| {
-            let places = cluster
+            let indexes = cluster
                 .programs
                 .indexes_of_group(cluster.programs.get(own).process.group)
                 .into_iter();
-            let is_member = |place: &usize| {
-                *place != own
+            let is_member = |index: &usize| {
+                *index != own
                     && !cluster
                         .procedures
                         .removed
-                        .contains(&cluster.programs.get(*place).process.node)
+                        .contains(&cluster.programs.get(*index).process.node)
             };
-            places
+            indexes
                 .filter(is_member)
-                .map(|place| (place, cluster.programs.is_well(place)))
+                .map(|index| (index, cluster.programs.is_active(index)))
                 .collect()
         })?;
         let mut views = Views {
@@ -169,9 +169,9 @@ impl Removal {
             others: others.len(),
             error: None,
         };
-        for (place, _) in others.into_iter().filter(|(_, is_well)| *is_well) {
-            match self.view_of(steps, place) {
-                Ok(view) => drop(views.views.insert(place, view)),
+        for (index, _) in others.into_iter().filter(|(_, is_active)| *is_active) {
+            match self.view_of(steps, index) {
+                Ok(view) => drop(views.views.insert(index, view)),
                 Err(why) => views.error = Some(why),
             }
         }
@@ -195,7 +195,7 @@ impl Removal {
         let member = Value::from(Serde(views.views[&via].get(&self.node)));
         let result = steps.run_script(
             script,
-            self.place,
+            self.index,
             via,
             &context! { via => peer, member },
             DEFAULT_SCRIPT_TIMEOUT,
@@ -250,9 +250,9 @@ impl Removal {
     /// Gives the node an empty data directory, as on its first start.
     fn wipe(&self, steps: &Steps) -> Result<(), String> {
         steps.kill(self.node)?;
-        for place in steps.places(self.node)? {
+        for index in steps.programs_of(self.node)? {
             let (data, init) = steps.call(move |cluster| {
-                let process = &cluster.programs.get(place).process;
+                let process = &cluster.programs.get(index).process;
                 let (data, group) = (process.data.clone(), process.group);
                 let members = cluster.layout.members(
                     group,
@@ -260,18 +260,18 @@ impl Removal {
                 );
                 cluster.programs.set_variables(
                     &cluster.system_file,
-                    place,
+                    index,
                     context! { members, joining => true },
                 )?;
                 let init = cluster.system_file.groups[group]
                     .init
                     .as_ref()
-                    .map(|init| cluster.fill_text(place, init));
+                    .map(|init| cluster.fill_text(index, init));
                 Ok::<_, String>((data, init.transpose().map_err(|error| error.message)?))
             })??;
             let run = |line| {
                 steps
-                    .run_line(place, line, steps.start_timeout())
+                    .run_line(index, line, steps.start_timeout())
                     .map_err(|error| error.why)
             };
             run(format!(
@@ -279,7 +279,7 @@ impl Removal {
                 shlex::try_quote(&data.to_string_lossy()).unwrap_or_default()
             ))?;
             steps
-                .call(move |cluster| cluster.write_configuration(place))?
+                .call(move |cluster| cluster.write_configuration(index))?
                 .map_err(|error| error.message)?;
             init.map(run).transpose()?;
         }
@@ -320,17 +320,17 @@ impl Removal {
         if let Some(how) = steps.exit_within(node, Duration::ZERO)? {
             return Err(format!("{node} did not start: {how}"));
         }
-        if !(steps.is_ready(self.place)?
-            && self.view_of(steps, self.place)?.contains_key(&node)
+        if !(steps.is_ready(self.index)?
+            && self.view_of(steps, self.index)?.contains_key(&node)
             && self.views(steps)?.confirm(node, true))
         {
             return Ok(false);
         }
-        for place in steps.places(node)? {
+        for index in steps.programs_of(node)? {
             steps.call(move |cluster| {
                 cluster
                     .programs
-                    .set_variables(&cluster.system_file, place, context! { joining => false })
+                    .set_variables(&cluster.system_file, index, context! { joining => false })
             })??;
         }
         self.finish_change(steps, Stage::Member).map(|()| true)
@@ -340,7 +340,7 @@ impl Removal {
 impl Procedure for Removal {
     fn inject(&mut self, steps: &Steps) -> Outcome {
         let node = self.node;
-        self.place = steps.place(node, self.table.role.as_deref())?;
+        self.index = steps.program_of(node, self.table.role.as_deref())?;
         self.lock(steps)?;
         let (views, all) = (self.views(steps)?, self.processes(steps)?.len());
         let keeps_majority = views.others > all / 2

@@ -131,16 +131,17 @@ impl Steps {
     }
 
     /// The programs of a node.
-    pub fn places(&self, node: Node) -> Result<Vec<usize>, String> {
+    pub fn programs_of(&self, node: Node) -> Result<Vec<usize>, String> {
         self.call(move |cluster| cluster.programs.indexes_of_node(node))
     }
 
     /// The node's program of a role; by default its first.
-    pub fn place(&self, node: Node, role: Option<&str>) -> Result<usize, String> {
+    pub fn program_of(&self, node: Node, role: Option<&str>) -> Result<usize, String> {
         let group = role.and_then(|role| self.system_file.group_named(role));
         let find = move |cluster: &mut ExternalCluster| {
-            let mut places = cluster.programs.indexes_of_node(node).into_iter();
-            places.find(|place| group.is_none_or(|group| cluster.programs.get(*place).process.group == group))
+            let mut indexes = cluster.programs.indexes_of_node(node).into_iter();
+            indexes
+                .find(|index| group.is_none_or(|group| cluster.programs.get(*index).process.group == group))
         };
         self.call(find)?
             .ok_or_else(|| format!("{node} does not have the role {}", role.unwrap_or_default()))
@@ -156,34 +157,34 @@ impl Steps {
                 .programs
                 .indexes_of_node(node)
                 .into_iter()
-                .for_each(|place| act(cluster, place))
+                .for_each(|index| act(cluster, index))
         })
     }
 
     pub fn kill(&self, node: Node) -> Result<(), String> {
-        self.for_each(node, |cluster, place| {
-            cluster.kill_program(place);
-            cluster.programs.get(place).log.complete_path();
+        self.for_each(node, |cluster, index| {
+            cluster.kill_program(index);
+            cluster.programs.get(index).log.complete_path();
         })
     }
 
     /// Until [`Steps::end_excuse`], the node may exit and log errors.
     pub fn begin_excuse(&self, node: Node) -> Result<(), String> {
-        self.for_each(node, |cluster, place| {
-            cluster.programs.get_mut(place).begin_excuse()
+        self.for_each(node, |cluster, index| {
+            cluster.programs.get_mut(index).begin_excuse()
         })
     }
 
     pub fn end_excuse(&self, node: Node) -> Result<(), String> {
-        self.for_each(node, |cluster, place| {
-            cluster.programs.get_mut(place).end_excuse()
+        self.for_each(node, |cluster, index| {
+            cluster.programs.get_mut(index).end_excuse()
         })
     }
 
     /// Excuses the node for the rest of the run.
     pub fn mark_damaged(&self, node: Node) -> Result<(), String> {
-        self.for_each(node, |cluster, place| {
-            let program = cluster.programs.get_mut(place);
+        self.for_each(node, |cluster, index| {
+            let program = cluster.programs.get_mut(index);
             program.begin_excuse();
             program.is_damaged = true;
             program.end_excuse();
@@ -213,8 +214,8 @@ impl Steps {
     /// How a program of the node exited by itself, with its last line of output, if one has within `limit`.
     pub fn exit_within(&self, node: Node, limit: Duration) -> Result<Option<String>, String> {
         let exit = move |cluster: &mut ExternalCluster| {
-            let mut places = cluster.programs.indexes_of_node(node).into_iter();
-            places.find_map(|place| cluster.programs.get(place).exit.clone())
+            let mut indexes = cluster.programs.indexes_of_node(node).into_iter();
+            indexes.find_map(|index| cluster.programs.get(index).exit.clone())
         };
         self.wait_until(limit, move |cluster| exit(cluster).is_some())?;
         Ok(self.call(exit)?.map(|how| {
@@ -228,14 +229,14 @@ impl Steps {
     /// Starts the node's programs that are not running, and waits until each listens or has exited.
     pub fn start(&self, node: Node) -> Result<(), String> {
         let deadline = Instant::now() + self.start_timeout();
-        for place in self.places(node)? {
+        for index in self.programs_of(node)? {
             let port = self.call(move |cluster| {
-                if !cluster.programs.is_running(place) {
+                if !cluster.programs.is_running(index) {
                     cluster
                         .programs
-                        .start(place, &mut *cluster.net, &cluster.event_sender)?;
+                        .start(index, &mut *cluster.net, &cluster.event_sender)?;
                 }
-                let group = &cluster.system_file.groups[cluster.programs.get(place).process.group];
+                let group = &cluster.system_file.groups[cluster.programs.get(index).process.group];
                 Ok::<_, String>(
                     group
                         .main_port()
@@ -245,10 +246,10 @@ impl Steps {
             })??;
             let Some(port) = port else { continue };
             // The recovery phase detects a node that never listens.
-            while Instant::now() < deadline && self.call(move |cluster| cluster.programs.is_running(place))? {
+            while Instant::now() < deadline && self.call(move |cluster| cluster.programs.is_running(index))? {
                 let port = port.clone();
                 if self
-                    .ask(move |cluster| Ok(cluster.ask_if_it_listens(place, &port, QueryPurpose::Procedure)))?
+                    .query(move |cluster| Ok(cluster.probe_port(index, &port, QueryPurpose::Procedure)))?
                     .ok
                 {
                     break;
@@ -260,24 +261,24 @@ impl Steps {
     }
 
     /// Whether a program runs and passes its `ready` check, if it has one.
-    pub fn is_ready(&self, place: usize) -> Result<bool, String> {
-        let (is_well, group) = self.call(move |cluster| {
+    pub fn is_ready(&self, index: usize) -> Result<bool, String> {
+        let (is_active, group) = self.call(move |cluster| {
             (
-                cluster.programs.is_well(place),
-                cluster.programs.get(place).process.group,
+                cluster.programs.is_active(index),
+                cluster.programs.get(index).process.group,
             )
         })?;
-        let Some(ready) = self.system_file.groups[group].ready.clone().filter(|_| is_well) else {
-            return Ok(is_well);
+        let Some(ready) = self.system_file.groups[group].ready.clone().filter(|_| is_active) else {
+            return Ok(is_active);
         };
         let check = ready.clone();
-        let response = self.ask(move |cluster| {
-            cluster.ask_action(place, &check, Duration::from_secs(5), QueryPurpose::Procedure)
+        let response = self.query(move |cluster| {
+            cluster.send_check(index, &check, Duration::from_secs(5), QueryPurpose::Procedure)
         })?;
         Ok(is_affirmative(Some(&ready), &response).is_ok())
     }
 
-    fn ask(
+    fn query(
         &self,
         send: impl FnOnce(&mut ExternalCluster) -> Result<u64, String> + Send + 'static,
     ) -> Result<Response, String> {
@@ -308,8 +309,8 @@ impl Steps {
     ) -> Result<Reply, LineError> {
         let own = self.call(move |cluster| cluster.programs.get(subject).context.clone())?;
         let mut reply = Reply::default();
-        for (index, template) in script.iter().enumerate() {
-            let previous = if index == 0 {
+        for (position, template) in script.iter().enumerate() {
+            let previous = if position == 0 {
                 context! {}
             } else {
                 answer_context(&reply)
@@ -318,7 +319,7 @@ impl Steps {
                 .system_file
                 .render(template, &context! { ..more.clone(), ..own.clone(), ..previous })
                 .map_err(|why| LineError {
-                    lines_done: index,
+                    lines_done: position,
                     ..why.into()
                 })?;
             reply = self.run_line(via, line, limit).map_err(|error| LineError {
@@ -329,7 +330,7 @@ impl Steps {
                     template.line,
                     abbreviate(&error.why, MAX_QUOTED_CHARS)
                 ),
-                lines_done: index,
+                lines_done: position,
                 ..error
             })?;
         }
@@ -337,14 +338,14 @@ impl Steps {
     }
 
     /// Runs a command, an HTTP request, or a request through the client protocol.
-    pub fn run_line(&self, place: usize, line: String, limit: Duration) -> Result<Reply, LineError> {
+    pub fn run_line(&self, index: usize, line: String, limit: Duration) -> Result<Reply, LineError> {
         let statement = line
             .strip_prefix(CLIENT_PREFIX)
             .map(|statement| statement.trim().to_owned());
         let is_command = statement.is_none() && !is_http(&line);
-        let response = self.ask(move |cluster| match statement {
+        let response = self.query(move |cluster| match statement {
             Some(statement) => {
-                let (node, system_file) = (cluster.programs.get(place).process.node, &cluster.system_file);
+                let (node, system_file) = (cluster.programs.get(index).process.node, &cluster.system_file);
                 let context = cluster
                     .layout
                     .client_context(system_file, node, cluster.known_leader());
@@ -363,9 +364,9 @@ impl Steps {
                     timeout_ms: limit.as_millis() as u64,
                     ..Request::default()
                 };
-                Ok(cluster.ask_question(place, QueryPurpose::Procedure, request))
+                Ok(cluster.send_query(index, QueryPurpose::Procedure, request))
             }
-            None => cluster.ask_line(place, &line, limit, QueryPurpose::Procedure),
+            None => cluster.send_line(index, &line, limit, QueryPurpose::Procedure),
         })?;
         match run_exchange(&response) {
             Exchange::Answered(reply)

@@ -31,35 +31,35 @@ impl Upgrade {
 
 impl Procedure for Upgrade {
     fn inject(&mut self, steps: &Steps) -> Outcome {
-        let (node, index) = (self.node, usize::from(self.release) - 1);
+        let (node, release_index) = (self.node, usize::from(self.release) - 1);
         steps.wait_until(Duration::MAX, move |cluster| {
             cluster.procedures.upgrading.is_none() && cluster.procedures.upgrading.replace(node).is_none()
         })?;
         let (release, running) = steps.call(move |cluster| {
-            let (places, mut release) = (cluster.programs.indexes_of_node(node), None);
-            for place in &places {
+            let (indexes, mut release) = (cluster.programs.indexes_of_node(node), None);
+            for index in &indexes {
                 release = cluster
                     .programs
-                    .use_release(&cluster.system_file, *place, index)?
+                    .use_release(&cluster.system_file, *index, release_index)?
                     .or(release);
             }
             // A node that another fault has stopped gets the release when that fault restarts it.
-            let running =
-                Some(places).filter(|places| places.iter().all(|place| cluster.programs.is_running(*place)));
-            for &place in running.iter().flatten() {
-                cluster.programs.get_mut(place).begin_excuse();
-                if cluster.programs.is_well(place) {
+            let running = Some(indexes)
+                .filter(|indexes| indexes.iter().all(|index| cluster.programs.is_running(*index)));
+            for &index in running.iter().flatten() {
+                cluster.programs.get_mut(index).begin_excuse();
+                if cluster.programs.is_active(index) {
                     cluster
                         .programs
-                        .command_supervisor(place, SupervisorCommand::Terminate);
+                        .command_supervisor(index, SupervisorCommand::Terminate);
                 }
             }
             Ok::<_, String>((release, running))
         })??;
-        if let Some(places) = running {
+        if let Some(indexes) = running {
             self.is_stopped = true;
             steps.wait_until(SHUTDOWN_LIMIT, move |cluster| {
-                places.iter().all(|place| !cluster.programs.is_well(*place))
+                indexes.iter().all(|index| !cluster.programs.is_active(*index))
             })?;
             steps.kill(node)?;
             steps.end_excuse(node)?;
