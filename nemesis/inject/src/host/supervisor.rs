@@ -11,6 +11,7 @@ use std::io::{self, BufRead, BufReader, Read as _, Write};
 use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitCode, Stdio};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
@@ -261,8 +262,8 @@ impl SupervisorHandle {
 }
 
 impl Supervised for SupervisorHandle {
-    fn send_command(&mut self, order: SupervisorCommand) -> io::Result<()> {
-        let mut line = serde_json::to_string(&order)?;
+    fn send_command(&mut self, command: SupervisorCommand) -> io::Result<()> {
+        let mut line = serde_json::to_string(&command)?;
         line.push('\n');
         let input = self.input.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
         input.write_all(line.as_bytes())
@@ -315,19 +316,20 @@ fn run_supervisor(mut arguments: impl Iterator<Item = OsString>) -> io::Result<(
     let output = io::stderr().as_fd().try_clone_to_owned()?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(output);
-    // If the supervisor is killed, so is the program: this thread lives as long as the supervisor.
-    sys::die_with_parent(&mut command);
-    let program = command.spawn()?.id();
-    let mut orders = Commands::new()?;
+    let mut commands = Commands::new()?;
+    let Some(program) = start_program(command, &commands)? else {
+        kill_all();
+        return Ok(());
+    };
     loop {
-        match orders.next(faults.wait(POLL_INTERVAL))? {
+        match commands.next(faults.wait(POLL_INTERVAL))? {
             // If it has just ended, its report follows.
             Next::SupervisorCommand(SupervisorCommand::Terminate) => {
                 _ = kill(Pid::from_raw(program.cast_signed()), Signal::SIGTERM)
             }
-            Next::SupervisorCommand(order) => {
-                faults.execute(order).iter().for_each(send_report);
-                if matches!(order, SupervisorCommand::Crash(_)) {
+            Next::SupervisorCommand(command) => {
+                faults.execute(command).iter().for_each(send_report);
+                if matches!(command, SupervisorCommand::Crash(_)) {
                     return Ok(());
                 }
             }
@@ -340,6 +342,27 @@ fn run_supervisor(mut arguments: impl Iterator<Item = OsString>) -> io::Result<(
         faults.tick();
         if !reap(program)? {
             return Ok(());
+        }
+    }
+}
+
+/// Starts the program and returns its id, or `None` if the input closes first. A pause can stop the child before its `exec`,
+/// which `spawn` waits for.
+fn start_program(mut command: Command, commands: &Commands) -> io::Result<Option<u32>> {
+    sys::die_with_parent(&mut command);
+    let (sender, started) = mpsc::channel();
+    std::thread::spawn(move || {
+        let _ = sender.send(command.spawn().map(|child| child.id()));
+        // The program is killed when this thread ends.
+        loop {
+            std::thread::park();
+        }
+    });
+    loop {
+        match started.recv_timeout(POLL_INTERVAL) {
+            Ok(result) => return result.map(Some),
+            Err(_) if commands.is_closed() => return Ok(None),
+            Err(_) => {}
         }
     }
 }
@@ -404,6 +427,11 @@ impl Commands {
         })
     }
 
+    fn is_closed(&self) -> bool {
+        let mut input = [PollFd::new(&self.input, PollFlags::IN)];
+        poll(&mut input, Some(&Timespec::default())).is_ok() && input[0].revents().contains(PollFlags::HUP)
+    }
+
     /// Waits for the next command, for at most `limit`.
     fn next(&mut self, limit: Duration) -> io::Result<Next> {
         if !self.read.contains(&b'\n') {
@@ -439,8 +467,8 @@ impl Faults {
 
     fn intercept_system_calls(&mut self, _: bool) {}
 
-    fn execute(&mut self, order: SupervisorCommand) -> Option<Report> {
-        (order != SupervisorCommand::WriteBack)
+    fn execute(&mut self, command: SupervisorCommand) -> Option<Report> {
+        (command != SupervisorCommand::WriteBack)
             .then(|| Report::NotDone("clock and disk faults require Linux".to_owned()))
     }
 

@@ -61,7 +61,7 @@ impl Script {
     }
 
     fn order(&mut self, order: SupervisorCommand) -> Report {
-        self.supervisor.send_order(order).expect("sent");
+        self.supervisor.send_command(order).expect("sent");
         Report::parse(&self.reports.next().expect("a report").expect("a line")).expect("a report")
     }
 
@@ -119,7 +119,7 @@ pub fn setup_can_be_made_durable() {
     script.reach("ready");
     script
         .supervisor
-        .send_order(SupervisorCommand::WriteBack)
+        .send_command(SupervisorCommand::WriteBack)
         .expect("sent");
     // That command has no report, so wait for the report of the next one.
     script.order(SupervisorCommand::SlowDisk { fsync_ms: 0 });
@@ -171,5 +171,25 @@ open('results', 'w').write(str(results))";
         script.resume("ready");
         script.reach("end");
         assert_eq!(script.read("results"), "[110, True, 0, True, 0]", "{offset_ms}");
+    }
+}
+
+pub fn a_program_that_is_paused_before_exec_can_be_killed() {
+    // Searching this path keeps the child between fork and exec for many milliseconds.
+    let path = "/-:".repeat(30_000) + &std::env::var("PATH").expect("a path");
+    for _ in 0..10 {
+        let mut command = supervisor::command(None, None).expect("a command");
+        command.args(["sleep", "600"]).env("PATH", &path);
+        let supervisor = SupervisorHandle::new(command.spawn().expect("started"));
+        while supervisor.pause().expect("paused") == 0 {}
+        let (id, (done, killed)) = (supervisor.id(), std::sync::mpsc::channel());
+        std::thread::spawn(move || {
+            drop(supervisor);
+            done.send(())
+        });
+        if killed.recv_timeout(Duration::from_secs(30)).is_err() {
+            let _ = perjury_inject::host::processes::signal_descendants(id, nix::sys::signal::SIGKILL);
+            panic!("the supervisor hangs");
+        }
     }
 }

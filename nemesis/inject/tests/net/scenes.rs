@@ -77,10 +77,10 @@ impl Stage {
     /// Sends a line to a node from the clients' side, and returns the response.
     fn ask(&mut self, node: u16, line: &str) -> String {
         let at = self.at[usize::from(node) - 1].direct;
-        self.ask_at(at, line)
+        self.request_at(at, line)
     }
 
-    fn ask_at(&mut self, at: SocketAddrV4, line: &str) -> String {
+    fn request_at(&mut self, at: SocketAddrV4, line: &str) -> String {
         writeln!(self.to_clients, "{at} {line}").expect("clients");
         let mut answer = String::new();
         self.from_clients.read_line(&mut answer).expect("clients");
@@ -208,25 +208,27 @@ fn a_node_that_is_down_refuses_and_comes_back(stage: &mut Stage) {
 fn a_daemon_belongs_to_its_node(stage: &mut Stage) {
     let at = stage.net.address(Node(1), "daemon").expect("an address");
     assert_eq!(stage.ask(1, &format!("detach {}", at.listen)), "detached");
-    until("the daemon serves", || stage.ask_at(at.direct, "echo up") == "up");
+    until("the daemon serves", || {
+        stage.request_at(at.direct, "echo up") == "up"
+    });
     let n2 = stage.announced(2);
-    assert_eq!(stage.ask_at(at.direct, &format!("open a {n2}")), "open");
+    assert_eq!(stage.request_at(at.direct, &format!("open a {n2}")), "open");
     stage.cut(1, 1, 2);
-    stage.ask_at(at.direct, "send a lost");
-    assert_eq!(stage.ask_at(at.direct, "read a"), SILENT);
+    stage.request_at(at.direct, "send a lost");
+    assert_eq!(stage.request_at(at.direct, "read a"), SILENT);
     stage.kept[0].kill();
-    let answer = stage.ask_at(at.direct, "pid");
+    let answer = stage.request_at(at.direct, "pid");
     assert!(
         answer.parse::<u32>().is_err(),
         "it is killed with its node, but says {answer}"
     );
 }
 
-fn frozen_processes_say_nothing_until_they_go_on(stage: &mut Stage) {
+fn paused_processes_respond_after_they_resume(stage: &mut Stage) {
     assert_eq!(stage.open(1, 2), "open");
-    assert!(stage.kept[1].freeze().expect("frozen") > 0);
+    assert!(stage.kept[1].pause().expect("frozen") > 0);
     assert_eq!(stage.talk(1, 2, "frozen"), SILENT);
-    stage.kept[1].thaw().expect("thawed");
+    stage.kept[1].resume().expect("thawed");
     until("it goes on", || stage.ask(1, "read to-n2") == "frozen");
 }
 
@@ -302,7 +304,7 @@ fn a_supervisor_reports_how_a_program_ended() {
     ));
 }
 
-fn packets_are_lost_doubled_and_cut(stage: &mut Stage) {
+fn packets_are_lost_duplicated_and_cut(stage: &mut Stage) {
     let n2 = stage.announced(2);
     assert_eq!(stage.ask(2, &format!("listen-udp {n2}")), "listening");
     let answers = |stage: &mut Stage| -> u32 {
@@ -340,7 +342,7 @@ fn ahead(stage: &mut Stage, node: u16) -> i64 {
     (theirs - ours + 500).div_euclid(1000)
 }
 
-fn wall_clocks_are_bent_and_set_right(stage: &mut Stage) {
+fn wall_clocks_are_skewed_and_reset(stage: &mut Stage) {
     let clock = |offset_ms, flips_every_ms| SupervisorCommand::Clock {
         offset_ms,
         flips_every_ms,
@@ -352,7 +354,7 @@ fn wall_clocks_are_bent_and_set_right(stage: &mut Stage) {
     };
     for offset in [3600, -86_400, 7] {
         stage.kept[0]
-            .send_order(clock(offset * 1000, None))
+            .send_command(clock(offset * 1000, None))
             .expect("told");
         assert_eq!(report(), Report::Skewed(1));
         assert_eq!(ahead(stage, 1), offset);
@@ -361,15 +363,15 @@ fn wall_clocks_are_bent_and_set_right(stage: &mut Stage) {
     let at = stage.net.address(Node(1), "daemon").expect("an address");
     assert_eq!(stage.ask(1, &format!("detach {}", at.listen)), "detached");
     until("the daemon's clock is bent, too", || {
-        let theirs = stage.ask_at(at.direct, "time").parse::<u128>();
+        let theirs = stage.request_at(at.direct, "time").parse::<u128>();
         let ours = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         theirs.is_ok_and(|theirs| theirs > ours.expect("after 1970").as_millis() + 5_000)
     });
-    stage.kept[0].send_order(clock(60_000, Some(50))).expect("told");
+    stage.kept[0].send_command(clock(60_000, Some(50))).expect("told");
     assert_eq!(report(), Report::Skewed(2));
     until("it flips", || ahead(stage, 1) == 0);
     until("it flips back", || ahead(stage, 1) == 60);
-    stage.kept[0].send_order(clock(0, None)).expect("told");
+    stage.kept[0].send_command(clock(0, None)).expect("told");
     assert_eq!(report(), Report::Skewed(2));
     assert_eq!(ahead(stage, 1), 0);
 }
@@ -383,7 +385,7 @@ fn crash(commands: &str, tail: Tail) -> ((u64, u64), String) {
     command.args(["sh", "-c", &commands]);
     let mut kept = SupervisorHandle::new(proxies().spawn(Node(1), command).expect("started"));
     until("it has written", || directory.path().join("done").exists());
-    kept.send_order(SupervisorCommand::Crash(tail)).expect("told");
+    kept.send_command(SupervisorCommand::Crash(tail)).expect("told");
     let reports = BufReader::new(kept.reports().expect("piped")).lines();
     let last = reports.last().expect("a report").expect("a line");
     match Report::parse(&last) {
@@ -408,11 +410,13 @@ pub fn control() -> ExitCode {
     let mut stage = Stage::new(net);
     let at = stage.net.address(Node(1), "daemon").expect("an address");
     stage.ask(1, &format!("detach {}", at.listen));
-    until("the daemon serves", || stage.ask_at(at.direct, "echo up") == "up");
+    until("the daemon serves", || {
+        stage.request_at(at.direct, "echo up") == "up"
+    });
     let mut all: Vec<String> = (1..=NODES).map(|node| stage.ask(node, "pid")).collect();
-    all.push(stage.ask_at(at.direct, "pid"));
+    all.push(stage.request_at(at.direct, "pid"));
     all.push(stage.clients.id().to_string());
-    stage.kept[2].freeze().expect("frozen");
+    stage.kept[2].pause().expect("frozen");
     println!("{}", all.join(" "));
     std::thread::sleep(Duration::from_secs(60));
     ExitCode::FAILURE
@@ -479,8 +483,8 @@ pub fn trials() -> Vec<Trial> {
         ),
         ("a_daemon_belongs_to_its_node", a_daemon_belongs_to_its_node),
         (
-            "frozen_processes_say_nothing_until_they_go_on",
-            frozen_processes_say_nothing_until_they_go_on,
+            "paused_processes_respond_after_they_resume",
+            paused_processes_respond_after_they_resume,
         ),
         (
             "one_way_silence_lets_the_other_way_pass",
@@ -510,15 +514,15 @@ pub fn trials() -> Vec<Trial> {
             streams_have_no_packets_to_lose,
         ),
         trial(
-            "namespaces::packets_are_lost_doubled_and_cut",
+            "namespaces::packets_are_lost_duplicated_and_cut",
             namespaces,
-            packets_are_lost_doubled_and_cut,
+            packets_are_lost_duplicated_and_cut,
         ),
     ]);
     trials.push(where_allowed(
-        "wall_clocks_are_bent_and_set_right",
+        "wall_clocks_are_skewed_and_reset",
         allowed::clocks,
-        || wall_clocks_are_bent_and_set_right(&mut Stage::new(self::proxies())),
+        || wall_clocks_are_skewed_and_reset(&mut Stage::new(self::proxies())),
     ));
     trials.push(where_allowed(
         "a_crash_forgets_what_was_not_fsynced",
@@ -549,7 +553,11 @@ pub fn trials() -> Vec<Trial> {
             host_faults::timed_waits_follow_the_skewed_clock,
         ),
     ]);
-    let alone: [(&str, fn()); 2] = [
+    let alone: [(&str, fn()); 3] = [
+        (
+            "a_program_that_is_paused_before_exec_can_be_killed",
+            host_faults::a_program_that_is_paused_before_exec_can_be_killed,
+        ),
         (
             "a_supervisor_reports_how_a_program_ended",
             a_supervisor_reports_how_a_program_ended,
