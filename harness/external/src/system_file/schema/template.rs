@@ -333,6 +333,9 @@ mod tests {
     #[test]
     fn postgres_booleans_are_understood() {
         assert!(is_true(&"t".into()) && !is_true(&"f".into()));
+        for word in ["FALSE", "F", "No", "off", " OFF\n", "NULL"] {
+            assert!(!is_true(&word.into()), "{word}");
+        }
     }
 
     #[test]
