@@ -48,7 +48,7 @@ const measure = () => {
   const quantile = (q) => took(latencies[Math.min(latencies.length - 1, Math.max(0, Math.ceil(latencies.length * q) - 1))]);
   const broken = data.faults.filter((fault) => fault.from <= to && (fault.to ?? end) >= from).length;
   return [
-    `${whole ? "" : "about "}${counts.map((count, outcome) => `${Math.round(count)} ${OUTCOMES[outcome]}`).join(", ")}`,
+    `${whole ? "" : "about "}${counts.map((count, outcome) => `${Math.round(count)} ${["ok", "fail", "indeterminate"][outcome]}`).join(", ")}`,
     ...(data.untimed ? [] : [`${(counts[0] / length).toFixed(1)} ok/s`]),
     ...(latencies.length && !data.untimed ? [`median ${quantile(0.5)}, 95 % ${quantile(0.95)}, 99 % ${quantile(0.99)}, max ${quantile(1)}`] : []),
     broken === 1 ? "1 fault" : `${broken} faults`,

@@ -491,7 +491,7 @@ fn availability_is_not_classified_without_requests_to_the_minority() {
 
     let page = written("nobody-asked", &evidence);
 
-    assert!(page.contains("During 6 partitions, no request was sent, so availability was not measured."));
+    assert!(page.contains("During 6 partitions, no request completed, so availability was not measured."));
     assert!(!page.contains("Under partitions, this run was"));
 }
 

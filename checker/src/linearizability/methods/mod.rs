@@ -11,7 +11,7 @@
 //! | `race.rs` | alternate between the search and the frontier | any model |
 //! | `race/window.rs` | refute from the last few events before the search got stuck | any model |
 //!
-//! Model-specific methods are behind `Model::decide`: `collections/` for queues and stacks, `sets/` for sets, and `versions.rs`
+//! Model-specific methods are behind `Model::decide`: `models/collections/` for queues and stacks, `sets/` for sets, and `versions.rs`
 //! for versioned registers. `tests/suite/oracle.rs` compares the methods with a brute-force search over all orders.
 
 mod configurations;

@@ -61,7 +61,7 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
     run_once(&test, protocol, &campaign, mutant, &over, &print_summary)
 }
 
-/// Each agreement counts as a run, as it does for `--runs`.
+/// Each agreement counts as a run, including those of the exhaustive search.
 fn print_summary(tally: &AgreementTally, elapsed: Duration) {
     let totals = Totals {
         runs: tally.agreements,
