@@ -122,7 +122,7 @@ impl Trial<'_, '_> {
         let can_compare = count > 1
             && f == "write"
             && self.has_operation("cas")
-            && self.perform(left, f, "try-cas-alone", json!(1))?.is_ok()
+            && self.invoke(left, f, "try-cas-alone", json!(1))?.is_ok()
             && self.read_until("read", "try-cas-alone", &Json::Null, |value| *value == 1)?
                 == Answer::Ok(json!(1));
         for node in &killed {

@@ -66,7 +66,7 @@ impl Trial<'_, '_> {
 
     /// Performs an operation on whichever node accepts it, and shows it.
     pub(super) fn perform_raw(&mut self, f: &str, key: &str, value: &Json) -> Result<Answer> {
-        let answer = self.perform_anywhere(f, key, value, self.start_timeout().min(LIMIT))?;
+        let answer = self.invoke_anywhere(f, key, value, self.start_timeout().min(LIMIT))?;
         let on = if key.is_empty() { "" } else { " on " };
         self.show_exchange(&format!("`{f}`{on}{key}"), &answer)?;
         Ok(answer)
@@ -231,7 +231,7 @@ impl Trial<'_, '_> {
                     true => self.report.ok("`acquire` waits for a lock that is held")?,
                     false => self.report.skip("whether a lock that is held is refused, since the response is indeterminate")?,
                 }
-                self.perform(self.serving, "release", "try-lock", json!(2))?;
+                self.invoke(self.serving, "release", "try-lock", json!(2))?;
             }
         }
         self.perform("release", "try-lock", json!(1))?;

@@ -239,7 +239,7 @@ impl<'a, 'o> Trial<'a, 'o> {
     }
 
     /// Sends a request to a healthy cluster, and ends the trial if requests keep timing out.
-    fn perform_with(&mut self, node: Node, f: &str, key: &str, arguments: [Json; 3]) -> Result<Answer> {
+    fn invoke_with(&mut self, node: Node, f: &str, key: &str, arguments: [Json; 3]) -> Result<Answer> {
         let answer = self.send(node, f, key, arguments, LIMIT)?;
         self.tried.insert(f.to_owned());
         if !self.last.timed_out {
@@ -253,18 +253,18 @@ impl<'a, 'o> Trial<'a, 'o> {
         Ok(answer)
     }
 
-    fn perform(&mut self, node: Node, f: &str, key: &str, value: Json) -> Result<Answer> {
-        self.perform_with(node, f, key, [value, Json::Null, Json::Null])
+    fn invoke(&mut self, node: Node, f: &str, key: &str, value: Json) -> Result<Answer> {
+        self.invoke_with(node, f, key, [value, Json::Null, Json::Null])
     }
 
     /// Tries each node in turn until one does not reject the request, or the timeout `timeout` expires.
-    fn perform_anywhere(&mut self, f: &str, key: &str, value: &Json, timeout: Duration) -> Result<Answer> {
+    fn invoke_anywhere(&mut self, f: &str, key: &str, value: &Json, timeout: Duration) -> Result<Answer> {
         let deadline = Instant::now() + timeout;
         loop {
             self.refresh_leader()?;
             let mut answer = Answer::Unknown(String::new());
             for node in self.serving_first() {
-                answer = self.perform(node, f, key, value.clone())?;
+                answer = self.invoke(node, f, key, value.clone())?;
                 if answer.is_ok() {
                     self.serving = self.last.handled_by;
                 }
@@ -289,7 +289,7 @@ impl<'a, 'o> Trial<'a, 'o> {
     ) -> Result<Answer> {
         let deadline = Instant::now() + LAG_LIMIT;
         loop {
-            match self.perform_anywhere(f, key, value, LAG_LIMIT)? {
+            match self.invoke_anywhere(f, key, value, LAG_LIMIT)? {
                 Answer::Ok(result) if !is_expected(&result) && Instant::now() < deadline => {
                     std::thread::sleep(RETRY_PAUSE);
                 }
@@ -366,13 +366,13 @@ impl<'a, 'o> Trial<'a, 'o> {
             }
             let key = format!("try-{f}");
             let answer = match f.as_str() {
-                "cas" => self.perform_with(self.serving, &f, &key, [Json::Null, json!(1), json!(2)])?,
-                LOG_TXN => self.perform_anywhere(&f, "", &json!([["send", key, 1]]), LAG_LIMIT)?,
-                "poll" => self.perform_anywhere(&f, &key, &json!(0), LAG_LIMIT)?,
+                "cas" => self.invoke_with(self.serving, &f, &key, [Json::Null, json!(1), json!(2)])?,
+                LOG_TXN => self.invoke_anywhere(&f, "", &json!([["send", key, 1]]), LAG_LIMIT)?,
+                "poll" => self.invoke_anywhere(&f, &key, &json!(0), LAG_LIMIT)?,
                 "read" | "members" | "delete" | "dequeue" => {
-                    self.perform_anywhere(&f, &key, &Json::Null, LAG_LIMIT)?
+                    self.invoke_anywhere(&f, &key, &Json::Null, LAG_LIMIT)?
                 }
-                _ => self.perform_anywhere(&f, &key, &json!(1), LAG_LIMIT)?,
+                _ => self.invoke_anywhere(&f, &key, &json!(1), LAG_LIMIT)?,
             };
             self.show_exchange(&format!("`{f}` on {key}"), &answer)?;
             // These may be rejected for a key that nothing has prepared.

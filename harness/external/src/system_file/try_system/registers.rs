@@ -52,7 +52,7 @@ impl Trial<'_, '_> {
     }
 
     fn try_missing_key(&mut self) -> Result<()> {
-        let answer = self.perform_anywhere("read", "try-nothing", &Json::Null, LAG_LIMIT)?;
+        let answer = self.invoke_anywhere("read", "try-nothing", &Json::Null, LAG_LIMIT)?;
         self.show_exchange("a read of a key that was never written", &answer)?;
         match answer {
             Answer::Ok(Json::Null) => Ok(()),
@@ -81,7 +81,7 @@ impl Trial<'_, '_> {
 
     /// Returns whether a write can be read back.
     fn try_write(&mut self) -> Result<bool> {
-        let written = self.perform_anywhere("write", "try", &json!(1), LAG_LIMIT)?;
+        let written = self.invoke_anywhere("write", "try", &json!(1), LAG_LIMIT)?;
         self.show_exchange("a write", &written)?;
         if !written.is_ok() {
             return self.report_failure("write").map(|()| false);
@@ -155,7 +155,7 @@ impl Trial<'_, '_> {
         if silent.contains(&node) {
             return Ok(None);
         }
-        match self.perform(node, f, "try", value.clone())? {
+        match self.invoke(node, f, "try", value.clone())? {
             Answer::Ok(result) => return Ok(Some(result)),
             answer => refused.entry(node).or_insert((self.last.clone(), answer)),
         };
@@ -185,7 +185,7 @@ impl Trial<'_, '_> {
 
     /// Sets a key to 1 for the check of `f`, and returns whether that succeeded.
     fn prepare_key(&mut self, f: &str, key: &str) -> Result<bool> {
-        let is_prepared = self.perform_anywhere("write", key, &json!(1), LAG_LIMIT)?.is_ok()
+        let is_prepared = self.invoke_anywhere("write", key, &json!(1), LAG_LIMIT)?.is_ok()
             && self.read_until("read", key, &Json::Null, |value| *value == 1)? == Answer::Ok(json!(1));
         if !is_prepared {
             self.report
@@ -198,7 +198,7 @@ impl Trial<'_, '_> {
         if !self.prepare_key("cas", "try-cas")? {
             return Ok(());
         }
-        let won = self.perform_with(self.serving, "cas", "try-cas", [Json::Null, json!(1), json!(2)])?;
+        let won = self.invoke_with(self.serving, "cas", "try-cas", [Json::Null, json!(1), json!(2)])?;
         self.show_exchange("a compare-and-set from 1 to 2, when the value is 1", &won)?;
         if !won.is_ok() {
             return self.report_response(
@@ -214,7 +214,7 @@ impl Trial<'_, '_> {
                 "a compare-and-set from 1 to 2 was classified as successful, but `read` then returned {value}"
             ))?);
         }
-        let lost = self.perform_with(self.serving, "cas", "try-cas", [Json::Null, json!(7), json!(8)])?;
+        let lost = self.invoke_with(self.serving, "cas", "try-cas", [Json::Null, json!(7), json!(8)])?;
         self.show_exchange("a compare-and-set from 7 to 8, when the value is not 7", &lost)?;
         let status = self.last_status();
         if lost.is_declined() {
@@ -231,7 +231,7 @@ impl Trial<'_, '_> {
                 "a compare-and-set mismatch cannot be distinguished from other errors, which weakens the tests\n\
                  hint: if this response guarantees that the request had no effect, add {line}"
             ))?;
-        } else if self.perform(self.serving, "read", "try-cas", Json::Null)? == Answer::Ok(json!(8)) {
+        } else if self.invoke(self.serving, "read", "try-cas", Json::Null)? == Answer::Ok(json!(8)) {
             self.report.mistake(
                 "a compare-and-set always succeeds: it wrote 8 although the value was not 7\n\
                  hint: check that the request passes {{ old }} in the form that the system expects",
@@ -249,7 +249,7 @@ impl Trial<'_, '_> {
         if !self.prepare_key("delete", "try-delete")? {
             return Ok(());
         }
-        let deleted = self.perform_anywhere("delete", "try-delete", &Json::Null, LAG_LIMIT)?;
+        let deleted = self.invoke_anywhere("delete", "try-delete", &Json::Null, LAG_LIMIT)?;
         self.show_exchange("`delete`", &deleted)?;
         if !deleted.is_ok() {
             return self.report_failure("delete");
@@ -268,7 +268,7 @@ impl Trial<'_, '_> {
             _ => (json!(5), json!([5]), Marker::Value { write: change, read }),
         };
         let key = format!("try-{change}");
-        let changed = self.perform_anywhere(change, &key, &value, LAG_LIMIT)?;
+        let changed = self.invoke_anywhere(change, &key, &value, LAG_LIMIT)?;
         self.show_exchange(&format!("`{change}`"), &changed)?;
         if !changed.is_ok() {
             return self.report_failure(change);

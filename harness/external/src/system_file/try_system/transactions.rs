@@ -98,7 +98,7 @@ impl Trial<'_, '_> {
             };
             let answer = match steps.get(reads.len()) {
                 None => self.read_until("txn", "", &steps, is_expected)?,
-                Some(_) => self.perform_anywhere("txn", "", &steps, LAG_LIMIT)?,
+                Some(_) => self.invoke_anywhere("txn", "", &steps, LAG_LIMIT)?,
             };
             trial.problem = match &answer {
                 Answer::Ok(result) if is_expected(result) => None,
