@@ -1,4 +1,4 @@
-//! The faults, checkers and log patterns that a system file defines, when they go wrong. `.ci/broker` has the cases in which
+//! The faults, checkers and log patterns that a system file defines, when they go wrong. `tests/scenarios` has the cases in which
 //! they find bugs.
 
 use std::path::Path;

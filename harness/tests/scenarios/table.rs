@@ -1,0 +1,170 @@
+//! The runs of `perjury test`, a row each. `sized(a, b)` is `a` by default and `b` at the full size.
+
+use crate::needs::Need::{Fuse, Python};
+use crate::row::{INVALID, Row, UNKNOWN, VALID};
+use crate::sized;
+
+const OFFSETS: &str = "Inconsistent offset|Duplicate message";
+
+/// Each fault that corrupts a file, and its evidence.
+const CORRUPTIONS: [(&str, &str); 5] = [
+    ("disk-flipped-bit", "flipped bit"),
+    ("disk-truncate", "kept .* bytes"),
+    ("disk-copy-chunk", "copied .* from offset"),
+    ("disk-stale-chunk", "restored .* of old data"),
+    ("disk-delete-file", "deleted copy"),
+];
+
+pub fn rows() -> Vec<Row> {
+    let bundled = mutants().into_iter().chain(correct_protocols());
+    let bundled = bundled.map(|row| row.small("--nodes 3 --rate 25"));
+    let correct = correct_broker().into_iter().flat_map(with_each_seed);
+    let broker = broker_bugs()
+        .into_iter()
+        .chain(polls_without_offsets())
+        .chain(correct);
+    bundled.chain(broker.map(|row| row.small("--rate 25"))).collect()
+}
+
+#[rustfmt::skip]
+fn correct_protocols() -> Vec<Row> {
+    let passes = |name: &str, seconds, arguments: &str| bundled(name, VALID, seconds, arguments);
+    let short = |name: String, arguments: String| passes(&name, sized(2, 8), &format!("{arguments} --interval {}s", sized(1, 2)));
+    let mut rows = vec![
+        passes("pbft::traitors", sized(4, 12), &format!("--system pbft -n traitors,partition,kill --nodes 4 --traitor n1=equivocate --rate {}", sized(15, 50))),
+    ];
+    for nemesis in ["none", "partition", "kill", "pause", "clock", "packets", "disk", "membership", "swarm"] {
+        rows.push(short(format!("raft::{nemesis}"), format!("-n {nemesis}")));
+    }
+    for workload in ["register", "append", "counter", "set"] {
+        rows.push(short(format!("raft::{workload}"), format!("-w {workload} -n partition")));
+    }
+    for system in ["basic-paxos", "paxos", "zab", "nwr", "2pc", "saga"] {
+        rows.push(short(format!("{system}::partition"), format!("--system {system} -n partition")));
+    }
+    // Every kind of fault has to take effect.
+    for system in ["raft", "basic-paxos", "paxos", "zab", "nwr"] {
+        rows.push(passes(&format!("{system}::all"), sized(6, 12), &format!("--system {system} -n all")).usually(2));
+    }
+    rows
+}
+
+#[rustfmt::skip]
+fn mutants() -> Vec<Row> {
+    let mutant = |name: &str, seconds, arguments: &str| bundled(&format!("mutant::{name}"), INVALID, seconds, &format!("--mutant {name} {arguments}"));
+    vec![
+        mutant("raft/ack-before-commit", sized(5, 30), "-w set -n partition-leader,kill --interval 3s"),
+        mutant("raft/read-local-at-any-node", sized(4, 15), "-w register -n partition --interval 3s").small("--keys 1 --rate 50"),
+        mutant("raft/corruption-treated-as-end-of-log", sized(4, 12), "-w set -n disk-flipped-bit --target majority"),
+        mutant("nwr/sloppy-counts-hints", sized(4, 15), "--system nwr -n partition --interval 2s").small("--nodes 5 --rate 50"),
+    ]
+}
+
+/// Every run of `broker.toml` also checks its logs and assertions.
+#[rustfmt::skip]
+fn correct_broker() -> Vec<Row> {
+    let passes = |name: &str, seconds, arguments: &str| broker(&format!("correct::{name}"), VALID, seconds, arguments);
+    let mut rows = vec![
+        passes("wipe", sized(2, 4), "-w kafka -n wipe --interval 1500ms").prints("VALID"),
+        passes("disk-full", 4, "-w kafka -n wipe,disk-full --interval 1500ms").prints("VALID").needs(Fuse),
+        passes("queue", sized(2, 3), "-w queue -n kill --interval 1500ms").prints("valid fifo").prints("valid logs").prints("valid assertions").checks_copy(),
+        passes("kafka-txn", sized(2, 3), "-w kafka-txn -n kill --interval 1500ms").prints("valid log").prints("valid atomicity").checks_copy(),
+        passes("lock", 3, "-w lock -n pause --interval 1500ms").prints("valid mutual exclusion").prints("valid fencing").checks_copy(),
+        passes("watch", 2, "-w watch -n compact").prints("VALID").checks_copy(),
+        passes("unique-ids", 3, "-w unique-ids -n membership --interval 1500ms").prints("added it again"),
+        passes("checker", 3, "-w tickets -n upgrade").prints("valid own checker"),
+        passes("roles", 4, "--system roles.toml -w kafka -n lost-response,kill --target gateway --interval 1500ms").prints("VALID"),
+    ];
+    for (fault, evidence) in CORRUPTIONS {
+        rows.push(passes(fault, 3, &format!("-w kafka -n {fault} --interval 1500ms")).prints(evidence));
+    }
+    rows
+}
+
+/// Each workload, check and fault of a system file has to detect its bug.
+#[rustfmt::skip]
+fn broker_bugs() -> Vec<Row> {
+    let bug = |name: &str, setting: &str, pattern, arguments: &str| {
+        broker(&format!("bug::{name}"), INVALID, sized(2, 3), &format!("--set {setting} {arguments}")).prints(pattern)
+    };
+    let disk = |fault: &str| bug(fault, "bug=trusts-disk", OFFSETS, &format!("-w kafka -n {fault} --recovery-limit 5s"));
+    let mut rows = vec![
+        bug("queue", "bug=acks-early", "Lost messages", "-w queue -n kill --recovery-limit 5s").checks_copy(),
+        bug("roles", "gateway_bug=acks-early", "Lost messages", "--system roles.toml -w queue -n kill --target gateway --recovery-limit 5s"),
+        bug("lock", "bug=expires", "Two holders", "-w lock -n pause --interval 1500ms --target one").checks_copy(),
+        bug("fencing", "bug=local-tokens", "fencing token", "-w lock").checks_copy(),
+        bug("compact", "bug=skips-compacted", "Missed event", "-w watch -n compact"),
+        bug("watch", "bug=coalesces", "Missed event", "-w watch").checks_copy(),
+        bug("unique-ids", "bug=forgets-ids", "was generated", "-w unique-ids -n kill"),
+        bug("logs", "bug=panics", "matches \"panicked at\"", "-w unique-ids -n kill"),
+        bug("assertions", "bug=replays-twice", "An assertion failed", "-w unique-ids -n kill"),
+        bug("checker", "bug=caches-tickets", "was issued after", "-w tickets"),
+        bug("membership", "bug=outlives-removal", "was generated", "-w unique-ids -n membership"),
+        bug("kafka", "bug=stale-offsets", "Inconsistent offset", "-w kafka"),
+        bug("kafka-txn", "bug=keeps-aborted", "Aborted read", "-w kafka-txn").checks_copy(),
+        bug("torn", "bug=tears", "Torn transaction", "-w kafka-txn -n kill --target all --interval 1s --recovery-limit 5s").checks_copy(),
+        bug("upgrade", "bug=renumbers", OFFSETS, "-w kafka -n upgrade"),
+        bug("lost-response", "bug=applies-retries", "Duplicate message", "--system roles.toml -w kafka -n lost-response"),
+        disk("wipe"),
+        disk("disk-full").needs(Fuse),
+    ];
+    rows.extend(CORRUPTIONS.map(|(fault, _)| disk(fault)));
+    rows
+}
+
+/// `renumbers` makes offsets begin at 1, which is correct, but cannot be checked with such polls.
+#[rustfmt::skip]
+fn polls_without_offsets() -> [Row; 2] {
+    [
+        broker("bare::from-0", VALID, 2, "-w kafka --recovery-limit 3s").prints("valid log:"),
+        broker("bare::from-1", UNKNOWN, 2, "-w kafka --recovery-limit 3s --set bug=renumbers").prints("does not begin at 0"),
+    ]
+    .map(|row| row.edits("(?m)^poll += (.*)", r#"poll = [$1, "json|map(attribute=1)|list"]"#))
+}
+
+/// A run of a bundled protocol. At the full size it is long enough for most random seeds.
+fn bundled(name: &str, exit: i32, seconds: u32, arguments: &str) -> Row {
+    let full = vec![(None, seconds); if exit == VALID { 5 } else { 3 }];
+    Row::new(
+        name.to_owned(),
+        arguments.to_owned(),
+        exit,
+        sized(small_attempts(seconds), full),
+    )
+}
+
+/// A run of `examples/broker`, by default from `broker.toml`.
+fn broker(name: &str, exit: i32, seconds: u32, arguments: &str) -> Row {
+    let system = if arguments.contains("--system") {
+        ""
+    } else {
+        "--system broker.toml"
+    };
+    let arguments = format!("{system} {arguments} {}", sized("", "--rate 50"));
+    let full = [1, 2, 4, 8].map(|factor| (Some(1), factor * seconds)).into();
+    Row::new(
+        format!("broker::{name}"),
+        arguments,
+        exit,
+        sized(small_attempts(seconds), full),
+    )
+    .needs(Python)
+}
+
+/// The first attempt is as cheap as possible, and the last ones are long enough for a busy machine.
+fn small_attempts(seconds: u32) -> Vec<(Option<u32>, u32)> {
+    (1..)
+        .zip([1, 2, 4, 8, 16, 16])
+        .map(|(seed, factor)| (Some(seed), factor * seconds))
+        .collect()
+}
+
+fn with_each_seed(row: Row) -> Vec<Row> {
+    let with_seed = |seed| {
+        let mut row = row.clone();
+        row.name += &format!("::seed-{seed}");
+        row.attempts.iter_mut().for_each(|attempt| attempt.0 = Some(seed));
+        row
+    };
+    sized(vec![row.clone()], (1..=5).map(with_seed).collect())
+}
