@@ -17,23 +17,24 @@ const CORRUPTIONS: [(&str, &str); 5] = [
 
 pub fn rows() -> Vec<Row> {
     let bundled = mutants().into_iter().chain(correct_protocols());
-    let bundled = bundled.map(|row| row.small("--nodes 3 --rate 25"));
+    let bundled = bundled.map(|row| row.small("--nodes 3 --rate 30"));
     let correct = correct_broker().into_iter().flat_map(with_each_seed);
     let broker = broker_bugs()
         .into_iter()
         .chain(polls_without_offsets())
         .chain(correct);
-    bundled.chain(broker.map(|row| row.small("--rate 25"))).collect()
+    bundled.chain(broker).collect()
 }
 
 #[rustfmt::skip]
 fn correct_protocols() -> Vec<Row> {
     let passes = |name: &str, seconds, arguments: &str| bundled(name, VALID, seconds, arguments);
-    let short = |name: String, arguments: String| passes(&name, sized(2, 8), &format!("{arguments} --interval {}s", sized(1, 2)));
+    let short = |name: String, arguments: String| passes(&name, sized(3, 8), &format!("{arguments} --interval {}s", sized(1, 2)));
     let mut rows = vec![
-        passes("pbft::traitors", sized(4, 12), &format!("--system pbft -n traitors,partition,kill --nodes 4 --traitor n1=equivocate --rate {}", sized(15, 50))),
+        passes("pbft::traitors", sized(5, 12), "--system pbft -n traitors,partition,kill --nodes 4 --traitor n1=equivocate --rate 50").usually(2),
+        short("raft::membership".into(), "-n membership".into()).small("--nodes 4"),
     ];
-    for nemesis in ["none", "partition", "kill", "pause", "clock", "packets", "disk", "membership", "swarm"] {
+    for nemesis in ["none", "partition", "kill", "pause", "clock", "packets", "disk", "swarm"] {
         rows.push(short(format!("raft::{nemesis}"), format!("-n {nemesis}")));
     }
     for workload in ["register", "append", "counter", "set"] {
@@ -55,7 +56,7 @@ fn mutants() -> Vec<Row> {
     vec![
         mutant("raft/ack-before-commit", sized(5, 30), "-w set -n partition-leader,kill --interval 3s"),
         mutant("raft/read-local-at-any-node", sized(4, 15), "-w register -n partition --interval 3s").small("--keys 1 --rate 50"),
-        mutant("raft/corruption-treated-as-end-of-log", sized(4, 12), "-w set -n disk-flipped-bit --target majority"),
+        mutant("raft/corruption-treated-as-end-of-log", sized(4, 12), "-w set -n disk-flipped-bit --target majority").small("--rate 50").usually(2),
         mutant("nwr/sloppy-counts-hints", sized(4, 15), "--system nwr -n partition --interval 2s").small("--nodes 5 --rate 50"),
     ]
 }
@@ -63,12 +64,12 @@ fn mutants() -> Vec<Row> {
 /// Every run of `broker.toml` also checks its logs and assertions.
 #[rustfmt::skip]
 fn correct_broker() -> Vec<Row> {
-    let passes = |name: &str, seconds, arguments: &str| broker(&format!("correct::{name}"), VALID, seconds, arguments);
+    let passes = |name: &str, seconds, arguments: &str| broker(&format!("correct::{name}"), VALID, seconds, arguments).small("--concurrency 6");
     let mut rows = vec![
-        passes("wipe", sized(2, 4), "-w kafka -n wipe --interval 1500ms").prints("VALID"),
+        passes("wipe", 3, "-w kafka -n wipe --interval 1500ms").prints("VALID"),
         passes("disk-full", 4, "-w kafka -n wipe,disk-full --interval 1500ms").prints("VALID").needs(Fuse),
-        passes("queue", sized(2, 3), "-w queue -n kill --interval 1500ms").prints("valid fifo").prints("valid logs").prints("valid assertions").checks_copy(),
-        passes("kafka-txn", sized(2, 3), "-w kafka-txn -n kill --interval 1500ms").prints("valid log").prints("valid atomicity").checks_copy(),
+        passes("queue", 3, "-w queue -n kill --interval 1500ms").prints("valid fifo").prints("valid logs").prints("valid assertions").checks_copy(),
+        passes("kafka-txn", 3, "-w kafka-txn -n kill --interval 1500ms").prints("valid log").prints("valid atomicity").checks_copy(),
         passes("lock", 3, "-w lock -n pause --interval 1500ms").prints("valid mutual exclusion").prints("valid fencing").checks_copy(),
         passes("watch", 2, "-w watch -n compact").prints("VALID").checks_copy(),
         passes("unique-ids", 3, "-w unique-ids -n membership --interval 1500ms").prints("added it again"),
@@ -85,7 +86,7 @@ fn correct_broker() -> Vec<Row> {
 #[rustfmt::skip]
 fn broker_bugs() -> Vec<Row> {
     let bug = |name: &str, setting: &str, pattern, arguments: &str| {
-        broker(&format!("bug::{name}"), INVALID, sized(2, 3), &format!("--set {setting} {arguments}")).prints(pattern)
+        broker(&format!("bug::{name}"), INVALID, 3, &format!("--set {setting} {arguments}")).prints(pattern)
     };
     let disk = |fault: &str| bug(fault, "bug=trusts-disk", OFFSETS, &format!("-w kafka -n {fault} --recovery-limit 5s"));
     let mut rows = vec![
@@ -102,7 +103,7 @@ fn broker_bugs() -> Vec<Row> {
         bug("membership", "bug=outlives-removal", "was generated", "-w unique-ids -n membership"),
         bug("kafka", "bug=stale-offsets", "Inconsistent offset", "-w kafka"),
         bug("kafka-txn", "bug=keeps-aborted", "Aborted read", "-w kafka-txn").checks_copy(),
-        bug("torn", "bug=tears", "Torn transaction", "-w kafka-txn -n kill --target all --interval 1s --recovery-limit 5s").checks_copy(),
+        bug("torn", "bug=tears", "Torn transaction", "-w kafka-txn -n kill --target all --interval 1s --recovery-limit 5s").checks_copy().usually(2),
         bug("upgrade", "bug=renumbers", OFFSETS, "-w kafka -n upgrade"),
         bug("lost-response", "bug=applies-retries", "Duplicate message", "--system roles.toml -w kafka -n lost-response"),
         disk("wipe"),
@@ -133,14 +134,15 @@ fn bundled(name: &str, exit: i32, seconds: u32, arguments: &str) -> Row {
     )
 }
 
-/// A run of `examples/broker`, by default from `broker.toml`.
+/// A run of `examples/broker`, by default from `broker.toml`. Starting it costs more than its operations, so both sizes
+/// have the same rate and length.
 fn broker(name: &str, exit: i32, seconds: u32, arguments: &str) -> Row {
     let system = if arguments.contains("--system") {
         ""
     } else {
         "--system broker.toml"
     };
-    let arguments = format!("{system} {arguments} {}", sized("", "--rate 50"));
+    let arguments = format!("{system} {arguments} --rate 50");
     let full = [1, 2, 4, 8].map(|factor| (Some(1), factor * seconds)).into();
     Row::new(
         format!("broker::{name}"),
