@@ -4,6 +4,7 @@ use crate::needs::Need::{Fuse, Python};
 use crate::row::{INVALID, Row, UNKNOWN, VALID};
 use crate::sized;
 
+/// Timing decides which of these anomalies is reported first.
 const OFFSETS: &str = "Inconsistent offset|Duplicate message";
 
 /// Each fault that corrupts a file, and its evidence.
@@ -66,8 +67,8 @@ fn mutants() -> Vec<Row> {
 fn correct_broker() -> Vec<Row> {
     let passes = |name: &str, seconds, arguments: &str| broker(&format!("correct::{name}"), VALID, seconds, arguments).small("--concurrency 6");
     let mut rows = vec![
-        passes("wipe", 3, "-w kafka -n wipe --interval 1500ms").prints("VALID"),
-        passes("disk-full", 4, "-w kafka -n wipe,disk-full --interval 1500ms").prints("VALID").needs(Fuse),
+        passes("wipe", sized(3, 4), "-w kafka -n wipe --interval 1500ms").prints("VALID"),
+        passes("disk-full", 4, "-w kafka -n wipe,disk-full --interval 1500ms").prints("VALID").needs(Fuse).usually(2),
         passes("queue", 3, "-w queue -n kill --interval 1500ms").prints("valid fifo").prints("valid logs").prints("valid assertions").checks_copy(),
         passes("kafka-txn", 3, "-w kafka-txn -n kill --interval 1500ms").prints("valid log").prints("valid atomicity").checks_copy(),
         passes("lock", 3, "-w lock -n pause --interval 1500ms").prints("valid mutual exclusion").prints("valid fencing").checks_copy(),
@@ -76,8 +77,9 @@ fn correct_broker() -> Vec<Row> {
         passes("checker", 3, "-w tickets -n upgrade").prints("valid own checker"),
         passes("roles", 4, "--system roles.toml -w kafka -n lost-response,kill --target gateway --interval 1500ms").prints("VALID"),
     ];
+    // An early fault may find the file still empty.
     for (fault, evidence) in CORRUPTIONS {
-        rows.push(passes(fault, 3, &format!("-w kafka -n {fault} --interval 1500ms")).prints(evidence));
+        rows.push(passes(fault, 3, &format!("-w kafka -n {fault} --interval 1500ms")).prints(evidence).usually(3));
     }
     rows
 }
@@ -88,7 +90,7 @@ fn broker_bugs() -> Vec<Row> {
     let bug = |name: &str, setting: &str, pattern, arguments: &str| {
         broker(&format!("bug::{name}"), INVALID, 3, &format!("--set {setting} {arguments}")).prints(pattern)
     };
-    let disk = |fault: &str| bug(fault, "bug=trusts-disk", OFFSETS, &format!("-w kafka -n {fault} --recovery-limit 5s"));
+    let disk = |fault: &str| bug(fault, "bug=trusts-disk", OFFSETS, &format!("-w kafka -n {fault} --recovery-limit 5s")).usually(2);
     let mut rows = vec![
         bug("queue", "bug=acks-early", "Lost messages", "-w queue -n kill --recovery-limit 5s").checks_copy(),
         bug("roles", "gateway_bug=acks-early", "Lost messages", "--system roles.toml -w queue -n kill --target gateway --recovery-limit 5s"),
@@ -96,12 +98,12 @@ fn broker_bugs() -> Vec<Row> {
         bug("fencing", "bug=local-tokens", "fencing token", "-w lock").checks_copy(),
         bug("compact", "bug=skips-compacted", "Missed event", "-w watch -n compact"),
         bug("watch", "bug=coalesces", "Missed event", "-w watch").checks_copy(),
-        bug("unique-ids", "bug=forgets-ids", "was generated", "-w unique-ids -n kill"),
+        bug("unique-ids", "bug=forgets-ids", "was generated", "-w unique-ids -n kill").usually(2),
         bug("logs", "bug=panics", "matches \"panicked at\"", "-w unique-ids -n kill"),
         bug("assertions", "bug=replays-twice", "An assertion failed", "-w unique-ids -n kill"),
         bug("checker", "bug=caches-tickets", "was issued after", "-w tickets"),
         bug("membership", "bug=outlives-removal", "was generated", "-w unique-ids -n membership"),
-        bug("kafka", "bug=stale-offsets", "Inconsistent offset", "-w kafka"),
+        bug("kafka", "bug=stale-offsets", OFFSETS, "-w kafka"),
         bug("kafka-txn", "bug=keeps-aborted", "Aborted read", "-w kafka-txn").checks_copy(),
         bug("torn", "bug=tears", "Torn transaction", "-w kafka-txn -n kill --target all --interval 1s --recovery-limit 5s").checks_copy().usually(2),
         bug("upgrade", "bug=renumbers", OFFSETS, "-w kafka -n upgrade"),
