@@ -1,5 +1,6 @@
 //! Sets and counters against their definitions, followed to the letter.
 
+use crate::size::size;
 use crate::support;
 
 use perjury_checker::{
@@ -8,7 +9,9 @@ use perjury_checker::{
 use perjury_checker::{counter, sets};
 use support::{Rng, ordered};
 
-const HISTORIES: u64 = 100_000;
+fn histories() -> u64 {
+    size(3_000, 100_000)
+}
 
 /// Process, function, argument, and how it ended.
 type Open = (u64, Function, Value, Option<(EventKind, Value)>);
@@ -224,7 +227,7 @@ fn set_verdict(history: &History, every_read: bool) -> Verdict {
 fn sets_are_judged_by_their_definition() {
     let mut rng = Rng(11);
     let mut counts = [0; 3];
-    for round in 0..HISTORIES {
+    for round in 0..histories() {
         let history = draw_set(&mut rng, round % 3 * 10);
         for every_read in [false, true] {
             let finding = if every_read {
@@ -268,7 +271,7 @@ fn sets_are_judged_by_their_definition() {
         }
     }
     assert!(
-        counts.iter().all(|&count| count > HISTORIES / 20),
+        counts.iter().all(|&count| count > histories() / 20),
         "too one-sided: {counts:?}"
     );
 }
@@ -342,7 +345,7 @@ fn counters_are_judged_by_their_definition_and_never_falsely_accused() {
     let mut rng = Rng(12);
     let mut counts = [0; 3];
     let mut sharper = 0;
-    for round in 0..HISTORIES {
+    for round in 0..histories() {
         let history = draw_counter(&mut rng, round % 3 * 10, if round % 2 == 0 { -2 } else { 1 });
         let finding = counter::check(&history, 0);
         if !every_read_is_a_subset_sum(&history) {
@@ -380,7 +383,7 @@ fn counters_are_judged_by_their_definition_and_never_falsely_accused() {
     }
     println!("{counts:?}, {sharper} only by comparing reads");
     assert!(
-        counts[0] > HISTORIES / 10 && counts[2] > HISTORIES / 10,
+        counts[0] > histories() / 10 && counts[2] > histories() / 10,
         "too one-sided: {counts:?}"
     );
 }

@@ -12,6 +12,8 @@ use perjury_checker::{
     Finding, Function, History, HistoryBuilder, Method, Operation, Options, Outcome, Value, Verdict, check,
 };
 
+use crate::size::size;
+
 fn history(recipe: &Recipe) -> History {
     History::from_events(linearizable(recipe)).unwrap()
 }
@@ -160,7 +162,10 @@ fn a_proven_violation_wins_over_a_key_that_is_not_decided() {
 fn keys_that_are_dealt_out_are_judged_as_by_the_search() {
     let mut counts = [0; 2];
     let few = |seed| (20, 600, 1 + seed % 3);
-    let recipes = (0..150).map(few).chain([(1, 120_000, 2), (9, 110_000, 3)]);
+    let long = [(1, 120_000, 2), (9, 110_000, 3)];
+    let recipes = (0..size(16, 150))
+        .map(few)
+        .chain(long.into_iter().skip(size(1, 0)));
     for (seed, (keys, operations, threads)) in (0..).zip(recipes) {
         let recipe = Recipe {
             keys,
@@ -189,7 +194,7 @@ fn keys_that_are_dealt_out_are_judged_as_by_the_search() {
         assert_eq!(dealt.0, verdict, "{recipe:?}");
         counts[usize::from(verdict == Verdict::Valid)] += 1;
     }
-    assert!(counts.iter().all(|&count| count > 20), "{counts:?}");
+    assert!(counts.iter().all(|&count| count > size(2, 20)), "{counts:?}");
 }
 
 #[test]

@@ -6,6 +6,8 @@ use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::models::ModelOptions;
 use perjury_checker::{Event, Finding, History, Options, Verdict};
 
+use crate::size::size;
+
 fn judge(load: Load, events: Vec<Event>) -> Finding {
     let history = History::from_events(events).unwrap();
     load.model()
@@ -33,7 +35,7 @@ fn recipes(load: Load) -> impl Iterator<Item = Recipe> {
 #[test]
 fn what_is_made_is_legal_and_what_is_planted_is_found() {
     for load in Load::ALL {
-        for recipe in recipes(load) {
+        for recipe in recipes(load).skip(size(3, 0)) {
             let finding = judge(load, Generator::new(&recipe).collect());
             assert_eq!(
                 finding.verdict,

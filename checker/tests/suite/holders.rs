@@ -1,5 +1,6 @@
 //! Leases and unique ids against their definitions, followed to the letter.
 
+use crate::size::size;
 use crate::support;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +10,9 @@ use perjury_checker::{leases, unique_ids};
 use support::Rng;
 use support::plays::show;
 
-const HISTORIES: u64 = 10_000;
+fn histories() -> u64 {
+    size(1_000, 10_000)
+}
 
 /// A few processes that acquire, renew and release at random, without anybody to keep them apart.
 fn draw_lease(rng: &mut Rng) -> History {
@@ -80,7 +83,7 @@ fn lease_is_broken(operations: &[Operation]) -> bool {
 fn leases_are_judged_by_their_definition() {
     let mut rng = Rng(21);
     let mut broken = 0;
-    for _ in 0..HISTORIES {
+    for _ in 0..histories() {
         let history = draw_lease(&mut rng);
         let finding = leases::check(&history);
         let expected = if lease_is_broken(&history.operations) {
@@ -118,7 +121,10 @@ fn leases_are_judged_by_their_definition() {
             }
         }
     }
-    assert!(broken > HISTORIES / 20 && broken < HISTORIES * 9 / 10, "{broken}");
+    assert!(
+        broken > histories() / 20 && broken < histories() * 9 / 10,
+        "{broken}"
+    );
 }
 
 fn lease(steps: &[(u64, u64, &str, Outcome, i64, u64)]) -> Finding {
@@ -207,7 +213,7 @@ fn draw_ids(rng: &mut Rng) -> History {
 fn ids_are_judged_by_their_definition() {
     let mut rng = Rng(22);
     let mut counts = [0; 3];
-    for _ in 0..HISTORIES {
+    for _ in 0..histories() {
         let history = draw_ids(&mut rng);
         let finding = unique_ids::check(&history);
         let given: Vec<&Operation> = history
@@ -247,7 +253,7 @@ fn ids_are_judged_by_their_definition() {
         assert_eq!(expected == Verdict::Invalid, !finding.witnesses.is_empty());
     }
     assert!(
-        counts[0] > HISTORIES / 10 && counts[2] > HISTORIES / 10 && counts[1] > 0,
+        counts[0] > histories() / 10 && counts[2] > histories() / 10 && counts[1] > 0,
         "{counts:?}"
     );
 }

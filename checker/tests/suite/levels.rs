@@ -1,6 +1,7 @@
 //! The weaker properties against their definitions, followed to the letter, and a history for each that has it and one
 //! that has not.
 
+use crate::size::size;
 use crate::support;
 
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ fn histories() -> u64 {
     std::env::var("PERJURY_ORACLE_HISTORIES")
         .ok()
         .and_then(|count| count.parse().ok())
-        .unwrap_or(12_000)
+        .unwrap_or(size(1_500, 12_000))
 }
 
 fn judge(history: &History, cell: &Cell) -> Finding {
@@ -429,7 +430,7 @@ fn each_level_has_a_history_that_has_it_and_one_that_has_not() {
 #[test]
 fn levels_of_a_long_history_are_judged_in_little_more_than_the_check() {
     let mut operations = vec![(0, "write", 0, 0, 1)];
-    for value in 1..20_000 {
+    for value in 1..size(2_000, 20_000) {
         let at = 4 * value as u64;
         operations.push((0, "write", value, at, at + 1));
         // Always the value before the last.

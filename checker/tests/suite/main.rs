@@ -20,6 +20,7 @@ mod reading;
 mod recorders;
 mod released;
 mod shared_histories;
+mod size;
 mod support;
 mod transactions;
 mod wording;

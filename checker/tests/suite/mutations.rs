@@ -5,6 +5,7 @@
 
 #[path = "../../fuzz/judge.rs"]
 mod judge;
+use crate::size::size;
 use crate::support;
 
 use perjury_checker::formats::FileFormat;
@@ -13,7 +14,7 @@ use support::Rng;
 
 /// How many damaged files of each format are read; more where the environment says so.
 fn files() -> u64 {
-    std::env::var("PERJURY_MUTATIONS").map_or(4_000, |number| number.parse().unwrap())
+    std::env::var("PERJURY_MUTATIONS").map_or(size(200, 4_000), |number| number.parse().unwrap())
 }
 
 const BY_HAND: [&str; 15] = [

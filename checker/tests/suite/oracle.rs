@@ -1,5 +1,6 @@
 //! Every method against an oracle that tries every order, on a great many small random histories.
 
+use crate::size::size;
 use crate::support;
 
 use std::ops::Range;
@@ -13,7 +14,8 @@ use support::{Kind, Rng, Shape, draw, linearizable, linearizable_if, ordered};
 /// Which histories of each family are drawn; `PERJURY_ORACLE_HISTORIES=1000000` asks for more, and
 /// `2000000..3000000` for others, so that a long run can be made in pieces.
 fn rounds() -> Range<u64> {
-    let asked = std::env::var("PERJURY_ORACLE_HISTORIES").unwrap_or_else(|_| "100000".to_owned());
+    let asked =
+        std::env::var("PERJURY_ORACLE_HISTORIES").unwrap_or_else(|_| size("1500", "100000").to_owned());
     let (from, to) = asked.split_once("..").unwrap_or(("0", &asked));
     let number = |text: &str| text.parse::<u64>().expect("a number of histories, or FROM..TO");
     number(from)..number(to)

@@ -1,6 +1,7 @@
 //! What is judged of stores of quorums, against the definitions followed to the letter, on small random histories; and for
 //! each property a history that has it and one that has not.
 
+use crate::size::size;
 use crate::support;
 
 use perjury_checker::linearizability::Options;
@@ -13,7 +14,7 @@ fn histories() -> u64 {
     std::env::var("PERJURY_ORACLE_HISTORIES")
         .ok()
         .and_then(|count| count.parse().ok())
-        .unwrap_or(12_000)
+        .unwrap_or(size(1_200, 12_000))
 }
 
 const REPLICAS: [u16; 3] = [1, 2, 3];
@@ -210,7 +211,10 @@ fn judgements_are_those_of_the_definitions() {
             count[usize::from(broken)] += 1;
         }
     }
-    assert!(seen.iter().flatten().all(|count| *count > 100), "{seen:?}");
+    assert!(
+        seen.iter().flatten().all(|count| *count > size(10, 100)),
+        "{seen:?}"
+    );
 }
 
 /// Whether some order explains the results, puts each process's operations one after the other, and lets those whose
@@ -267,7 +271,7 @@ fn sequential_consistency_is_judged_by_its_definition_and_witnesses_are_as_small
         }
         seen[usize::from(broken)] += 1;
     }
-    assert!(seen.iter().all(|count| *count > 100), "{seen:?}");
+    assert!(seen.iter().all(|count| *count > size(10, 100)), "{seen:?}");
 }
 
 #[test]
@@ -290,7 +294,7 @@ fn staleness_is_counted_write_by_write() {
         assert_eq!(measured.since_ns.len(), behind, "seed {seed}");
         stale += behind;
     }
-    assert!(stale > 100, "{stale}");
+    assert!(stale > size(10, 100), "{stale}");
 }
 
 /// Write 1, then write 2 or not, then a read of `value`.

@@ -3,6 +3,8 @@
 mod report;
 mod samples;
 mod schema;
+#[path = "../../../checker/tests/suite/size.rs"]
+mod size;
 mod store;
 mod stories;
 mod summaries;

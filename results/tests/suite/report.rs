@@ -12,6 +12,7 @@ use perjury_results::{
 use perjury_runner::{Fate, FaultRecord, Message};
 
 use crate::samples::{self, SECOND, Sample, run};
+use crate::size::size;
 
 /// Writes a report where a person can look at it, and returns it.
 fn written(name: &str, evidence: &Evidence) -> String {
@@ -335,14 +336,16 @@ fn nothing_is_fetched() {
 
 #[test]
 fn a_million_operations_fit_into_five_megabytes() {
+    // Shown individually, even the smaller number would not fit.
+    let operations = size(120_000, 1_000_000);
     let evidence = run(&Sample {
-        operations: 1_000_000,
+        operations,
         clients: 40,
         seconds: 60,
         lie: true,
         ..Sample::default()
     });
-    assert_eq!(evidence.history.operations.len(), 1_000_000);
+    assert_eq!(evidence.history.operations.len(), operations);
     let page = written("million", &evidence);
     assert!(page.len() < 5_000_000, "{} bytes", page.len());
     assert!(page.contains("operations are shown individually"));

@@ -1,8 +1,13 @@
 //! What is measured agrees with what can be computed, and a worse network helps the attacker.
 
+#[path = "../../../checker/tests/suite/size.rs"]
+mod size;
+
 use perjury_mining::{CONFIRMATIONS, Network, formula, punctual_race, race};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
+
+use crate::size::size;
 
 fn measure(network: &Network, share: f64, runs: u32) -> [f64; CONFIRMATIONS] {
     let mut rng = ChaCha8Rng::seed_from_u64(30);
@@ -17,14 +22,14 @@ fn measure(network: &Network, share: f64, runs: u32) -> [f64; CONFIRMATIONS] {
 
 #[test]
 fn without_delays_the_chance_is_the_exact_one_and_not_nakamotos() {
-    const RUNS: u32 = 40_000;
+    let runs: u32 = size(4_000, 40_000);
     let mut furthest = 0.0_f64;
     for percent in [10, 25, 40] {
         let share = f64::from(percent) / 100.0;
-        let measured = measure(&Network::PERFECT, share, RUNS);
+        let measured = measure(&Network::PERFECT, share, runs);
         for (confirmations, measured) in (1..).zip(measured) {
             let off = |expected: f64| {
-                let deviation = (expected * (1.0 - expected) / f64::from(RUNS)).sqrt();
+                let deviation = (expected * (1.0 - expected) / f64::from(runs)).sqrt();
                 (measured - expected).abs() / deviation
             };
             let exact = off(formula::exact(share, confirmations));

@@ -5,4 +5,6 @@ mod gossip;
 mod nwr;
 mod paxos;
 mod raft;
+#[path = "../../../checker/tests/suite/size.rs"]
+mod size;
 mod zab;

@@ -18,6 +18,8 @@ use perjury_checker::{History, HistoryBuilder, Options, Outcome, Value, Verdict}
 use checks::CHECKS;
 use systems::{Bugs, Kind, Load};
 
+use crate::size::size;
+
 fn is_legal(name: &str, history: &History) -> bool {
     match name {
         "logs" | "consumers" | "watch" => oracles::logs(history),
@@ -48,7 +50,8 @@ fn long_load(kind: Kind, bugs: Bugs) -> Load {
 
 #[test]
 fn no_verdict_contradicts_the_definition() {
-    let count: u64 = std::env::var("PERJURY_ORACLE_HISTORIES").map_or(5_000, |count| count.parse().unwrap());
+    let count: u64 =
+        std::env::var("PERJURY_ORACLE_HISTORIES").map_or(size(360, 5_000), |count| count.parse().unwrap());
     let mut failures = Vec::new();
     for (name, kind, check) in CHECKS {
         let (mut verdicts, mut causes) = (BTreeMap::new(), BTreeMap::new());
@@ -123,7 +126,7 @@ fn a_retried_message_does_not_hide_the_order_of_a_batch() {
 fn a_long_history_is_invalid_only_with_a_planted_anomaly() {
     for ((name, kind, check), seed) in CHECKS
         .into_iter()
-        .flat_map(|one| (0..3).map(move |seed| (one, seed)))
+        .flat_map(|one| (0..size(1, 3)).map(move |seed| (one, seed)))
     {
         // Only in a queue can a timeout hide a message for good.
         let correct = check(&long_load(kind, Bugs::None).history(seed), &Options::default());

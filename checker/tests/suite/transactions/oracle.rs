@@ -7,10 +7,11 @@ use std::ops::Range;
 use perjury_checker::transactions::read;
 
 use super::*;
+use crate::size::size;
 
 /// `PERJURY_ORACLE_HISTORIES=1000000` asks for more histories, and `2000000..3000000` for others.
 fn rounds() -> Range<u64> {
-    let asked = std::env::var("PERJURY_ORACLE_HISTORIES").unwrap_or_else(|_| "6000".to_owned());
+    let asked = std::env::var("PERJURY_ORACLE_HISTORIES").unwrap_or_else(|_| size("300", "6000").to_owned());
     let (from, to) = asked.split_once("..").unwrap_or(("0", &asked));
     let number = |text: &str| text.parse::<u64>().expect("a number of histories, or FROM..TO");
     number(from)..number(to)
@@ -373,6 +374,10 @@ fn compare(object: Object, repeats: bool, rounds: impl Iterator<Item = u64>) {
     for round in rounds {
         let mut rng = Rng(Rng(27 << 48 ^ round).next());
         let txns = generator::generate(&mut rng, repeats);
+        // With repeated values, a single long history can take the oracle seconds.
+        if repeats && txns.len() > size(4, usize::MAX) {
+            continue;
+        }
         let transactions = Transactions::of(&history(&txns, object)).expect("these are transactions");
         let analysis = analyse(&transactions);
         let holds = Oracle::levels_of(&txns, object);
@@ -410,7 +415,10 @@ fn compare(object: Object, repeats: bool, rounds: impl Iterator<Item = u64>) {
         let [valid, invalid, unknown] = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown]
             .map(|verdict| counts.get(&(level, verdict)).copied().unwrap_or(0));
         println!("{level}: {valid} valid, {invalid} invalid, {unknown} unknown");
-        assert!(valid > 0 && invalid > 0, "{level} was never put to the test");
+        // A few histories with repeated values do not violate the weakest levels.
+        if size(!repeats || level.name().ends_with("serializable"), true) {
+            assert!(valid > 0 && invalid > 0, "{level} was never put to the test");
+        }
     }
 }
 

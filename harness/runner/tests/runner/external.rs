@@ -13,6 +13,8 @@ use perjury_runner::{
     exit,
 };
 
+use crate::size::size;
+
 const MS: u64 = 1_000_000;
 const NODES: u16 = 3;
 
@@ -279,7 +281,7 @@ fn without_faults(system: System) -> Summary {
 #[test]
 fn default_faults_outlast_every_stock_timeout() {
     let habits = [(true, false), (true, true), (false, false), (false, true)];
-    for (seed, (reports_leader, forwards)) in (0..).zip(habits) {
+    for (seed, (reports_leader, forwards)) in (0..).zip(habits).take(size(1, habits.len())) {
         for (timeout_ms, asynchronous) in [
             (1_000, true),
             (10_000, false),

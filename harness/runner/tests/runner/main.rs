@@ -3,5 +3,7 @@
 mod external;
 mod hostile;
 mod recovery;
+#[path = "../../../../checker/tests/suite/size.rs"]
+mod size;
 mod toy;
 mod whole;

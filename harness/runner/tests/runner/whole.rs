@@ -1,5 +1,6 @@
 //! Whole tests against a toy store: no false positives for a correct one, and every bug is detected.
 
+use crate::size::size;
 use crate::toy::{Bug, FAIR, FOUL, Test};
 use perjury_checker::{EventKind, History, Outcome, Process, Verdict};
 use perjury_nemesis::{Node, kinds};
@@ -25,7 +26,7 @@ fn a_correct_store_has_no_false_positives() {
             ("all", FOUL),
             ("swarm", FOUL),
         ] {
-            for seed in 0..6 {
+            for seed in 0..size(1, 6) {
                 let test = Test {
                     workload,
                     nemesis,
@@ -208,7 +209,7 @@ fn the_rate_is_kept() {
 
 #[test]
 fn an_interrupt_at_any_point_heals_and_ends() {
-    for at_ms in (0..9_500).step_by(97) {
+    for at_ms in (0..9_500).step_by(size(499, 97)) {
         let test = Test {
             nemesis: "all",
             network_profile: FOUL,

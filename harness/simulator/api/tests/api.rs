@@ -1,5 +1,8 @@
 //! The builder, on a store that node 1 serves and that a setting breaks in different ways.
 
+#[path = "../../../../checker/tests/suite/size.rs"]
+mod size;
+
 use std::collections::HashSet;
 use std::time::Duration;
 
@@ -7,6 +10,8 @@ use perjury_sim::{
     Context, MembershipChange, NodeId, Operation, Protocol, Report, RequestId, Response, Simulation, Store,
     Value, Verdict,
 };
+
+use crate::size::size;
 
 /// Deliberately neither `Clone` nor `Debug`.
 struct Node {
@@ -112,14 +117,15 @@ fn failure(bug: &str) -> Report {
 #[test]
 fn a_correct_store_passes_every_workload_and_a_slow_failover() {
     let workloads = "register,cas,delete,append,counter,set,txn-append,txn-register,bank,long-fork";
+    let runs = size(50, 100);
     let report = simulation("none")
         .workload(workloads)
         .failover(Duration::from_secs(3))
-        .runs(100)
+        .runs(runs)
         .hunt()
         .unwrap();
     report.assert_valid();
-    assert_eq!((report.runs(), report.html_path()), (100, None));
+    assert_eq!((report.runs(), report.html_path()), (runs, None));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use crate::campaigns;
 use crate::costs;
+use crate::size::size;
 
 use campaigns::campaign;
 use perjury_systems::commit::Scheme;
@@ -10,7 +11,7 @@ use perjury_systems::commit::Scheme;
 #[test]
 fn correct_schemes_are_never_accused_in_a_swarm() {
     for scheme in Scheme::ALL {
-        campaigns::never_accused(campaign(scheme.name(), 30), 0);
+        campaigns::never_accused(campaign(scheme.name(), size(1, 30)), 0);
     }
 }
 

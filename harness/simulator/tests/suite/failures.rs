@@ -6,6 +6,8 @@ use perjury_simulator::{
     Swarm, hunt, likelihood, run, shrink, story,
 };
 
+use crate::size::size;
+
 fn found(mutant: &str) -> FailedRun {
     let mutants = perjury_systems::raft::MUTANTS;
     let info = mutants
@@ -118,15 +120,18 @@ fn a_run_that_is_written_out_is_small_and_tells_what_happens_in_it() {
 #[test]
 fn whatever_breaks_safety_can_be_written_out() {
     let effort = ShrinkBudget {
-        events: 200_000,
+        events: size(20_000, 200_000),
         noises: 0,
     };
-    for mutant in [
-        "raft/apply-uncommitted",
-        "raft/leader-counts-unsynced-self",
-        "raft/prev-log-index-only",
-        "raft/overwrite-without-truncating-tail",
-    ] {
+    for mutant in crate::campaigns::first(
+        1,
+        [
+            "raft/apply-uncommitted",
+            "raft/leader-counts-unsynced-self",
+            "raft/prev-log-index-only",
+            "raft/overwrite-without-truncating-tail",
+        ],
+    ) {
         let found = found(mutant);
         let small = shrink(&found.setup, true, effort, &|| false, &mut |_, _| {})
             .expect("it can be run")

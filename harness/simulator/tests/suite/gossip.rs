@@ -2,6 +2,7 @@
 //! be, however many nodes there are.
 
 use crate::campaigns;
+use crate::size::size;
 
 use campaigns::campaign;
 use perjury_runner::Options;
@@ -10,7 +11,7 @@ use perjury_systems::gossip::MUTANTS;
 
 #[test]
 fn correct_gossip_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("gossip", 300), 0);
+    campaigns::never_accused(campaign("gossip", size(8, 300)), 0);
 }
 
 #[test]
@@ -28,6 +29,7 @@ fn members_lists_alone_convict_a_wrong_detector() {
     for bug in MUTANTS
         .iter()
         .filter(|bug| ["G13", "G17", "G24"].contains(&bug.id))
+        .take(size(1, 3))
     {
         let mut unwatched = campaign("gossip", 500);
         unwatched.swarm = Swarm::for_mutant(unwatched.swarm.base, bug);
@@ -56,10 +58,11 @@ fn traffic(nodes: u16) -> f64 {
 
 #[test]
 fn what_a_node_sends_does_not_grow_with_their_number() {
-    let (few, many) = (traffic(10), traffic(1_000));
+    let nodes = size(100, 1_000);
+    let (few, many) = (traffic(10), traffic(nodes));
     assert!(
         many < 1.1 * few,
-        "{few:.1} messages a second of 10 nodes, {many:.1} of 1,000"
+        "{few:.1} messages a second of 10 nodes, {many:.1} of {nodes}"
     );
 }
 

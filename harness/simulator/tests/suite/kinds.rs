@@ -1,6 +1,7 @@
 //! Kinds of mistakes that are easily overlooked, each with its planted bugs.
 
 use crate::campaigns;
+use crate::size::size;
 
 use campaigns::found;
 
@@ -44,7 +45,7 @@ fn messages_come_back_when_everything_around_them_is_gone() {
 
 #[test]
 fn a_system_may_be_correct_and_wasteful() {
-    found(["raft/answers-call-for-appends", "nwr/repairs-everybody"], 400);
+    found(["nwr/repairs-everybody", "raft/answers-call-for-appends"], 400);
 }
 
 #[test]
@@ -54,12 +55,15 @@ fn a_cluster_that_never_serves_has_failed() {
 
 #[test]
 fn time_without_a_leader_and_futile_repairs_exceed_their_budgets() {
-    for (bug, cost) in [
-        ("raft/election-backoff-never-resets", "without a leader"),
-        ("nwr/repair-sends-stale-answer", "had no effect"),
-    ] {
+    for (bug, cost) in campaigns::first(
+        1,
+        [
+            ("raft/election-backoff-never-resets", "without a leader"),
+            ("nwr/repair-sends-stale-answer", "had no effect"),
+        ],
+    ) {
         let mut campaign = campaigns::campaign_against(bug, 120);
-        campaign.keep_going = true;
+        campaign.keep_going = size(false, true);
         let overspent = campaigns::hunt(&campaign).costs.overspent;
         assert!(overspent.concat().contains(cost), "{bug}: {overspent:?}");
     }

@@ -15,6 +15,8 @@ mod paxos;
 mod pbft;
 mod raft;
 mod shrinking;
+#[path = "../../../../checker/tests/suite/size.rs"]
+mod size;
 mod stories;
 mod toy;
 mod traces;

@@ -1,6 +1,7 @@
 //! Quorum NWR in the simulator: never accused, whatever breaks; planted bugs found; the same every time.
 
 use crate::campaigns;
+use crate::size::size;
 
 use campaigns::campaign;
 use perjury_checker::quorum::{Visibility, regularity, staleness};
@@ -13,7 +14,7 @@ use perjury_systems::nwr::MUTANTS;
 
 #[test]
 fn correct_nwr_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("nwr", 40), 2);
+    campaigns::never_accused(campaign("nwr", size(4, 40)), 2);
 }
 
 #[test]
@@ -24,7 +25,7 @@ fn where_nobody_leads_no_run_is_to_reach_two_leaders() {
 
 #[test]
 fn removals_that_are_forgotten_as_soon_as_may_be_do_not_come_back() {
-    let mut deletes = campaign("nwr", 40);
+    let mut deletes = campaign("nwr", size(4, 40));
     let swarm = &mut deletes.swarm;
     swarm.base.workload = WorkloadSpec::named("delete");
     swarm.draws.workload = false;
@@ -49,7 +50,8 @@ fn a_swarm_run_is_the_same_every_time() {
 #[test]
 fn partitions_break_regularity_exactly_where_quorums_need_not_intersect() {
     let sizes = |n: u16| (1..=n).flat_map(move |w| (1..=n).map(move |r| (n, w, r)));
-    for (n, w, r) in sizes(3).chain(sizes(5)) {
+    let all = sizes(3).chain(sizes(5)).collect();
+    for (n, w, r) in size(vec![(3, 1, 2), (3, 2, 2)], all) {
         let options = Options {
             // The default time limit, and so the default plan, with fewer operations.
             rate: 50.0,
@@ -125,9 +127,9 @@ fn quiet_reads(history: &History) -> History {
 
 #[test]
 fn reads_see_a_write_as_soon_after_it_as_wars_predicts() {
-    for quorums in [(3, 1, 1), (3, 1, 2), (3, 2, 1), (5, 2, 2)] {
+    for quorums in campaigns::first(1, [(3, 1, 1), (3, 1, 2), (3, 2, 1), (5, 2, 2)]) {
         let mut measured: Vec<Visibility> = Vec::new();
-        for seed in 1..=40 {
+        for seed in 1..=size(10, 40) {
             let outcome = run(&unrepaired(quorums, seed), &RunOptions::default()).expect("it can be run");
             assert!(outcome.is_clean(), "{quorums:?} {seed}: {:?}", outcome.violations);
             let one =
@@ -141,8 +143,8 @@ fn reads_see_a_write_as_soon_after_it_as_wars_predicts() {
             }
         }
         let times: Vec<u64> = measured.iter().map(|point| point.after_ns).collect();
-        let predicted =
-            predicted_visibility(&unrepaired(quorums, 1), &times, 100_000).expect("settings of NWR");
+        let predicted = predicted_visibility(&unrepaired(quorums, 1), &times, size(10_000, 100_000))
+            .expect("settings of NWR");
         let (mut checked, mut least) = (0, 1.0_f64);
         for (place, pair) in measured.windows(2).enumerate() {
             let (reads, fresh) = (pair[0].reads - pair[1].reads, pair[0].fresh - pair[1].fresh);
@@ -163,7 +165,7 @@ fn reads_see_a_write_as_soon_after_it_as_wars_predicts() {
             least = least.min(seen);
         }
         assert!(
-            checked >= 5 && least < 0.99,
+            checked >= size(3, 5) && least < 0.99,
             "{quorums:?} shows nothing: {checked} {least}"
         );
     }

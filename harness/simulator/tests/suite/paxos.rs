@@ -1,6 +1,7 @@
 //! Both kinds of Paxos in the simulator: never accused, whatever breaks; planted bugs found; the same every time.
 
 use crate::campaigns;
+use crate::size::size;
 
 use campaigns::campaign;
 use perjury_systems::paxos::{basic, multi};
@@ -14,12 +15,12 @@ const RARE: [&str; 3] = [
 
 #[test]
 fn correct_basic_paxos_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("basic-paxos", 200), 0);
+    campaigns::never_accused(campaign("basic-paxos", size(6, 200)), 0);
 }
 
 #[test]
 fn correct_paxos_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("paxos", 150), 2);
+    campaigns::never_accused(campaign("paxos", size(6, 150)), 2);
 }
 
 #[test]

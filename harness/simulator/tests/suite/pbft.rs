@@ -1,6 +1,7 @@
 //! PBFT in the simulator: never accused with up to f traitors, broken by one more; planted bugs found; deterministic.
 
 use crate::campaigns;
+use crate::size::size;
 
 use campaigns::campaign;
 use perjury_runner::Options;
@@ -32,7 +33,7 @@ fn run_with_traitors(nodes: u16, traitors: u16, lie: Lie, invariants: bool) -> O
 
 #[test]
 fn every_node_serves_whatever_f_primaries_in_a_row_do() {
-    for (nodes, traitors) in [(1, 0), (3, 0), (4, 1), (6, 1), (7, 2)] {
+    for (nodes, traitors) in campaigns::first(1, [(4, 1), (1, 0), (3, 0), (6, 1), (7, 2)]) {
         for lie in Lie::ALL {
             let outcome = run_with_traitors(nodes, traitors, lie, true);
             assert_eq!(outcome.violations, [], "{nodes} nodes, {lie}");
@@ -72,7 +73,7 @@ fn one_traitor_too_many_deceives_clients() {
 
 #[test]
 fn correct_pbft_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("pbft", 80), 0);
+    campaigns::never_accused(campaign("pbft", size(4, 80)), 0);
 }
 
 #[test]

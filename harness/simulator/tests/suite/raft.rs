@@ -1,6 +1,7 @@
 //! Raft in the simulator: never accused, whatever breaks; planted bugs found; failures replayed and made small.
 
 use crate::campaigns;
+use crate::size::size;
 
 use campaigns::{campaign, hunt};
 use perjury_nemesis::{Options as Planning, plan, stream};
@@ -27,7 +28,7 @@ fn correct_raft_is_never_accused_under_any_nemesis() {
 
 #[test]
 fn correct_raft_is_never_accused_in_a_swarm() {
-    let tally = campaigns::never_accused(campaign("raft", 150), 3);
+    let tally = campaigns::never_accused(campaign("raft", size(10, 150)), 3);
     let wanted = [
         "BecameLeader",
         "SteppedDown",
@@ -47,7 +48,7 @@ fn correct_raft_is_never_accused_in_a_swarm() {
 fn correct_raft_is_never_accused_over_connections() {
     let swarm = campaign("raft", 1).swarm;
     let (mut lost, mut told) = (0, 0);
-    for seed in 500..512 {
+    for seed in 500..size(503, 512) {
         let mut setup = swarm.draw_setup(seed).expect("drawn");
         setup.network_profile.connections = true;
         setup.network_profile.loss_ppm = 2_000;
@@ -63,7 +64,7 @@ fn correct_raft_is_never_accused_over_connections() {
         told += outcome.transcript.iter().filter(breaks).count();
     }
     assert!(
-        lost > 1_000 && told > 200,
+        lost > size(100, 1_000) && told > size(20, 200),
         "{lost} packets lost, {told} connections"
     );
 }
@@ -111,7 +112,7 @@ fn planted_bugs_are_found_without_their_hints() {
         ("nondeterministic-apply", &[]),
         ("joint-checks-new-majority-only", &[]),
     ];
-    for (mutant, settings) in cases {
+    for (mutant, settings) in campaigns::first(2, cases) {
         let mut campaign = campaign("raft", 300);
         campaign.swarm.base.mutant = Some((*mutant).to_owned());
         for (name, value) in *settings {
@@ -132,7 +133,10 @@ fn planted_bugs_are_found_without_their_hints() {
 
 #[test]
 fn clients_alone_convict_what_clients_can_see() {
-    for mutant in ["read-local-at-any-node", "ack-before-commit", "apply-uncommitted"] {
+    for mutant in campaigns::first(
+        1,
+        ["read-local-at-any-node", "ack-before-commit", "apply-uncommitted"],
+    ) {
         let mut campaign = campaign("raft", 300);
         campaign.invariants = false;
         campaign.swarm.base.mutant = Some(mutant.to_owned());
@@ -148,7 +152,7 @@ fn clients_alone_convict_what_clients_can_see() {
 fn copies_of_an_answer_do_not_multiply_the_chunks_of_a_snapshot() {
     // Each copy of an answer once sent the next chunk, whose answer was doubled in turn: within a quarter of a second
     // there were millions of packets on the way. (So it went with TFTP's acknowledgements: the sorcerer's apprentice.)
-    for seed in 0..3 {
+    for seed in 0..size(1, 3) {
         let options = Options {
             time_limit_ms: 4_000,
             seed,
@@ -276,7 +280,7 @@ fn what_a_hunt_comes_to_does_not_depend_on_the_number_of_threads() {
     let mutant =
         perjury_systems::registry::find_mutant("raft/log-check-index-before-term").expect("it is planted");
     for keep_going in [false, true] {
-        let mut campaign = campaign("raft", 40);
+        let mut campaign = campaign("raft", size(4, 40));
         campaign.swarm = Swarm::for_mutant(campaign.swarm.base, mutant);
         campaign.keep_going = keep_going;
         campaign.jobs = 1;
@@ -289,10 +293,10 @@ fn what_a_hunt_comes_to_does_not_depend_on_the_number_of_threads() {
 
 #[test]
 fn a_campaign_says_which_marks_it_did_not_reach() {
-    let tally = hunt(&campaign("raft", 60));
+    let tally = hunt(&campaign("raft", size(5, 60)));
     let all: Vec<&str> = all_marks("raft").map(|mark| mark.name).collect();
     assert!(
-        tally.unreached_marks(all.iter().copied()).len() <= 3,
+        tally.unreached_marks(all.iter().copied()).len() <= size(all.len() / 2, 3),
         "{:?}",
         tally.unreached_marks(all)
     );

@@ -25,12 +25,15 @@ fn a_shrunk_run_keeps_what_a_correct_system_needs() {
         events: 300_000,
         noises: 1,
     };
-    for (mutant, seed) in [
-        ("gossip/biased-peer-selection", 1),
-        ("nwr/wish-ignored", 7),
-        ("paxos/lease-drift-ignored", 1),
-        ("pbft/request-not-authenticated", 38),
-    ] {
+    for (mutant, seed) in campaigns::first(
+        1,
+        [
+            ("gossip/biased-peer-selection", 1),
+            ("nwr/wish-ignored", 7),
+            ("paxos/lease-drift-ignored", 1),
+            ("pbft/request-not-authenticated", 38),
+        ],
+    ) {
         assert_eq!(invented(mutant, seed, 200, budget), Some(Vec::new()), "{mutant}");
     }
 }

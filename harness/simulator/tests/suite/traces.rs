@@ -1,6 +1,7 @@
 //! The invariants over traces alone, which judge real processes, held against simulated runs.
 
 use crate::campaigns;
+use crate::size::size;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -50,7 +51,7 @@ fn check_traces<R: Simulated>(swarm: &Swarm, seed: u64) -> Result<(), InvariantV
 fn traces_accuse_no_correct_system() {
     let mut alarms = Vec::new();
     for system in registry::SYSTEMS.iter().map(|system| system.name) {
-        let campaign = campaigns::campaign(system, 25);
+        let campaign = campaigns::campaign(system, size(1, 25));
         for seed in 1..=campaign.runs {
             let checked =
                 perjury_systems::with_system!(system, R => check_traces::<R>(&campaign.swarm, seed));
@@ -66,17 +67,20 @@ fn traces_accuse_no_correct_system() {
 
 #[test]
 fn planted_bugs_are_seen_in_traces_alone() {
-    for (bug, invariant) in [
-        ("raft/election-quorum-half", "R-I"),
-        ("raft/apply-uncommitted", "R-I5"),
-        ("raft/double-vote", "R-I"),
-        ("raft/vote-not-durable", "R-I7"),
-        ("raft/term-not-durable", "R-I7"),
-        ("raft/stale-vote-reply-counted", "R-I7"),
-        ("raft/commit-old-term-by-count", "R-I9"),
-        ("raft/snapshot-omits-sessions", "R-I12"),
-        ("raft/no-dedup", "R-I13"),
-    ] {
+    for (bug, invariant) in campaigns::first(
+        2,
+        [
+            ("raft/election-quorum-half", "R-I"),
+            ("raft/apply-uncommitted", "R-I5"),
+            ("raft/double-vote", "R-I"),
+            ("raft/vote-not-durable", "R-I7"),
+            ("raft/term-not-durable", "R-I7"),
+            ("raft/stale-vote-reply-counted", "R-I7"),
+            ("raft/commit-old-term-by-count", "R-I9"),
+            ("raft/snapshot-omits-sessions", "R-I12"),
+            ("raft/no-dedup", "R-I13"),
+        ],
+    ) {
         let swarm = campaigns::campaign_against(bug, 1).swarm;
         let mut invariant_violations = (1..100).filter_map(|seed| check_traces::<Raft>(&swarm, seed).err());
         assert!(

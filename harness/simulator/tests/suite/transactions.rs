@@ -2,6 +2,7 @@
 //! isolation are convicted by the history alone.
 
 use crate::campaigns;
+use crate::size::size;
 
 use campaigns::{campaign, hunt};
 use perjury_runner::Options;
@@ -28,7 +29,7 @@ const MISTAKES: [&str; 10] = [
 fn transactions_of_correct_systems_are_never_accused() {
     for system in ["raft", "paxos", "zab"] {
         for workload in WORKLOADS {
-            let mut campaign = campaign(system, 10);
+            let mut campaign = campaign(system, size(1, 10));
             campaign.keep_going = true;
             campaign.invariants = false;
             campaign.swarm.base.workload = WorkloadSpec::named(workload);
@@ -53,10 +54,10 @@ fn transactions_of_correct_systems_are_never_accused() {
 #[test]
 fn mistakes_about_transactions_are_convicted_by_the_history_alone() {
     let mut unfound = Vec::new();
-    for name in MISTAKES {
+    for name in campaigns::first(2, MISTAKES) {
         let info = registry::find_mutant(name).expect("it is planted");
         let (system, _) = name.split_once('/').expect("a system before it");
-        let mut campaign = campaign(system, 12);
+        let mut campaign = campaign(system, size(3, 12));
         campaign.keep_going = true;
         campaign.invariants = false;
         campaign.swarm = Swarm::for_mutant(campaign.swarm.base, info);

@@ -1,6 +1,7 @@
 //! ZAB in the simulator: never accused, whatever breaks; planted bugs found; the same every time.
 
 use crate::campaigns;
+use crate::size::size;
 
 use campaigns::campaign;
 
@@ -12,12 +13,12 @@ fn correct_zab_is_never_accused_under_any_nemesis() {
 
 #[test]
 fn correct_zab_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("zab", 150), 4);
+    campaigns::never_accused(campaign("zab", size(6, 150)), 4);
 }
 
 #[test]
 fn correct_zab_keeps_its_promise_of_sequential_consistency() {
-    let mut campaign = campaign("zab", 100);
+    let mut campaign = campaign("zab", size(6, 100));
     let settings = &mut campaign.swarm.base.settings;
     settings.insert("reads".into(), "local".into());
     campaigns::never_accused(campaign, 6);

@@ -4,6 +4,8 @@ use perjury_generals::mutants::MUTANTS;
 use perjury_generals::oral;
 use perjury_generals::{AgreementTally, Campaign, Condition, MessageKind, Strategy};
 
+use crate::size::size;
+
 fn campaign(messages: MessageKind, generals: u16, traitors: usize, agreements: u64) -> Campaign {
     Campaign {
         messages,
@@ -63,11 +65,11 @@ fn exhaustive_search_fails_as_often_as_can_be_counted_by_hand() {
 #[test]
 fn all_learn_the_same_vector_if_everybody_commands_once() {
     for (messages, generals, traitors) in [(MessageKind::Oral, 4, 1), (MessageKind::Signed, 4, 2)] {
-        let mut campaign = campaign(messages, generals, traitors, 2_000);
+        let mut campaign = campaign(messages, generals, traitors, size(200, 2_000));
         campaign.vector = true;
         let tally = run(&campaign);
         assert_eq!(stories(&tally), Vec::<String>::new());
-        assert!(tally.agreements >= 2_000);
+        assert!(tally.agreements >= size(200, 2_000));
     }
 }
 
@@ -77,7 +79,7 @@ fn loyal_generals_agree_wherever_there_are_enough_of_them() {
     let signed = [(3, 1), (4, 2), (5, 2), (6, 3), (7, 4)];
     let wars = oral.map(|war| (MessageKind::Oral, war)).into_iter();
     for (messages, (generals, traitors)) in wars.chain(signed.map(|war| (MessageKind::Signed, war))) {
-        let campaign = campaign(messages, generals, traitors, 1_000);
+        let campaign = campaign(messages, generals, traitors, size(20, 1_000));
         assert_eq!(campaign.too_few(), None);
         let tally = run(&campaign);
         assert_eq!(
@@ -114,7 +116,12 @@ fn the_number_of_messages_is_the_papers() {
 #[test]
 fn every_planted_bug_is_found_with_the_finding_that_it_names() {
     for mutant in MUTANTS {
-        let mut campaign = campaign(mutant.messages, mutant.generals, mutant.traitors, 2_000);
+        let mut campaign = campaign(
+            mutant.messages,
+            mutant.generals,
+            mutant.traitors,
+            size(500, 2_000),
+        );
         campaign.mutation = Some(mutant.mutation);
         let tally = run(&campaign);
         let names: Vec<&str> = tally

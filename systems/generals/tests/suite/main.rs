@@ -2,3 +2,5 @@
 
 mod agreement;
 mod rates;
+#[path = "../../../../checker/tests/suite/size.rs"]
+mod size;

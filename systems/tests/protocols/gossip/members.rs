@@ -6,6 +6,7 @@ use perjury_systems::observation::Health;
 use perjury_systems::{Command, NodeId, Replica};
 
 use super::rounds::{PERIOD, Rounds};
+use crate::size::size;
 
 fn bound(nodes: u16) -> u32 {
     (Settings::default().detects_within(nodes.into(), 1).as_millis() / PERIOD.as_millis()) as u32
@@ -76,7 +77,11 @@ fn detect(nodes: u16, options: &str, seed: u64) -> Option<u32> {
 #[test]
 fn a_failure_is_known_everywhere_within_the_bound() {
     for options in ["detector=majority", "detector=swim"] {
-        for (nodes, seeds) in [(10, 200), (100, 20), (1_000, 2)] {
+        for (nodes, seeds) in [
+            (10, size(20, 200)),
+            (100, size(2, 20)),
+            (size(200, 1_000), size(1, 2)),
+        ] {
             let periods = (1..=seeds).map(|seed| detect(nodes, options, seed).expect("detected"));
             println!(
                 "{options}, {nodes} nodes: detected in at most {} periods",

@@ -4,6 +4,7 @@ use perjury_systems::gossip::settings::spread_rounds;
 use perjury_systems::gossip::{Message, Timer};
 
 use super::rounds::Rounds;
+use crate::size::size;
 
 const SEEDS: u64 = 200;
 const SIZES: [u16; 3] = [10, 50, 100];
@@ -41,7 +42,7 @@ fn rounds_until_all_know_lie_in_the_bands_of_the_epidemic_model() {
         ("pull", 1, 20, [(8, 19), (13, 23), (15, 27)]),
     ];
     for (exchange, partners, loss, bands) in model {
-        for (nodes, band) in SIZES.into_iter().zip(bands) {
+        for (nodes, band) in SIZES.into_iter().zip(bands).take(size(1, SIZES.len())) {
             let rounds = rounds(nodes, &format!("exchange={exchange} partners={partners}"), loss);
             let (median, most) = (rounds[rounds.len() / 2], rounds[rounds.len() - 1]);
             println!(
@@ -100,7 +101,7 @@ fn rumours_leave_the_residue_of_the_model_and_a_blind_counter_far_more() {
         (4, [0.006, 0.007, 0.007], 5.0),
     ];
     for (enough, residues, cost) in model {
-        for (nodes, expected) in SIZES.into_iter().zip(residues) {
+        for (nodes, expected) in SIZES.into_iter().zip(residues).take(size(1, SIZES.len())) {
             let (mean, error, messages) = residue(nodes, &format!("enough={enough}"));
             assert!((mean - expected).abs() <= 5.0 * error, "expected {expected}");
             // The model also sends a rumour back to its source.
@@ -190,7 +191,7 @@ fn traffic(nodes: u16, options: &str, seconds: u32) -> (f64, f64) {
 #[test]
 fn the_traffic_of_a_node_grows_with_the_cluster_only_if_it_pings_all() {
     for detector in ["detector=majority", "detector=swim"] {
-        let [few, more, many] = [10, 100, 1_000].map(|nodes| traffic(nodes, detector, 5));
+        let [few, more, many] = [10, 100, size(200, 1_000)].map(|nodes| traffic(nodes, detector, 5));
         assert!(more.0.max(many.0) < 1.1 * few.0 && more.1.max(many.1) < 1.25 * few.1);
     }
     assert!(traffic(100, "ping-all=on", 5).0 > 5.0 * traffic(10, "ping-all=on", 5).0);
