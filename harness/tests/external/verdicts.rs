@@ -72,7 +72,8 @@ fn rejecting_followers() -> Result<(), Failed> {
     for rule in ["", "fail = \"'not leader' in text\""] {
         let output = test(
             &store("last-leads", rule)?,
-            &[],
+            // On a busy machine, too few compare-and-sets succeed in so short a test.
+            &["--workload", "register"],
             0,
             &["n3 leads\n", "every node responded within"],
         )?;

@@ -1,5 +1,6 @@
 //! Real processes, led in step through what was simulated.
 
+use crate::size::size;
 use crate::support;
 
 use std::sync::Arc;
@@ -53,7 +54,7 @@ fn lead(
 #[test]
 fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
     let mut kills = 0;
-    for system in SYSTEMS {
+    for system in SYSTEMS.iter().take(size(2, SYSTEMS.len())) {
         for seed in [1, 2] {
             let setup = drawn(system.name, seed);
             let simulated = perjury_simulator::run(&setup, &RunOptions::default()).expect("it can be run");

@@ -16,6 +16,8 @@ mod orphans;
 mod probe;
 mod recorder;
 mod shards;
+#[path = "../../../checker/tests/suite/size.rs"]
+mod size;
 mod support;
 mod traitors;
 mod transactions;

@@ -5,6 +5,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
+use crate::size::size;
+
 struct Machine(tempfile::TempDir);
 
 struct Printed {
@@ -95,7 +97,12 @@ fn assert_same_in_shards(line: &str, shards: u32) -> Value {
 
 #[test]
 fn a_clean_hunt_has_the_same_counts_and_budgets() {
-    assert_eq!(assert_same_in_shards("hunt --runs 26 --seed 1", 3)[0]["runs"], 26);
+    // Only the full size has the 20 runs that a budget needs.
+    let runs = size(4, 26);
+    assert_eq!(
+        assert_same_in_shards(&format!("hunt --runs {runs} --seed 1"), 3)[0]["runs"],
+        runs
+    );
     assert_eq!(
         assert_same_in_shards("hunt --nodes 1 --runs 2 --seed 18446744073709551615", 3)[0]["runs"],
         2
@@ -104,7 +111,10 @@ fn a_clean_hunt_has_the_same_counts_and_budgets() {
 
 #[test]
 fn a_failing_hunt_has_the_same_failures() {
-    let hunt = "hunt --mutant raft/read-local-at-leader --nodes 3 --runs 6 --seed 1";
+    let hunt = size(
+        "hunt --mutant raft/read-local-at-any-node --nodes 3 --runs 3 --seed 1",
+        "hunt --mutant raft/read-local-at-leader --nodes 3 --runs 6 --seed 1",
+    );
     assert_eq!(assert_same_in_shards(hunt, 2)[0]["failed"], 1);
     assert!(assert_same_in_shards(&format!("{hunt} --keep-going"), 2)[0]["failed"].as_u64() > Some(1));
 }

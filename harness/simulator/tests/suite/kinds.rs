@@ -62,8 +62,8 @@ fn time_without_a_leader_and_futile_repairs_exceed_their_budgets() {
             ("nwr/repair-sends-stale-answer", "had no effect"),
         ],
     ) {
-        let mut campaign = campaigns::campaign_against(bug, 120);
-        campaign.keep_going = size(false, true);
+        let mut campaign = campaigns::campaign_against(bug, size(40, 120));
+        campaign.keep_going = true;
         let overspent = campaigns::hunt(&campaign).costs.overspent;
         assert!(overspent.concat().contains(cost), "{bug}: {overspent:?}");
     }

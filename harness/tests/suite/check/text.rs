@@ -2,6 +2,7 @@
 
 use super::models::history;
 use super::{perjury, told};
+use crate::size::size;
 
 /// Histories with a violation or an error that quotes `TEXT`.
 const TEMPLATES: [&str; 10] = [
@@ -58,7 +59,10 @@ fn control_characters_and_workflow_commands_are_not_passed_on() {
 
 #[test]
 fn huge_values_are_abbreviated() {
-    for text in ["x".repeat(400_000), "x ".repeat(200_000)] {
+    for text in [
+        "x".repeat(size(40_000, 400_000)),
+        "x ".repeat(size(20_000, 200_000)),
+    ] {
         for template in TEMPLATES {
             for (name, output) in outputs(template, &text, "history.edn") {
                 assert!(!output.contains(&text[..5_000]), "{name} of {template}");
