@@ -232,7 +232,10 @@ pub(super) fn explain(error: &Error) -> String {
 /// Whether a value counts as true. A string does unless it is empty or a common spelling of false, such as PostgreSQL's `f`.
 pub fn is_true(value: &Value) -> bool {
     match value.as_str() {
-        Some(word) => !matches!(word.trim(), "" | "f" | "false" | "False" | "0" | "no" | "null"),
+        Some(word) => !matches!(
+            &*word.trim().to_ascii_lowercase(),
+            "" | "f" | "false" | "0" | "no" | "off" | "null"
+        ),
         None => value.is_true(),
     }
 }
