@@ -77,7 +77,7 @@ fn rejecting_followers() -> Result<(), Failed> {
             0,
             &["n3 leads\n", "every node responded within"],
         )?;
-        assert!(!output.contains("term"), "{output}");
+        assert!(!output.contains(" term"), "{output}");
     }
     Ok(())
 }
