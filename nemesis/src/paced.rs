@@ -58,6 +58,8 @@ pub enum Until {
     Reaction(u32),
     /// The system has recovered from all faults.
     Recovery,
+    /// All nodes serve requests again, though some may still be catching up.
+    Service,
 }
 
 /// A plan with its waits. The last wait ends the main phase.
@@ -86,7 +88,7 @@ pub struct Pace {
     pub reports_leader: bool,
 }
 
-/// Generates a plan in which the leader, and then every node, gets a long fault.
+/// Generates a plan in which the leader, and then every node, gets a long fault. Failpoints alone get many short ones.
 ///
 /// Returns an empty plan if none of the faults can be long.
 ///
@@ -114,6 +116,10 @@ pub fn paced_plan(
         shortest_ms: 0,
     };
     if parts.iter().all(|part| *part == FaultSort::PartitionFlapping) {
+        return Ok(builder.paced);
+    }
+    if nemesis.has_only_failpoints() {
+        builder.add_failpoints();
         return Ok(builder.paced);
     }
     if pace.fills_time_limit {
@@ -160,6 +166,21 @@ struct Builder<'a> {
 }
 
 impl Builder<'_> {
+    /// Few points expose a bug, so each fault follows as soon as the cluster serves again, until the time limit.
+    fn add_failpoints(&mut self) {
+        for (id, part) in (1..).zip(self.parts.iter().cycle()) {
+            self.add_wait(Until::Service);
+            if self.now_ms > self.options.time_limit_ms {
+                break;
+            }
+            let fault = self.generator().draw_fault(*part);
+            let duration_ms = fault.failpoint().map_or(0, |fault| fault.duration_ms());
+            self.add_step(id, StepKind::Inject(fault));
+            self.now_ms += duration_ms;
+            self.add_step(id, StepKind::Heal);
+        }
+    }
+
     fn add_pass(&mut self) {
         for (round, fault) in self.long_faults().into_iter().enumerate() {
             let id = self.next_id();
@@ -258,6 +279,9 @@ impl Builder<'_> {
         }
         let part = *fitting.choose(self.rng).expect("a kind has a part");
         let mut fault = self.generator().draw_fault(part);
+        if self.generator().shares_disk() && fault.uses_disk() {
+            return fault;
+        }
         match (&mut fault, part) {
             (Fault::Partition { shape }, FaultSort::PartitionOne) => *shape = Shape::Alone(turn),
             (Fault::Partition { shape }, FaultSort::PartitionHalves) => {
@@ -334,6 +358,7 @@ impl Builder<'_> {
         self.shortest_ms += match until {
             Until::Reaction(_) => DWELL_MS,
             Until::Recovery => QUIET_MS,
+            Until::Service => 0,
         };
     }
 }

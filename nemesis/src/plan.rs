@@ -6,8 +6,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::faults::enums::Fault;
+use crate::faults::failpoint::During;
 use crate::faults::partition;
-use crate::target::check_target;
+use crate::target::{Target, check_target};
 
 /// A fault schedule. It is generated from a seed and stored with the run, and `--plan` reads it back.
 ///
@@ -191,6 +192,15 @@ impl Plan {
         self.faults().map(|(_, fault)| fault.kind()).collect()
     }
 
+    /// Fixes the failpoints of the fault with this id.
+    pub fn set_points(&mut self, id: u32, points: &[String]) {
+        for step in self.steps.iter_mut().filter(|step| step.id == id) {
+            if let StepKind::Inject(fault) = &mut step.what {
+                fault.set_points(points);
+            }
+        }
+    }
+
     /// The faults that it injects, with their ids, in order.
     pub fn faults(&self) -> impl Iterator<Item = (u32, &Fault)> {
         self.steps.iter().filter_map(|step| match &step.what {
@@ -206,6 +216,14 @@ fn check(fault: &Fault, nodes: u16) -> Result<(), String> {
         Fault::Partition { shape } => partition::validate(shape, nodes),
         Fault::Kill { target, .. } | Fault::Pause { target } | Fault::Leave { target } => {
             check_target(target, nodes)
+        }
+        Fault::External { target, .. }
+            if fault
+                .failpoint()
+                .is_some_and(|fault| fault.during == During::Election)
+                && !matches!(target, Target::Nodes(nodes) if nodes.len() >= 3) =>
+        {
+            Err("an election needs a target of at least three nodes".to_owned())
         }
         Fault::External { target, action } => check_target(target, nodes).and(action.validate()),
         Fault::Clock { target, skew } => check_target(target, nodes).and(skew.validate()),

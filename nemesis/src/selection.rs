@@ -33,6 +33,12 @@ impl Nemesis {
         self.entries.iter().any(|entry| entry.name == SWARM)
     }
 
+    /// Whether it has faults, and all of them are at failpoints.
+    pub fn has_only_failpoints(&self) -> bool {
+        let parts = self.parts();
+        !parts.is_empty() && parts.iter().all(|part| part.failpoint().is_some())
+    }
+
     /// Whether it includes Byzantine nodes.
     pub fn has_traitors(&self) -> bool {
         self.entries.iter().any(|entry| entry.name == TRAITORS)
@@ -89,6 +95,7 @@ impl Nemesis {
             optional.extend(faults::external_nemeses_in_all().flat_map(|nemesis| nemesis.parts));
             for fault in &file.defined {
                 optional.push(custom::sort(fault.name));
+                known.retain(|entry| entry.name != fault.name.0);
                 known.push(NamedNemesis {
                     name: fault.name.0,
                     about: "",

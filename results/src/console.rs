@@ -181,6 +181,14 @@ fn write_recorded(out: &mut String, evidence: &Evidence, paint: Styler) -> std::
     if let Some(sides) = coverage.and_then(words::sides_of_partitions) {
         writeln!(out, "  {} {sides}", paint.dim("coverage "))?;
     }
+    if let Some(counts) = coverage.and_then(|coverage| coverage.failpoints) {
+        writeln!(
+            out,
+            "  {} {}",
+            paint.dim("coverage "),
+            crate::failpoints::describe(counts)
+        )?;
+    }
     if let Some(failovers) = coverage.and_then(words::failovers) {
         writeln!(out, "  {} {failovers}", paint.dim("failover "))?;
     }

@@ -17,6 +17,7 @@ mod counterexample;
 mod elections;
 mod error;
 mod evidence;
+pub mod failpoints;
 mod failure_kinds;
 mod files;
 mod folder;

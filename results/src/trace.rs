@@ -188,7 +188,7 @@ fn write_faults(evidence: &Evidence, end: u64, events: &mut TraceEventWriter<imp
     for fault in &evidence.faults {
         let Some(from) = fault.injected_at else { continue };
         let kind = words::sanitize(&fault.kind, 20);
-        let name = words::sanitize(&fault.description, 120);
+        let name = words::sanitize(&fault.label(), 120);
         let hit: Vec<String> = hit_nodes(fault)
             .into_iter()
             .map(|node| node.to_string())

@@ -170,6 +170,9 @@ pub struct Coverage {
     /// For an external cluster whose nodes were isolated or stopped: whether it failed over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failovers: Option<Failovers>,
+    /// For a run with failpoints: how many there were.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failpoints: Option<FailpointCounts>,
     /// The coverage gaps, one sentence each; empty if coverage is sufficient.
     pub missing: Vec<String>,
     /// The kind of each gap, in the same order. Runs of earlier versions have none.
@@ -185,6 +188,16 @@ impl Coverage {
             self.gap_kinds.push(gap.kind);
         }
     }
+}
+
+/// How many failpoints the nodes passed, and at how many a fault was injected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the fields are explained by their names")]
+pub struct FailpointCounts {
+    pub functions_seen: u64,
+    pub functions_tried: u64,
+    pub file_points_seen: u64,
+    pub file_points_tried: u64,
 }
 
 /// The failovers of an external cluster.

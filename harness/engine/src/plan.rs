@@ -36,6 +36,13 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
             record.system
         )));
     }
+    let chooses_failpoints =
+        spec.plan.is_none() && nemesis.parts().iter().any(|part| part.failpoint().is_some());
+    if !spec.failpoints.is_empty() && !chooses_failpoints {
+        return Err(Error::usage(
+            "--failpoints needs a nemesis such as hold, hold-kill or file-kill, and no --plan",
+        ));
+    }
     let nodes = record.nodes;
     let Timing { paced, time_limit_ms } = match &spec.plan {
         Some(file) => Timing::of_file(read_plan(file, nodes)?, spec, external),

@@ -175,6 +175,14 @@ fn run_cluster(
             (record.plan, record.time_limit_ms) = (plan, main_ms.max(1));
             record.waits.clear();
         }
+        for fault in ran
+            .finished
+            .faults
+            .iter()
+            .filter(|fault| !fault.effect.points.is_empty())
+        {
+            record.plan.set_points(fault.id, &fault.effect.points);
+        }
         if let Some(file) = &mut record.system_file {
             file.version = ran.system_version.take();
         }

@@ -14,6 +14,9 @@ use crate::spec::TestSpec;
 /// The length of the main phase, unless the options or long faults decide it.
 pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
 
+/// The same for failpoints alone, where every further fault tries another point.
+const FAILPOINT_TIME_LIMIT: Duration = Duration::from_secs(100);
+
 const DEFAULT_RECOVERY_LIMIT_MS: u64 = 20_000;
 
 /// How long clients go on after the last step of a plan file.
@@ -69,6 +72,20 @@ impl Timing {
         spec: &TestSpec,
         profile: &Profile,
     ) -> Result<Self, NemesisError> {
+        if nemesis.has_only_failpoints() && spec.interval.is_none() {
+            let time_limit_ms = spec.time_limit.unwrap_or(FAILPOINT_TIME_LIMIT).as_millis() as u64;
+            let options = Options {
+                time_limit_ms,
+                ..options.clone()
+            };
+            let paced = paced_plan(
+                nemesis,
+                &options,
+                Pace::default(),
+                &mut stream(spec.seed, "nemesis"),
+            )?;
+            return Ok(Timing { paced, time_limit_ms });
+        }
         let has_room = spec.interval.is_none() && options.time_limit_ms >= MIN_PACED_LIMIT_MS;
         if let Some(failover) = failover_of(profile, options.nodes).filter(|_| has_room) {
             let pace = Pace {

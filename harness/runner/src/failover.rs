@@ -307,6 +307,12 @@ impl FailoverWatch {
         now_ns >= reacted_ns + DWELL_MS * MS
     }
 
+    /// Whether every node has served a request since the last heal, and a write has succeeded.
+    pub(crate) fn serves_again(&self) -> bool {
+        let all_back = self.back.union(&self.excused).count() == usize::from(self.nodes);
+        self.recovered_ns.is_some() || all_back && self.fresh_writes > 0
+    }
+
     /// Whether the cluster has been healthy for long enough since the last heal. A node that serves may still be
     /// catching up, which takes longer in a system that is slow to fail over.
     pub(crate) fn has_recovered(&self, now_ns: u64) -> bool {

@@ -96,6 +96,24 @@ impl FaultSchedule {
         self.plan.steps.get(self.next)
     }
 
+    /// Whether the next step injects a fault at a failpoint while the previous one is still being healed. How long these take
+    /// depends on the node, and the next would be skipped for lack of a target.
+    pub(crate) fn awaits_failpoint(&self) -> bool {
+        let is_healing = |id| {
+            self.progress
+                .get(&id)
+                .is_some_and(|entry| entry.state == FaultState::Healing)
+        };
+        let is_next = self
+            .next_step()
+            .is_some_and(|step| matches!(&step.what, StepKind::Inject(fault) if fault.failpoint().is_some()));
+        is_next
+            && self
+                .plan
+                .faults()
+                .any(|(id, fault)| fault.failpoint().is_some() && is_healing(id))
+    }
+
     /// The fault with this id, once it was due.
     pub(crate) fn resolved(&self, id: u32) -> Option<&ResolvedFault> {
         Some(&self.records[self.progress.get(&id)?.record].fault)

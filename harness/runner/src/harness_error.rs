@@ -43,6 +43,8 @@ pub enum HarnessErrorKind {
     DriverFailed,
     /// A driver stopped responding.
     DriverTimeout,
+    /// A node's supervisor or tracer failed.
+    SupervisorFailed,
     /// The connection to a remote host was lost.
     HostLost,
     /// A disk of the control node is full.

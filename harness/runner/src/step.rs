@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use perjury_checker::{Event, Quorum, Value};
+use perjury_nemesis::faults::failpoint::describe_points;
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_workloads::{Call, Gap};
 use serde::{Deserialize, Serialize};
@@ -89,6 +90,9 @@ pub struct FaultEffect {
     pub links: Vec<(perjury_nemesis::Link, u64)>,
     /// A human-readable summary, such as `dropped 312 packets on 6 links` or `lost 14 records`.
     pub evidence: String,
+    /// The failpoints at which it took effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub points: Vec<String>,
 }
 
 impl FaultEffect {
@@ -96,6 +100,7 @@ impl FaultEffect {
     pub fn new(took_effect: bool, evidence: String) -> Self {
         FaultEffect {
             took_effect,
+            points: Vec::new(),
             links: Vec::new(),
             evidence,
         }
@@ -272,12 +277,17 @@ pub struct FaultRecord {
 }
 
 impl FaultRecord {
+    /// The description with the failpoints, which are known only after the history has recorded the fault.
+    pub fn label(&self) -> String {
+        self.description.clone() + &describe_points(&self.effect.points)
+    }
+
     /// The description with the kind of fault, such as `partition {n1,n2} | {n3,n4,n5}` or `kill n3 (leader)`.
     pub fn in_words(&self) -> String {
         match self.fault {
             ResolvedFault::Cut { .. } => format!("{} {}", self.kind, self.description),
             // The other descriptions already name the kind.
-            _ => self.description.clone(),
+            _ => self.label(),
         }
     }
 }

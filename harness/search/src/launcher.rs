@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use perjury_engine::{Error, Result, StoredRun, TestSpec};
-use perjury_results::{Evidence, RunFolder, RunStore, Scratch, TestRecord, VerdictRecord};
+use perjury_results::{Evidence, RunFolder, RunStore, Scratch, TestRecord, VerdictRecord, failpoints};
 use serde::{Deserialize, Serialize};
 
 /// Runs tests, several at a time.
@@ -71,6 +71,15 @@ impl ScratchRun {
     /// Reads the run's history, faults and logs.
     pub fn evidence(&self) -> Result<Evidence> {
         Ok(self.folder().read_evidence()?)
+    }
+
+    /// The failpoints that the run saw and tried.
+    pub fn failpoints(&self) -> Result<failpoints::Hits> {
+        if self.run.verdict.coverage.failpoints.is_none() {
+            return Ok(failpoints::Hits::new());
+        }
+        serde_json::from_slice(&std::fs::read(self.folder().path().join(failpoints::FILE))?)
+            .map_err(Error::harness)
     }
 
     /// Moves the run into a store.

@@ -114,7 +114,7 @@ pub struct TestArgs {
     #[command(flatten)]
     pub txn: TransactionArgs,
     /// How long to run clients and faults. Default: 30s; for an external cluster with faults, long enough for several
-    /// failovers.
+    /// failovers; 100s for failpoints alone.
     #[arg(long, short, env = "PERJURY_TIME_LIMIT", value_name = "TIME", value_parser = seconds_or_duration)]
     pub time_limit: Option<Duration>,
     /// Client timeout per request. The outcome of a request that times out is indeterminate.
@@ -140,6 +140,14 @@ pub struct TestArgs {
     /// storage:all. Default: chosen at random for each fault.
     #[arg(long, env = "PERJURY_TARGET")]
     pub target: Option<TargetArg>,
+    /// Choose only functions or file operations whose names match this regular expression. May be repeated.
+    #[arg(
+        long,
+        env = "PERJURY_FAILPOINTS",
+        value_name = "REGEX",
+        allow_hyphen_values = true
+    )]
+    pub failpoints: Vec<String>,
     /// Random seed. Default: chosen at random and printed.
     #[arg(long, short, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
@@ -278,6 +286,9 @@ pub struct HuntArgs {
     /// How long clients and faults run in each test of an external system. Default: 30s, or longer for long faults.
     #[arg(long, short, value_name = "TIME", value_parser = seconds_or_duration)]
     pub time_limit: Option<Duration>,
+    /// Choose only functions or file operations whose names match this regular expression. May be repeated.
+    #[arg(long, value_name = "REGEX", allow_hyphen_values = true)]
+    pub failpoints: Vec<String>,
     /// Number of parallel runs. Default: 2; for an external system, one for every two cores, from 2 to 8.
     #[arg(long, short, env = "PERJURY_JOBS", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,

@@ -37,7 +37,7 @@ pub fn doctor_command() -> Outcome {
         good: false,
         found: "network faults for external systems require Linux".to_owned(),
     });
-    looks.extend([other_clocks(), other_disks()]);
+    looks.extend([other_clocks(), other_disks(), holds()]);
     looks.push(check_systems());
     let mut out = super::stdout::lock();
     for look in &looks {
@@ -212,6 +212,17 @@ fn other_clocks() -> Diagnostic {
             |why| why,
             |()| "the wall clocks of external nodes can jump and strobe".to_owned(),
         ),
+    }
+}
+
+fn holds() -> Diagnostic {
+    let found = allowed::holds();
+    Diagnostic {
+        what: "holds",
+        good: found.is_ok(),
+        found: found
+            .err()
+            .unwrap_or_else(|| "a thread of an external node can be held at a function".to_owned()),
     }
 }
 

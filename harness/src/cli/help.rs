@@ -55,7 +55,15 @@ const OPTIONS: &[(&str, &[&str])] = &[
     ),
     (
         "Faults",
-        &["nemesis", "interval", "target", "plan", "traitor", "unsafe"],
+        &[
+            "nemesis",
+            "interval",
+            "target",
+            "failpoints",
+            "plan",
+            "traitor",
+            "unsafe",
+        ],
     ),
     (
         "Duration and repetition",

@@ -92,6 +92,7 @@ pub fn with_target(args: &TestArgs, target: Target, seed: u64) -> TestSpec {
         interval: args.interval,
         fault_target: args.target.as_ref().and_then(|target| target.class),
         fault_role: args.target.as_ref().and_then(|target| target.role.clone()),
+        failpoints: args.failpoints.clone(),
         plan: args.plan.clone(),
         time_limit: args.time_limit,
         request_timeout: args.request_timeout,

@@ -1,9 +1,7 @@
 //! The faults that a system file defines under `[fault.NAME]`.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Deref;
-use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
@@ -89,7 +87,6 @@ impl FaultName {
     /// # Errors
     /// If it is not a short lower-case word, or a built-in fault has it.
     pub fn new(name: &str) -> Result<Self, String> {
-        static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
         let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
         if name.len() > 20
             || !name.starts_with(|c: char| c.is_ascii_lowercase())
@@ -99,19 +96,10 @@ impl FaultName {
                 "invalid fault name {name:?}; expected up to 20 lower-case letters, digits, '-' and '_', beginning with a letter"
             ));
         }
-        if crate::CATALOGUE.iter().any(|entry| entry.name == name)
-            || super::colour(name).is_some()
-            || name == "heal"
-        {
+        if super::is_reserved(name) {
             return Err(format!("the fault name {name:?} is reserved; choose another"));
         }
-        let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
-        let interned = names
-            .get(name)
-            .copied()
-            .unwrap_or_else(|| String::leak(name.to_owned()));
-        names.insert(interned);
-        Ok(FaultName(interned))
+        Ok(FaultName(super::name::intern(name)))
     }
 }
 

@@ -34,6 +34,7 @@ impl DiskFault {
     pub(super) fn properties(self) -> Properties {
         Properties {
             stops_node: self.stops_node(),
+            uses_disk: true,
             heals_slowly: self == DiskFault::Full,
             ..Properties::NONE
         }
@@ -104,7 +105,7 @@ pub(crate) const NEMESES: &[NamedNemesis] = &[
 ];
 
 /// An unsynced write is lost only if all its copies are lost at once, so large targets are preferred.
-const CRASHED: &[(TargetClass, u32)] = &[
+pub(super) const POWER_TARGETS: &[(TargetClass, u32)] = &[
     (TargetClass::One, 10),
     (TargetClass::Leader, 20),
     (TargetClass::Minority, 25),
@@ -115,7 +116,7 @@ const CRASHED: &[(TargetClass, u32)] = &[
 pub(super) fn generate(sort: FaultSort, generator: &mut FaultGenerator) -> Fault {
     match sort {
         FaultSort::DiskLoseUnsynced | FaultSort::DiskTornWrite => Fault::Kill {
-            target: generator.draw_target(CRASHED),
+            target: generator.draw_target(POWER_TARGETS),
             crash: if sort == FaultSort::DiskTornWrite {
                 Crash::TornWrite
             } else {

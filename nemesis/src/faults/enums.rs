@@ -114,6 +114,14 @@ impl Fault {
         }
     }
 
+    /// Whether it acts on the simulated disk.
+    pub fn uses_disk(&self) -> bool {
+        match self {
+            Fault::External { action, .. } => action.properties().uses_disk,
+            _ => self.kind() == kinds::DISK,
+        }
+    }
+
     /// Whether healing leaves it in place.
     pub fn is_permanent(&self) -> bool {
         matches!(self, Fault::External { action, .. } if action.properties().is_permanent)
@@ -141,7 +149,10 @@ impl ResolvedFault {
     pub fn properties(&self) -> Properties {
         match self {
             ResolvedFault::Cut { .. } | ResolvedFault::Packets { .. } => Properties::NONE,
-            ResolvedFault::Kill { .. } => super::process::KILL,
+            ResolvedFault::Kill {
+                crash: Crash::Kill, ..
+            } => super::process::KILL,
+            ResolvedFault::Kill { .. } => super::process::POWER_FAILURE,
             ResolvedFault::Pause { .. } => super::process::PAUSE,
             ResolvedFault::Clock { .. } => super::clock::PROPERTIES,
             ResolvedFault::Leave { .. } => super::membership::PROPERTIES,

@@ -1,6 +1,7 @@
 //! What planning needs to know about a system file.
 
 use super::custom::FaultName;
+use super::name::Names;
 use crate::target::{Node, TargetClass};
 
 /// A custom fault, as planning sees it.
@@ -31,6 +32,10 @@ pub struct FileOptions {
     pub members: Vec<Node>,
     /// The nodes that have several releases, each with their number.
     pub releases: Vec<(Node, u16)>,
+    /// The patterns of `--failpoints`.
+    pub failpoints: Names,
+    /// Whether all nodes use one disk, so that its faults hit them all.
+    pub shared_disk: bool,
 }
 
 #[cfg(test)]
@@ -63,6 +68,8 @@ mod tests {
             role: role.iter().copied().map(Node).collect(),
             serving: vec![Node(4), Node(5)],
             members: Vec::new(),
+            shared_disk: false,
+            failpoints: Names::default(),
             releases: (1..=3).map(|node| (Node(node), 3)).collect(),
         };
         let nemesis = Nemesis::parse(nemesis, Some(&file)).unwrap();

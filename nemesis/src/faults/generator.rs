@@ -68,7 +68,18 @@ impl FaultGenerator<'_> {
 
     /// A fault of this sort. For a flapping partition, it is one of the cuts.
     pub(crate) fn draw_fault(&mut self, sort: FaultSort) -> Fault {
-        faults::generate(sort, self)
+        let mut fault = faults::generate(sort, self);
+        if self.shares_disk()
+            && fault.uses_disk()
+            && let Some(target) = fault.target_mut()
+        {
+            *target = Target::Nodes((1..=self.nodes).map(Node).collect());
+        }
+        fault
+    }
+
+    pub(crate) fn shares_disk(&self) -> bool {
+        self.file.is_some_and(|file| file.shared_disk)
     }
 
     pub(crate) fn draw_target(&mut self, mix: &[(TargetClass, u32)]) -> Target {

@@ -9,10 +9,13 @@ pub mod corruption;
 pub mod custom;
 pub mod disk;
 pub(crate) mod enums;
+pub mod failpoint;
 pub mod file_options;
 pub(crate) mod generator;
+pub mod lost_entries;
 pub mod lost_response;
 pub(crate) mod membership;
+mod name;
 pub mod packets;
 pub mod partition;
 pub mod process;
@@ -43,6 +46,8 @@ pub struct Properties {
     pub removes_node: bool,
     /// Its nodes may lose data that healing does not restore.
     pub may_damage: bool,
+    /// It acts on the simulated disk.
+    pub uses_disk: bool,
     /// On an external system, healing takes most of its time, so operations count as during the fault until it is healed.
     pub heals_slowly: bool,
     /// If it has no effect, its evidence gives the reason, such as a wrong command in the system file.
@@ -61,6 +66,7 @@ impl Properties {
         keeps_node_available: false,
         removes_node: false,
         may_damage: false,
+        uses_disk: false,
         heals_slowly: false,
         explains_no_effect: false,
         is_permanent: false,
@@ -87,6 +93,10 @@ trait Definition: Copy {
 
     fn kind_of(_sort: Self::Sort) -> &'static str {
         Self::KIND
+    }
+
+    fn colour_of(_sort: Self::Sort) -> &'static str {
+        Self::COLOUR
     }
 
     fn kind(self) -> &'static str {
@@ -159,13 +169,30 @@ pub fn external_nemeses_in_all() -> impl Iterator<Item = &'static NamedNemesis> 
 }
 
 pub(crate) fn colour(kind: &str) -> Option<&'static str> {
-    ROWS.iter().find(|row| row.kind == kind).map(|row| row.colour)
+    nemeses()
+        .flat_map(|nemesis| nemesis.parts)
+        .find_map(|part| match part {
+            FaultSort::External(sort) if sort.kind() == kind => Some(sort.colour()),
+            _ => None,
+        })
+}
+
+/// Whether a custom fault cannot have this name. Faults below the custom ones in the table are newer than some system files,
+/// whose own faults of the same name take precedence.
+fn is_reserved(name: &str) -> bool {
+    let mut newer = ROWS
+        .iter()
+        .skip_while(|row| row.kind != custom::Defined::KIND)
+        .flat_map(|row| row.nemeses);
+    let is_taken = name == "heal"
+        || colour(name).is_some()
+        || catalogue::CATALOGUE.iter().any(|entry| entry.name == name);
+    is_taken && !newer.any(|nemesis| nemesis.name == name)
 }
 
 /// The constants of a [`Definition`].
 struct Row {
     kind: &'static str,
-    colour: &'static str,
     nemeses: &'static [NamedNemesis],
     in_all: Option<&'static str>,
 }
@@ -190,7 +217,6 @@ macro_rules! external_faults {
 
         const ROWS: &[Row] = &[$(Row {
             kind: $module::$name::KIND,
-            colour: $module::$name::COLOUR,
             nemeses: $module::$name::NEMESES,
             in_all: $module::$name::IN_ALL,
         },)*];
@@ -198,6 +224,10 @@ macro_rules! external_faults {
         impl ExternalSort {
             pub(crate) fn kind(self) -> &'static str {
                 match self { $(Self::$name(sort) => $module::$name::kind_of(sort),)* }
+            }
+
+            fn colour(self) -> &'static str {
+                match self { $(Self::$name(sort) => $module::$name::colour_of(sort),)* }
             }
 
             fn generate(self, generator: &mut FaultGenerator) -> Fault {
@@ -237,4 +267,6 @@ external_faults! {
     lost_response::LoseResponses(()),
     upgrade::Upgrade(()),
     custom::Defined(custom::FaultName),
+    failpoint::Failpoint(failpoint::Effect),
+    lost_entries::LoseEntries(()),
 }

@@ -25,6 +25,11 @@ pub(super) const KILL: Properties = Properties {
     ..Properties::NONE
 };
 
+pub(super) const POWER_FAILURE: Properties = Properties {
+    uses_disk: true,
+    ..KILL
+};
+
 pub(super) const PAUSE: Properties = Properties {
     pauses_node: true,
     ..KILL

@@ -150,7 +150,7 @@ fn build_frame(evidence: &Evidence, end: u64) -> ChartFrame {
         .filter_map(|fault| {
             let x = x_of(fault.injected_at?, end);
             let width = (x_of(fault.healed_at.unwrap_or(end), end) - x).max(2.0);
-            let label = words::sanitize(&fault.description, 60);
+            let label = words::sanitize(&fault.label(), 60);
             Some(Band {
                 x: px(x),
                 width: px(width),

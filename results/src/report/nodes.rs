@@ -104,7 +104,7 @@ fn fault_segment(fault: &FaultRecord, end: u64) -> Option<StripSegment> {
         from,
         fault.healed_at.unwrap_or(end),
         end,
-        words::sanitize(&fault.description, 80),
+        words::sanitize(&fault.label(), 80),
         &class,
     ))
 }

@@ -172,6 +172,9 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
         if let Some(sides) = words::sides_of_partitions(coverage) {
             sentence.push_str(&format!("; {sides}"));
         }
+        if let Some(counts) = coverage.failpoints {
+            sentence.push_str(&format!("; {}", crate::failpoints::describe(counts)));
+        }
         if let Some(failovers) = words::failovers(coverage) {
             sentence.push_str(&format!("; {failovers}"));
         } else if evidence.was_led() {
@@ -360,7 +363,7 @@ pub(crate) fn fault_rows(evidence: &Evidence) -> (Vec<FaultRow>, usize) {
     let row = |fault: &FaultRecord| FaultRow {
         id: fault.id,
         kind: words::sanitize(&fault.kind, 20),
-        description: words::sanitize(&fault.description, 200),
+        description: words::sanitize(&fault.label(), 200),
         from: format_moment(fault.injected_at),
         to: format_moment(fault.healed_at),
         span: match (fault.injected_at, fault.healed_at) {

@@ -57,6 +57,10 @@ impl TestSpec {
             option("recovery-limit", self.recovery_limit.map(duration_arg)),
             option("interval", self.interval.map(duration_arg)),
             option("target", (!target.is_empty()).then(|| target.join(":"))),
+            self.failpoints
+                .iter()
+                .map(|pattern| option("failpoints", Some(pattern)))
+                .collect(),
             option("env", bundled.filter(|bundled| bundled.simulated).map(|_| "sim")),
             option("network", network),
             option("mutant", bundled.and_then(|bundled| bundled.mutant.as_ref())),

@@ -112,6 +112,9 @@ pub struct TestSpec {
     pub fault_target: Option<TargetClass>,
     /// The role of an external system among whose nodes the targets are chosen.
     pub fault_role: Option<String>,
+    /// Regular expressions that narrow the choice of failpoints.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failpoints: Vec<String>,
     /// A file with the faults, instead of generating them.
     pub plan: Option<PathBuf>,
     /// The length of the main phase.
@@ -166,6 +169,7 @@ impl TestSpec {
             interval: None,
             fault_target: None,
             fault_role: None,
+            failpoints: Vec::new(),
             plan: None,
             time_limit: None,
             request_timeout: Duration::from_secs(1),

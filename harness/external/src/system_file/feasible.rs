@@ -4,12 +4,15 @@ use std::io;
 use std::path::Path;
 
 use perjury_engine::{Error, Events, Result, UnsupportedFaults};
-use perjury_nemesis::{FaultSort, Nemesis, Packets, Plan, kinds};
+use perjury_nemesis::faults::failpoint::Effect;
+use perjury_nemesis::faults::lost_entries;
+use perjury_nemesis::{ExternalFault, Fault, FaultSort, Nemesis, Packets, Plan, kinds};
 use perjury_results::TestRecord;
 
 use crate::system_file::schema::SystemFile;
 use crate::system_file::targets;
 use perjury_inject::host::allowed;
+use perjury_inject::host::failpoints::Instrumentation;
 use perjury_inject::net::{self, LinkFault, Net, NetworkKind};
 use perjury_inject::remote::{HostTarget, Hosts};
 
@@ -22,7 +25,34 @@ pub fn breaks_links(plan: &Plan) -> bool {
 
 /// Whether a plan has disk faults.
 pub fn breaks_disks(plan: &Plan) -> bool {
-    plan.kinds().contains(kinds::DISK)
+    plan.faults().any(|(_, fault)| fault.uses_disk())
+}
+
+/// What the supervisors have to observe for a plan.
+pub fn instrumentation(plan: &Plan) -> Instrumentation {
+    let failpoints = || plan.faults().filter_map(|(_, fault)| fault.failpoint());
+    Instrumentation {
+        functions: failpoints().any(|fault| fault.effect.is_at_function()),
+        files: failpoints().any(|fault| !fault.effect.is_at_function()),
+        entries: plan.faults().any(|(_, fault)| {
+            matches!(
+                fault,
+                Fault::External {
+                    action: ExternalFault::LoseEntries(_),
+                    ..
+                }
+            )
+        }),
+        ..Instrumentation::default()
+    }
+}
+
+fn needs_tracer(sort: FaultSort) -> bool {
+    sort.failpoint().is_some_and(Effect::is_at_function)
+}
+
+fn needs_disk(sort: FaultSort) -> bool {
+    sort == lost_entries::SORT || sort.failpoint().is_some() && !needs_tracer(sort)
 }
 
 /// Connects to the hosts of a system file, and copies its files there.
@@ -106,6 +136,7 @@ struct ProbeCache {
     remote: bool,
     net: Option<Box<dyn Net>>,
     clocks: Option<Result<(), String>>,
+    holds: Option<Result<(), String>>,
     disks: Option<Result<(), String>>,
 }
 
@@ -117,10 +148,13 @@ impl ProbeCache {
             remote: true,
             ..ProbeCache::default()
         };
-        if wants(kinds::CLOCK) || wants(kinds::DISK) {
+        let wants_disks = wants(kinds::DISK) || nemesis.parts().into_iter().any(needs_disk);
+        let wants_holds = nemesis.parts().into_iter().any(needs_tracer);
+        if wants(kinds::CLOCK) || wants_disks || wants_holds {
             let hosts = Hosts::connect(targets, folder)?;
             tried.clocks = wants(kinds::CLOCK).then(|| hosts.try_clocks());
-            tried.disks = wants(kinds::DISK).then(|| hosts.try_disks());
+            tried.holds = wants_holds.then(|| hosts.try_holds());
+            tried.disks = wants_disks.then(|| hosts.try_disks());
         }
         Ok(tried)
     }
@@ -146,6 +180,8 @@ impl ProbeCache {
     fn why_not(&mut self, part: FaultSort, network: Option<NetworkKind>) -> Option<String> {
         let calm = Packets::default();
         let packets = match part {
+            _ if needs_tracer(part) => return self.holds.get_or_insert_with(allowed::holds).clone().err(),
+            _ if needs_disk(part) => return self.disks.get_or_insert_with(allowed::disks).clone().err(),
             FaultSort::Kill | FaultSort::Pause | FaultSort::Membership | FaultSort::External(_) => {
                 return None;
             }

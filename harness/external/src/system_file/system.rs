@@ -16,8 +16,9 @@ use perjury_engine::{
 use perjury_inject::net::NetworkKind;
 use perjury_inject::remote::LEASE;
 use perjury_nemesis::faults::{lost_response, upgrade};
+use perjury_nemesis::paced::Until;
 use perjury_nemesis::{Nemesis, TargetClass, kinds, list_nodes};
-use perjury_results::{SystemFileRecord, TestRecord};
+use perjury_results::{SystemFileRecord, TestRecord, failpoints};
 use perjury_runner::{External, Failover, FinishedTest, Runner};
 use perjury_workloads::defined::DefinedWorkload;
 use perjury_workloads::{Gap, GapKind, Workload, guarantees_of};
@@ -79,6 +80,7 @@ impl ExternalSystem {
         let config = ExternalConfig {
             workload: record.workload.clone(),
             disks: feasible::breaks_disks(&record.plan),
+            instrumentation: feasible::instrumentation(&record.plan),
             clocks: record.plan.kinds().contains(kinds::CLOCK),
             upgrades: record.plan.kinds().contains(upgrade::KIND),
             relay: record.plan.kinds().contains(lost_response::KIND),
@@ -198,6 +200,9 @@ impl Environment for ExternalSystem {
         let (mut finished, inspection) = context.drive(runner, cluster.interrupter(), |step, listener| {
             cluster.run(step, listener)
         });
+        finished.coverage.failpoints = failpoints::counts(&inspection.failpoints);
+        let listing = serde_json::to_vec_pretty(&inspection.failpoints).map_err(Error::harness)?;
+        let files = Vec::from_iter(finished.coverage.failpoints.map(|_| (failpoints::FILE, listing)));
         finished.coverage.add_gaps(inspection.gaps);
         inspection
             .unreadable
@@ -214,6 +219,7 @@ impl Environment for ExternalSystem {
             anomalies: inspection.anomalies.into_iter().chain(own_anomaly).collect(),
             crash_signatures: inspection.crash_signatures,
             system_version,
+            files,
             ..ExecutedTest::of(finished)
         })
     }
@@ -348,6 +354,8 @@ fn reject_impossible(spec: &TestSpec, system_file: &SystemFile, names_network: b
         missing.to_string()
     } else if spec.nodes.is_some_and(|nodes| nodes > MAX_NODES) {
         format!("--nodes is at most {MAX_NODES} for an external system")
+    } else if system_file.is_remote() && system_file.shared_disk {
+        format!("`shared_disk` does not apply to {system}: its nodes are on other hosts")
     } else if system_file.is_remote() && names_network {
         format!(
             "--network does not apply to {system}: its nodes are on other hosts, whose links get proxies when faults need them"
@@ -401,7 +409,7 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
 
 /// Why the test may take as long as its time limit, if its faults wait for the system.
 fn describe_timing(record: &TestRecord, system_file: &SystemFile) -> Option<String> {
-    record.waits.first()?;
+    record.waits.first().filter(|wait| wait.until != Until::Service)?;
     let time = |ms: u64| duration_arg(Duration::from_secs(ms.div_ceil(1_000)));
     let basis = match (system_file.failover, system_file.reports_leader()) {
         (Failover::WithinMs(ms), _) => format!("the file says that it takes {}", time(ms)),

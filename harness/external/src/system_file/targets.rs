@@ -2,10 +2,11 @@
 
 use perjury_engine::{Error, Result, TestSpec};
 use perjury_nemesis::faults::custom::Defined;
+use perjury_nemesis::faults::failpoint::Names;
 use perjury_nemesis::faults::upgrade::{self, Upgrade};
 use perjury_nemesis::file_options::{DefinedFault, FileOptions};
 use perjury_nemesis::{
-    Damage, ExternalFault, ExternalSort, Fault, FaultSort, Node, Plan, TargetClass, kinds, stream,
+    Damage, ExternalFault, ExternalSort, Fault, FaultSort, Node, Plan, Target, TargetClass, kinds, stream,
 };
 use rand::seq::SliceRandom;
 
@@ -14,7 +15,7 @@ use super::schema::{FaultTable, MembershipTable, ProcessGroup, SystemFile};
 /// What planning has to know about the file.
 ///
 /// # Errors
-/// If `--target` names a role that the file does not have.
+/// If `--target` names a role that the file does not have, or `--failpoints` is invalid.
 pub fn for_planning(system_file: &SystemFile, spec: &TestSpec, nodes: u16) -> Result<FileOptions> {
     let nodes_of = |role: &Option<String>| -> Vec<Node> {
         let group = role.as_ref().and_then(|role| system_file.group_named(role));
@@ -22,6 +23,9 @@ pub fn for_planning(system_file: &SystemFile, spec: &TestSpec, nodes: u16) -> Re
             .map(|group| system_file.groups[group].nodes(nodes).collect())
             .unwrap_or_default()
     };
+    if let Some(problem) = pattern_problem(&spec.failpoints) {
+        return Err(Error::Usage(format!("--failpoints: {problem}")));
+    }
     let role = nodes_of(&spec.fault_role);
     if let Some(name) = spec
         .fault_role
@@ -88,6 +92,8 @@ pub fn for_planning(system_file: &SystemFile, spec: &TestSpec, nodes: u16) -> Re
     Ok(FileOptions {
         defined: defined.collect(),
         victims,
+        shared_disk: system_file.shared_disk,
+        failpoints: Names::new(&spec.failpoints),
         serving: match role.is_empty() && system_file.has_roles {
             true => (1..=nodes).map(Node).filter(serves_clients).collect(),
             false => Vec::new(),
@@ -104,6 +110,18 @@ pub fn for_planning(system_file: &SystemFile, spec: &TestSpec, nodes: u16) -> Re
             .collect(),
         role,
     })
+}
+
+fn pattern_problem(patterns: &[String]) -> Option<String> {
+    match patterns
+        .iter()
+        .find(|pattern| pattern.is_empty() || pattern.contains(char::is_control))
+    {
+        Some(pattern) => Some(format!("{pattern:?} is empty or has a control character")),
+        None => regex::RegexSet::new(patterns)
+            .err()
+            .map(|error| error.to_string()),
+    }
 }
 
 fn groups_on(system_file: &SystemFile, nodes: u16, node: Node) -> impl Iterator<Item = &ProcessGroup> {
@@ -216,9 +234,14 @@ fn corruption_obstacle(system_file: &SystemFile, damage: Damage) -> Option<Strin
 pub fn validate_plan(system_file: &SystemFile, nodes: u16, plan: &Plan) -> Result<()> {
     system_file.cluster_size(Some(nodes)).map_err(Error::usage)?;
     plan.validate(nodes).map_err(Error::usage)?;
+    let hits_all = |fault: &Fault| matches!(fault.clone().target_mut(), Some(Target::Nodes(hit)) if hit.len() == usize::from(nodes));
     let problem = |fault: &Fault| match *fault {
+        _ if system_file.shared_disk && fault.uses_disk() && !hits_all(fault) => {
+            Some("with `shared_disk`, its target must list all nodes".to_owned())
+        }
         Fault::Leave { .. } => obstacle(system_file, nodes, FaultSort::Membership),
         Fault::External { action, .. } => match action {
+            ExternalFault::Failpoint(fault) => pattern_problem(&fault.matching.to_vec()),
             ExternalFault::Corrupt(fault) => corruption_obstacle(system_file, fault.damage),
             ExternalFault::Upgrade(Upgrade { release }) => obstacle(system_file, nodes, upgrade::SORT)
                 .or_else(|| {

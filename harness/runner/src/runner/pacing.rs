@@ -9,6 +9,9 @@ use crate::options::{External, MS};
 use crate::runner::Runner;
 use crate::step::Action;
 
+/// How long a fault at a failpoint is postponed at a time.
+const FAILPOINT_POLL_MS: u64 = 100;
+
 /// The plan's clock. Times are milliseconds since the main phase began.
 #[derive(Debug)]
 pub(crate) struct Pacing {
@@ -18,18 +21,19 @@ pub(crate) struct Pacing {
     waited_ms: u64,
     /// Whether the first of the waits has begun.
     waiting: bool,
-    /// The steps so far at their real times; none for a plan without waits, which needs no correction.
+    /// The steps so far at their real times; none for a plan that never waits, which needs no correction.
     realized: Option<Plan>,
 }
 
 impl Pacing {
-    pub(crate) fn new(external: Option<&External>) -> Self {
+    pub(crate) fn new(external: Option<&External>, plan: &Plan) -> Self {
         let waits: VecDeque<Wait> = external
             .iter()
             .flat_map(|external| external.waits.clone())
             .collect();
         Pacing {
-            realized: (!waits.is_empty()).then(Plan::default),
+            realized: (!waits.is_empty() || plan.faults().any(|(_, fault)| fault.failpoint().is_some()))
+                .then(Plan::default),
             waits,
             wait_limit_ms: external.map_or(0, |one| one.failover.wait_limit_ms(one.reports_leader)),
             waited_ms: 0,
@@ -69,6 +73,9 @@ impl Runner {
                 .next_ms(step_ms)
                 .is_some_and(|at_ms| at_ms <= elapsed_ms);
             match self.pacing.wait_before(step_ms) {
+                None if is_due && self.faults.awaits_failpoint() => {
+                    self.pacing.waited_ms = elapsed_ms + FAILPOINT_POLL_MS - step_ms.unwrap_or_default();
+                }
                 None if is_due => self.take_step(elapsed_ms, out),
                 Some(_) if is_due && !self.pacing.waiting => self.pacing.waiting = true,
                 Some(wait) if self.pacing.waiting && (is_due || self.has_happened(wait.until)) => {
@@ -100,6 +107,7 @@ impl Runner {
     fn has_happened(&self, until: Until) -> bool {
         self.watch.as_ref().is_none_or(|watch| match until {
             Until::Reaction(id) => self.faults.has_failed(id) || watch.has_reacted(self.now_ns, id),
+            Until::Service => self.faults.is_quiet() && watch.serves_again(),
             Until::Recovery => self.faults.is_quiet() && watch.has_recovered(self.now_ns),
         })
     }

@@ -16,6 +16,7 @@ fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
     let node = Node(rng.random_range(0..8));
     let effect = || FaultEffect {
         took_effect: true,
+        points: Vec::new(),
         links: Vec::new(),
         evidence: String::new(),
     };

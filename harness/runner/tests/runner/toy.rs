@@ -295,6 +295,7 @@ impl Toy {
             Action::Inject { id, fault } => {
                 let effect = FaultEffect {
                     took_effect: true,
+                    points: Vec::new(),
                     links: Vec::new(),
                     evidence: "seen".to_owned(),
                 };
@@ -312,6 +313,7 @@ impl Toy {
                 self.faults.remove(&id);
                 let effect = FaultEffect {
                     took_effect: true,
+                    points: Vec::new(),
                     links: Vec::new(),
                     evidence: "seen".to_owned(),
                 };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use perjury_engine::{Environment, Events, Result, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::{repertoire, targets};
-use perjury_nemesis::{TargetClass, catalogue, faults, stream};
+use perjury_nemesis::{Nemesis, TargetClass, catalogue, faults, stream};
 use perjury_runner::Failover;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
@@ -63,6 +63,7 @@ impl Choices {
             nodes: base.nodes,
             workload: base.workload.clone(),
             nemesis: base.nemesis.clone(),
+            failpoints: base.failpoints.clone(),
             time_limit: base.time_limit,
             ..TestSpec::new(base.target.clone(), 0)
         };
@@ -139,6 +140,12 @@ impl Choices {
             seed,
             ..self.base.clone()
         };
+        if !faults.iter().any(|name| {
+            name.parse()
+                .is_ok_and(|nemesis: Nemesis| nemesis.has_only_failpoints())
+        }) {
+            test.failpoints.clear();
+        }
         // Crash recovery needs many restarts, and failover needs long faults.
         let has_long_faults =
             self.failover != Failover::Never && rng.random_bool(if first == "kill" { 0.2 } else { 0.6 });

@@ -246,6 +246,7 @@ fn record(
         stored: None,
     });
     let evidence = evidence?;
+    line.failpoints = scratch.failpoints()?;
     line.operations = evidence.history.operations.len() as u64;
     if let Some(kept) = &mut line.kept {
         listener(Event::Found(&evidence));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use perjury_results::{RunFolder, RunOutcome, plural};
+use perjury_results::{RunFolder, RunOutcome, failpoints, plural};
 use serde::{Deserialize, Serialize};
 
 use super::Totals;
@@ -22,6 +22,8 @@ pub struct RunLine {
     pub(super) operations: u64,
     pub(super) faults: u64,
     pub(super) failovers: u64,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) failpoints: failpoints::Hits,
     /// The kind of failure, or `HARNESS_ERROR`.
     pub(super) kind: Option<String>,
     /// Set for the first run of its kind.
@@ -37,6 +39,7 @@ impl RunLine {
             operations: 0,
             faults: 0,
             failovers: 0,
+            failpoints: BTreeMap::new(),
             kind: None,
             kept: None,
         }
@@ -67,6 +70,7 @@ pub struct Tally {
     operations: u64,
     faults: u64,
     failovers: u64,
+    failpoints: failpoints::Hits,
     groups: BTreeMap<String, Group>,
 }
 
@@ -81,6 +85,9 @@ impl Tally {
         self.operations += line.operations;
         self.faults += line.faults;
         self.failovers += line.failovers;
+        for (point, hits) in line.failpoints {
+            *self.failpoints.entry(point).or_default() += hits;
+        }
         let Some(kind) = line.kind else { return };
         if let Some(group) = self.groups.get_mut(&kind) {
             group.runs += 1;
@@ -126,11 +133,12 @@ impl Tally {
 
     /// The totals in one line.
     pub fn summary(&self, elapsed: Duration) -> String {
-        let work = [
+        let mut work = vec![
             plural(self.operations, "operation"),
             plural(self.faults, "fault"),
             plural(self.failovers, "failover"),
         ];
+        work.extend(failpoints::counts(&self.failpoints).map(failpoints::describe));
         self.totals().summary(elapsed, &work.join(", "))
     }
 
@@ -175,6 +183,7 @@ impl Tally {
             "undecided_workloads": totals.unknown_workloads,
             "operations": self.operations,
             "failovers": self.failovers,
+            "failpoints": failpoints::counts(&self.failpoints),
             "found": failures.map(describe).collect::<Vec<_>>(),
             "harness_error": self.groups.get_key_value(HARNESS_ERROR).map(describe),
         }))

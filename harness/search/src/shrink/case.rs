@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use perjury_nemesis::faults::failpoint::{During, Effect};
 use perjury_nemesis::{Fault, Node, Plan, PlanStep, Shape, StepKind, Target};
 use perjury_results::Evidence;
 use perjury_runner::Phase;
@@ -38,6 +39,15 @@ impl Case {
                 aim_at_leader(fault, leader, test.nodes);
             }
         }
+        skip_surveys(&mut plan, evidence);
+        // A fault that reached no failpoint would choose another one each time.
+        let unreached = plan.faults().filter(|(_, fault)| {
+            fault
+                .failpoint()
+                .is_some_and(|fault| fault.at.is_empty() && fault.during == During::Service)
+        });
+        let unreached: Vec<u32> = unreached.map(|(id, _)| id).collect();
+        plan.steps.retain(|step| !unreached.contains(&step.id));
         Case {
             plan,
             time_limit_ms: test.time_limit_ms,
@@ -49,6 +59,35 @@ impl Case {
     /// The ids of its faults, in order.
     pub fn fault_ids(&self) -> Vec<u32> {
         self.plan.faults().map(|(id, _)| id).collect()
+    }
+
+    /// The failpoints of its faults.
+    pub fn points(&self) -> Vec<String> {
+        let faults = self.plan.faults().filter_map(|(_, fault)| fault.failpoint());
+        let points: BTreeSet<String> = faults.flat_map(|fault| fault.at.to_vec()).collect();
+        points.into_iter().collect()
+    }
+
+    /// Variants whose delays are all at one half of their failpoints, and so more often at each.
+    pub fn narrower(&self) -> Vec<Self> {
+        let mut cases = Vec::new();
+        for effect in [Effect::Hold, Effect::FileDelay] {
+            let faults = self
+                .plan
+                .faults()
+                .filter(|(_, fault)| fault.failpoint().is_some_and(|fault| fault.effect == effect));
+            let ids: Vec<u32> = faults.map(|(id, _)| id).collect();
+            let points = self.keeping(&ids).points();
+            for half in points
+                .chunks(points.len().div_ceil(2).max(1))
+                .filter(|half| half.len() < points.len())
+            {
+                let mut case = self.clone();
+                ids.iter().for_each(|id| case.plan.set_points(*id, half));
+                cases.push(case);
+            }
+        }
+        cases
     }
 
     /// Keeps only these faults. Their durations stay, and each quiet period shrinks to its longest original part.
@@ -201,8 +240,8 @@ pub struct Moment {
 }
 
 impl Moment {
-    /// The moment of the first counterexample or crash, or else the end of the main phase.
-    pub fn of(evidence: &Evidence) -> Self {
+    /// The moments of the counterexamples or crashes, the most telling first; or else the end of the main phase.
+    pub fn all(evidence: &Evidence) -> Vec<Self> {
         let start = |wanted| {
             evidence
                 .phases()
@@ -238,14 +277,43 @@ impl Moment {
         let crashes = crashes
             .filter(|failure| failure.node.is_some())
             .map(|failure| moment(failure.at, true));
-        let first = proofs
-            .chain(crashes)
-            .min_by_key(|moment| (!moment.is_complete, moment.at_ms));
-        first.unwrap_or(Moment {
-            at_ms: evidence.test.time_limit_ms,
-            is_complete: false,
-        })
+        let mut moments: Vec<Self> = proofs.chain(crashes).collect();
+        moments.sort_by_key(|moment| (!moment.is_complete, moment.at_ms));
+        if moments.is_empty() {
+            moments.push(Moment {
+                at_ms: evidence.test.time_limit_ms,
+                is_complete: false,
+            });
+        }
+        moments
     }
+}
+
+/// Moves each fault at a failpoint to the time at which it reached its point, which a rerun need not search for.
+fn skip_surveys(plan: &mut Plan, evidence: &Evidence) {
+    let main = evidence
+        .phases()
+        .find(|(phase, _)| *phase == Phase::Main)
+        .map_or(0, |(_, at)| at);
+    for record in &evidence.faults {
+        let fault = plan
+            .faults()
+            .find(|(id, _)| *id == record.id)
+            .and_then(|(_, fault)| fault.failpoint());
+        let Some((fault, at)) = fault.zip(record.injected_at) else {
+            continue;
+        };
+        let injected_ms = (at.saturating_sub(main) / 1_000_000).min(evidence.test.time_limit_ms);
+        for step in plan.steps.iter_mut().filter(|step| step.id == record.id) {
+            let held_ms = if step.what == StepKind::Heal {
+                0
+            } else {
+                fault.hold_ms
+            };
+            step.at_ms = step.at_ms.max(injected_ms.saturating_sub(held_ms));
+        }
+    }
+    plan.steps.sort_by_key(|step| step.at_ms);
 }
 
 /// Makes a fault that included the leader follow it. Faults that destroy data keep their nodes, which are a safe minority.
@@ -314,6 +382,27 @@ pub(super) mod tests {
             .map(|step| step.at_ms)
             .collect();
         times[1] - times[0]
+    }
+
+    #[test]
+    fn delays_are_narrowed_to_each_half_of_their_points() {
+        let plan = r#"{"steps": [{"at_ms": 0, "id": 1, "inject": {"kind": "external", "target": {"nodes": ["n1"]},
+            "action": {"failpoint": {"effect": "hold", "hold_ms": 9, "at": ["a", "b", "c"]}}}}]}"#;
+        let case = Case {
+            plan: Plan::parse(plan, 1).unwrap(),
+            time_limit_ms: 5_000,
+            concurrency: 1,
+            keys: 1,
+        };
+        let halves = case.narrower();
+        assert_eq!(
+            halves
+                .iter()
+                .map(|half| half.points().concat())
+                .collect::<Vec<_>>(),
+            ["ab", "c"]
+        );
+        assert_eq!(halves[1].narrower(), []);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use perjury_engine::{Error, Events, Result, TestSpec, repeat};
+use perjury_nemesis::faults::failpoint::describe_points;
 use perjury_results::{Evidence, RunFolder, RunOutcome, RunStore, TestRecord, bug_report, plural};
 
 use crate::files::replace_file;
@@ -80,6 +81,7 @@ pub fn failure_kind(evidence: &Evidence) -> Option<String> {
 pub fn base_spec(test: &TestRecord) -> Option<TestSpec> {
     let mut spec = TestSpec::of_record(test)?;
     (spec.interval, spec.fault_target, spec.fault_role) = (None, None, None);
+    spec.failpoints.clear();
     // That nemesis also chooses the Byzantine nodes.
     if test.traitors.is_empty() {
         "none".clone_into(&mut spec.nemesis);
@@ -129,7 +131,7 @@ pub fn shrink(
         plural(options.jobs.into(), "cluster"),
         describe(&original)
     ));
-    let is_complete = search(&original, Moment::of(evidence), &mut shrinker).is_some();
+    let is_complete = search(&original, &Moment::all(evidence), &mut shrinker).is_some();
     if !is_complete && shrinker.error.is_none() && !launcher.is_interrupted() {
         events.note("out of time; a longer limit may give a smaller case");
     }
@@ -375,8 +377,9 @@ fn describe(case: &Case) -> String {
         keys => format!(", {}", plural(keys as u64, "key")),
     };
     format!(
-        "{}, {:.1} s, {}{keys}",
+        "{}{}, {:.1} s, {}{keys}",
         plural(case.fault_ids().len() as u64, "fault"),
+        describe_points(&case.points()),
         case.time_limit_ms as f64 / 1e3,
         plural(case.concurrency as u64, "client")
     )

@@ -28,7 +28,8 @@ const STRICT: Rule = Rule { hits: 4, misses: 1 };
 const FEW_FAULTS: usize = 4;
 
 /// Reduces a case, and reports each improvement to [`Trials::accept`]. Returns `None` if the trials ended it early.
-pub fn search(original: &Case, moment: Moment, trials: &mut dyn Trials) -> Option<()> {
+pub fn search(original: &Case, moments: &[Moment], trials: &mut dyn Trials) -> Option<()> {
+    let (moment, later) = moments.split_first()?;
     let cut = match moment.is_complete {
         true => original.cut_after(moment.at_ms),
         false => original.clone(),
@@ -49,11 +50,29 @@ pub fn search(original: &Case, moment: Moment, trials: &mut dyn Trials) -> Optio
         .and_then(|single| single.repeated(FEW_FAULTS as u32));
     let position = starts.len().min(3);
     starts.splice(position..position, repeated);
+    // Each counterexample may have a failpoint of its own as its cause, and a later one may be more reliable than the first.
+    let mut others: Vec<u32> = later
+        .iter()
+        .filter_map(|moment| original.nearest_faults(moment.at_ms).first().copied())
+        .collect();
+    others.dedup();
+    let others = others
+        .into_iter()
+        .filter(|id| nearest.first() != Some(id))
+        .map(|id| original.keeping(&[id]));
+    let position = starts.len().min(1);
+    starts.splice(
+        position..position,
+        others.filter(|case| !case.points().is_empty()).take(FEW_FAULTS),
+    );
     starts.push(cut.clone());
     // A rare failure gets more tries, and the faults after the violation as further chances.
     for misses in [2, 4, 8] {
         let rule = Rule { hits: 2, misses };
-        if let Some(best) = race(&starts, rule, trials)? {
+        if let Some(mut best) = race(&starts, rule, trials)? {
+            while let Some(better) = race(&best.narrower(), rule, trials)? {
+                best = better;
+            }
             return finish(remove_faults(best, rule, trials)?, rule, trials);
         }
         starts.push(original.clone());
@@ -187,7 +206,7 @@ mod tests {
             runs: 0,
             best: None,
         };
-        assert_eq!(search(&case, moment, &mut system), Some(()));
+        assert_eq!(search(&case, &[moment], &mut system), Some(()));
         system
     }
 

@@ -129,6 +129,7 @@ impl<R: Replica> Environment<R> {
                     fault,
                     Ok(FaultEffect {
                         took_effect: left > 0,
+                        points: Vec::new(),
                         links: Vec::new(),
                         evidence,
                     }),
@@ -143,6 +144,7 @@ impl<R: Replica> Environment<R> {
                     fault,
                     Ok(FaultEffect {
                         took_effect: left > 0,
+                        points: Vec::new(),
                         links: Vec::new(),
                         evidence,
                     }),

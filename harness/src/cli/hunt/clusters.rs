@@ -40,7 +40,10 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     }
     let first_seed = args.part.choose_seed(args.seed)?;
     let defaults = options::test_defaults()?;
-    let (base, system_file) = base_spec(args, &defaults)?;
+    let (mut base, system_file) = base_spec(args, &defaults)?;
+    if !args.failpoints.is_empty() {
+        base.failpoints.clone_from(&args.failpoints);
+    }
     let (environment, events) = (
         environments::of_target(&base.target),
         listener::events(Detail::Quiet),

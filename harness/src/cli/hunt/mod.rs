@@ -73,6 +73,9 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     if protocol.is_none() && systems::is_external(&args.drawn.system)? {
         return clusters::hunt(args);
     }
+    if !args.failpoints.is_empty() {
+        return Err(CommandError::usage("--failpoints is for external systems only"));
+    }
     super::warn_of_slow_build();
     if args.time_limit.is_some() {
         return Err(CommandError::Usage(

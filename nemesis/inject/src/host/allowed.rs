@@ -53,3 +53,15 @@ pub fn system_calls() -> Result<(), String> {
         Err(_) => Err("seccomp user notification is not available".to_owned()),
     }
 }
+
+/// Checks that a thread of an external program can be held at a function.
+///
+/// # Errors
+///
+/// Returns the reason if it cannot, with a fix if there is one.
+pub fn holds() -> Result<(), String> {
+    #[cfg(target_os = "linux")]
+    return super::tracer::try_out().map_err(|error| error.to_string());
+    #[cfg(not(target_os = "linux"))]
+    Err("holding a thread at a function requires Linux".to_owned())
+}

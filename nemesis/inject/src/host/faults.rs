@@ -1,26 +1,33 @@
-//! The supervisor's clock and disk faults.
+//! The supervisor's clock faults, disk faults and failpoints.
 
 use std::io;
-use std::path::Path;
+use std::os::fd::{AsFd as _, BorrowedFd};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::sys::signal::Signal;
+use nix::sys::signal::{SigSet, Signal};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
 
 use super::clocks::Clocks;
-use super::disk::Disk;
-use super::processes;
+use super::disk::{Disk, SYNC_NAME};
+use super::failpoints::{Failpoints, Instrumentation};
 use super::seccomp::{Condition, Listener, Reply};
-use super::supervisor::{LostWrites, Report, SupervisorCommand, kill_all};
+use super::supervisor::{KILL_LIMIT, LostWrites, Report, SupervisorCommand, kill_all, send_report};
 use super::timed_waits::{self, TimedWait};
+use super::tracer::Tracer;
+use super::{namespaces, processes};
 
 /// How long fsyncs are held back before a crash, so that there is something to lose.
 const FSYNC_STALL: Duration = Duration::from_millis(100);
 
 /// How often to scan for new processes whose clocks are not yet skewed.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How often the failpoints that were passed are reported.
+const REPORT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The calls that make all files durable. FUSE does not receive them.
 const SYNC_CALLS: [libc::c_long; 2] = [libc::SYS_sync, libc::SYS_syncfs];
@@ -40,13 +47,22 @@ impl SharedOffset {
 }
 
 /// The faults of one program.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Faults {
     clocks: Option<Clocks>,
     skew: Option<ClockOffset>,
     offset: SharedOffset,
     disk: Option<Arc<Disk>>,
+    /// The directory of another supervisor's disk, if the program uses that.
+    shared_disk: Option<PathBuf>,
+    /// The supervisors whose programs use this one's disk.
+    guests: Vec<u32>,
     intercepting: bool,
+    failpoints: Arc<Failpoints>,
+    reported_at: Instant,
+    /// Readable when a traced thread has stopped; set if functions are failpoints.
+    child_signals: Option<SignalFd>,
+    tracer: Option<Tracer>,
 }
 
 #[derive(Debug)]
@@ -67,13 +83,90 @@ impl ClockOffset {
 }
 
 impl Faults {
-    /// Mounts a fault-injecting disk over the directory of the next program to start.
+    /// Prepares the faults of the next program to start, and mounts a disk over its directory. The process must be single-threaded.
     ///
     /// # Errors
     ///
     /// If this machine or user cannot mount it. The error suggests a fix.
-    pub fn mount(&mut self, directory: &Path) -> io::Result<()> {
-        self.disk = Some(Disk::mount(directory)?);
+    pub fn new(directory: Option<&Path>, instrumentation: Instrumentation) -> io::Result<Self> {
+        let Instrumentation {
+            functions,
+            files,
+            entries,
+            trigger,
+            shared_disk,
+        } = instrumentation;
+        if let Some((owner, _)) = shared_disk {
+            namespaces::join_mounts(owner)?;
+        }
+        let failpoints = Arc::new(Failpoints::new(|id, point| {
+            send_report(&Report::Reached(id, point.clone()))
+        }));
+        trigger.into_iter().for_each(|trigger| failpoints.arm(trigger));
+        let child_signals = functions.then(|| {
+            let signals = SigSet::from(Signal::SIGCHLD);
+            signals.thread_block()?;
+            SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)
+        });
+        let disk = directory
+            .map(|directory| Disk::mount(directory, files.then(|| Arc::clone(&failpoints)), entries));
+        Ok(Faults {
+            clocks: None,
+            skew: None,
+            offset: SharedOffset::default(),
+            disk: disk.transpose()?,
+            shared_disk: shared_disk.map(|(_, directory)| directory),
+            guests: Vec::new(),
+            intercepting: false,
+            failpoints,
+            reported_at: Instant::now(),
+            child_signals: child_signals.transpose()?,
+            tracer: None,
+        })
+    }
+
+    /// Traces the program that has just started, if functions are failpoints.
+    pub fn attach(&mut self) -> io::Result<()> {
+        if self.child_signals.is_some() {
+            self.tracer = Some(Tracer::attach(Arc::clone(&self.failpoints))?);
+        }
+        Ok(())
+    }
+
+    /// A descriptor that is readable when a wait status has to be collected at once.
+    pub fn wake_up(&self) -> Option<BorrowedFd<'_>> {
+        self.child_signals.as_ref().map(|signals| signals.as_fd())
+    }
+
+    pub fn on_status(&mut self, thread: i32, status: i32) -> io::Result<()> {
+        self.tracer
+            .as_mut()
+            .map_or(Ok(()), |tracer| tracer.on_status(thread, status))
+    }
+
+    /// Kills the program, and evicts the pages that a failed fsync left only in the cache.
+    pub fn shut_down(&self) -> io::Result<()> {
+        let Some(disk) = &self.disk else {
+            kill_all();
+            return Ok(());
+        };
+        self.kill_users(disk)?;
+        disk.evict_dropped_pages()
+    }
+
+    /// Kills all processes that use the disk, and waits for them to exit.
+    fn kill_users(&self, disk: &Disk) -> io::Result<()> {
+        let kill = |supervisor: &u32| processes::signal_descendants(*supervisor, Signal::SIGKILL);
+        let kill_guests = || self.guests.iter().map(kill).sum::<io::Result<usize>>();
+        // Kill first: a process blocked in a file operation must not continue when that fails.
+        kill_guests()?;
+        kill(&std::process::id())?;
+        disk.fail_fsyncs();
+        kill_all();
+        let began = Instant::now();
+        while kill_guests()? > 0 && began.elapsed() < KILL_LIMIT {
+            std::thread::sleep(Duration::from_millis(2));
+        }
         Ok(())
     }
 
@@ -84,7 +177,7 @@ impl Faults {
         } else {
             Vec::new()
         };
-        if self.disk.is_some() {
+        if self.disk.is_some() || self.shared_disk.is_some() {
             rules.extend(SYNC_CALLS.map(|number| vec![Condition::number(number)]));
         }
         if !rules.is_empty()
@@ -92,7 +185,10 @@ impl Faults {
         {
             self.intercepting = true;
             let (disk, offset) = (self.disk.clone(), self.offset.clone());
-            std::thread::spawn(move || serve_system_calls(&Arc::new(listener), disk.as_ref(), &offset));
+            let shared = self.shared_disk.clone();
+            std::thread::spawn(move || {
+                serve_system_calls(&Arc::new(listener), disk.as_ref(), shared.as_deref(), &offset)
+            });
         }
     }
 
@@ -101,6 +197,25 @@ impl Faults {
         let result = match command {
             SupervisorCommand::WriteBack => {
                 self.disk.as_ref()?.write_back();
+                return None;
+            }
+            SupervisorCommand::Survey => {
+                self.failpoints.survey();
+                self.tracer.as_mut()?.survey();
+                return None;
+            }
+            SupervisorCommand::Arm(trigger) => {
+                self.failpoints.arm(trigger.clone());
+                self.tracer.as_mut()?.arm(&trigger.points);
+                return None;
+            }
+            SupervisorCommand::Release(id, action) => {
+                self.failpoints.release(id, action);
+                self.tracer.as_mut()?.release(id);
+                return None;
+            }
+            SupervisorCommand::Guests(guests) => {
+                self.guests = guests;
                 return None;
             }
             SupervisorCommand::Terminate => return None,
@@ -115,10 +230,7 @@ impl Faults {
             SupervisorCommand::Crash(tail) => self.disk().and_then(|disk| {
                 disk.stall_fsyncs();
                 std::thread::sleep(FSYNC_STALL);
-                // Kill first: a process blocked in fsync must not continue when that fails.
-                processes::signal_descendants(std::process::id(), Signal::SIGKILL)?;
-                disk.fail_fsyncs();
-                kill_all();
+                self.kill_users(&disk)?;
                 Ok(Report::Crashed(LostWrites {
                     sync_unseen: !self.intercepting,
                     ..disk.lose_unsynced(tail)?
@@ -159,6 +271,22 @@ impl Faults {
 
     /// Performs the work that is due.
     pub fn tick(&mut self) {
+        if let Some((signals, tracer)) = self.child_signals.as_ref().zip(self.tracer.as_mut()) {
+            // The supervisor collects the statuses next.
+            let _ = signals.read_signal();
+            tracer.tick();
+        }
+        if self.reported_at.elapsed() >= REPORT_INTERVAL {
+            self.reported_at = Instant::now();
+            let points = self.failpoints.take_unreported();
+            if !points.is_empty() {
+                send_report(&Report::Passed(points));
+            }
+        }
+        self.update_clocks();
+    }
+
+    fn update_clocks(&mut self) {
         let (Some(skew), Some(clocks)) = (&mut self.skew, &mut self.clocks) else {
             return;
         };
@@ -194,7 +322,12 @@ impl Faults {
 }
 
 /// Handles intercepted calls for as long as the supervisor lives.
-fn serve_system_calls(listener: &Arc<Listener>, disk: Option<&Arc<Disk>>, offset: &SharedOffset) {
+fn serve_system_calls(
+    listener: &Arc<Listener>,
+    disk: Option<&Arc<Disk>>,
+    shared: Option<&Path>,
+    offset: &SharedOffset,
+) {
     let mut held: Vec<TimedWait> = Vec::new();
     let mut polled_at = Instant::now();
     loop {
@@ -208,6 +341,17 @@ fn serve_system_calls(listener: &Arc<Listener>, disk: Option<&Arc<Disk>>, offset
                         &call,
                         result.map_or(Reply::Fail(Errno::EIO), |()| Reply::Continue),
                     );
+                });
+            }
+            (Some(call), None) if SYNC_CALLS.contains(&call.number) => {
+                let (listener, name) = (
+                    Arc::clone(listener),
+                    shared.map(|directory| directory.join(SYNC_NAME)),
+                );
+                std::thread::spawn(move || {
+                    // It fails to sync only after the program was killed.
+                    drop(name.map(std::fs::metadata));
+                    listener.reply(&call, Reply::Continue);
                 });
             }
             (Some(call), _) => match offset.get().and_then(|_| TimedWait::new(call)) {

@@ -10,6 +10,7 @@ pub mod command;
 pub mod corruption;
 #[cfg(target_os = "linux")]
 mod disk;
+pub mod failpoints;
 #[cfg(target_os = "linux")]
 mod faults;
 pub mod guard;
@@ -26,6 +27,11 @@ pub mod supervisor;
 pub mod sys;
 #[cfg(target_os = "linux")]
 mod timed_waits;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod tracer;
+#[cfg(all(target_os = "linux", not(target_arch = "x86_64")))]
+#[path = "tracer/elsewhere.rs"]
+mod tracer;
 
 use std::fs::File;
 use std::io;

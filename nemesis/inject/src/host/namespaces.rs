@@ -3,7 +3,7 @@
 use std::fs;
 use std::io;
 
-use nix::sched::{CloneFlags, unshare};
+use nix::sched::{CloneFlags, setns, unshare};
 
 /// Moves this process, which must be single-threaded, into new namespaces of these kinds. Without the privilege to do so, it
 /// first creates a user namespace. Returns whether that was needed.
@@ -22,6 +22,17 @@ pub fn enter(kinds: CloneFlags) -> io::Result<bool> {
              kernel.apparmor_restrict_unprivileged_userns=0`, in Docker pass `--security-opt seccomp=unconfined`"
         ))
     })
+}
+
+/// Moves this process, which must be single-threaded, into the mount namespace that another process has [entered](enter).
+pub(super) fn join_mounts(process: u32) -> io::Result<()> {
+    let (directory, user) = (std::env::current_dir()?, format!("/proc/{process}/ns/user"));
+    let mounts = fs::File::open(format!("/proc/{process}/ns/mnt"))?;
+    if fs::read_link(&user)? != fs::read_link("/proc/self/ns/user")? {
+        setns(fs::File::open(user)?, CloneFlags::CLONE_NEWUSER)?;
+    }
+    setns(mounts, CloneFlags::CLONE_NEWNS)?;
+    std::env::set_current_dir(directory)
 }
 
 fn own_user(kinds: CloneFlags) -> io::Result<()> {

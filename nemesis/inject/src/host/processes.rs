@@ -103,6 +103,45 @@ pub fn signal_descendants(process: u32, signal: Signal) -> io::Result<usize> {
     }
 }
 
+/// The ids of a process's threads.
+///
+/// # Errors
+/// If it has exited.
+pub fn list_threads(process: u32) -> io::Result<Vec<i32>> {
+    let entries = fs::read_dir(format!("/proc/{process}/task"))?.flatten();
+    Ok(entries
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+        .collect())
+}
+
+/// The first word of a field of a thread's `/proc/ID/status`.
+pub fn status_field<T: std::str::FromStr>(thread: i32, name: &str) -> Option<T> {
+    let status = fs::read(format!("/proc/{thread}/status")).ok()?;
+    let status = String::from_utf8_lossy(&status);
+    let value = status
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+    value.split_whitespace().next()?.parse().ok()
+}
+
+/// Whether a thread has exited. A zombie has no memory.
+pub fn has_exited(thread: i32) -> bool {
+    status_field::<u64>(thread, "VmRSS").is_none()
+}
+
+/// Whether a thread has SIGKILL pending, as all others do when one ends the process.
+pub fn is_dying(thread: i32) -> bool {
+    let pending =
+        status_field::<String>(thread, "SigPnd").and_then(|mask| u64::from_str_radix(&mask, 16).ok());
+    pending.is_some_and(|mask| mask & 1 << (Signal::SIGKILL as u32 - 1) != 0)
+}
+
+/// An id under which `/proc` shows a process's memory, even if its main thread has exited.
+pub fn live_thread(process: i32) -> i32 {
+    let mut threads = list_threads(process.cast_unsigned()).into_iter().flatten();
+    threads.find(|thread| !has_exited(*thread)).unwrap_or(process)
+}
+
 /// The inodes of a process's sockets.
 ///
 /// # Errors

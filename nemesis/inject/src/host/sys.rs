@@ -55,3 +55,39 @@ pub(crate) fn enter(command: &mut Command, user: Option<std::os::fd::OwnedFd>, n
         command.pre_exec(hook);
     }
 }
+
+/// The id and wait status of a child or traced thread that has changed state, if any. Unlike that of `nix`, this `waitpid`
+/// accepts real-time signals.
+pub(super) fn poll_children() -> nix::Result<Option<(i32, i32)>> {
+    let mut status = 0;
+    // SAFETY: the call writes one integer.
+    let child = nix::Error::result(unsafe { nix::libc::waitpid(-1, &raw mut status, nix::libc::WNOHANG) })?;
+    Ok((child != 0).then_some((child, status)))
+}
+
+/// Keeps the process that `command` starts from inheriting a blocked SIGCHLD.
+pub(super) fn unblock_child_signal(command: &mut Command) {
+    use std::os::unix::process::CommandExt as _;
+
+    let signals = nix::sys::signal::SigSet::from(nix::sys::signal::SIGCHLD);
+    // SAFETY: between fork and exec the hook makes one system call.
+    unsafe {
+        command.pre_exec(move || Ok(signals.thread_unblock()?));
+    }
+}
+
+/// Resumes a traced thread, and delivers `signal` unless it is 0.
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub(super) fn resume_traced(thread: i32, signal: i32) -> io::Result<()> {
+    // SAFETY: this request takes no pointer.
+    let result = unsafe { nix::libc::ptrace(nix::libc::PTRACE_CONT, thread, 0_i64, i64::from(signal)) };
+    Ok(nix::Error::result(result).map(drop)?)
+}
+
+/// Leaves a traced thread of a paused process stopped until SIGCONT.
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub(super) fn keep_paused(thread: i32) -> io::Result<()> {
+    // SAFETY: this request takes no pointer.
+    let result = unsafe { nix::libc::ptrace(nix::libc::PTRACE_LISTEN, thread, 0_i64, 0_i64) };
+    Ok(nix::Error::result(result).map(drop)?)
+}

@@ -162,6 +162,7 @@ impl Agent {
             }
             AgentRequest::IsFree(port) => return Ok(is_free(port).into()),
             AgentRequest::TryClocks => allowed::clocks().map_err(io::Error::other)?,
+            AgentRequest::TryHolds => allowed::holds().map_err(io::Error::other)?,
             AgentRequest::TryDisks => allowed::disks().map_err(io::Error::other)?,
             AgentRequest::CreateDir(path) => fs::create_dir_all(path)?,
             AgentRequest::ChangeDir(path) => std::env::set_current_dir(path)?,

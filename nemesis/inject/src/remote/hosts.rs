@@ -129,6 +129,14 @@ impl Hosts {
         self.call_all(&AgentRequest::TryDisks)
     }
 
+    /// Checks that all hosts can hold a thread at a function.
+    ///
+    /// # Errors
+    /// If one cannot.
+    pub fn try_holds(&self) -> Result<(), String> {
+        self.call_all(&AgentRequest::TryHolds)
+    }
+
     fn call_all(&self, request: &AgentRequest) -> Result<(), String> {
         self.connections
             .iter()

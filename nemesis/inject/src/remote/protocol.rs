@@ -35,6 +35,7 @@ pub enum AgentRequest {
     IsFree(u16),
     TryClocks,
     TryDisks,
+    TryHolds,
     CreateDir(PathBuf),
     ChangeDir(PathBuf),
     WriteFile {

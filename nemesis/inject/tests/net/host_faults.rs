@@ -4,9 +4,56 @@ use std::io::{BufRead, BufReader, Lines};
 use std::process::{ChildStdout, Stdio};
 use std::time::{Duration, Instant};
 
-use perjury_inject::host::Supervised;
+use libtest_mimic::Trial;
+use perjury_inject::host::failpoints::{Action, Instrumentation, Trigger};
 use perjury_inject::host::supervisor::{self, LostWrites, Report, SupervisorCommand, SupervisorHandle, Tail};
+use perjury_inject::host::{Supervised, allowed};
 use tempfile::TempDir;
+
+use crate::scenes::where_allowed;
+
+pub fn trials() -> Vec<Trial> {
+    let disks = || allowed::disks().and_then(|()| requirements());
+    let clocks = || allowed::clocks().and_then(|()| requirements());
+    vec![
+        where_allowed(
+            "a_crash_is_reported_while_a_write_is_held",
+            disks,
+            a_crash_is_reported_while_a_write_is_held,
+        ),
+        where_allowed(
+            "sync_and_syncfs_make_earlier_writes_durable",
+            disks,
+            sync_and_syncfs_make_earlier_writes_durable,
+        ),
+        where_allowed("setup_can_be_made_durable", disks, setup_can_be_made_durable),
+        where_allowed(
+            "a_crash_tests_a_store_only_if_it_wrote_something",
+            disks,
+            a_crash_tests_a_store_only_if_it_wrote_something,
+        ),
+        where_allowed(
+            "timed_waits_follow_the_skewed_clock",
+            clocks,
+            timed_waits_follow_the_skewed_clock,
+        ),
+        where_allowed(
+            "a_power_failure_loses_the_entries_after_the_last_sync",
+            disks,
+            a_power_failure_loses_the_entries_after_the_last_sync,
+        ),
+        where_allowed(
+            "a_failed_fsync_drops_the_pages_that_are_not_written_again",
+            disks,
+            a_failed_fsync_drops_the_pages_that_are_not_written_again,
+        ),
+        where_allowed(
+            "a_node_can_be_killed_on_either_side_of_a_rename",
+            disks,
+            a_node_can_be_killed_on_either_side_of_a_rename,
+        ),
+    ]
+}
 
 /// A Python script under a supervisor, in its own directory. `step(name)` in the script waits for the test.
 struct Script {
@@ -30,11 +77,43 @@ def write(name, size=4096):
 
 impl Script {
     fn start(script: &str, disk: bool) -> Self {
+        Script::instrumented(script, disk, &Instrumentation::default())
+    }
+
+    /// Returns once the script is held at a point.
+    fn held_at(script: &str, point: &str) -> Self {
+        let trigger = Some(Trigger {
+            id: 1,
+            points: vec![point.to_owned()],
+        });
+        let mut script = Script::instrumented(
+            script,
+            true,
+            &Instrumentation {
+                files: true,
+                trigger,
+                ..Instrumentation::default()
+            },
+        );
+        script.await_report(|report| matches!(report, Report::Reached(..)));
+        script
+    }
+
+    fn await_report(&mut self, is_wanted: fn(&Report) -> bool) {
+        assert!(self.reports.any(|line| {
+            Report::parse(&line.expect("a line"))
+                .as_ref()
+                .is_some_and(is_wanted)
+        }));
+    }
+
+    fn instrumented(script: &str, disk: bool, instrumentation: &Instrumentation) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let data = directory.path().join("data");
         std::fs::create_dir(&data).expect("a directory");
         let mut command = supervisor::command(None, disk.then_some(&data)).expect("a command");
         command
+            .args(instrumentation.to_arguments())
             .args(["python3", "-c", &format!("{PRELUDE}{script}\nstep('end')")])
             .arg(directory.path())
             .stderr(Stdio::inherit());
@@ -192,4 +271,79 @@ pub fn a_program_that_is_paused_before_exec_can_be_killed() {
             panic!("the supervisor hangs");
         }
     }
+}
+
+fn a_power_failure_loses_the_entries_after_the_last_sync() {
+    let instrumentation = Instrumentation {
+        entries: true,
+        ..Instrumentation::default()
+    };
+    let changes = "
+for size, name in enumerate('abc'): os.fsync(write(name, size + 1))
+write('c'); os.rename('b', 'a'); os.unlink('c'); os.mkdir('e'); write('e/f'); os.rename('e/f', 'd')
+";
+    let (old, new) = ([Some(1), Some(2), Some(3), None], [Some(2), None, None, Some(0)]);
+    for (sync, tail, expected) in [
+        ("", Tail::LostWithEntries, old),
+        ("", Tail::Lost, new),
+        ("os.fsync(os.open('.', 0))", Tail::LostWithEntries, new),
+        ("os.fsync(write('other'))", Tail::LostWithEntries, new),
+    ] {
+        let mut script = Script::instrumented(&format!("{changes}{sync}"), true, &instrumentation);
+        script.reach("end");
+        let report = script.order(SupervisorCommand::Crash(tail));
+        let length = |name| {
+            Some(
+                script
+                    .directory
+                    .path()
+                    .join("data")
+                    .join(name)
+                    .metadata()
+                    .ok()?
+                    .len(),
+            )
+        };
+        assert_eq!(["a", "b", "c", "d"].map(length), expected, "{sync}: {report}");
+    }
+}
+
+fn a_failed_fsync_drops_the_pages_that_are_not_written_again() {
+    let script = "
+file = write('new', 100); os.fsync(file); os.rename('new', 'log')
+write('log', 9900)
+assert libc.fsync(file) == -1 and os.pread(file, 10000, 0) == b'x' * 10000
+os.fsync(write('log', 1))";
+    for (action, dropped) in [(Action::DropPages, "\0"), (Action::Fail, "x")] {
+        let mut script = Script::held_at(script, "before fsync log");
+        script
+            .supervisor
+            .send_command(SupervisorCommand::Release(1, action))
+            .expect("sent");
+        script.reach("end");
+        script.supervisor.kill();
+        assert!(
+            script.read("log") == "x".repeat(100) + &dropped.repeat(8092) + &"x".repeat(1809),
+            "{action:?}"
+        );
+    }
+}
+
+fn a_node_can_be_killed_on_either_side_of_a_rename() {
+    for (point, name) in [("before rename log.#", "new"), ("after rename log.#", "log.17")] {
+        let mut script = Script::held_at("write('new', 1); os.rename('new', 'log.17')", point);
+        script.supervisor.kill();
+        assert_eq!(script.read(name), "x");
+        assert!(!script.directory.path().join("end").exists());
+    }
+}
+
+fn a_crash_is_reported_while_a_write_is_held() {
+    let mut script = Script::held_at(
+        "threading.Thread(target=write, args=['log']).start(); step('held'); os._exit(3)",
+        "before write log",
+    );
+    script.reach("held");
+    script.resume("held");
+    script.await_report(|report| matches!(report, Report::Ended { code: Some(3), .. }));
 }

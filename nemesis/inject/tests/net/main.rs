@@ -1,6 +1,8 @@
 //! Tests of the networks for external programs: small peer processes communicate while faults affect their links.
 
 #[cfg(target_os = "linux")]
+mod holds;
+#[cfg(target_os = "linux")]
 mod host_faults;
 mod peer;
 #[cfg(target_os = "linux")]
@@ -23,7 +25,10 @@ fn main() -> ExitCode {
     }
     let arguments = libtest_mimic::Arguments::from_args();
     #[cfg(target_os = "linux")]
-    let trials = scenes::trials();
+    let trials = [scenes::trials(), holds::trials(), host_faults::trials()]
+        .into_iter()
+        .flatten()
+        .collect();
     #[cfg(not(target_os = "linux"))]
     let trials = Vec::new();
     libtest_mimic::run(&arguments, trials).exit_code()

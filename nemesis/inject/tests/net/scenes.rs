@@ -456,7 +456,7 @@ fn trial(name: &str, net: fn() -> io::Result<Box<dyn Net>>, scene: Scene) -> Tri
 }
 
 /// Ignored, with the reason, where this machine does not allow it.
-fn where_allowed(name: &str, allowed: fn() -> Result<(), String>, run: fn()) -> Trial {
+pub fn where_allowed(name: &str, allowed: fn() -> Result<(), String>, run: fn()) -> Trial {
     Trial::ignorable_test(name, move || match allowed() {
         Ok(()) => {
             run();
@@ -529,30 +529,6 @@ pub fn trials() -> Vec<Trial> {
         allowed::disks,
         a_crash_forgets_what_was_not_fsynced,
     ));
-    let disks = || allowed::disks().and_then(|()| host_faults::requirements());
-    let clocks = || allowed::clocks().and_then(|()| host_faults::requirements());
-    trials.extend([
-        where_allowed(
-            "sync_and_syncfs_make_earlier_writes_durable",
-            disks,
-            host_faults::sync_and_syncfs_make_earlier_writes_durable,
-        ),
-        where_allowed(
-            "setup_can_be_made_durable",
-            disks,
-            host_faults::setup_can_be_made_durable,
-        ),
-        where_allowed(
-            "a_crash_tests_a_store_only_if_it_wrote_something",
-            disks,
-            host_faults::a_crash_tests_a_store_only_if_it_wrote_something,
-        ),
-        where_allowed(
-            "timed_waits_follow_the_skewed_clock",
-            clocks,
-            host_faults::timed_waits_follow_the_skewed_clock,
-        ),
-    ]);
     let alone: [(&str, fn()); 3] = [
         (
             "a_program_that_is_paused_before_exec_can_be_killed",

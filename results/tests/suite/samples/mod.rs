@@ -362,6 +362,7 @@ fn faults(sample: &Sample) -> Vec<FaultRecord> {
             healed_at: Some(round * 5 * SECOND + 4 * SECOND),
             effect: FaultEffect {
                 took_effect: true,
+                points: Vec::new(),
                 links: Vec::new(),
                 evidence: "dropped 312 packets on 12 links".to_owned(),
             },

@@ -497,6 +497,7 @@ fn packets_effect(hits: &[(Link, Hits)]) -> FaultEffect {
     };
     FaultEffect {
         took_effect: !links.is_empty(),
+        points: Vec::new(),
         links,
         evidence,
     }

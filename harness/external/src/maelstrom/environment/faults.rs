@@ -88,6 +88,7 @@ impl MaelstromCluster {
                 let on = links.iter().filter(|(_, hits)| *hits > 0).count();
                 Ok(FaultEffect {
                     took_effect: hit > 0,
+                    points: Vec::new(),
                     evidence: format!(
                         "messages affected: {hit}; links affected: {on} of {}",
                         links.len()

@@ -8,6 +8,7 @@ use perjury_runner::{FaultEffect, Input};
 
 use super::ExternalCluster;
 use super::queries::QueryPurpose;
+use crate::system_file::layout::Process;
 use crate::system_file::schema::DEFAULT_START_TIMEOUT;
 use perjury_inject::host::supervisor::{LostWrites, Report, SupervisorCommand, Tail};
 use perjury_inject::net::LinkFault;
@@ -107,7 +108,7 @@ impl ActiveFault {
                 Report::Slowed(fsyncs) => slowed += fsyncs,
                 Report::Crashed(more) => lost.add(more),
                 Report::NotDone(why) => return Err(why.clone()),
-                Report::NotStarted(_) | Report::Ended { .. } | Report::Refused(_) => {}
+                _ => {}
             }
         }
         let lasted = self.since.elapsed().as_secs_f64();
@@ -137,6 +138,12 @@ impl ActiveFault {
 impl ExternalCluster {
     /// Injects a fault. The result is returned by [`ActiveFaults::take_finished`], possibly later.
     pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault) {
+        let is_target = |process: &Process| fault.nodes().is_some_and(|nodes| nodes.contains(&process.node));
+        if self.hits_shared_disk(&fault) && !self.layout.processes.iter().all(is_target) {
+            let result =
+                Err("skipped, because another fault is active on a node of the shared disk".to_owned());
+            return self.faults.done.push(Input::Injected { id, result });
+        }
         if self.start_procedure(id, &fault) {
             return;
         }
@@ -204,7 +211,7 @@ impl ExternalCluster {
             return;
         };
         let mut asked = self.programs_of(&nodes);
-        asked.retain(|index| self.programs.command_supervisor(*index, command));
+        asked.retain(|index| self.programs.command_supervisor(*index, command.clone()));
         self.faults
             .commands
             .extend(asked.into_iter().map(|index| (index, id)));
@@ -214,13 +221,25 @@ impl ExternalCluster {
         self.all_reported(id);
     }
 
+    /// Begins a power failure for a procedure. The program counts as running until its supervisor has reported.
+    pub(super) fn cut_power(&mut self, id: u32, index: usize, tail: Tail) {
+        self.programs.get_mut(index).lost = LostWrites::default();
+        if self
+            .programs
+            .command_supervisor(index, SupervisorCommand::Crash(tail))
+        {
+            self.faults.commands.push((index, id));
+        }
+    }
+
     /// Handles a supervisor's report on its oldest pending command.
     pub(super) fn on_reported(&mut self, index: usize, report: Report) {
         let Some(oldest) = self.faults.commands.iter().position(|(asked, _)| *asked == index) else {
             return;
         };
         let (_, id) = self.faults.commands.remove(oldest);
-        if matches!(report, Report::Crashed(_)) {
+        if let Report::Crashed(lost) = &report {
+            self.programs.get_mut(index).lost = lost.clone();
             // The supervisor has exited too.
             self.kill_program(index);
         }
@@ -364,6 +383,7 @@ impl ExternalCluster {
         }
         FaultEffect {
             took_effect: all > 0 && leaks.is_empty(),
+            points: Vec::new(),
             links: if leaks.is_empty() { hits } else { Vec::new() },
             evidence,
         }

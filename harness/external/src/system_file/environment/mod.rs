@@ -4,6 +4,7 @@
 
 mod calls;
 mod directories;
+mod failpoints;
 mod faults;
 mod inspection;
 mod leader;
@@ -16,6 +17,7 @@ mod readiness;
 mod responses;
 mod run;
 mod setup;
+mod shared_disk;
 mod start;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -40,6 +42,7 @@ use logs::Log;
 use perjury_engine::event_loop::Interrupter;
 use perjury_engine::{Events, StartError};
 use perjury_inject::host::command::Commands;
+use perjury_inject::host::failpoints::Instrumentation;
 use perjury_inject::host::guard::Guard;
 use perjury_inject::host::supervisor::Report;
 use perjury_inject::net::relay::Relay;
@@ -63,6 +66,8 @@ pub struct ExternalConfig {
     pub disks: bool,
     /// Whether there will be clock faults, for which timed waits have to be intercepted.
     pub clocks: bool,
+    /// What the supervisors observe for failpoints and lost directory entries.
+    pub instrumentation: Instrumentation,
     /// Whether there will be a rolling upgrade, so that nodes start with their first release.
     pub upgrades: bool,
     /// Whether responses will be dropped, so that clients have to connect through a relay.
@@ -85,6 +90,7 @@ impl ExternalConfig {
             folder,
             disks: false,
             clocks: false,
+            instrumentation: Instrumentation::default(),
             upgrades: false,
             relay: false,
             program: None,
@@ -181,6 +187,7 @@ impl ExternalCluster {
             folder,
             disks,
             clocks,
+            instrumentation,
             upgrades,
             relay,
             program,
@@ -213,6 +220,7 @@ impl ExternalCluster {
             &secrets,
         )
         .map_err(failed)?;
+        programs.instrumentation = instrumentation;
         for index in (0..layout.processes.len()).filter(|_| upgrades) {
             programs.use_release(&system_file, index, 0).map_err(failed)?;
         }

@@ -10,14 +10,17 @@ use minijinja::Value;
 use perjury_nemesis::Node;
 
 use super::LoopEvent;
+use super::failpoints::Failpoints;
 use super::inspection::Evidence;
 use super::logs::Log;
 use super::responses::Kills;
+use super::shared_disk::{FIRST_PROGRAM, SharedDisk};
 use crate::system_file::layout::{Layout, Process};
 use crate::system_file::protocol::secrets::Secrets;
 use crate::system_file::schema::{SystemFile, protect, split_command};
 use perjury_inject::host::Supervised;
-use perjury_inject::host::supervisor::{self, Report, SupervisorCommand, SupervisorHandle};
+use perjury_inject::host::failpoints::{Instrumentation, Trigger};
+use perjury_inject::host::supervisor::{self, LostWrites, Report, SupervisorCommand, SupervisorHandle, Tail};
 use perjury_inject::net::Net;
 
 /// A program of a node.
@@ -30,6 +33,8 @@ pub(super) struct Program {
     command: Vec<String>,
     // Declared before `log`, so that the process exits before its log is drained.
     supervisor: Option<Box<dyn Supervised>>,
+    /// The process id of its supervisor, if that is local.
+    supervisor_id: Option<u32>,
     pub log: Log,
     /// Its assertions, and the parts of its output that are not checked.
     pub evidence: Evidence,
@@ -41,6 +46,10 @@ pub(super) struct Program {
     pub exit: Option<String>,
     /// Its supervisor's full-disk reports: their number, and the total of failed writes.
     pub refusals: (u64, u64),
+    /// What its last power failure discarded.
+    pub lost: LostWrites,
+    /// The trigger to arm at its next start.
+    pub start_trigger: Option<Trigger>,
     paused: bool,
     started: Instant,
     starts: u64,
@@ -53,9 +62,14 @@ pub(super) struct Programs {
     folder: PathBuf,
     /// Whether disk faults will be injected.
     disks: bool,
+    /// The directory of those faults, if all programs share it.
+    shared_folder: Option<PathBuf>,
+    shared_disk: Option<SharedDisk>,
     /// Whether clock faults will be injected.
     clocks: bool,
     this: Option<PathBuf>,
+    pub instrumentation: Instrumentation,
+    pub failpoints: Failpoints,
     pub kills: Kills,
 }
 
@@ -89,6 +103,9 @@ impl Programs {
                 refusals: (0, 0),
                 log: Log::new(logs, &process.name, secrets),
                 supervisor: None,
+                supervisor_id: None,
+                lost: LostWrites::default(),
+                start_trigger: None,
                 paused: false,
                 started: Instant::now(),
                 starts: 0,
@@ -98,8 +115,12 @@ impl Programs {
             all,
             folder: system_file.folder.clone(),
             disks,
+            shared_folder: (disks && system_file.shared_disk).then(|| layout.shared.clone()),
+            shared_disk: None,
             clocks,
             this,
+            instrumentation: Instrumentation::default(),
+            failpoints: Failpoints::default(),
             kills: Kills::default(),
         })
     }
@@ -198,21 +219,45 @@ impl Programs {
         let cannot = |error: std::io::Error| format!("cannot start {name}: {error}");
         let log = program.log.open().map_err(cannot)?;
         self.kills.finish(index);
-        let disk = self.disks.then_some(&*program.process.data);
+        let disk = (self.disks && self.shared_folder.is_none()).then_some(&*program.process.data);
         let steady_clock = (!self.clocks).then(|| supervisor::STEADY_CLOCK.to_owned());
         let variables = program
             .evidence
             .prepare_start(program.log.length())
             .map_err(cannot)?;
-        let words: Vec<String> = steady_clock
+        let mut instrumentation = Instrumentation {
+            trigger: program.start_trigger.take(),
+            ..self.instrumentation.clone()
+        };
+        if let Some(folder) = &self.shared_folder {
+            let mount = || {
+                SharedDisk::mount(
+                    (self.this.as_deref(), folder),
+                    &instrumentation,
+                    net,
+                    self.failpoints.clone(),
+                    sender,
+                )
+            };
+            let disk = self.shared_disk.take().map_or_else(mount, Ok).map_err(cannot)?;
+            instrumentation.shared_disk = Some((self.shared_disk.insert(disk).id(), folder.clone()));
+        }
+        let words: Vec<String> = instrumentation
+            .to_arguments()
             .into_iter()
+            .chain(steady_clock)
             .chain(variables)
             .chain(program.command.clone())
             .collect();
         let (sender, start) = (sender.clone(), program.starts + 1);
-        // Sending fails only if the run is over.
-        let on_report =
-            Box::new(move |report| drop(sender.send(LoopEvent::Reported { index, start, report })));
+        let failpoints = self.failpoints.clone();
+        failpoints.note_start(index);
+        let on_report = Box::new(move |report| {
+            if let Some(report) = failpoints.on_report(index, report) {
+                // Sending fails only if the run is over.
+                let _ = sender.send(LoopEvent::Reported { index, start, report });
+            }
+        });
         let handle = match net.remote_host(program.process.node) {
             Some(host) => host.start(&words, disk, log, on_report).map_err(cannot)?,
             None => {
@@ -220,6 +265,7 @@ impl Programs {
                 command.args(&words).current_dir(&self.folder).stderr(log);
                 let mut handle =
                     SupervisorHandle::new(net.spawn(program.process.node, command).map_err(cannot)?);
+                program.supervisor_id = Some(handle.id());
                 handle.forward_reports(on_report);
                 Box::new(handle)
             }
@@ -240,7 +286,52 @@ impl Programs {
         ran
     }
 
+    /// Kills all processes that use the shared disk. Their programs count as running until [`Programs::kill`].
+    pub fn unmount_shared_disk(&mut self, tail: Option<Tail>) {
+        let Some(disk) = self.shared_disk.take() else {
+            return;
+        };
+        let (running, events) = (self.indexes_where(Program::is_running), disk.events.clone());
+        running.iter().for_each(|index| self.kills.begin(*index));
+        let mut lost = disk.unmount(
+            running
+                .iter()
+                .filter_map(|index| self.all[*index].supervisor_id)
+                .collect(),
+            tail,
+        );
+        for index in running {
+            // Its own supervisor reports the kill as an exit, which is ignored like that of an earlier start.
+            self.all[index].starts += 1;
+            let report = lost.take().unwrap_or(Report::Crashed(LostWrites::default()));
+            let _ = events.send(LoopEvent::Reported {
+                index,
+                start: self.all[index].starts,
+                report,
+            });
+        }
+    }
+
+    /// Passes a command on to the shared disk. Returns false if the program's own supervisor needs it too.
+    fn command_shared_disk(&mut self, index: usize, command: &SupervisorCommand) -> bool {
+        use SupervisorCommand::{Arm, Crash, FullDisk, Release, SlowDisk, Survey, WriteBack};
+        match (command, &mut self.shared_disk) {
+            (Crash(tail), _) => self.unmount_shared_disk(Some(*tail)),
+            (SlowDisk { .. } | FullDisk(_), Some(disk)) => {
+                let (start, report) = (self.all[index].starts, disk.request(command.clone()));
+                let _ = disk.events.send(LoopEvent::Reported { index, start, report });
+            }
+            (Survey | Arm(_) | Release(..) | WriteBack, Some(disk)) if index == FIRST_PROGRAM => {
+                disk.send(command.clone());
+                return false;
+            }
+            _ => return false,
+        }
+        true
+    }
+
     pub fn kill_all(&mut self) {
+        self.unmount_shared_disk(None);
         for index in 0..self.all.len() {
             self.kill(index);
         }
@@ -248,6 +339,9 @@ impl Programs {
 
     /// Sends a command to a program's supervisor; returns whether it has one.
     pub fn command_supervisor(&mut self, index: usize, command: SupervisorCommand) -> bool {
+        if self.shared_folder.is_some() && self.command_shared_disk(index, &command) {
+            return self.is_running(index);
+        }
         let handle = self.all[index].supervisor.as_mut();
         if handle.is_some()
             && matches!(

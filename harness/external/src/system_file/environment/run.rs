@@ -6,7 +6,9 @@ use perjury_checker::Value;
 use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
 use perjury_inject::host::supervisor::Report;
 use perjury_nemesis::ResolvedFault;
-use perjury_runner::{Attempt, ClusterView, DRIVER_TIMEOUT, HarnessError, Input, Notice, Phase};
+use perjury_runner::{
+    Attempt, ClusterView, DRIVER_TIMEOUT, HarnessError, HarnessErrorKind, Input, Notice, Phase,
+};
 
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::{ExternalCluster, Inspection, LoopEvent, calls};
@@ -23,6 +25,7 @@ impl ExternalCluster {
         let unreadable = self.responses.unreadable.finish();
         Inspection {
             unreadable,
+            failpoints: self.programs.failpoints.hits(),
             ..self.inspect()
         }
     }
@@ -49,6 +52,19 @@ impl ExternalCluster {
             } => {
                 let (reports, total) = &mut self.programs.get_mut(index).refusals;
                 (*reports, *total) = (*reports + 1, *total + writes);
+            }
+            LoopEvent::Reported {
+                index,
+                report: Report::Failed(why),
+                ..
+            } => {
+                self.on_listens(index);
+                self.kill_program(index);
+                let message = format!("{}: {why}", self.programs.get(index).process.name);
+                return Some(Input::HarnessError(HarnessError::new(
+                    HarnessErrorKind::SupervisorFailed,
+                    message,
+                )));
             }
             LoopEvent::Reported { index, report, .. } if report.is_end() => {
                 return self.on_exit(index, &report);
@@ -197,6 +213,7 @@ impl Cluster for ExternalCluster {
     }
 
     fn begin_phase(&mut self, phase: Phase, inbox: &mut Inbox) {
+        self.procedures.is_ending = phase > Phase::Main;
         if phase == Phase::Recover {
             self.reset_readiness(Duration::ZERO, inbox);
         }

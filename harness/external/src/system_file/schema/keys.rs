@@ -156,6 +156,12 @@ pub(super) const NODE: &[Key] = &[
         example: r#"true"#,
     },
     Key {
+        name: "shared_disk",
+        kind: Kind::Boolean,
+        about: "Whether disk and file faults cover `{{ shared }}` instead of `{{ data }}`. Each then hits all nodes. Default: false.",
+        example: r#"true"#,
+    },
+    Key {
         name: "fail_on_log",
         kind: Kind::OneOrMore,
         about: "Text that must not occur in the log. `/…/` is a regular expression.",

@@ -214,6 +214,8 @@ pub struct SystemFile {
     pub failover: Failover,
     /// Whether everything that nodes write before the clients start survives a power failure.
     pub durable_setup: bool,
+    /// Whether disk faults cover the shared directory, instead of those of the nodes.
+    pub shared_disk: bool,
     /// The longest time without a successful write that it guarantees while a majority is connected.
     pub max_outage: Option<Duration>,
     /// How long it may take to start, and to recover after a fault.

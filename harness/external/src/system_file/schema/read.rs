@@ -33,6 +33,7 @@ pub fn read(file: &str, folder: &Path, text: &str, needs_client: bool) -> Result
         problems: Vec::new(),
         failover: Failover::Unknown,
         durable_setup: false,
+        shared_disk: false,
         max_outage: None,
         count: None,
     };
@@ -66,6 +67,7 @@ pub(super) struct SystemFileReader<'t> {
     problems: Vec<Problem>,
     failover: Failover,
     durable_setup: bool,
+    shared_disk: bool,
     max_outage: Option<Duration>,
     count: Option<u16>,
 }
@@ -169,6 +171,7 @@ impl SystemFileReader<'_> {
             isolation,
             failover: self.failover,
             durable_setup: self.durable_setup,
+            shared_disk: self.shared_disk,
             max_outage: self.max_outage,
             count: self.count,
             start_timeout: patience.max(role_timeout),
@@ -246,6 +249,7 @@ impl SystemFileReader<'_> {
             "failover" => self.read_failover(key, item),
             "max_outage" => self.max_outage = self.read_duration(key, item),
             "durable_setup" => self.durable_setup |= self.read_flag(key, item),
+            "shared_disk" => self.shared_disk |= self.read_flag(key, item),
             "start_timeout" | "patience" => *patience = (*patience).max(self.read_duration(key, item)),
             _ => return false,
         }

@@ -9,26 +9,29 @@ use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
-/// Stopped threads, each with its pending signal. Dropping this resumes them.
-#[derive(Debug)]
-pub struct StoppedThreads(BTreeMap<i32, Option<Signal>>);
+use crate::host::processes;
+
+/// Stopped threads. Dropping this resumes those that it has seized.
+#[derive(Debug, Default)]
+pub struct StoppedThreads {
+    /// Each with its pending signal.
+    seized: BTreeMap<i32, Option<Signal>>,
+    /// The threads of the supervisor's tracer, each with its program counter. The tracer resumes them when it sees their stops.
+    traced: BTreeMap<i32, Option<u64>>,
+}
 
 impl StoppedThreads {
     /// Stops all threads, including those created meanwhile. Only the calling thread may resume them.
     pub fn all(process: u32) -> io::Result<Self> {
-        let mut stopped = StoppedThreads(BTreeMap::new());
+        let mut stopped = StoppedThreads::default();
         loop {
-            let before = stopped.0.len();
-            for entry in std::fs::read_dir(format!("/proc/{process}/task"))? {
-                let name = entry?.file_name();
-                let Some(thread) = name.to_str().and_then(|name| name.parse().ok()) else {
-                    continue;
-                };
-                if !stopped.0.contains_key(&thread) {
+            let before = stopped.seized.len() + stopped.traced.len();
+            for thread in processes::list_threads(process)? {
+                if !stopped.seized.contains_key(&thread) && !stopped.traced.contains_key(&thread) {
                     stopped.stop(thread)?;
                 }
             }
-            if stopped.0.len() == before {
+            if stopped.seized.len() + stopped.traced.len() == before {
                 return Ok(stopped);
             }
         }
@@ -36,14 +39,18 @@ impl StoppedThreads {
 
     fn stop(&mut self, thread: i32) -> io::Result<()> {
         let pid = Pid::from_raw(thread);
+        if ptrace::interrupt(pid).is_ok() {
+            self.traced.insert(thread, await_program_counter(thread));
+            return Ok(());
+        }
         match ptrace::seize(pid, ptrace::Options::empty()).and_then(|()| ptrace::interrupt(pid)) {
             // It has just ended.
             Err(Errno::ESRCH) => return Ok(()),
             result => result?,
         }
         match waitpid(pid, Some(WaitPidFlag::__WALL)) {
-            Ok(WaitStatus::Stopped(_, signal)) => drop(self.0.insert(thread, Some(signal))),
-            Ok(WaitStatus::PtraceEvent(..)) => drop(self.0.insert(thread, None)),
+            Ok(WaitStatus::Stopped(_, signal)) => drop(self.seized.insert(thread, Some(signal))),
+            Ok(WaitStatus::PtraceEvent(..)) => drop(self.seized.insert(thread, None)),
             Ok(_) | Err(Errno::ECHILD) => {}
             Err(error) => return Err(error.into()),
         }
@@ -53,13 +60,30 @@ impl StoppedThreads {
     /// The program counter of each thread.
     pub fn program_counters(&self) -> io::Result<Vec<u64>> {
         let location = |thread: &i32| ptrace::getregs(Pid::from_raw(*thread)).map(|registers| registers.rip);
-        Ok(self.0.keys().map(location).collect::<Result<_, _>>()?)
+        let traced = self.traced.values().flatten().copied().map(Ok);
+        Ok(self
+            .seized
+            .keys()
+            .map(location)
+            .chain(traced)
+            .collect::<Result<_, _>>()?)
+    }
+}
+
+/// Waits until an interrupted thread is blocked in the kernel, without consuming its wait status. `None` if it has exited.
+fn await_program_counter(thread: i32) -> Option<u64> {
+    loop {
+        let state = std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok()?;
+        match state.trim().rsplit_once(" 0x") {
+            Some((_, counter)) => return u64::from_str_radix(counter, 16).ok(),
+            None => std::thread::sleep(std::time::Duration::from_micros(200)),
+        }
     }
 }
 
 impl Drop for StoppedThreads {
     fn drop(&mut self) {
-        for (thread, signal) in &self.0 {
+        for (thread, signal) in &self.seized {
             // This fails if the process was killed.
             let _ = ptrace::detach(Pid::from_raw(*thread), *signal);
         }

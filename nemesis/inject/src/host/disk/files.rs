@@ -18,8 +18,10 @@ use nix::libc;
 use rustix::fs::{self as unix, AtFlags, Gid, Mode, OFlags, Timestamps, Uid};
 
 use super::Disk;
-use super::fuse::{KERNEL_CACHE_TTL, reply_empty, reply_entry, to_mode, to_timespec};
+use super::entries::{Change, Entry};
+use super::fuse::{KERNEL_CACHE_TTL, reply_empty, reply_entry, set_owner_and_mode, to_mode, to_timespec};
 use super::unsynced::{path, read_at};
+use crate::host::failpoints::Operation;
 
 /// A file that the kernel has looked up.
 #[derive(Debug)]
@@ -93,32 +95,6 @@ impl Files {
         Ok(found)
     }
 
-    /// Sets the mode and owner of a new file, and registers it as looked up.
-    fn set_owner_and_mode(
-        &self,
-        parent: INodeNo,
-        name: &OsStr,
-        wanted: Option<u32>,
-        owner: Owner,
-    ) -> io::Result<FileAttr> {
-        let descriptor = self.descriptor(parent)?;
-        let own = (nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw());
-        if (owner.uid, owner.gid) != own {
-            let (user, group) = (Uid::from_raw(owner.uid), Gid::from_raw(owner.gid));
-            unix::chownat(
-                &descriptor,
-                name,
-                Some(user),
-                Some(group),
-                AtFlags::SYMLINK_NOFOLLOW,
-            )?;
-        }
-        if let Some(wanted) = wanted {
-            unix::chmodat(&descriptor, name, to_mode(wanted), AtFlags::empty())?;
-        }
-        self.find(parent, name)
-    }
-
     fn keep_open(&self, file: File) -> FileHandle {
         let mut tables = self.tables();
         tables.last += 1;
@@ -142,13 +118,40 @@ impl Files {
         Ok(Arc::new(file))
     }
 
-    /// Called before a name is unlinked or replaced. If it is the file's last link, drops the file's undo log.
-    fn loses_name(&self, parent: &File, name: &OsStr) {
-        if let Ok(found) = unix::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)
-            && found.st_nlink <= 1
-        {
-            self.disk.unsynced.forget(found.st_ino);
-        }
+    /// Changes a name with `apply`, which gets its directory.
+    fn change<T>(
+        &self,
+        request: &Request,
+        (operation, change): (Operation, Change),
+        parent: INodeNo,
+        name: &OsStr,
+        apply: impl Fn(&File) -> rustix::io::Result<T>,
+    ) -> io::Result<T> {
+        let entry = Entry::new(self.descriptor(parent)?, name);
+        self.disk
+            .change(request.pid(), operation, &entry, change, || Ok(apply(&entry.0)?))
+    }
+
+    /// Creates a file with `create`, which gets its directory. A kill at the next failpoint finds its owner and mode set.
+    fn create_entry<T>(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        (mode, owner): (Option<u32>, Owner),
+        create: impl Fn(&File) -> rustix::io::Result<T>,
+    ) -> io::Result<(FileAttr, T)> {
+        let created = self.change(
+            request,
+            (Operation::Create, Change::Create),
+            parent,
+            name,
+            |directory| {
+                let created = create(directory)?;
+                set_owner_and_mode(directory, name, mode, (owner.uid, owner.gid)).map(|()| created)
+            },
+        )?;
+        Ok((self.find(parent, name)?, created))
     }
 
     fn list(&self, directory: INodeNo) -> io::Result<Vec<(u64, FileType, Box<OsStr>)>> {
@@ -168,6 +171,11 @@ impl Files {
 
 impl Filesystem for Files {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        if name == super::SYNC_NAME {
+            return self.disk.sync(|result| {
+                reply_entry(reply, result.and(Err(io::Error::from_raw_os_error(libc::ENOENT))))
+            });
+        }
         reply_entry(reply, self.find(parent, name));
     }
 
@@ -246,7 +254,7 @@ impl Filesystem for Files {
 
     fn mknod(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         wanted: u32,
@@ -257,21 +265,18 @@ impl Filesystem for Files {
     ) {
         let make = || {
             let kind = unix::FileType::from_raw_mode(wanted);
-            unix::mknodat(
-                self.descriptor(parent)?,
-                name,
-                kind,
-                to_mode(wanted),
-                device.into(),
-            )?;
-            self.set_owner_and_mode(parent, name, Some(wanted), owner)
+            let create =
+                |directory: &File| unix::mknodat(directory, name, kind, to_mode(wanted), device.into());
+            Ok(self
+                .create_entry(request, parent, name, (Some(wanted), owner), create)?
+                .0)
         };
         reply_entry(reply, make());
     }
 
     fn mkdir(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         wanted: u32,
@@ -281,35 +286,33 @@ impl Filesystem for Files {
     ) {
         let make = || {
             self.disk.allocate()?;
-            unix::mkdirat(self.descriptor(parent)?, name, to_mode(wanted))?;
-            self.set_owner_and_mode(parent, name, Some(wanted), owner)
+            let create = |directory: &File| unix::mkdirat(directory, name, to_mode(wanted));
+            Ok(self
+                .create_entry(request, parent, name, (Some(wanted), owner), create)?
+                .0)
         };
         reply_entry(reply, make());
     }
 
-    fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let remove = || {
-            let parent = self.descriptor(parent)?;
-            self.loses_name(&parent, name);
-            Ok(unix::unlinkat(&parent, name, AtFlags::empty())?)
-        };
-        reply_empty(reply, remove());
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let remove = |directory: &File| unix::unlinkat(directory, name, AtFlags::empty());
+        reply_empty(
+            reply,
+            self.change(request, (Operation::Unlink, Change::Unlink), parent, name, remove),
+        );
     }
 
-    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let remove = || {
-            Ok(unix::unlinkat(
-                self.descriptor(parent)?,
-                name,
-                AtFlags::REMOVEDIR,
-            )?)
-        };
-        reply_empty(reply, remove());
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let remove = |directory: &File| unix::unlinkat(directory, name, AtFlags::REMOVEDIR);
+        reply_empty(
+            reply,
+            self.change(request, (Operation::Unlink, Change::Other), parent, name, remove),
+        );
     }
 
     fn symlink(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         target: &Path,
@@ -317,15 +320,15 @@ impl Filesystem for Files {
         reply: ReplyEntry,
     ) {
         let make = || {
-            unix::symlinkat(target, self.descriptor(parent)?, name)?;
-            self.set_owner_and_mode(parent, name, None, owner)
+            let create = |directory: &File| unix::symlinkat(target, directory, name);
+            Ok(self.create_entry(request, parent, name, (None, owner), create)?.0)
         };
         reply_entry(reply, make());
     }
 
     fn rename(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         new_parent: INodeNo,
@@ -335,26 +338,25 @@ impl Filesystem for Files {
         reply: ReplyEmpty,
     ) {
         let rename = || {
-            let (from, to) = (self.descriptor(parent)?, self.descriptor(new_parent)?);
-            if flags.is_empty() {
-                self.loses_name(&to, new_name);
-            }
-            let flags = unix::RenameFlags::from_bits_retain(flags.bits());
-            Ok(unix::renameat_with(&from, name, &to, new_name, flags)?)
+            let (from, flags) = (
+                self.descriptor(parent)?,
+                unix::RenameFlags::from_bits_retain(flags.bits()),
+            );
+            let change = match unix::RenameFlags::NOREPLACE.contains(flags) {
+                true => Change::RenameFrom(Entry::new(Arc::clone(&from), name)),
+                false => Change::Other,
+            };
+            let rename = |to: &File| unix::renameat_with(&from, name, to, new_name, flags);
+            self.change(request, (Operation::Rename, change), new_parent, new_name, rename)
         };
         reply_empty(reply, rename());
     }
 
-    fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+    fn link(&self, request: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let link = || {
             let from = path(&*self.descriptor(number)?);
-            unix::linkat(
-                unix::CWD,
-                &from,
-                self.descriptor(parent)?,
-                name,
-                AtFlags::SYMLINK_FOLLOW,
-            )?;
+            let link = |to: &File| unix::linkat(unix::CWD, &from, to, name, AtFlags::SYMLINK_FOLLOW);
+            self.change(request, (Operation::Create, Change::Create), parent, name, link)?;
             self.find(parent, name)
         };
         reply_entry(reply, link());
@@ -379,7 +381,7 @@ impl Filesystem for Files {
 
     fn create(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         wanted: u32,
@@ -392,11 +394,9 @@ impl Filesystem for Files {
         let create = || {
             let only_new = OFlags::from_bits_retain(flags as u32) & OFlags::EXCL;
             let flags = OFlags::CREATE | OFlags::RDWR | OFlags::CLOEXEC | only_new;
-            let file = unix::openat(self.descriptor(parent)?, name, flags, to_mode(wanted))?;
-            Ok((
-                self.set_owner_and_mode(parent, name, Some(wanted), owner)?,
-                File::from(file),
-            ))
+            let open =
+                |directory: &File| unix::openat(directory, name, flags, to_mode(wanted)).map(File::from);
+            self.create_entry(request, parent, name, (Some(wanted), owner), open)
         };
         match create() {
             Ok((found, file)) => {
@@ -411,10 +411,7 @@ impl Filesystem for Files {
                     FopenFlags::empty(),
                 );
             }
-            Err(error) => {
-                let error: io::Error = error;
-                reply.error(error.into());
-            }
+            Err(error) => reply.error(error.into()),
         }
     }
 
@@ -441,7 +438,7 @@ impl Filesystem for Files {
 
     fn write(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         handle: FileHandle,
         offset: u64,
@@ -451,6 +448,7 @@ impl Filesystem for Files {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
+        let is_mapped = origin.contains(WriteFlags::FUSE_WRITE_CACHE);
         let write = || {
             let file = self.opened(handle)?;
             let bytes = self.disk.fitting(&file, offset, bytes)?;
@@ -459,14 +457,20 @@ impl Filesystem for Files {
                 .unsynced
                 .before_change(number.0, &file, offset..end, Instant::now())?;
             file.write_all_at(bytes, offset)?;
-            let is_mapped = origin.contains(WriteFlags::FUSE_WRITE_CACHE);
             // `O_SYNC` includes the `O_DSYNC` bit.
             if flags.0 & libc::O_DSYNC != 0 || is_mapped && self.disk.was_just_synced(handle.0) {
-                self.disk.unsynced.forget(number.0);
+                self.disk.make_durable(number.0);
             }
             io::Result::Ok(bytes.len())
         };
-        match write() {
+        // The kernel writes mapped pages in the background, so no thread of the program is at that point.
+        let result = match is_mapped {
+            true => write(),
+            false => self
+                .opened(handle)
+                .and_then(|file| self.disk.write(request.pid(), &file, write)),
+        };
+        match result {
             Ok(written) => reply.written(written as u32),
             Err(error) => reply.error(error.into()),
         }
@@ -491,14 +495,24 @@ impl Filesystem for Files {
         reply.ok();
     }
 
-    fn fsync(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.disk
-            .fsync(number.0, move |result| reply_empty(reply, result));
+    fn fsync(&self, request: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        match self.descriptor(number) {
+            Ok(file) => self
+                .disk
+                .fsync(request.pid(), file, move |result| reply_empty(reply, result)),
+            Err(error) => reply.error(error.into()),
+        }
     }
 
-    /// Directory entries are treated as immediately durable.
-    fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        reply.ok();
+    fn fsyncdir(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        handle: FileHandle,
+        data_only: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.fsync(request, number, handle, data_only, reply);
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {

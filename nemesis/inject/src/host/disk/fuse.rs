@@ -1,10 +1,12 @@
 //! Conversions between the types of FUSE and those of system calls.
 
+use std::ffi::OsStr;
+use std::fs::File;
 use std::io;
 use std::time::{Duration, SystemTime};
 
 use fuser::{FileAttr, Generation, ReplyEmpty, ReplyEntry, TimeOrNow};
-use rustix::fs::{self as unix, Mode, Timespec};
+use rustix::fs::{self as unix, AtFlags, Gid, Mode, Timespec, Uid};
 
 /// How long the kernel may cache a file's metadata. Nothing else modifies the files.
 pub(super) const KERNEL_CACHE_TTL: Duration = Duration::from_secs(1);
@@ -40,4 +42,25 @@ pub(super) fn to_timespec(time: Option<TimeOrNow>) -> Timespec {
             }
         }
     }
+}
+
+pub(super) fn set_owner_and_mode(
+    directory: &File,
+    name: &OsStr,
+    mode: Option<u32>,
+    owner: (u32, u32),
+) -> rustix::io::Result<()> {
+    if owner != (nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw()) {
+        let (user, group) = (Uid::from_raw(owner.0), Gid::from_raw(owner.1));
+        unix::chownat(
+            directory,
+            name,
+            Some(user),
+            Some(group),
+            AtFlags::SYMLINK_NOFOLLOW,
+        )?;
+    }
+    mode.map_or(Ok(()), |mode| {
+        unix::chmodat(directory, name, to_mode(mode), AtFlags::empty())
+    })
 }

@@ -1,11 +1,13 @@
 //! A FUSE file system that discards unsynced writes when a node is killed. It is mounted over the data directory, and only the
 //! node's processes see it.
 //!
-//! The mount ends with the process that serves it and leaves an ordinary directory. Directory entries are treated as
-//! immediately durable. FUSE does not receive `sync` and `syncfs`, so the supervisor intercepts them and calls [`Disk::sync`].
+//! The mount ends with the process that serves it and leaves an ordinary directory.
+//! FUSE does not receive `sync` and `syncfs`, so the supervisor intercepts them and calls [`Disk::sync`].
 
+mod entries;
 mod files;
 mod fuse;
+mod points;
 mod reserved;
 mod unsynced;
 
@@ -27,15 +29,20 @@ use nix::sched::CloneFlags;
 use rustix::fs::{FallocateFlags, SeekFrom};
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_change};
 
+use super::failpoints::Failpoints;
 use super::supervisor::{self, LostWrites, Report, SupervisorHandle, Tail};
 use super::{namespaces, spawn};
 use crate::subprocess;
+use entries::Journal;
 use files::Files;
 use reserved::Reservations;
 use unsynced::DirtyFiles;
 
 /// The unit in which space is allocated: a sector, so that even a slow writer soon finds the disk full.
 const BLOCK_BYTES: u64 = 512;
+
+/// Looking up this name syncs the disk. That is how another supervisor passes on the `sync` of its program.
+pub const SYNC_NAME: &str = ".perjury-sync";
 
 /// How many requests are served at once.
 const THREADS: usize = 4;
@@ -61,6 +68,9 @@ enum FsyncFault {
 pub struct Disk {
     root: PathBuf,
     unsynced: DirtyFiles,
+    /// Without it, changes to directories are durable at once.
+    journal: Option<Mutex<Journal>>,
+    failpoints: Option<Arc<Failpoints>>,
     reserved: Reservations,
     /// By handle, the open files, each with the last `sync` during which it was open. A mapping keeps its handle open.
     handles: Mutex<HashMap<u64, Option<Instant>>>,
@@ -77,7 +87,11 @@ impl Disk {
     /// # Errors
     ///
     /// If this machine or user cannot mount it. The error suggests a fix.
-    pub fn mount(directory: &Path) -> io::Result<Arc<Self>> {
+    pub(super) fn mount(
+        directory: &Path,
+        failpoints: Option<Arc<Failpoints>>,
+        loses_entries: bool,
+    ) -> io::Result<Arc<Self>> {
         let mut options = OpenOptions::new();
         // This descriptor keeps the underlying directory reachable after the mount.
         let below = options
@@ -100,6 +114,8 @@ impl Disk {
         let disk = Arc::new(Disk {
             reserved: Reservations::load(&root),
             root,
+            failpoints,
+            journal: loses_entries.then(Mutex::default),
             ..Disk::default()
         });
         disk.serve(directory, below, device)?;
@@ -195,6 +211,7 @@ impl Disk {
             .before_change(inode, file, changes, Instant::now())?;
         rustix::fs::fallocate(file, flags, bytes.start, bytes.end - bytes.start)?;
         if is_hole {
+            self.unsynced.note_freed_blocks(inode);
             self.reserved.release(inode, bytes);
         } else {
             let start = bytes.start / BLOCK_BYTES * BLOCK_BYTES;
@@ -212,6 +229,7 @@ impl Disk {
             .before_change(inode, file, length.min(before)..before, Instant::now())?;
         file.set_len(length)?;
         if length <= before {
+            self.unsynced.note_freed_blocks(inode);
             self.reserved.release(inode, length..u64::MAX);
         }
         Ok(())
@@ -233,12 +251,29 @@ impl Disk {
     ///
     /// If the files cannot be written.
     pub fn lose_unsynced(&self, tail: Tail) -> io::Result<LostWrites> {
-        self.unsynced.lose_all(tail, &self.root, Instant::now())
+        let now = Instant::now();
+        let written_back = self.unsynced.last_write_back(now);
+        let mut lost = self.unsynced.lose_all(tail, &self.root, now)?;
+        if tail == Tail::LostWithEntries
+            && let Some(undone) = self.with_journal(|journal| journal.undo(written_back, now))
+        {
+            let paths = undone?
+                .into_iter()
+                .map(|entry| self.relative_path(&entry.0).join(entry.1));
+            lost.entries = paths.map(|path| path.display().to_string()).collect();
+        }
+        Ok(lost)
+    }
+
+    /// Gives the pages that a failed fsync dropped their content on disk. All writers must have exited.
+    pub fn evict_dropped_pages(&self) -> io::Result<()> {
+        self.unsynced.evict_dropped()
     }
 
     /// Makes everything durable that has reached the file system.
     pub fn write_back(&self) {
         self.unsynced.forget_all();
+        self.with_journal(Journal::commit);
     }
 
     /// Executes a `sync` or `syncfs`, which is delayed and blocked like an fsync.
@@ -259,10 +294,6 @@ impl Disk {
     fn was_just_synced(&self, handle: u64) -> bool {
         let synced = self.handles().get(&handle).copied().flatten();
         synced.is_some_and(|at| at.elapsed() < MAPPED_PAGES_GRACE)
-    }
-
-    fn fsync(self: &Arc<Self>, number: u64, done: impl FnOnce(io::Result<()>) + Send + 'static) {
-        self.flush(move |disk| disk.unsynced.forget(number), done);
     }
 
     /// Runs `flush` when the fault allows it, and then `done`.

@@ -35,13 +35,20 @@ struct DirtyFile {
     to: u64,
     /// The old content of each page that was written since, where the page had any.
     pages: BTreeMap<u64, Vec<u8>>,
+    /// Whether it was truncated or got a hole, so that its blocks may no longer hold that content.
+    has_freed_blocks: bool,
 }
+
+/// The pages that a failed fsync marked clean without writing them, by inode and page number, with their content on disk.
+type DroppedPages = BTreeMap<(u64, u64), (Arc<File>, Vec<u8>)>;
 
 /// All files that have changed since they were fsynced, by inode number.
 #[derive(Debug, Default)]
 pub struct DirtyFiles {
     files: Mutex<HashMap<u64, DirtyFile>>,
     was_written: AtomicBool,
+    dropped: Mutex<DroppedPages>,
+    written_back: Mutex<Option<Instant>>,
 }
 
 impl DirtyFiles {
@@ -62,7 +69,11 @@ impl DirtyFiles {
         let mut all = self.lock();
         if all.get(&number).is_some_and(|changed| changed.expires <= now) {
             all.remove(&number);
+            *self.written_back.lock().unwrap_or_else(PoisonError::into_inner) = Some(now);
         }
+        // A page that is dirty again is written whole.
+        let pages = (number, from / PAGE)..(number, to.div_ceil(PAGE));
+        self.dropped().retain(|page, _| !pages.contains(page));
         let changed = match all.entry(number) {
             std::collections::hash_map::Entry::Occupied(entry) => entry.into_mut(),
             std::collections::hash_map::Entry::Vacant(entry) => entry.insert(DirtyFile {
@@ -72,6 +83,7 @@ impl DirtyFiles {
                 from,
                 to,
                 pages: BTreeMap::new(),
+                has_freed_blocks: false,
             }),
         };
         changed.from = changed.from.min(from);
@@ -86,6 +98,55 @@ impl DirtyFiles {
             }
         }
         Ok(())
+    }
+
+    fn dropped(&self) -> MutexGuard<'_, DroppedPages> {
+        self.dropped.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn note_freed_blocks(&self, number: u64) {
+        self.lock()
+            .entry(number)
+            .and_modify(|changed| changed.has_freed_blocks = true);
+    }
+
+    /// Fails the write-back of a file as ext4 does: its pages become clean and stay readable, and its new length is kept.
+    pub fn drop_pages(&self, number: u64, now: Instant) {
+        let mut all = self.lock();
+        if let Some(mut changed) = all
+            .remove(&number)
+            .filter(|changed| now < changed.expires && !changed.has_freed_blocks)
+        {
+            for appended in changed.length.div_ceil(PAGE)..changed.to.div_ceil(PAGE) {
+                changed.pages.insert(appended, Vec::new());
+            }
+            let pages = changed.pages.into_iter();
+            self.dropped()
+                .extend(pages.map(|(page, old)| ((number, page), (Arc::clone(&changed.file), old))));
+        }
+    }
+
+    /// Replaces the dropped pages by their content on disk, which is zeros where the file had grown.
+    pub fn evict_dropped(&self) -> io::Result<()> {
+        for ((_, page), (file, mut bytes)) in std::mem::take(&mut *self.dropped()) {
+            bytes.resize(
+                file.metadata()?.len().saturating_sub(page * PAGE).min(PAGE) as usize,
+                0,
+            );
+            file.write_all_at(&bytes, page * PAGE)?;
+        }
+        Ok(())
+    }
+
+    /// When a file was last written back because of its age.
+    pub fn last_write_back(&self, now: Instant) -> Option<Instant> {
+        let pending = self
+            .lock()
+            .values()
+            .map(|changed| changed.expires)
+            .filter(|at| *at <= now)
+            .max();
+        pending.max(*self.written_back.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Forgets a file that was fsynced or deleted.
@@ -129,7 +190,7 @@ impl DirtyFile {
         let now = self.file.metadata()?.len();
         // Everything from this offset on is restored.
         let cut = match tail {
-            Tail::Lost => 0,
+            Tail::Lost | Tail::LostWithEntries => 0,
             // Not past the end of a truncated file: the gap would hold zeros that were never written.
             Tail::Torn => self.from.midpoint(self.to).min(now) / SECTOR * SECTOR,
         };

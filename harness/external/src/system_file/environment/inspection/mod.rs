@@ -32,6 +32,8 @@ const SAMPLE_INTERVAL_NS: u64 = 100_000_000;
 /// What the nodes' own output shows.
 #[derive(Debug, Default)]
 pub struct Inspection {
+    /// The failpoints that the nodes passed.
+    pub failpoints: perjury_results::failpoints::Hits,
     /// One finding for the logs and one for the assertions, if the system file asks for them.
     pub findings: Vec<Finding>,
     /// Coverage gaps: assertions that should have been reached.

@@ -1,11 +1,11 @@
-//! Corrupted files and full disks.
+//! Corrupted files, full disks and lost directory entries.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use perjury_inject::host::corruption::{self, Backup, Corruption, FilePattern};
-use perjury_inject::host::supervisor::SupervisorCommand;
+use perjury_inject::host::supervisor::{SupervisorCommand, Tail};
 use perjury_nemesis::{Damage, Node, stream};
 use perjury_runner::FaultEffect;
 
@@ -187,5 +187,21 @@ impl Procedure for FullDisk {
         steps.end_excuse(node)?;
         steps.start(node)?;
         Ok(FaultEffect::new(true, evidence))
+    }
+}
+
+pub(super) struct LoseEntries(pub Node);
+
+impl Procedure for LoseEntries {
+    fn inject(&mut self, steps: &Steps) -> Outcome {
+        let lost = steps.cut_power(self.0, Tail::LostWithEntries)?;
+        Ok(FaultEffect::new(
+            lost.was_written || !lost.entries.is_empty(),
+            format!("killed {}: {lost}", steps.name(self.0)),
+        ))
+    }
+
+    fn heal(&mut self, steps: &Steps) -> Outcome {
+        steps.start(self.0).map(|()| FaultEffect::default())
     }
 }

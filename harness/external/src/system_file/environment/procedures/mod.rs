@@ -3,6 +3,7 @@
 
 mod defined;
 mod disk;
+mod failpoint;
 mod lost_response;
 mod membership;
 mod steps;
@@ -42,6 +43,8 @@ pub(super) struct Procedures {
     pub commands: BTreeMap<u64, Running>,
     /// Whether the user has pressed Ctrl-C.
     pub is_interrupted: bool,
+    /// Whether the main phase is over.
+    pub is_ending: bool,
     /// The node whose removal or addition is not confirmed yet.
     changing: Option<Node>,
     /// The nodes that are not members.
@@ -114,7 +117,9 @@ impl ExternalCluster {
                     defect: DiskFault::Full,
                     ..
                 } => Box::new(disk::FullDisk::new(node)),
-                ResolvedFault::External { action, .. } => match action {
+                ResolvedFault::External { action, ref nodes } => match action {
+                    ExternalFault::Failpoint(fault) => failpoint::procedure(node, nodes, fault)?,
+                    ExternalFault::LoseEntries(_) => Box::new(disk::LoseEntries(node)),
                     ExternalFault::Defined(fault) => {
                         let table = self
                             .system_file
@@ -136,7 +141,11 @@ impl ExternalCluster {
             })
         };
         let nodes = fault.nodes().into_iter().flatten();
-        let procedures: Vec<_> = nodes.filter_map(|node| build(*node)).collect();
+        let is_shared = self.hits_shared_disk(fault);
+        let procedures: Vec<_> = nodes
+            .filter_map(|node| build(*node))
+            .take(if is_shared { 1 } else { usize::MAX })
+            .collect();
         if procedures.is_empty() {
             return false;
         }
@@ -150,7 +159,8 @@ impl ExternalCluster {
                 is_disruptive,
             },
         );
-        let steps = Steps::new(id, self.event_sender.clone(), Arc::clone(&self.system_file));
+        let mut steps = Steps::new(id, self.event_sender.clone(), Arc::clone(&self.system_file));
+        steps.spans_all_nodes = is_shared;
         std::thread::spawn(move || run(id, procedures, &steps, &heal_requests));
         true
     }
@@ -158,10 +168,10 @@ impl ExternalCluster {
     /// Redacts the texts of a procedure's outcome, which quote commands and responses.
     fn redact_outcome(&self, outcome: Outcome) -> Outcome {
         let effect = outcome.map_err(|why| self.secrets.redact(&why))?;
-        Ok(FaultEffect::new(
-            effect.took_effect,
-            self.secrets.redact(&effect.evidence),
-        ))
+        Ok(FaultEffect {
+            evidence: self.secrets.redact(&effect.evidence),
+            ..effect
+        })
     }
 }
 
@@ -229,8 +239,16 @@ fn combine(outcomes: Vec<Outcome>) -> Outcome {
         .map(|effect| effect.evidence.as_str())
         .filter(|text| !text.is_empty())
         .collect();
-    Ok(FaultEffect::new(
-        effects.iter().any(|effect| effect.took_effect),
-        evidence.join("; "),
-    ))
+    let mut seen = BTreeSet::new();
+    let points = effects
+        .iter()
+        .flat_map(|effect| &effect.points)
+        .filter(|point| seen.insert(*point));
+    Ok(FaultEffect {
+        points: points.cloned().collect(),
+        ..FaultEffect::new(
+            effects.iter().any(|effect| effect.took_effect),
+            evidence.join("; "),
+        )
+    })
 }

@@ -5,6 +5,7 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use minijinja::{Value, context};
+use perjury_inject::host::supervisor::{LostWrites, Tail};
 use perjury_nemesis::Node;
 use perjury_runner::Input;
 use perjury_workloads::Gap;
@@ -32,6 +33,8 @@ pub(super) struct Steps {
     id: u32,
     events: Sender<LoopEvent>,
     pub system_file: Arc<SystemFile>,
+    /// Whether a step on one node is a step on all, as for a fault of the shared disk.
+    pub spans_all_nodes: bool,
     may_abandon: bool,
 }
 
@@ -63,6 +66,7 @@ impl Steps {
             id,
             events,
             system_file,
+            spans_all_nodes: false,
             may_abandon: false,
         }
     }
@@ -113,6 +117,11 @@ impl Steps {
         })
     }
 
+    /// Whether the main phase is over, so that a fault should not wait for anything optional.
+    pub fn is_ending(&self) -> bool {
+        self.call(|cluster| cluster.procedures.is_ending).unwrap_or(true)
+    }
+
     /// Whether no other fault is active that could make a request fail. Procedures that are healing do not count, since they
     /// may be waiting for the same.
     pub fn is_calm(&self) -> Result<bool, String> {
@@ -132,7 +141,20 @@ impl Steps {
 
     /// The programs of a node.
     pub fn programs_of(&self, node: Node) -> Result<Vec<usize>, String> {
-        self.call(move |cluster| cluster.programs.indexes_of_node(node))
+        let spans_all_nodes = self.spans_all_nodes;
+        self.call(move |cluster| match spans_all_nodes {
+            true => (0..cluster.layout.processes.len()).collect(),
+            false => cluster.programs.indexes_of_node(node),
+        })
+    }
+
+    /// What the steps on a node act on, for a fault's evidence.
+    pub fn name(&self, node: Node) -> String {
+        if self.spans_all_nodes {
+            "the cluster".to_owned()
+        } else {
+            node.to_string()
+        }
     }
 
     /// The node's program of a role; by default its first.
@@ -152,20 +174,31 @@ impl Steps {
         node: Node,
         act: impl Fn(&mut ExternalCluster, usize) + Send + 'static,
     ) -> Result<(), String> {
-        self.call(move |cluster| {
-            cluster
-                .programs
-                .indexes_of_node(node)
-                .into_iter()
-                .for_each(|index| act(cluster, index))
-        })
+        let indexes = self.programs_of(node)?;
+        self.call(move |cluster| indexes.into_iter().for_each(|index| act(cluster, index)))
     }
 
     pub fn kill(&self, node: Node) -> Result<(), String> {
-        self.for_each(node, |cluster, index| {
+        let spans_all_nodes = self.spans_all_nodes;
+        self.for_each(node, move |cluster, index| {
+            if spans_all_nodes {
+                cluster.programs.unmount_shared_disk(None);
+            }
             cluster.kill_program(index);
             cluster.programs.get(index).log.complete_path();
         })
+    }
+
+    /// Kills a node, and returns the unsynced changes that it lost.
+    pub fn cut_power(&self, node: Node, tail: Tail) -> Result<LostWrites, String> {
+        let (id, mut lost) = (self.id, LostWrites::default());
+        self.for_each(node, move |cluster, index| cluster.cut_power(id, index, tail))?;
+        for index in self.programs_of(node)? {
+            // A supervisor either reports or exits.
+            self.wait_until(Duration::MAX, move |cluster| !cluster.programs.is_running(index))?;
+            lost.add(&self.call(move |cluster| cluster.programs.get(index).lost.clone())?);
+        }
+        Ok(lost)
     }
 
     /// Until [`Steps::end_excuse`], the node may exit and log errors.
@@ -213,11 +246,14 @@ impl Steps {
 
     /// How a program of the node exited by itself, with its last line of output, if one has within `limit`.
     pub fn exit_within(&self, node: Node, limit: Duration) -> Result<Option<String>, String> {
+        let indexes = self.programs_of(node)?;
         let exit = move |cluster: &mut ExternalCluster| {
-            let mut indexes = cluster.programs.indexes_of_node(node).into_iter();
-            indexes.find_map(|index| cluster.programs.get(index).exit.clone())
+            indexes
+                .iter()
+                .find_map(|index| cluster.programs.get(*index).exit.clone())
         };
-        self.wait_until(limit, move |cluster| exit(cluster).is_some())?;
+        let awaited = exit.clone();
+        self.wait_until(limit, move |cluster| awaited(cluster).is_some())?;
         Ok(self.call(exit)?.map(|how| {
             let (first, last) = (how.lines().next().unwrap_or_default(), how.lines().skip(1).last());
             last.map_or(first.to_owned(), |last| {
@@ -228,6 +264,11 @@ impl Steps {
 
     /// Starts the node's programs that are not running, and waits until each listens or has exited.
     pub fn start(&self, node: Node) -> Result<(), String> {
+        self.start_until(node, || false)
+    }
+
+    /// The same, but it returns early once `gives_up` holds.
+    pub fn start_until(&self, node: Node, mut gives_up: impl FnMut() -> bool) -> Result<(), String> {
         let deadline = Instant::now() + self.start_timeout();
         for index in self.programs_of(node)? {
             let port = self.call(move |cluster| {
@@ -247,6 +288,9 @@ impl Steps {
             let Some(port) = port else { continue };
             // The recovery phase detects a node that never listens.
             while Instant::now() < deadline && self.call(move |cluster| cluster.programs.is_running(index))? {
+                if gives_up() {
+                    return Ok(());
+                }
                 let port = port.clone();
                 if self
                     .query(move |cluster| Ok(cluster.probe_port(index, &port, QueryPurpose::Procedure)))?

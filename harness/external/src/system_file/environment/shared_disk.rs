@@ -1,0 +1,125 @@
+//! One disk for all nodes, mounted over `{{ shared }}`.
+//!
+//! Locks and mapped files work only within one mount, so a supervisor of its own serves it, and those of the nodes join its mount
+//! namespace. It ends with each power failure, which also discards the kernel's cache.
+
+use std::io;
+use std::path::Path;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, Sender};
+
+use perjury_inject::host::Supervised as _;
+use perjury_inject::host::failpoints::Instrumentation;
+use perjury_inject::host::supervisor::{self, Report, SupervisorCommand, SupervisorHandle, Tail};
+use perjury_inject::net::Net;
+use perjury_nemesis::{Node, ResolvedFault};
+use perjury_runner::{HarnessError, HarnessErrorKind, Input};
+
+use super::failpoints::Failpoints;
+use super::{ExternalCluster, LoopEvent};
+
+/// The program under whose index the disk's failpoints are armed and reported.
+pub(super) const FIRST_PROGRAM: usize = 0;
+
+/// A supervisor lives as long as its program.
+const IDLE_PROGRAM: [&str; 2] = ["sleep", "2147483647"];
+
+#[derive(Debug)]
+pub(super) struct SharedDisk {
+    /// While it exists, the end of the supervisor is a harness error. It is dropped first.
+    in_use: Option<Arc<()>>,
+    supervisor: SupervisorHandle,
+    reports: Receiver<Report>,
+    /// Where its reports go as those of a program.
+    pub events: Sender<LoopEvent>,
+}
+
+impl SharedDisk {
+    /// Returns once the disk is mounted.
+    pub fn mount(
+        (this, folder): (Option<&Path>, &Path),
+        instrumentation: &Instrumentation,
+        net: &mut dyn Net,
+        failpoints: Failpoints,
+        events: &Sender<LoopEvent>,
+    ) -> io::Result<Self> {
+        let mut command = supervisor::command(this, Some(folder))?;
+        let instrumentation = Instrumentation {
+            functions: false,
+            ..instrumentation.clone()
+        };
+        command
+            .args(instrumentation.to_arguments())
+            .args(IDLE_PROGRAM)
+            .stderr(Stdio::null());
+        let mut supervisor = SupervisorHandle::new(net.spawn(Node(1), command)?);
+        let (in_use, (sender, reports)) = (Arc::new(()), mpsc::channel());
+        let (user, failures) = (Arc::downgrade(&in_use), events.clone());
+        supervisor.forward_reports(Box::new(move |report| {
+            match failpoints.on_report(FIRST_PROGRAM, report) {
+                Some(Report::Failed(why)) if user.strong_count() > 0 => {
+                    let _ = failures.send(LoopEvent::Call(Box::new(move |cluster| {
+                        cluster.on_shared_disk_lost(&why)
+                    })));
+                }
+                Some(report) => drop(sender.send(report)),
+                None => {}
+            }
+        }));
+        let mut disk = SharedDisk {
+            in_use: Some(in_use),
+            supervisor,
+            reports,
+            events: events.clone(),
+        };
+        match disk.request(SupervisorCommand::SlowDisk { fsync_ms: 0 }) {
+            Report::Slowed(_) => Ok(disk),
+            other => Err(io::Error::other(format!("the shared disk: {other}"))),
+        }
+    }
+
+    pub fn id(&self) -> u32 {
+        self.supervisor.id()
+    }
+
+    pub fn send(&mut self, command: SupervisorCommand) {
+        // The end of the supervisor is reported separately.
+        let _ = self.supervisor.send_command(command);
+    }
+
+    pub fn request(&mut self, command: SupervisorCommand) -> Report {
+        self.send(command);
+        self.reports
+            .recv()
+            .unwrap_or_else(|_| Report::Failed("the shared disk is gone".to_owned()))
+    }
+
+    /// Kills the programs of these supervisors and unmounts the disk. With a `tail`, that is a power failure.
+    pub fn unmount(mut self, guests: Vec<u32>, tail: Option<Tail>) -> Option<Report> {
+        self.in_use = None;
+        self.send(SupervisorCommand::Guests(guests));
+        tail.map(|tail| match self.request(SupervisorCommand::Crash(tail)) {
+            Report::NotDone(why) => Report::Failed(why),
+            report => report,
+        })
+    }
+}
+
+impl ExternalCluster {
+    pub(super) fn hits_shared_disk(&self, fault: &ResolvedFault) -> bool {
+        self.system_file.shared_disk && fault.properties().uses_disk
+    }
+
+    /// Kills the nodes before they fail for lack of their files.
+    fn on_shared_disk_lost(&mut self, why: &str) {
+        for index in 0..self.layout.processes.len() {
+            self.kill_program(index);
+        }
+        let error = HarnessError::new(
+            HarnessErrorKind::SupervisorFailed,
+            format!("the shared disk: {why}"),
+        );
+        self.faults.done.push(Input::HarnessError(error));
+    }
+}

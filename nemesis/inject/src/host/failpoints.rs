@@ -1,0 +1,233 @@
+//! Failpoints: the functions and file operations at which a supervisor can stop its program.
+//!
+//! The tracer and the disk report each point that the program passes. The control node chooses among them, and arms a [`Trigger`].
+
+use std::collections::{BTreeMap, HashSet};
+use std::path::PathBuf;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::processes;
+
+/// How often the thread of a held file operation is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// What a supervisor observes from the start of its program.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Instrumentation {
+    /// Whether functions are failpoints.
+    pub functions: bool,
+    /// Whether file operations are failpoints.
+    pub files: bool,
+    /// Whether a crash can undo changes to directories.
+    pub entries: bool,
+    /// The supervisor that serves the program's disk, and the disk's directory.
+    pub shared_disk: Option<(u32, PathBuf)>,
+    /// A trigger that is armed before the program starts.
+    pub trigger: Option<Trigger>,
+}
+
+/// Holds the first thread that reaches one of some points.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trigger {
+    /// Unique within a run.
+    pub id: u64,
+    /// The names of the points.
+    pub points: Vec<String>,
+}
+
+/// How a held file operation ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Action {
+    /// As if it had not been held.
+    Continue,
+    /// It returns EIO.
+    Fail,
+    /// The fsync returns EIO, and the file's dirty pages never reach the disk.
+    DropPages,
+}
+
+/// A failpoint that a program has passed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Point {
+    /// Such as `libdb.so:commit`, `server+0x4a10` or `after rename wal/#.log`.
+    pub name: String,
+    /// What it is.
+    pub class: Class,
+}
+
+/// The classes of failpoints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Class {
+    /// A function.
+    Function(Origin),
+    /// Just before a file operation.
+    Before(Operation),
+    /// After a file operation, before it returns.
+    After(Operation),
+}
+
+/// Whose code a function is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Origin {
+    /// The system's.
+    Own,
+    /// That of a component which may hold state, such as a storage engine.
+    Component,
+    /// That of a general-purpose library, generated code, or code for networking and monitoring.
+    Library,
+}
+
+/// The file operations that are failpoints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "they are named after their system calls")]
+pub enum Operation {
+    Write,
+    Fsync,
+    Rename,
+    Create,
+    Unlink,
+}
+
+impl Point {
+    /// The points before and after an operation on a path in the data directory.
+    pub fn around(operation: Operation, path: &str) -> [Point; 2] {
+        let (verb, path) = (format!("{operation:?}").to_lowercase(), without_numbers(path));
+        [
+            ("before", Class::Before(operation)),
+            ("after", Class::After(operation)),
+        ]
+        .map(|(side, class)| Point {
+            name: format!("{side} {verb} {path}"),
+            class,
+        })
+    }
+}
+
+/// Replaces decimal and hexadecimal numbers by `#`, so that all segments of a log are one point.
+fn without_numbers(path: &str) -> String {
+    let is_separator = |c: char| !c.is_alphanumeric();
+    let mut result = String::new();
+    for piece in path.split_inclusive(is_separator) {
+        let word = piece.trim_end_matches(is_separator);
+        let is_hex =
+            word.chars().all(|c| c.is_ascii_hexdigit()) && word.contains(|c: char| c.is_ascii_digit());
+        for c in piece.chars() {
+            match c.is_ascii_digit() || is_hex && c.is_ascii_hexdigit() {
+                true if result.ends_with('#') => {}
+                true => result.push('#'),
+                false => result.push(if c.is_control() { '?' } else { c }),
+            }
+        }
+    }
+    result
+}
+
+/// The failpoints of one program, shared by the supervisor's threads.
+#[derive(Debug)]
+pub(super) struct Failpoints {
+    state: Mutex<State>,
+    changed: Condvar,
+    on_reached: fn(u64, &Point),
+}
+
+#[derive(Debug, Default)]
+struct State {
+    armed: Vec<Trigger>,
+    /// The triggers that hold a file operation, each with its action once it is released.
+    holding: BTreeMap<u64, Option<Action>>,
+    /// The points that were passed since the last survey began.
+    passed: HashSet<String>,
+    unreported: Vec<Point>,
+}
+
+impl Failpoints {
+    pub fn new(on_reached: fn(u64, &Point)) -> Self {
+        Failpoints {
+            state: Mutex::default(),
+            changed: Condvar::new(),
+            on_reached,
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records that a thread is at a point. Returns the id of the trigger that this fires.
+    pub fn pass(&self, point: &Point) -> Option<u64> {
+        let mut state = self.state();
+        if state.passed.insert(point.name.clone()) {
+            state.unreported.push(point.clone());
+        }
+        let index = state
+            .armed
+            .iter()
+            .position(|trigger| trigger.points.contains(&point.name))?;
+        let id = state.armed.remove(index).id;
+        if !matches!(point.class, Class::Function(_)) {
+            state.holding.insert(id, None);
+        }
+        (self.on_reached)(id, point);
+        Some(id)
+    }
+
+    /// Blocks a thread's file operation until its trigger is released. The operation fails if the process is killed or crashes,
+    /// because that cannot complete while FUSE owes it a reply.
+    pub fn wait(&self, id: u64, thread: u32) -> Action {
+        let mut state = self.state();
+        while state.holding.get(&id) == Some(&None) && !processes::is_dying(thread.cast_signed()) {
+            (state, _) = self
+                .changed
+                .wait_timeout(state, POLL_INTERVAL)
+                .unwrap_or_else(PoisonError::into_inner);
+        }
+        state.holding.remove(&id).flatten().unwrap_or(Action::Fail)
+    }
+
+    pub fn arm(&self, trigger: Trigger) {
+        self.state().armed.push(trigger);
+    }
+
+    pub fn is_armed(&self) -> bool {
+        !self.state().armed.is_empty()
+    }
+
+    pub fn release(&self, id: u64, action: Action) {
+        let mut state = self.state();
+        state.armed.retain(|trigger| trigger.id != id);
+        state
+            .holding
+            .entry(id)
+            .and_modify(|first| *first = first.or(Some(action)));
+        self.changed.notify_all();
+    }
+
+    /// Reports every point again when it is next passed.
+    pub fn survey(&self) {
+        self.state().passed.clear();
+    }
+
+    pub fn take_unreported(&self) -> Vec<Point> {
+        std::mem::take(&mut self.state().unreported)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_that_differ_only_in_numbers_are_one_point() {
+        for (path, expected) in [
+            ("version-2/log.10000000a", "version-#/log.#"),
+            ("wal/000000000000000f-00000000000a01c3.wal", "wal/#-#.wal"),
+            ("snap/db", "snap/db"),
+            ("größe12\u{1b}", "größe#?"),
+        ] {
+            assert_eq!(without_numbers(path), expected);
+        }
+    }
+}

@@ -1,0 +1,404 @@
+//! Faults at a function or a file operation. The run chooses the point, and records it in the plan.
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use serde::{Deserialize, Serialize};
+
+use super::catalogue::{FaultSort, NamedNemesis};
+use super::enums::{Fault, kinds};
+use super::generator::FaultGenerator;
+pub use super::name::Names;
+use super::{Definition, ExternalFault, ExternalSort, Properties};
+use crate::target::{Target, TargetClass};
+
+/// The longest hold in a plan.
+const MAX_HOLD_MS: u64 = 5_000;
+
+/// What happens at a failpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[allow(missing_docs, reason = "each is described by its nemesis")]
+pub enum Effect {
+    Hold,
+    HoldKill,
+    FileDelay,
+    FileKill,
+    FilePowerFailure,
+    FileError,
+    DiskFsyncError,
+}
+
+impl Effect {
+    /// Whether its points are functions, and not file operations.
+    pub fn is_at_function(self) -> bool {
+        matches!(self, Effect::Hold | Effect::HoldKill)
+    }
+
+    /// Whether it delays threads at one point after another, until it is healed.
+    pub fn is_delay(self) -> bool {
+        matches!(self, Effect::Hold | Effect::FileDelay)
+    }
+
+    /// Whether the node gets an I/O error, after which it may exit.
+    pub fn is_error(self) -> bool {
+        matches!(self, Effect::FileError | Effect::DiskFsyncError)
+    }
+
+    fn is_crash(self) -> bool {
+        !self.is_delay() && !self.is_error()
+    }
+}
+
+/// The state in which a node meets the failpoint.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum During {
+    /// It is running.
+    #[default]
+    Service,
+    /// It was down for the length of the fault, and now recovers and catches up.
+    Rejoin,
+    /// One of the targets rejoins while half of them are down. It then has to form a majority with that half.
+    Election,
+}
+
+/// A fault at a failpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Failpoint {
+    /// What happens there.
+    pub effect: Effect,
+    /// The points. A delay takes them in turn, and any other effect the first that is reached. If empty, the run chooses.
+    #[serde(default, skip_serializing_if = "Names::is_empty")]
+    pub at: Names,
+    /// Regular expressions, of which a chosen point has to match one.
+    #[serde(default, skip_serializing_if = "Names::is_empty")]
+    pub matching: Names,
+    /// How long the thread is held.
+    #[serde(default)]
+    pub hold_ms: u64,
+    /// The state of the node.
+    #[serde(default)]
+    pub during: During,
+    /// Seeds the run's choices.
+    #[serde(default)]
+    pub seed: u32,
+}
+
+impl Fault {
+    /// Its parameters, if it is a fault at a failpoint.
+    pub fn failpoint(&self) -> Option<Failpoint> {
+        match self {
+            Fault::External {
+                action: ExternalFault::Failpoint(fault),
+                ..
+            } => Some(*fault),
+            _ => None,
+        }
+    }
+
+    /// Fixes the points of a fault at a failpoint.
+    pub fn set_points(&mut self, points: &[String]) {
+        if let Fault::External {
+            action: ExternalFault::Failpoint(fault),
+            ..
+        } = self
+        {
+            (fault.at, fault.matching) = (Names::new(points), Names::default());
+        }
+    }
+}
+
+impl FaultSort {
+    /// Its effect, if it is a fault at a failpoint.
+    pub fn failpoint(self) -> Option<Effect> {
+        match self {
+            FaultSort::External(ExternalSort::Failpoint(effect)) => Some(effect),
+            _ => None,
+        }
+    }
+}
+
+/// A short phrase for the points of a fault, such as ` at mvcc.(*store).Put`; empty if it had none.
+pub fn describe_points(points: &[String]) -> String {
+    match points {
+        [] => String::new(),
+        [point] if is_file_point(point) => format!(" {point}"),
+        [function] => {
+            let package = function.split(['(', '[', '<', ':']).next().unwrap_or_default();
+            // The last part of a Go import path may be only a version.
+            let is_version = |part: &str| {
+                part.starts_with('v')
+                    && part[1..]
+                        .trim_start_matches(|c: char| c.is_ascii_digit())
+                        .starts_with('.')
+            };
+            let mut starts = package.rmatch_indices('/').map(|(slash, _)| slash + 1);
+            let start = starts.find(|start| !is_version(&function[*start..]));
+            format!(" at {}", &function[start.unwrap_or(0)..])
+        }
+        [first, ..] if is_file_point(first) => format!(" at {} file points", points.len()),
+        _ => format!(" at {} functions", points.len()),
+    }
+}
+
+/// Whether a failpoint's name is that of a file operation.
+pub fn is_file_point(name: &str) -> bool {
+    name.starts_with("before ") || name.starts_with("after ")
+}
+
+const fn sort(effect: Effect) -> FaultSort {
+    FaultSort::External(ExternalSort::Failpoint(effect))
+}
+
+const DELAY_TARGETS: &[(TargetClass, u32)] = &[
+    (TargetClass::One, 40),
+    (TargetClass::Leader, 40),
+    (TargetClass::All, 20),
+];
+
+impl Definition for Failpoint {
+    type Sort = Effect;
+    // Each effect is a kind of its own.
+    const KIND: &str = "hold";
+    const COLOUR: &str = kinds::PAUSE;
+    const NEMESES: &[NamedNemesis] = &[
+        NamedNemesis {
+            name: "hold",
+            about: "briefly hold one thread at one function after another (system files only)",
+            parts: &[sort(Effect::Hold)],
+        },
+        NamedNemesis {
+            name: "hold-kill",
+            about: "hold one thread at a function, then kill the node (system files only)",
+            parts: &[sort(Effect::HoldKill)],
+        },
+        NamedNemesis {
+            name: "file-delay",
+            about: "delay one file operation after another (system files only)",
+            parts: &[sort(Effect::FileDelay)],
+        },
+        NamedNemesis {
+            name: "file-kill",
+            about: "kill the node just before or after a file operation (system files only)",
+            parts: &[sort(Effect::FileKill)],
+        },
+        NamedNemesis {
+            name: "file-power-failure",
+            about: "the same, and lose unsynced writes (system files only)",
+            parts: &[sort(Effect::FilePowerFailure)],
+        },
+        NamedNemesis {
+            name: "file-error",
+            about: "fail one file operation with EIO, then restart the node (system files only)",
+            parts: &[sort(Effect::FileError)],
+        },
+        NamedNemesis {
+            name: "disk-fsync-error",
+            about: "fail one fsync and drop its pages, then restart the node (system files only)",
+            parts: &[sort(Effect::DiskFsyncError)],
+        },
+    ];
+
+    fn kind_of(effect: Effect) -> &'static str {
+        let nemesis = Self::NEMESES
+            .iter()
+            .find(|nemesis| nemesis.parts == [sort(effect)]);
+        nemesis.expect("every effect has a nemesis").name
+    }
+
+    fn kind(self) -> &'static str {
+        Self::kind_of(self.effect)
+    }
+
+    fn colour_of(effect: Effect) -> &'static str {
+        match effect {
+            Effect::Hold | Effect::FileDelay => kinds::PAUSE,
+            Effect::HoldKill | Effect::FileKill => kinds::KILL,
+            _ => kinds::DISK,
+        }
+    }
+
+    fn generate(effect: Effect, generator: &mut FaultGenerator) -> (Target, Self) {
+        // A running node has hundreds of functions, but most of its file points are in recovery.
+        let (elections, rejoins) = match effect {
+            Effect::HoldKill => (1, 5),
+            _ if effect.is_crash() => (45, 20),
+            _ => (0, 0),
+        };
+        let may_elect = generator.pool.len() >= 3 && generator.classes.is_empty() && !generator.shares_disk();
+        let during = match generator.rng.random_range(0..100) {
+            percent if percent < elections && may_elect => During::Election,
+            percent if percent < elections + rejoins => During::Rejoin,
+            _ => During::Service,
+        };
+        let target = match during {
+            During::Election => generator.draw_target_of_class(TargetClass::All),
+            _ if effect.is_delay() => generator.draw_target(DELAY_TARGETS),
+            _ => generator.draw_target(&[(TargetClass::One, 1)]),
+        };
+        // Before a kill, the hold outlasts a typical background flush. Short delays reach more functions.
+        let holds_ms: &[u64] = match effect {
+            Effect::Hold => &[10, 25, 25, 25, 25, 200],
+            Effect::HoldKill => &[250],
+            Effect::FileDelay => &[25, 250, 1_500],
+            Effect::FileKill | Effect::FilePowerFailure => &[0, 250],
+            Effect::FileError | Effect::DiskFsyncError => &[0],
+        };
+        let fault = Failpoint {
+            effect,
+            at: Names::default(),
+            matching: generator.file.map(|file| file.failpoints).unwrap_or_default(),
+            hold_ms: holds_ms.choose(generator.rng).copied().unwrap_or_default(),
+            during,
+            seed: generator.rng.random(),
+        };
+        (target, fault)
+    }
+
+    fn validate(self) -> Result<(), String> {
+        if self.effect.is_error() && self.hold_ms > 0 {
+            return Err(format!("\"hold_ms\" does not apply to {}", self.kind()));
+        }
+        let least_ms = u64::from(self.effect.is_delay());
+        if !(least_ms..=MAX_HOLD_MS).contains(&self.hold_ms) {
+            return Err(format!("\"hold_ms\" must be from {least_ms} to {MAX_HOLD_MS}"));
+        }
+        if !self.at.is_empty() && !self.matching.is_empty() {
+            return Err("use either \"at\" or \"matching\"".to_owned());
+        }
+        if self.during != During::Service && !self.effect.is_crash() {
+            return Err(format!("\"during\" of {} must be \"service\"", self.kind()));
+        }
+        match self.at.to_vec().into_iter().find(|point| !self.applies_to(point)) {
+            Some(point) => Err(format!(
+                "{} cannot be injected at {point:?}; see failpoints.json of a run for the names",
+                self.kind()
+            )),
+            None => Ok(()),
+        }
+    }
+
+    fn properties(self) -> Properties {
+        Properties {
+            stops_node: !self.effect.is_delay(),
+            is_action: true,
+            uses_disk: !self.effect.is_at_function(),
+            ..Properties::NONE
+        }
+    }
+
+    fn describe(self, nodes: &str) -> String {
+        let nodes = match self.during {
+            During::Service => nodes.to_owned(),
+            During::Rejoin => format!("{nodes} while rejoining"),
+            During::Election => "a lagging node in an election".to_owned(),
+        };
+        match self.effect {
+            Effect::FileDelay => format!("delay {nodes} by {} ms", self.hold_ms),
+            Effect::Hold => format!("hold {nodes} for {} ms", self.hold_ms),
+            Effect::HoldKill => format!("hold and kill {nodes}"),
+            Effect::FileKill => format!("kill {nodes}"),
+            Effect::FilePowerFailure => format!("cut the power of {nodes}"),
+            Effect::FileError => format!("return EIO to {nodes}"),
+            Effect::DiskFsyncError => format!("return EIO to {nodes} and drop pages"),
+        }
+    }
+}
+
+impl Failpoint {
+    /// Whether its effect is possible at a point.
+    pub fn applies_to(self, point: &str) -> bool {
+        match self.effect {
+            Effect::DiskFsyncError => point.starts_with("before fsync "),
+            // A change to a directory that reports an error has not happened.
+            Effect::FileError => ["before ", "after write ", "after fsync "]
+                .iter()
+                .any(|start| point.starts_with(start)),
+            effect => effect.is_at_function() != is_file_point(point),
+        }
+    }
+
+    /// How long a plan of failpoints keeps it active.
+    pub(crate) fn duration_ms(self) -> u64 {
+        match self.during {
+            _ if self.effect.is_delay() => 4_000,
+            During::Service if self.effect.is_crash() => 500,
+            _ => 1_500,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::file_options::{DefinedFault, FileOptions};
+    use crate::paced::{Pace, paced_plan};
+    use crate::{FaultName, Nemesis, Options, Plan, stream};
+
+    fn plan(nemesis: &str, file: FileOptions) -> Plan {
+        let nemesis = Nemesis::parse(nemesis, Some(&file)).unwrap();
+        let options = Options {
+            file: Some(file),
+            ..Options::new(3, 60_000)
+        };
+        paced_plan(&nemesis, &options, Pace::default(), &mut stream(1, ""))
+            .unwrap()
+            .plan
+    }
+
+    #[test]
+    fn a_plan_keeps_its_points_and_rejects_impossible_ones() {
+        for nemesis in Failpoint::NEMESES {
+            let mut plan = plan(nemesis.name, FileOptions::default());
+            assert_eq!(plan.kinds(), [nemesis.name].into());
+            for point in ["main.run", "before fsync log"] {
+                plan.set_points(1, &[point.to_owned()]);
+                let parsed = Plan::parse(&serde_json::to_string(&plan).unwrap(), 3).ok();
+                assert_eq!(
+                    parsed.as_ref(),
+                    (nemesis.name.starts_with("hold") == (point == "main.run")).then_some(&plan)
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_custom_fault_keeps_a_name_that_was_free_in_earlier_releases() {
+        let name = FaultName::new("hold-kill").unwrap();
+        let defined = vec![DefinedFault {
+            name,
+            stopped: false,
+            class: None,
+            nodes: Vec::new(),
+        }];
+        let plan = plan(
+            "hold-kill",
+            FileOptions {
+                defined,
+                ..FileOptions::default()
+            },
+        );
+        assert_eq!(plan.kinds(), ["hold-kill"].into());
+        assert!(plan.faults().all(|(_, fault)| fault.failpoint().is_none()));
+        assert!(
+            ["kill", "corruption", "upgrade"]
+                .iter()
+                .all(|name| FaultName::new(name).is_err())
+        );
+    }
+
+    #[test]
+    fn a_label_omits_the_import_path() {
+        for (point, expected) in [
+            (
+                "example.org/kv/v2store.(*Store[a/b]).Put",
+                " at v2store.(*Store[a/b]).Put",
+            ),
+            ("example.org/raft/v3.step", " at raft/v3.step"),
+            ("after rename snap/db", " after rename snap/db"),
+        ] {
+            assert_eq!(describe_points(&[point.to_owned()]), expected);
+        }
+    }
+}

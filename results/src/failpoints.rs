@@ -1,0 +1,42 @@
+//! The failpoints that a run or a hunt has seen and tried.
+
+use std::collections::BTreeMap;
+
+use perjury_nemesis::faults::failpoint::is_file_point;
+use perjury_workloads::FailpointCounts;
+
+use crate::words::{count, plural};
+
+/// The file of a run that lists its failpoints.
+pub const FILE: &str = "failpoints.json";
+
+/// Every failpoint that a node passed, with the number of faults at it.
+pub type Hits = BTreeMap<String, u64>;
+
+/// `None` if no failpoint was seen.
+pub fn counts(hits: &Hits) -> Option<FailpointCounts> {
+    let count = |files: bool, least: u64| {
+        hits.iter()
+            .filter(|(name, hits)| is_file_point(name) == files && **hits >= least)
+            .count() as u64
+    };
+    (!hits.is_empty()).then(|| FailpointCounts {
+        functions_seen: count(false, 0),
+        functions_tried: count(false, 1),
+        file_points_seen: count(true, 0),
+        file_points_tried: count(true, 1),
+    })
+}
+
+/// Such as `tried 41 of 2,310 functions and 6 of 38 file points`.
+pub fn describe(counts: FailpointCounts) -> String {
+    let parts = [
+        (counts.functions_tried, counts.functions_seen, "function"),
+        (counts.file_points_tried, counts.file_points_seen, "file point"),
+    ];
+    let parts = parts.into_iter().filter(|(_, seen, _)| *seen > 0);
+    let parts: Vec<_> = parts
+        .map(|(tried, seen, noun)| format!("{} of {}", count(tried), plural(seen, noun)))
+        .collect();
+    format!("tried {}", parts.join(" and "))
+}
