@@ -1,7 +1,7 @@
 //! Runs the `perjury` program as its users do: correct systems must pass, and bugs must be detected.
 //!
 //! `table.rs` lists the runs. `PERJURY_FULL_TESTS=1` makes them longer and adds seeds, and `SCENARIO_PERJURY` selects
-//! another build of the program.
+//! another build of the program. `SCENARIO_EXAMPLES` names a copy of `examples/`.
 
 mod commands;
 mod needs;

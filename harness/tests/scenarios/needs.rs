@@ -10,6 +10,7 @@ pub enum Need {
     Python,
     Fuse,
     Parallel,
+    Ptrace,
 }
 
 impl Need {
@@ -28,6 +29,12 @@ impl Need {
                     .or_else(|| unshare("-Urm"))
                     .map(drop)
                     .ok_or("needs mount namespaces")
+            }
+            Need::Ptrace => {
+                let scope = std::fs::read_to_string("/proc/sys/kernel/yama/ptrace_scope").unwrap_or_default();
+                (cfg!(target_arch = "x86_64") && scope.trim() < "2")
+                    .then_some(())
+                    .ok_or("needs ptrace on x86-64")
             }
             Need::Parallel => output("parallel", &["--version"])
                 .filter(|version| version.contains("GNU parallel"))

@@ -20,7 +20,7 @@ pub struct Sandbox {
 }
 
 impl Sandbox {
-    /// Creates a folder that has the broker's files, and `perjury` in a `bin` that leads the `PATH`.
+    /// Creates a folder that has the files of some examples, and `perjury` in a `bin` that leads the `PATH`.
     pub fn new() -> Result<Self, Failed> {
         let folder = tempfile::tempdir()?;
         let bin = folder.path().join("bin");
@@ -30,7 +30,9 @@ impl Sandbox {
         if let Some(python) = crate::needs::python() {
             symlink(python, bin.join("python3"))?;
         }
-        for entry in fs::read_dir(example("broker"))? {
+        let examples =
+            ["broker", "failpoints", "sqlite"].map(|name| fs::read_dir(example(name)).expect("an example"));
+        for entry in examples.into_iter().flatten() {
             let entry = entry?;
             if entry.file_type()?.is_file() {
                 fs::copy(entry.path(), folder.path().join(entry.file_name()))?;
@@ -151,9 +153,8 @@ impl Outcome {
 }
 
 pub fn example(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../examples")
-        .join(name)
+    let default = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
+    Path::new(&std::env::var_os("SCENARIO_EXAMPLES").unwrap_or(default.into())).join(name)
 }
 
 /// Returns whether the condition holds before the timeout.

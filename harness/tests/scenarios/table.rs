@@ -1,6 +1,6 @@
 //! The runs of `perjury test`, a row each. `sized(a, b)` is `a` by default and `b` at the full size.
 
-use crate::needs::Need::{Fuse, Python};
+use crate::needs::Need::{Fuse, Ptrace, Python};
 use crate::row::{INVALID, Row, UNKNOWN, VALID};
 use crate::sized;
 
@@ -24,7 +24,11 @@ pub fn rows() -> Vec<Row> {
         .into_iter()
         .chain(polls_without_offsets())
         .chain(correct);
-    bundled.chain(broker).collect()
+    bundled
+        .chain(broker)
+        .chain(ledger())
+        .chain(shared_disk())
+        .collect()
 }
 
 #[rustfmt::skip]
@@ -108,11 +112,53 @@ fn broker_bugs() -> Vec<Row> {
         bug("torn", "bug=tears", "Torn transaction", "-w kafka-txn -n kill --target all --interval 1s --recovery-limit 5s").checks_copy().usually(2),
         bug("upgrade", "bug=renumbers", OFFSETS, "-w kafka -n upgrade"),
         bug("lost-response", "bug=applies-retries", "Duplicate message", "--system roles.toml -w kafka -n lost-response"),
+        // Waiting for a failpoint excuses no crash.
+        broker("bug::no-eio", INVALID, 16, "-w unique-ids -n file-error --failpoints nothing --target all --recovery-limit 3s")
+            .edits("python3 ", "timeout 15 python3 ").prints("exited with code 124").needs(Fuse),
         disk("wipe"),
         disk("disk-full").needs(Fuse),
     ];
     rows.extend(CORRUPTIONS.map(|(fault, _)| disk(fault)));
     rows
+}
+
+/// Each of these faults has to detect its bug in `examples/failpoints`, and to pass the correct program.
+#[rustfmt::skip]
+fn ledger() -> Vec<Row> {
+    let faults = [
+        ("hold", Ptrace, "shared-buffer", ""),
+        ("hold-kill", Ptrace, "acks-early", ""),
+        ("file-delay", Fuse, "lock-timeout", "--interval 1s"),
+        ("file-kill", Fuse, "unlinks-first", "--failpoints before.rename"),
+        ("file-power-failure", Fuse, "renames-unsynced", ""),
+        ("file-error", Fuse, "ignores-errors", "--failpoints before.write.log"),
+        ("disk-fsync-error", Fuse, "retries-fsync", "--failpoints log"),
+        ("disk-lose-entries", Fuse, "no-directory-sync", ""),
+    ];
+    let rows = faults.map(|(fault, need, bug, options)| {
+        let row = |name: &str, exit, seconds, options: &str| {
+            let arguments = format!("--system ledger.toml -n {fault} --rate 50 {options}");
+            Row::new(format!("failpoints::{name}::{fault}"), arguments, exit, small_attempts(seconds)).needs(need).usually(2)
+        };
+        [
+            row("bug", INVALID, 4, &format!("--set bug={bug} --recovery-limit 3s {options}")).prints("invalid (set|freshness)|rename.*No such file"),
+            row("correct", VALID, sized(4, 12), ""),
+        ]
+    });
+    rows.concat()
+}
+
+/// Two SQLite processes on one disk. Checkpoints only at commits avoid the WAL-reset bug that many installed versions have.
+#[rustfmt::skip]
+fn shared_disk() -> [Row; 2] {
+    let row = |name: &str, exit, seconds, options: &str| {
+        let arguments = format!("--system sqlite.toml --nodes 2 --rate 50 --set checkpointers=0 {options}");
+        Row::new(format!("failpoints::shared-disk::{name}"), arguments, exit, small_attempts(seconds)).needs(Python).needs(Fuse).usually(2)
+    };
+    [
+        row("unsynced", INVALID, 3, "-n disk-lose-unsynced --recovery-limit 3s").prints("unsynced bytes .* db-wal"),
+        row("synced", VALID, 6, "-n disk-lose-unsynced,file-power-failure --set sync=FULL --interval 2s"),
+    ]
 }
 
 /// `renumbers` makes offsets begin at 1, which is correct, but cannot be checked with such polls.
