@@ -27,6 +27,7 @@ pub fn rows() -> Vec<Row> {
     bundled
         .chain(broker)
         .chain(ledger())
+        .chain([power_failure_before_any_write()])
         .chain(shared_disk())
         .collect()
 }
@@ -146,6 +147,13 @@ fn ledger() -> Vec<Row> {
         ]
     });
     rows.concat()
+}
+
+/// With this bug, the ledger syncs its directory only when it starts.
+#[rustfmt::skip]
+fn power_failure_before_any_write() -> Row {
+    let arguments = "--system ledger.toml -n file-power-failure --rate 50 --set bug=no-directory-sync --failpoints fsync..$";
+    Row::new("failpoints::nothing-written".into(), arguments.into(), UNKNOWN, small_attempts(8)).prints("nothing could be lost").needs(Fuse).usually(2)
 }
 
 /// Two SQLite processes on one disk. Checkpoints only at commits avoid the WAL-reset bug that many installed versions have.

@@ -168,9 +168,12 @@ impl Crash {
         let (node, hold_ms) = (self.node, self.fault.hold_ms);
         thread::sleep(Duration::from_millis(hold_ms));
         let lost = match self.fault.effect {
-            Effect::FilePowerFailure => format!(": {}", steps.cut_power(node, Tail::Lost)?),
-            _ => String::new(),
+            Effect::FilePowerFailure => Some(steps.cut_power(node, Tail::Lost)?),
+            _ => None,
         };
+        // A power failure before the first write is only a kill, which a node that never syncs would pass.
+        let took_effect = lost.as_ref().is_none_or(|lost| lost.was_written);
+        let lost = lost.map_or_else(String::new, |lost| format!(": {lost}"));
         self.kill(steps, &[node])?;
         let point = armed.point.take().unwrap_or_default();
         let node = steps.name(node);
@@ -181,7 +184,7 @@ impl Crash {
         };
         Ok(FaultEffect {
             points: vec![point],
-            ..FaultEffect::new(true, evidence)
+            ..FaultEffect::new(took_effect, evidence)
         })
     }
 
