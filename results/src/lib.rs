@@ -25,6 +25,7 @@ pub mod github;
 mod gossip;
 mod headline;
 mod history;
+pub mod hunt;
 mod invariant_violation;
 pub mod junit;
 mod layout;

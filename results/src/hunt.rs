@@ -1,0 +1,92 @@
+//! The stored result of a hunt on real clusters. Its page is rendered from it, and a later hunt can continue from it.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use crate::failpoints::Hits;
+
+/// The contents of `hunt.json`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HuntRecord {
+    /// The system, as the user named it.
+    pub system: String,
+    /// The command that repeats the hunt.
+    pub command: String,
+    /// How long it took.
+    pub elapsed_ms: u64,
+    /// The number of shards that were merged into it; 0 for a single hunt.
+    pub shards: u64,
+    /// Whether it is still running, or was killed.
+    pub is_partial: bool,
+    /// Its exit code.
+    pub exit_code: u8,
+    /// The reason for that, in one line.
+    pub conclusion: String,
+    /// The number of runs.
+    pub runs: u64,
+    /// The runs without a failure.
+    pub valid: u64,
+    /// The runs with a failure that is not known.
+    pub failed: u64,
+    /// The runs with only known failures.
+    pub known: u64,
+    /// The operations of all runs.
+    pub operations: u64,
+    /// The faults that took effect.
+    pub faults: u64,
+    /// The share of the runs' time in which a fault was active.
+    pub fault_time_percent: u64,
+    /// The failures, by kind. A run can have several.
+    pub findings: Vec<RunGroup>,
+    /// The runs whose verdict is unknown, by their first reason.
+    pub unknown: Vec<RunGroup>,
+    /// The runs that had a harness error.
+    pub harness_errors: Option<RunGroup>,
+    /// What it covered, together with the hunts that it continues.
+    pub coverage: HuntCoverage,
+    /// The faults that it could not use, each with the reason.
+    pub unavailable: BTreeMap<String, String>,
+    /// The kinds of failure that the previous hunt of this system found, if there was such a hunt.
+    pub previous_findings: Option<Vec<String>>,
+}
+
+/// The runs of one kind, and the first of them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RunGroup {
+    /// Such as `linearizability: stale read`.
+    pub kind: String,
+    /// The number of runs.
+    pub runs: u64,
+    /// Whether the system file or the baseline lists it.
+    pub is_known: bool,
+    /// The first run's seed.
+    pub seed: u64,
+    /// Its headline.
+    pub headline: String,
+    /// The command that repeats it.
+    pub rerun: String,
+    /// The command that shrinks it.
+    pub shrink: Option<String>,
+    /// Its folder, relative to the store, if it was kept. That of another machine's shard may be missing.
+    pub folder: Option<PathBuf>,
+}
+
+/// How often each choice of a hunt was covered. One that was possible and never covered has 0.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HuntCoverage {
+    /// Valid and invalid runs, by workload.
+    pub workloads: BTreeMap<String, u64>,
+    /// The same by setting, as `name=value`.
+    pub settings: BTreeMap<String, u64>,
+    /// Faults that took effect, by kind.
+    pub faults: BTreeMap<String, u64>,
+    /// How often faults of two kinds were active at once. The outer key is the smaller one.
+    pub overlaps: BTreeMap<String, BTreeMap<String, u64>>,
+    /// Faults, by function or file point.
+    pub failpoints: Hits,
+}
