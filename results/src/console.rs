@@ -189,6 +189,9 @@ fn write_recorded(out: &mut String, evidence: &Evidence, paint: Styler) -> std::
             crate::failpoints::describe(counts)
         )?;
     }
+    if let Some(missed) = crate::failpoints::describe_unreached(&evidence.faults) {
+        writeln!(out, "  {} {missed}", paint.bold("warning  "))?;
+    }
     if let Some(failovers) = coverage.and_then(words::failovers) {
         writeln!(out, "  {} {failovers}", paint.dim("failover "))?;
     }

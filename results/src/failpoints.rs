@@ -1,11 +1,13 @@
 //! The failpoints that a run or a hunt has seen and tried.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_nemesis::faults::failpoint::is_file_point;
+use perjury_nemesis::{ExternalFault, ResolvedFault};
+use perjury_runner::FaultRecord;
 use perjury_workloads::FailpointCounts;
 
-use crate::words::{count, plural};
+use crate::words::{count, plural, sanitize};
 
 /// The file of a run that lists its failpoints.
 pub const FILE: &str = "failpoints.json";
@@ -39,4 +41,22 @@ pub fn describe(counts: FailpointCounts) -> String {
         .map(|(tried, seen, noun)| format!("{} of {}", count(tried), plural(seen, noun)))
         .collect();
     format!("tried {}", parts.join(" and "))
+}
+
+/// The points that a plan names and that no fault reached, if there are any. They may be misspelled.
+pub(crate) fn describe_unreached(faults: &[FaultRecord]) -> Option<String> {
+    let named = faults.iter().flat_map(|record| match record.fault {
+        ResolvedFault::External {
+            action: ExternalFault::Failpoint(fault),
+            ..
+        } => fault.at.to_vec(),
+        _ => Vec::new(),
+    });
+    let is_missed = |point: &String| !faults.iter().any(|record| record.effect.points.contains(point));
+    let missed: BTreeSet<String> = named.filter(is_missed).collect();
+    Some(format!(
+        "no fault reached {} of the plan, such as {:?}; {FILE} lists the names",
+        plural(missed.len() as u64, "point"),
+        sanitize(missed.first()?, 200)
+    ))
 }

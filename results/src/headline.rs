@@ -94,11 +94,13 @@ impl Headline {
         let invalid = verdict.filter(|verdict| verdict.outcome == RunOutcome::Invalid);
         let violation = invalid.and_then(VerdictRecord::violation);
         let (line, rest) = split_headline(describe_outcome(evidence), invalid.and_then(name_anomaly));
-        // A harness error stays in one piece, so that it can be searched for. A violation need not repeat its first clause.
+        // A harness error stays in one piece, so that it can be searched for. Other texts need not repeat their first clause.
+        let is_unknown = verdict.is_some_and(|verdict| verdict.outcome == RunOutcome::Unknown);
         let rest = rest.map(|rest| {
             let repeated = format!("{}: ", line.trim_end_matches('.'));
             match rest.strip_prefix(&repeated) {
                 Some(remainder) if violation.is_some() => words::capitalize(remainder),
+                Some(remainder) if is_unknown => remainder.to_owned(),
                 _ => rest,
             }
         });

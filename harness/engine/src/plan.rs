@@ -129,10 +129,11 @@ pub fn never_planned(record: &TestRecord) -> Vec<&str> {
 fn read_plan(file: &Path, nodes: u16) -> Result<Plan> {
     let usage = |problem: String| Error::Usage(format!("{}: {problem}", file.display()));
     let text = std::fs::read_to_string(file).map_err(|error| usage(error.to_string()))?;
-    let json: serde_json::Value = serde_json::from_str(&text).map_err(|error| usage(error.to_string()))?;
+    let text = text.trim_start_matches('\u{feff}');
+    let json: serde_json::Value = serde_json::from_str(text).map_err(|error| usage(error.to_string()))?;
     let plan = match json.get("plan") {
         Some(plan) => plan.to_string(),
-        None => text,
+        None => text.to_owned(),
     };
     Plan::parse(&plan, nodes).map_err(|error| usage(error.to_string()))
 }

@@ -26,6 +26,7 @@ pub struct Row {
     usual_attempts: usize,
     checks_copy: bool,
     edit: Option<(&'static str, &'static str)>,
+    files: Vec<(&'static str, &'static str)>,
 }
 
 impl Row {
@@ -74,9 +75,15 @@ impl Row {
         self
     }
 
-    /// Replaces a regular expression in `broker.toml`.
+    /// Replaces a regular expression in the system file.
     pub fn edits(mut self, pattern: &'static str, replacement: &'static str) -> Self {
         self.edit = Some((pattern, replacement));
+        self
+    }
+
+    /// Writes a file before the run.
+    pub fn with_file(mut self, name: &'static str, text: &'static str) -> Self {
+        self.files.push((name, text));
         self
     }
 
@@ -96,11 +103,15 @@ impl Row {
     }
 
     fn run(&self, sandbox: &Sandbox, misses: &mut Vec<String>) -> Result<(), Failed> {
+        for (name, text) in &self.files {
+            fs::write(sandbox.path(name), text)?;
+        }
         if let Some((pattern, replacement)) = self.edit {
-            let path = sandbox.path("broker.toml");
+            let name = self.arguments.split(' ').find(|word| word.ends_with(".toml"));
+            let path = sandbox.path(name.ok_or("the row has no system file")?);
             let text = fs::read_to_string(&path)?;
             let edited = regex::Regex::new(pattern)?.replace(&text, replacement);
-            assert_ne!(edited, text, "broker.toml does not match {pattern}");
+            assert_ne!(edited, text, "the system file does not match {pattern}");
             fs::write(path, &*edited)?;
         }
         let outcome = loop {

@@ -27,7 +27,7 @@ pub fn rows() -> Vec<Row> {
     bundled
         .chain(broker)
         .chain(ledger())
-        .chain([power_failure_before_any_write()])
+        .chain([power_failure_before_any_write(), misspelled_point()])
         .chain(shared_disk())
         .collect()
 }
@@ -156,9 +156,18 @@ fn power_failure_before_any_write() -> Row {
     Row::new("failpoints::nothing-written".into(), arguments.into(), UNKNOWN, small_attempts(8)).prints("nothing could be lost").needs(Fuse).usually(2)
 }
 
+/// The plan is saved as some Windows editors do, with a byte order mark.
+#[rustfmt::skip]
+fn misspelled_point() -> Row {
+    const PLAN: &str = concat!('\u{feff}', r#"{"steps": [{"at_ms": 100, "id": 1, "inject": {"kind": "external", "target": {"nodes": ["n1"]},
+        "action": {"failpoint": {"effect": "file-delay", "hold_ms": 5, "at": ["before write log", "before write lgo"]}}}}]}"#);
+    Row::new("failpoints::misspelled".into(), "--system ledger.toml --plan plan.json --rate 50".into(), VALID, small_attempts(3))
+        .with_file("plan.json", PLAN).prints("no fault reached 1 point .*lgo").needs(Fuse).usually(2)
+}
+
 /// Two SQLite processes on one disk. Checkpoints only at commits avoid the WAL-reset bug that many installed versions have.
 #[rustfmt::skip]
-fn shared_disk() -> [Row; 2] {
+fn shared_disk() -> [Row; 3] {
     let row = |name: &str, exit, seconds, options: &str| {
         let arguments = format!("--system sqlite.toml --nodes 2 --rate 50 --set checkpointers=0 {options}");
         Row::new(format!("failpoints::shared-disk::{name}"), arguments, exit, small_attempts(seconds)).needs(Python).needs(Fuse).usually(2)
@@ -166,6 +175,8 @@ fn shared_disk() -> [Row; 2] {
     [
         row("unsynced", INVALID, 3, "-n disk-lose-unsynced --recovery-limit 3s").prints("unsynced bytes .* db-wal"),
         row("synced", VALID, 6, "-n disk-lose-unsynced,file-power-failure --set sync=FULL --interval 2s"),
+        Row::new("failpoints::shared-disk::unused".into(), "--system ledger.toml -n disk-lose-unsynced --rate 50".into(), UNKNOWN, small_attempts(3))
+            .edits("count = 1", "count = 1\nshared_disk = true").prints(r"verdict\.\n  no disk fault .* with `shared_disk`").needs(Fuse),
     ]
 }
 

@@ -26,6 +26,7 @@ pub(super) const KILL: Properties = Properties {
 };
 
 pub(super) const POWER_FAILURE: Properties = Properties {
+    explains_no_effect: true,
     uses_disk: true,
     ..KILL
 };

@@ -365,6 +365,7 @@ fn leader_segments(evidence: &Evidence, scale: &Scale) -> Vec<Segment> {
             return;
         }
         let label = match leader {
+            _ if to - from < 3.0 * LETTER => String::new(),
             Some((node, 0)) if to - from > 54.0 => format!("{node} leads"),
             Some((node, term)) if to - from > 120.0 => format!("{node} leads, term {term}"),
             Some((node, term)) if to - from > 54.0 => format!("{node} · t{term}"),

@@ -185,6 +185,11 @@ impl Failpoints {
         self.state().waiting.remove(&trigger);
     }
 
+    pub fn has_functions(&self) -> bool {
+        let is_function = |known: &Known| matches!(known.class, Class::Function(_));
+        self.state().points.values().any(is_function)
+    }
+
     /// How many points these programs have passed since a time.
     pub fn count_passed(&self, programs: &[usize], since: Instant) -> usize {
         self.state()

@@ -129,8 +129,7 @@ impl ActiveFault {
                 format!("slowed down fsync on {nodes} (calls: {slowed})"),
             ),
             _ if self.reports.is_empty() => FaultEffect::new(false, format!("{nodes} was not running")),
-            // The fault counts even if nothing was lost: a store that syncs every write has passed it.
-            _ => FaultEffect::new(lost.was_written, format!("killed {nodes}: {lost}")),
+            _ => FaultEffect::new(lost.took_effect(), format!("killed {nodes}: {lost}")),
         })
     }
 }

@@ -409,7 +409,10 @@ impl Programs {
             return format!("cannot run {}: {why}", program.command[0]);
         }
         let last = program.log.last_lines();
-        let mut text = format!("{report} after {:.1} s", program.started.elapsed().as_secs_f64());
+        let mut text = format!(
+            "{report} after {:.1} s of uptime",
+            program.started.elapsed().as_secs_f64()
+        );
         if let Report::Ended { left, .. } = report
             && *left > 0
         {

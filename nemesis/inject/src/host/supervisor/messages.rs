@@ -74,6 +74,12 @@ pub struct LostWrites {
 }
 
 impl LostWrites {
+    /// Whether the power failure counts as coverage. A store that syncs every write has passed it without a loss. Before the
+    /// first write it is only a kill, which a store that never syncs would pass too.
+    pub fn took_effect(&self) -> bool {
+        self.was_written || !self.entries.is_empty()
+    }
+
     /// Adds the losses of another file or node. Files with the same path are listed once.
     pub fn add(&mut self, other: &LostWrites) {
         self.files += other.files;
@@ -105,7 +111,7 @@ impl fmt::Display for LostWrites {
             )?;
         }
         if !self.was_written {
-            return f.write_str("nothing was written to the data directory, so nothing could be lost");
+            return f.write_str("nothing was written to the data directory (`{{ data }}`, or `{{ shared }}` with `shared_disk`), so nothing could be lost");
         }
         if self.bytes == 0 {
             return f.write_str("lost 0 bytes, all writes were durable");

@@ -196,7 +196,7 @@ impl Procedure for LoseEntries {
     fn inject(&mut self, steps: &Steps) -> Outcome {
         let lost = steps.cut_power(self.0, Tail::LostWithEntries)?;
         Ok(FaultEffect::new(
-            lost.was_written || !lost.entries.is_empty(),
+            lost.took_effect(),
             format!("killed {}: {lost}", steps.name(self.0)),
         ))
     }

@@ -247,10 +247,13 @@ impl Steps {
     /// How a program of the node exited by itself, with its last line of output, if one has within `limit`.
     pub fn exit_within(&self, node: Node, limit: Duration) -> Result<Option<String>, String> {
         let indexes = self.programs_of(node)?;
+        let spans_all_nodes = self.spans_all_nodes;
         let exit = move |cluster: &mut ExternalCluster| {
-            indexes
-                .iter()
-                .find_map(|index| cluster.programs.get(*index).exit.clone())
+            let mut programs = indexes.iter().map(|index| cluster.programs.get(*index));
+            programs.find_map(|program| match (&program.exit, spans_all_nodes) {
+                (Some(how), true) => Some(format!("on {} {how}", program.process.name)),
+                (exit, _) => exit.clone(),
+            })
         };
         let awaited = exit.clone();
         self.wait_until(limit, move |cluster| awaited(cluster).is_some())?;

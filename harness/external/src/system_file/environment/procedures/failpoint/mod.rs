@@ -7,8 +7,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use perjury_inject::host::failpoints::Action;
-use perjury_inject::host::supervisor::Tail;
-use perjury_nemesis::faults::failpoint::{During, Effect, Failpoint, is_file_point};
+use perjury_inject::host::supervisor::{LostWrites, Tail};
+use perjury_nemesis::faults::failpoint::{During, Effect, Failpoint, Names, is_file_point};
 use perjury_nemesis::{Node, list_nodes};
 use perjury_runner::FaultEffect;
 
@@ -59,19 +59,24 @@ pub(super) fn procedure(
     }))
 }
 
-fn not_reached(node: &str, fault: Failpoint) -> FaultEffect {
-    let what = match fault.effect.is_at_function() {
-        _ if !fault.at.is_empty() => format!("did not reach {}", fault.at.to_vec().join(" or ")),
-        _ if !fault.matching.is_empty() => format!(
+fn not_reached(steps: &Steps, node: Node, fault: Failpoint) -> FaultEffect {
+    let what = if !fault.at.is_empty() {
+        format!("did not reach {}", fault.at.to_vec().join(" or "))
+    } else if !fault.matching.is_empty() {
+        format!(
             "reached no point that matches {}",
             fault.matching.to_vec().join(" or ")
-        ),
-        _ if fault.during != During::Service => "did not reach the chosen point".to_owned(),
-        true => "reached no function in time; for an interpreter or a virtual machine, use the file faults"
-            .to_owned(),
-        false => "reached no suitable file operation in its data directory".to_owned(),
+        )
+    } else if !fault.effect.is_at_function() {
+        let folder = if steps.spans_all_nodes { "shared" } else { "data" };
+        format!("reached no suitable file operation in `{{{{ {folder} }}}}`")
+    } else if steps.call(|cluster| cluster.programs.failpoints.has_functions()) == Ok(false) {
+        "ran no function that can be held; for an interpreter or a virtual machine, use the file faults"
+            .to_owned()
+    } else {
+        "reached no function in time".to_owned()
     };
-    FaultEffect::new(false, format!("{node} {what}"))
+    FaultEffect::new(false, format!("{} {what}", steps.name(node)))
 }
 
 struct Delays {
@@ -94,7 +99,7 @@ impl Procedure for Delays {
             .map(|sweep| sweep.join().map_err(|_| "the fault's thread panicked"));
         let points = joined.transpose()?.transpose()?.unwrap_or_default();
         if points.is_empty() {
-            return Ok(not_reached(&steps.name(self.node), self.fault));
+            return Ok(not_reached(steps, self.node, self.fault));
         }
         let evidence = format!("holds on {}: {}", steps.name(self.node), points.len());
         Ok(FaultEffect {
@@ -113,9 +118,12 @@ struct IoError {
 
 impl Procedure for IoError {
     fn inject(&mut self, steps: &Steps) -> Outcome {
-        let name = steps.name(self.node);
+        let name = match steps.spans_all_nodes {
+            true => "a process on the shared disk".to_owned(),
+            false => self.node.to_string(),
+        };
         let Some(mut armed) = Site::new(steps, self.node, self.fault)?.reach()? else {
-            return Ok(not_reached(&name, self.fault));
+            return Ok(not_reached(steps, self.node, self.fault));
         };
         // Only now, so that an earlier crash counts.
         steps.begin_excuse(self.node)?;
@@ -136,7 +144,7 @@ impl Procedure for IoError {
     fn heal(&mut self, steps: &Steps) -> Outcome {
         let Some(mut effect) = self.effect.take() else {
             return start_all(steps, &[self.node], || false)
-                .map(|()| not_reached(&steps.name(self.node), self.fault));
+                .map(|()| not_reached(steps, self.node, self.fault));
         };
         if let Some(how) = steps.exit_within(self.node, SERVICE_TIME)? {
             effect.evidence += &format!(", and {how}");
@@ -171,8 +179,7 @@ impl Crash {
             Effect::FilePowerFailure => Some(steps.cut_power(node, Tail::Lost)?),
             _ => None,
         };
-        // A power failure before the first write is only a kill, which a node that never syncs would pass.
-        let took_effect = lost.as_ref().is_none_or(|lost| lost.was_written);
+        let took_effect = lost.as_ref().is_none_or(LostWrites::took_effect);
         let lost = lost.map_or_else(String::new, |lost| format!(": {lost}"));
         self.kill(steps, &[node])?;
         let point = armed.point.take().unwrap_or_default();
@@ -208,7 +215,8 @@ impl Crash {
             |since: Instant| steps.is_ending() || !peers.is_empty() && since.elapsed() > ELECTION_LIMIT;
         steps.start_until(node, || armed.fires_within(Duration::ZERO) || gives_up(began))?;
         if !armed.fires_within(REJOIN_LIMIT) {
-            return Ok(not_reached(&steps.name(node), self.fault));
+            let at = Names::new(&armed.points);
+            return Ok(not_reached(steps, node, Failpoint { at, ..self.fault }));
         }
         let mut effect = self.crash(steps, armed)?;
         if !absent.is_empty() {
@@ -262,7 +270,7 @@ impl Procedure for Crash {
         }
         let effect = match Site::new(steps, self.node, self.fault)?.reach()? {
             Some(armed) => self.crash(steps, armed)?,
-            None => not_reached(&steps.name(self.node), self.fault),
+            None => not_reached(steps, self.node, self.fault),
         };
         Ok(self.effect.insert(effect).clone())
     }

@@ -47,6 +47,8 @@ pub(super) struct Site {
 pub(super) struct Armed {
     id: u64,
     reached: Receiver<String>,
+    pub points: Vec<String>,
+    /// The one at which it has fired.
     pub point: Option<String>,
     pub on_release: Action,
     steps: Steps,
@@ -137,6 +139,7 @@ impl Site {
         let armed = Armed {
             id: trigger.id,
             reached,
+            points: trigger.points.clone(),
             point: None,
             on_release: Action::Continue,
             steps: self.steps.clone(),
