@@ -9,7 +9,7 @@ use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
 use crate::error::StoreError;
 use crate::folder::RunFolder;
-use crate::layout::{JUNIT, LOCK, REPORT, TEST, VERDICT};
+use crate::layout::{JUNIT, LOCK, NODE_DATA, REPORT, TEST, VERDICT};
 use crate::store::folder_name;
 
 /// The file extension of an archive.
@@ -149,7 +149,7 @@ fn same_bytes(one: &Path, other: &Path) -> io::Result<bool> {
     }
 }
 
-/// The files in a folder, sorted, except the lock and temporary files. Links are not followed.
+/// The files in a folder, sorted, except the nodes' data, the lock and temporary files. Links are not followed.
 fn list_files(dir: &Path, depth: usize) -> Result<Vec<PathBuf>, StoreError> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).map_err(StoreError::io(dir, "list it"))? {
@@ -158,7 +158,7 @@ fn list_files(dir: &Path, depth: usize) -> Result<Vec<PathBuf>, StoreError> {
         let kind = entry
             .file_type()
             .map_err(StoreError::io(&path, "read its metadata"))?;
-        if kind.is_dir() && depth > 1 {
+        if kind.is_dir() && depth > 1 && entry.file_name() != NODE_DATA {
             found.extend(list_files(&path, depth - 1)?);
         } else if kind.is_file()
             && path.file_name().is_some_and(|name| name != LOCK)

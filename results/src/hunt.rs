@@ -1,11 +1,15 @@
 //! The stored result of a hunt on real clusters. Its page is rendered from it, and a later hunt can continue from it.
 
+mod folder;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
 use crate::failpoints::Hits;
+
+pub use folder::HuntFolder;
 
 /// The contents of `hunt.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -21,6 +21,9 @@ pub(crate) const LIKELIHOOD: &str = "likelihood.json";
 pub(crate) const GOSSIP: &str = "gossip.json";
 pub(crate) const AGREEMENT: &str = "agreement.json";
 
+/// The subfolder in which a failed run keeps its nodes' data. It is private: no report or archive includes it.
+pub const NODE_DATA: &str = "node-data";
+
 /// Holds a run's lock until it is dropped. The operating system releases it however the process dies.
 #[derive(Debug)]
 pub(crate) struct RunLock {

@@ -57,6 +57,7 @@ pub use headline::PROTOCOL;
 pub use history::{ReadHistory, read_history};
 pub use invariant_violation::{INVARIANTS, TracedStep, ViolationRecord};
 pub use jiff::Timestamp;
+pub use layout::NODE_DATA;
 pub use likelihood::{DecisiveRecord, LikelihoodRecord, MomentRecord};
 pub use messages::StoredMessages;
 pub use prune::{PrunePolicy, PrunedRun};

@@ -1,9 +1,11 @@
-//! Writing the reports into a run's folder.
+//! Writing the reports into the folder of a run or a hunt.
 
 use crate::error::StoreError;
 use crate::evidence::Evidence;
 use crate::files::write_atomically;
 use crate::folder::RunFolder;
+use crate::hunt::{HuntFolder, HuntRecord};
+use crate::report::hunt::{self, Location};
 
 impl RunFolder {
     /// Writes `report.html` and `junit.xml`, replacing existing files.
@@ -21,5 +23,17 @@ impl RunFolder {
         })?;
         write_atomically(&path, page.as_bytes())?;
         write_atomically(&self.junit_path(), crate::junit::render(evidence).as_bytes())
+    }
+}
+
+impl HuntFolder {
+    /// Replaces `hunt.json` and the page, each atomically. The page links to the runs that are in the store by then.
+    ///
+    /// # Errors
+    /// If one of them cannot be written.
+    pub fn write(&self, record: &HuntRecord) -> Result<(), StoreError> {
+        self.write_record(record)?;
+        let page = hunt::render(self, record, Location::File)?;
+        write_atomically(&self.page_path(), page.as_bytes())
     }
 }

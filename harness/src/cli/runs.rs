@@ -158,7 +158,7 @@ pub fn open(page: &OsStr) -> Result<(), CommandError> {
         .map_err(|error| CommandError::Harness(format!("cannot open the page with {opener}: {error}")))
 }
 
-/// Deletes old runs.
+/// Deletes old runs and hunts.
 pub fn prune_command(args: &PruneArgs) -> Outcome {
     let store = RunStore::at(&args.store.dir);
     let rule = PrunePolicy {
@@ -182,10 +182,11 @@ pub fn prune_command(args: &PruneArgs) -> Outcome {
     } else {
         "deleted"
     };
-    say!(
-        "{} {verb}, {:.1} MB",
-        plural(pruned.len() as u64, "run"),
-        bytes as f64 / 1e6
-    );
+    let hunts = pruned.iter().filter(|one| one.is_hunt).count() as u64;
+    let mut what = plural(pruned.len() as u64 - hunts, "run");
+    if hunts > 0 {
+        what = format!("{what} and {}", plural(hunts, "hunt"));
+    }
+    say!("{what} {verb}, {:.1} MB", bytes as f64 / 1e6);
     Ok(exit::VALID)
 }

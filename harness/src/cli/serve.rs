@@ -11,6 +11,8 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use perjury_results::hunt::HuntFolder;
+use perjury_results::report::hunt::Location;
 use perjury_results::{RunFolder, RunStore, StoreError, report};
 use perjury_runner::exit;
 
@@ -100,6 +102,7 @@ fn build_router(shown: Arc<ServedStore>) -> Router {
     Router::new()
         .route("/", get(index))
         .route("/compare", get(compare))
+        .route("/hunts/{id}/hunt.html", get(serve_hunt))
         .route("/matrix", get(serve_matrix))
         .route("/runs/{id}/report.html", get(serve_page))
         .route("/runs/{id}/run.zip", get(serve_archive))
@@ -170,6 +173,19 @@ async fn serve_page(State(shown): State<Arc<ServedStore>>, Path(id): Path<String
         )
     })?;
     Ok(html(page))
+}
+
+/// The stored page links to files, so this renders one that links to routes.
+async fn serve_hunt(State(shown): State<Arc<ServedStore>>, Path(id): Path<String>) -> Answer {
+    let hunt = HuntFolder::all(shown.store.root())
+        .into_iter()
+        .find(|hunt| hunt.id() == id)
+        .ok_or_else(|| HttpError(StatusCode::NOT_FOUND, "there is no such hunt".to_owned()))?;
+    Ok(html(report::hunt::render(
+        &hunt,
+        &hunt.read()?,
+        Location::Served,
+    )?))
 }
 
 async fn serve_archive(State(shown): State<Arc<ServedStore>>, Path(id): Path<String>) -> Answer {

@@ -9,6 +9,7 @@ mod charts;
 mod cycle;
 mod events;
 mod gossip;
+pub mod hunt;
 mod likelihood;
 mod logs;
 mod messages;

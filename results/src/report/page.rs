@@ -3,6 +3,8 @@
 //! The template library escapes every value except three: the style sheet and the scripts, which are part of this program,
 //! and the timeline's JSON, in which every character that could end a script is escaped here.
 
+use std::path::Path;
+
 use askama::Template;
 use base64::Engine;
 use sha2::{Digest, Sha256};
@@ -19,6 +21,7 @@ use super::picture::Picture;
 use super::quorum::QuorumSection;
 use super::tables::{self, FaultRow, Table, VerdictRow};
 use super::timeline::Timeline;
+use crate::error::StoreError;
 use crate::evidence::Evidence;
 use crate::headline::{self, Badge, Headline};
 use crate::times::TimeFormat;
@@ -223,6 +226,16 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
         right: super::charts::RIGHT,
     };
     page.render()
+}
+
+pub(super) fn render_page(page: impl Template) -> Result<String, StoreError> {
+    page.render().map_err(|error| {
+        StoreError::new(
+            Path::new("the page"),
+            format!("cannot be rendered: {error}"),
+            "this is a bug; please report it",
+        )
+    })
 }
 
 /// The content security policy: no fetches, forms only to `forms`, and only this program's own scripts and styles.

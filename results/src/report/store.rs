@@ -1,13 +1,16 @@
-//! The pages of `perjury serve`: the list of runs, a comparison of two runs, and the detection matrix.
+//! The pages of `perjury serve`: the lists of hunts and runs, a comparison of two runs, and the detection matrix.
 
 use std::path::Path;
 
 use askama::Template;
 
-use super::page::{STYLE, security_policy};
+use super::hunt;
+use super::page::{STYLE, render_page, security_policy};
 use super::tables::{Table, setup_rows, verdict_rows};
 use crate::evidence::Evidence;
 use crate::folder::RunState;
+use crate::headline::Badge;
+use crate::hunt::HuntFolder;
 use crate::store::{ListedRun, RunStore};
 use crate::verdict::{RunOutcome, VerdictRecord};
 use crate::{StoreError, headline, words};
@@ -16,6 +19,8 @@ const SCRIPT: &str = include_str!("../../assets/store.js");
 
 /// The most runs that are listed.
 const MAX_RUNS: usize = 5_000;
+/// The most hunts that are listed.
+const MAX_HUNTS: usize = 100;
 /// The maximum length of a cell.
 const MAX_CELL_CHARS: usize = 200;
 
@@ -27,6 +32,7 @@ struct StorePage {
     script: &'static str,
     root: String,
     has_matrix: bool,
+    hunts: Vec<HuntRow>,
     rows: Vec<RunRow>,
 }
 
@@ -41,6 +47,17 @@ struct Sheet {
     table: Table,
 }
 
+struct HuntRow {
+    id: String,
+    badge: Badge,
+    word: &'static str,
+    conclusion: String,
+    failures: String,
+    system: String,
+    duration: String,
+    started: String,
+}
+
 #[derive(Default)]
 struct RunRow {
     id: String,
@@ -49,6 +66,7 @@ struct RunRow {
     word: String,
     /// Failures sort before passes.
     rank: u8,
+    failures: String,
     name: String,
     system: String,
     workload: String,
@@ -65,17 +83,7 @@ fn own_policy() -> String {
     security_policy(SCRIPT, "'self'")
 }
 
-fn render_page(page: impl Template) -> Result<String, StoreError> {
-    page.render().map_err(|error| {
-        StoreError::new(
-            Path::new("the page"),
-            format!("cannot be rendered: {error}"),
-            "this is a bug; please report it",
-        )
-    })
-}
-
-/// Renders the list of runs, which can be sorted, filtered and compared.
+/// Renders the list of hunts, and the list of runs, which can be sorted, filtered and compared.
 ///
 /// # Errors
 /// If the store cannot be listed.
@@ -92,8 +100,56 @@ pub fn store(store: &RunStore, has_matrix: bool) -> Result<String, StoreError> {
         script: SCRIPT,
         root: words::sanitize(&store.root().display().to_string(), MAX_CELL_CHARS),
         has_matrix,
+        hunts: HuntFolder::all(store.root())
+            .iter()
+            .take(MAX_HUNTS)
+            .map(build_hunt_row)
+            .collect(),
         rows,
     })
+}
+
+fn build_hunt_row(folder: &HuntFolder) -> HuntRow {
+    let record = folder.read();
+    let ((badge, word), conclusion) = match &record {
+        Ok(record) => {
+            let progress = match (record.is_partial, folder.is_live()) {
+                (true, Ok(true)) => " (still running)",
+                (true, Ok(false)) => " (killed)",
+                _ => "",
+            };
+            (hunt::status(record), format!("{}{progress}", record.conclusion))
+        }
+        Err(error) => ((Badge::Broken, "unreadable"), error.to_string()),
+    };
+    let record = record.unwrap_or_default();
+    let findings = record.findings.iter().filter(|finding| !finding.is_known);
+    HuntRow {
+        id: words::sanitize(folder.id(), 40),
+        badge,
+        word,
+        conclusion: words::sanitize(&conclusion, MAX_CELL_CHARS),
+        failures: join_kinds(findings.map(|finding| &finding.kind)),
+        system: words::sanitize(&record.system, MAX_CELL_CHARS),
+        duration: hunt::elapsed(&record),
+        started: hunt::started(folder, "%Y-%m-%d %H:%M:%S"),
+    }
+}
+
+fn join_kinds<'k>(kinds: impl Iterator<Item = &'k String>) -> String {
+    let kinds: Vec<_> = kinds.map(String::as_str).collect();
+    words::sanitize(&kinds.join("; "), MAX_CELL_CHARS)
+}
+
+/// What failed in a run. The headline would need the history, which is too slow to load for a list.
+fn describe_failures(verdict: &VerdictRecord) -> String {
+    let kinds = verdict.failure_kinds();
+    if let ([], Some(error)) = (&kinds[..], verdict.harness_errors.first()) {
+        return words::sanitize(&words::first_line(error), MAX_CELL_CHARS);
+    }
+    // `set` adds nothing to `set: lost write`.
+    let is_refined = |kind: &String| kinds.iter().any(|other| other.starts_with(&format!("{kind}: ")));
+    join_kinds(kinds.iter().filter(|kind| !is_refined(kind)))
 }
 
 fn build_row(run: &ListedRun) -> RunRow {
@@ -133,6 +189,7 @@ fn build_row(run: &ListedRun) -> RunRow {
         Err(error) => row.name = words::sanitize(&format!("unreadable: {error}"), MAX_CELL_CHARS),
     }
     if let Ok(Some(verdict)) = run.folder.verdict() {
+        row.failures = describe_failures(&verdict);
         row.duration_ns = verdict.ran_ns;
         row.duration = words::duration(verdict.ran_ns);
     }
