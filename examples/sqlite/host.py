@@ -28,6 +28,8 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         if self.path == "/":
             self.execute(reader, "SELECT sqlite_version()", [])
+        elif self.path == "/integrity":
+            self.execute(reader, "PRAGMA integrity_check", [])
         else:
             self.execute(reader, "SELECT value FROM sets WHERE key = ?", [self.path[1:]])
 

@@ -149,6 +149,22 @@ impl Situation {
         }
     }
 
+    /// Moves a fault that has no target left to the first of `spares` that it can hit, and returns whether it did.
+    pub fn retarget(&self, fault: &mut Fault, spares: &[Node]) -> bool {
+        let aim = |node: &Node| {
+            let mut aimed = fault.clone();
+            *aimed.target_mut()? = Target::Nodes([*node].into());
+            (!self.resolve(&aimed).is_empty()).then_some(aimed)
+        };
+        if self.resolve(fault).is_empty()
+            && let Some(aimed) = spares.iter().find_map(aim)
+        {
+            *fault = aimed;
+            return true;
+        }
+        false
+    }
+
     /// The nodes that are killed, paused, out of the cluster, stopped by their disks, or dead.
     fn stopped_nodes(&self) -> BTreeSet<Node> {
         let mut nodes = self.affected_nodes(|active| active.properties().stops_node);

@@ -146,6 +146,10 @@ fn write_summary(
     if let Some(folder) = folder {
         let path = |path: &std::path::Path| words::sanitize(&path.to_string_lossy(), 4_000);
         writeln!(out, "  {} {}", paint.dim("run      "), path(folder.path()))?;
+        let data = folder.path().join(crate::NODE_DATA);
+        if data.exists() {
+            writeln!(out, "  {} {}", paint.dim("data     "), path(&data))?;
+        }
         if folder.report_path().exists() {
             writeln!(
                 out,

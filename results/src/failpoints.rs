@@ -15,6 +15,9 @@ pub const FILE: &str = "failpoints.json";
 /// Every failpoint that a node passed, with the number of faults at it.
 pub type Hits = BTreeMap<String, u64>;
 
+/// The points at which faults were injected, by the kind of fault.
+pub type HitsByKind = BTreeMap<String, Hits>;
+
 /// `None` if no failpoint was seen.
 pub fn counts(hits: &Hits) -> Option<FailpointCounts> {
     let count = |files: bool, least: u64| {

@@ -42,6 +42,56 @@ impl VerdictRecord {
         self.anomalies = anomalies;
     }
 
+    /// Each distinct failure by its most specific kind, with a line that describes it. The headline's is first.
+    pub fn failures(&self) -> Vec<(String, String)> {
+        let anomalies = self.violations().flat_map(|finding| {
+            let kinds = self.anomalies_of(finding).map(describe);
+            kinds.map(|kind| (kind, crate::words::first_line(&finding.sentence)))
+        });
+        let others = self.system_failures.iter().filter_map(|failure| {
+            Some((
+                describe_failure(failure).next()?,
+                crate::headline::describe_failure_briefly(failure),
+            ))
+        });
+        let mut seen = std::collections::BTreeSet::new();
+        anomalies
+            .chain(others)
+            .filter(|(kind, _)| seen.insert(kind.clone()))
+            .collect()
+    }
+
+    /// Whether this kind of its failures is a lasting difference between replicas.
+    pub fn is_divergence(&self, kind: &str) -> bool {
+        self.anomalies
+            .iter()
+            .any(|anomaly| anomaly.kind == AnomalyKind::Divergence && describe(anomaly) == kind)
+    }
+
+    /// The first finding whose verdict is unknown. Unreadable responses come first, since they explain the others.
+    pub fn open_check(&self) -> Option<&Finding> {
+        let unknown = self
+            .findings
+            .iter()
+            .filter(|finding| finding.verdict == Verdict::Unknown);
+        unknown.min_by_key(|finding| finding.property != crate::PROTOCOL)
+    }
+
+    /// The kind of the first reason why the run would be unknown if it had no failure.
+    pub fn doubt(&self) -> Option<String> {
+        let gap = || {
+            Some(
+                serde_json::to_value(self.coverage.gap_kinds.first()?)
+                    .ok()?
+                    .as_str()?
+                    .replace('-', " "),
+            )
+        };
+        self.open_check()
+            .map(|finding| format!("{} is unknown", finding.property))
+            .or_else(gap)
+    }
+
     /// What failed, in words that are the same for another run with the same kind of failure. The headline's kind is first.
     ///
     /// The violated properties are listed by themselves too, since that is all that is known of some runs of earlier versions.

@@ -252,7 +252,7 @@ fn describe_accusation(finding: &Finding) -> String {
 pub(crate) fn is_above(finding: &Finding, verdict: &VerdictRecord) -> bool {
     let above = match verdict.outcome {
         RunOutcome::Invalid => verdict.violation(),
-        RunOutcome::Unknown => open_question(verdict),
+        RunOutcome::Unknown => verdict.open_check(),
         RunOutcome::Valid | RunOutcome::HarnessFailed | RunOutcome::Interrupted => None,
     };
     above.is_some_and(|above| std::ptr::eq(above, finding))
@@ -260,7 +260,7 @@ pub(crate) fn is_above(finding: &Finding, verdict: &VerdictRecord) -> bool {
 
 /// Whether the headline is the first coverage gap.
 pub(crate) fn missing_is_above(verdict: &VerdictRecord) -> bool {
-    verdict.outcome == RunOutcome::Unknown && open_question(verdict).is_none()
+    verdict.outcome == RunOutcome::Unknown && verdict.open_check().is_none()
 }
 
 /// Whether the counterexamples of a property are the output of a node or of the user's checker.
@@ -304,15 +304,6 @@ pub(crate) fn describe_method(finding: &Finding) -> String {
         .into_iter()
         .chain(counts.map(|(count, what)| words::plural(count, what)));
     parts.collect::<Vec<_>>().join("; ")
-}
-
-/// The first finding whose verdict is unknown. Unreadable responses come first, since they explain the others.
-fn open_question(verdict: &VerdictRecord) -> Option<&Finding> {
-    let undecided = verdict
-        .findings
-        .iter()
-        .filter(|finding| finding.verdict == Verdict::Unknown);
-    undecided.min_by_key(|finding| finding.property != PROTOCOL)
 }
 
 /// The context of the violation in one sentence: the responding node, the leader, and the active faults.
@@ -473,7 +464,7 @@ pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
 }
 
 fn describe_undecided(verdict: &VerdictRecord) -> String {
-    if let Some(finding) = open_question(verdict) {
+    if let Some(finding) = verdict.open_check() {
         return words::sanitize(&finding.sentence, MAX_HEADLINE_CHARS);
     }
     match verdict.coverage.missing.first() {

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::failpoints::Hits;
+use crate::failpoints::{Hits, HitsByKind};
 
 pub use folder::HuntFolder;
 
@@ -87,10 +87,12 @@ pub struct HuntCoverage {
     pub workloads: BTreeMap<String, u64>,
     /// The same by setting, as `name=value`.
     pub settings: BTreeMap<String, u64>,
-    /// Faults that took effect, by kind.
+    /// Faults that took effect, by nemesis.
     pub faults: BTreeMap<String, u64>,
     /// How often faults of two kinds were active at once. The outer key is the smaller one.
     pub overlaps: BTreeMap<String, BTreeMap<String, u64>>,
     /// Faults, by function or file point.
     pub failpoints: Hits,
+    /// The points that each kind of fault has tried.
+    pub tried: HitsByKind,
 }

@@ -84,6 +84,12 @@ pub struct TestRecord {
     /// instead.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits: Vec<Wait>,
+    /// By fault, the nodes that it may hit if its own are taken. The stored plan has the nodes that were hit.
+    #[serde(skip)]
+    pub spare_targets: BTreeMap<u32, Vec<Node>>,
+    /// The points that earlier runs of a hunt have tried. The stored plan has the points that were chosen.
+    #[serde(skip)]
+    pub tried_failpoints: crate::failpoints::HitsByKind,
     /// How the control node was overloaded at the end of the run, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overload: Option<String>,

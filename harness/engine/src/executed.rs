@@ -1,6 +1,7 @@
 //! The result of running a test, in the same form for every environment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::path::Path;
 
 use perjury_checker::Finding;
 use perjury_checker::quorum::Visibility;
@@ -11,6 +12,15 @@ use perjury_workloads::Anomaly;
 
 use crate::error::StartError;
 
+/// The files of a cluster that has stopped.
+pub trait NodeData {
+    /// Copies them to a new folder that only this user can read.
+    ///
+    /// # Errors
+    /// If that cannot be written.
+    fn copy_to(&self, folder: &Path) -> std::io::Result<()>;
+}
+
 /// What an environment returns for checking.
 pub struct ExecutedTest {
     /// The history, faults and coverage.
@@ -19,8 +29,8 @@ pub struct ExecutedTest {
     pub environment_findings: Vec<Finding>,
     /// The anomaly kinds of the invalid environment findings.
     pub anomalies: Vec<Anomaly>,
-    /// The signatures of crashes, where the environment knows more than the failure quotes.
-    pub crash_signatures: BTreeMap<Node, String>,
+    /// The signatures of each node's crashes in order, where the environment knows more than the failure quotes.
+    pub crash_signatures: BTreeMap<Node, VecDeque<Option<String>>>,
     /// The trace that led to an invariant violation.
     pub invariant_violation: Option<ViolationRecord>,
     /// Elections as the nodes recorded them.
@@ -37,6 +47,8 @@ pub struct ExecutedTest {
     pub system_version: Option<String>,
     /// Further files for the run's folder, by name.
     pub files: Vec<(&'static str, Vec<u8>)>,
+    /// The data that the nodes left. Dropping it deletes that.
+    pub node_data: Option<Box<dyn NodeData>>,
 }
 
 impl ExecutedTest {
@@ -55,6 +67,7 @@ impl ExecutedTest {
             predicted_visibility: Vec::new(),
             system_version: None,
             files: Vec::new(),
+            node_data: None,
         }
     }
 

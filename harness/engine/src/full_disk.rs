@@ -46,6 +46,7 @@ fn is_full(folder: &Path) -> bool {
 pub fn blame_harness(folder: &Path, ran: &mut ExecutedTest) {
     let in_output = ran.anomalies.extract_if(.., |anomaly| {
         matches!(anomaly.kind, AnomalyKind::LogMatch | AnomalyKind::FailedAssertion)
+            || anomaly.property == crate::overload::REPLICA_STATE
     });
     let properties: Vec<String> = in_output
         .map(|anomaly| anomaly.property)

@@ -19,8 +19,11 @@ const MAX_SLOWDOWN: f64 = 3.0;
 /// It is also overloaded if the control node did not run at all for this share of the time.
 const MAX_STALLED_SHARE: f64 = 0.2;
 
+/// The property that replicas end up with the same data.
+pub const REPLICA_STATE: &str = "replica state";
+
 /// The properties that rest on a deadline.
-const TIMED_PROPERTIES: [&str; 2] = ["convergence", "failure detection"];
+const TIMED_PROPERTIES: [&str; 3] = ["convergence", REPLICA_STATE, "failure detection"];
 
 #[derive(Clone, Copy, Debug)]
 struct Sample {

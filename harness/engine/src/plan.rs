@@ -43,6 +43,8 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
             "--failpoints needs a nemesis such as hold, hold-kill or file-kill, and no --plan",
         ));
     }
+    validate_external_options(spec, &nemesis, external)?;
+    record.tried_failpoints.clone_from(&spec.tried_failpoints);
     let nodes = record.nodes;
     let Timing { paced, time_limit_ms } = match &spec.plan {
         Some(file) => Timing::of_file(read_plan(file, nodes)?, spec, external),
@@ -57,7 +59,12 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
             options.file.clone_from(&profile.file);
             options.interval_ms = spec.interval.map(|interval| interval.as_millis() as u64);
             options.targets = spec.fault_target.into_iter().collect();
-            Timing::generate(&nemesis, &options, spec, &profile).map_err(Error::usage)?
+            let timing = Timing::generate(&nemesis, &options, spec, &profile).map_err(Error::usage)?;
+            let faults = timing.paced.plan.faults().filter(|_| external);
+            record.spare_targets = faults
+                .map(|(id, fault)| (id, options.spare_targets(fault)))
+                .collect();
+            timing
         }
     };
     record.nemesis = match nemesis.to_string().as_str() {
@@ -82,6 +89,26 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
     (record.plan, record.waits) = (paced.plan, paced.waits);
     resolve(spec, &record).store_in(&mut record);
     Ok(record)
+}
+
+fn validate_external_options(spec: &TestSpec, nemesis: &Nemesis, external: bool) -> Result<()> {
+    let options = [
+        ("--overlap", spec.overlap),
+        ("--restart-crashed", spec.restart_crashed),
+        (
+            "--keep-data",
+            spec.keep_data_mb.is_some_and(|megabytes| megabytes > 0),
+        ),
+    ];
+    if let Some((option, _)) = options.into_iter().find(|(_, is_set)| *is_set && !external) {
+        return Err(Error::Usage(format!("{option} needs a system file")));
+    }
+    if spec.overlap && (spec.plan.is_some() || spec.interval.is_some() || nemesis.parts().is_empty()) {
+        return Err(Error::usage(
+            "--overlap needs a nemesis, and neither --interval nor --plan",
+        ));
+    }
+    Ok(())
 }
 
 /// The faults to leave out of the plan. A nemesis that was requested by name must keep at least one fault. When it is
@@ -147,6 +174,7 @@ fn resolve(spec: &TestSpec, record: &TestRecord) -> TestSpec {
         nodes: Some(record.nodes),
         time_limit: spec.time_limit.or(default_limit),
         recovery_limit: Some(Duration::from_millis(record.recovery_limit_ms)),
+        tried_failpoints: Default::default(),
         ..spec.clone()
     }
 }

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use perjury_checker::anomaly;
 use perjury_checker::words::join_with_and;
-use perjury_results::{Evidence, RunFolder, RunStore, RunWriter, TestRecord, VerdictRecord};
+use perjury_checker::{Verdict, anomaly};
+use perjury_results::{Evidence, NODE_DATA, RunFolder, RunStore, RunWriter, TestRecord, VerdictRecord};
 use perjury_runner::{HarnessError, HarnessErrorKind, Summary, exit};
 use perjury_workloads::{Gap, GapKind};
 
@@ -98,6 +98,10 @@ pub fn execute(
     };
     let (mut findings, anomalies) = anomaly::unzip(checked);
     findings.extend(ran.environment_findings);
+    // A replica that has diverged is the cause of its stale reads, so it makes the headline.
+    findings.sort_by_key(|finding| {
+        finding.property != overload::REPLICA_STATE || finding.verdict != Verdict::Invalid
+    });
     let summary = ran.finished.sum_up(findings);
     let mut verdict = verdict::record(&record, &summary, ran.mutant, took, checking.elapsed());
     // The finding may have been dropped because the disk was full.
@@ -109,7 +113,9 @@ pub fn execute(
     });
     verdict.set_anomalies(&[anomalies, ran.anomalies].concat());
     for failure in &mut verdict.system_failures {
-        let known = failure.node.and_then(|node| ran.crash_signatures.remove(&node));
+        let known = failure
+            .node
+            .and_then(|node| ran.crash_signatures.get_mut(&node)?.pop_front()?);
         failure.signature = known.or(failure.signature.take());
     }
     verdict.availability = ran.finished.availability.clone();
@@ -136,6 +142,13 @@ pub fn execute(
         Ok((folder, evidence))
     };
     let (folder, evidence) = keep().map_err(|error| storage_failure(&summary, &error))?;
+    if let Some(data) = ran.node_data.filter(|_| summary.exit_code == exit::VIOLATION) {
+        let path = folder.path().join(NODE_DATA);
+        if let Err(error) = data.copy_to(&path) {
+            events.note(format_args!("warning: the nodes' data was not kept: {error}"));
+            let _ = std::fs::remove_dir_all(path);
+        }
+    }
     Ok(StoredRun {
         folder,
         evidence,

@@ -14,7 +14,7 @@ use crate::spec::TestSpec;
 /// The length of the main phase, unless the options or long faults decide it.
 pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
 
-/// The same for failpoints alone, where every further fault tries another point.
+/// The same for failpoints alone and for overlaps, where every further fault tries something new.
 const FAILPOINT_TIME_LIMIT: Duration = Duration::from_secs(100);
 
 const DEFAULT_RECOVERY_LIMIT_MS: u64 = 20_000;
@@ -72,7 +72,7 @@ impl Timing {
         spec: &TestSpec,
         profile: &Profile,
     ) -> Result<Self, NemesisError> {
-        if nemesis.has_only_failpoints() && spec.interval.is_none() {
+        if (spec.overlap || nemesis.has_only_failpoints()) && spec.interval.is_none() {
             let time_limit_ms = spec.time_limit.unwrap_or(FAILPOINT_TIME_LIMIT).as_millis() as u64;
             let options = Options {
                 time_limit_ms,
@@ -81,7 +81,11 @@ impl Timing {
             let paced = paced_plan(
                 nemesis,
                 &options,
-                Pace::default(),
+                Pace {
+                    overlaps: spec.overlap,
+                    fails_over: failover_of(profile, options.nodes).is_some(),
+                    ..Pace::default()
+                },
                 &mut stream(spec.seed, "nemesis"),
             )?;
             return Ok(Timing { paced, time_limit_ms });
@@ -91,6 +95,7 @@ impl Timing {
             let pace = Pace {
                 fills_time_limit: spec.time_limit.is_some(),
                 reports_leader: profile.reports_leader,
+                ..Pace::default()
             };
             let paced = paced_plan(nemesis, options, pace, &mut stream(spec.seed, "nemesis"))?;
             if !paced.waits.is_empty() {

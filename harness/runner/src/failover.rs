@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::words::duration;
-use perjury_nemesis::paced::{DWELL_MS, QUIET_MS};
+use perjury_nemesis::paced::{DWELL_MS, QUIET_MS, Until};
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_workloads::{Coverage, Failovers, Gap, GapKind};
 
@@ -71,6 +71,7 @@ pub(crate) struct FailoverWatch {
     reports_leader: bool,
     failover: Failover,
     always_available: bool,
+    max_outage_ms: Option<u64>,
     /// Whether some nodes did not serve at the start, and all never served together since.
     pub(crate) followers_reject: bool,
     /// Whether all nodes have passed their readiness checks since the last heal.
@@ -103,6 +104,7 @@ impl FailoverWatch {
             reports_leader: external.reports_leader,
             failover: external.failover,
             always_available: external.always_available,
+            max_outage_ms: external.max_outage_ms,
             followers_reject: false,
             ready: true,
             leader: None,
@@ -285,6 +287,25 @@ impl FailoverWatch {
             fault.has_write = true;
             fault.served_since_ns = shows_it.then(|| fault.served_since_ns.unwrap_or(now_ns));
         }
+    }
+
+    /// How long a wait may take. One missed failover is enough to report, so later faults wait only as long as one usually takes.
+    pub(crate) fn wait_limit_ms(&self, until: Until) -> u64 {
+        let full_ms = self.failover.wait_limit_ms(self.reports_leader);
+        if self.availability.missed_failovers.is_empty() || !matches!(until, Until::Reaction(_)) {
+            return full_ms;
+        }
+        let usual_ms = match (self.experience.slowest_failover_ns, self.failover) {
+            (Some(slowest_ns), _) => (2 * slowest_ns / MS).max(DWELL_MS),
+            (None, Failover::WithinMs(ms)) => ms,
+            (None, _) => UNAIMED_MS,
+        };
+        // A shorter fault could not show a violation of `max_outage`.
+        full_ms.min(
+            usual_ms
+                .max(self.max_outage_ms.unwrap_or(0))
+                .saturating_add(DWELL_MS),
+        )
     }
 
     /// Whether a fault has lasted long enough.

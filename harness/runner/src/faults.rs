@@ -208,6 +208,21 @@ impl FaultSchedule {
         self.situation.see_death(node);
     }
 
+    /// Moves the next fault to one of its spare targets if it would be skipped, and returns whether it did.
+    pub(crate) fn retarget_next(&mut self, spares: &BTreeMap<u32, Vec<Node>>) -> bool {
+        let Some(PlanStep {
+            id,
+            what: StepKind::Inject(fault),
+            ..
+        }) = self.plan.steps.get_mut(self.next)
+        else {
+            return false;
+        };
+        spares
+            .get(id)
+            .is_some_and(|spares| self.situation.retarget(fault, spares))
+    }
+
     /// Executes the next step.
     pub(crate) fn step(&mut self, out: &mut FaultContext<'_>) {
         let Some(step) = self.plan.steps.get(self.next).cloned() else {

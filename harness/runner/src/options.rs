@@ -1,5 +1,6 @@
 //! The options of a test.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use perjury_nemesis::paced::{DWELL_MS, Wait};
@@ -89,6 +90,9 @@ pub struct External {
     pub healing_ms: u64,
     /// The points at which the plan's clock stops.
     pub waits: Vec<Wait>,
+    /// By fault, the nodes that it may hit if its own are taken.
+    #[serde(skip)]
+    pub spare_targets: BTreeMap<u32, Vec<Node>>,
     /// Whether its system file has a `ready` check.
     pub has_ready_check: bool,
     /// Whether recovery is probed with recorded writes, because the workload has no read that leaves the data alone.

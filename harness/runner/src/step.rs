@@ -150,6 +150,8 @@ pub enum Input {
         /// How it exited, followed by the last lines of its log.
         reason: String,
     },
+    /// The same failure, but the environment has restarted the node and the test goes on.
+    NodeRestarted { node: Node, reason: String },
     /// A fault has damaged the node's data. From now on it may be unavailable, but what it returns must still be right.
     NodeDamaged(Node),
     /// A damaged node has exited and stays down, which is no failure.

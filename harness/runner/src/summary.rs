@@ -203,6 +203,15 @@ impl fmt::Debug for FinishedTest {
 }
 
 impl FinishedTest {
+    /// Whether every fault is known to have been undone.
+    pub fn is_healed(&self) -> bool {
+        !self.cluster.has_unconfirmed_heal
+            && self
+                .faults
+                .iter()
+                .all(|fault| fault.injected_at.is_none() || fault.healed_at.is_some())
+    }
+
     /// Checks the history with the workload's checkers, and returns the summary.
     pub fn summarize(&self, options: &perjury_checker::Options) -> Summary {
         self.summarize_with(options, Vec::new())

@@ -11,8 +11,9 @@ use perjury_engine::{Events, Rerun, RunOptions, Target, TestSpec, cargo_test};
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::systems;
 use perjury_nemesis::catalogue::SWARM;
+use perjury_results::hunt::HuntRecord;
 use perjury_runner::exit;
-use perjury_search::hunt::{Choices, Event, Hunt};
+use perjury_search::hunt::{Choices, Event, Hunt, Page};
 use perjury_search::{FinishedRun, Launcher, default_jobs, shrink};
 
 use super::error::{Error, Result};
@@ -64,41 +65,58 @@ impl Test {
         )
         .map_err(Error::of_engine)?;
         let (given, command) = (&setup.spec, cargo_test::test_command());
-        let tests = (0..u64::MAX).map(|index| {
-            let test = choices.test_for(given.seed.wrapping_add(index));
-            TestSpec {
-                rate: if chosen.rate { given.rate } else { test.rate },
-                concurrency: if chosen.concurrency {
-                    given.concurrency
-                } else {
-                    test.concurrency
-                },
-                interval: given.interval.or(test.interval),
-                rerun: rerun(test.seed, &command),
-                ..test
+        let adjust = |test: &mut TestSpec| {
+            if chosen.rate {
+                test.rate = given.rate;
             }
-        });
+            if chosen.concurrency {
+                test.concurrency = given.concurrency;
+            }
+            test.interval = given.interval.or(test.interval);
+            test.rerun = rerun(test.seed, &command);
+        };
         print_line(&format!(
             "hunt with seeds from {}; repeat it with: {}",
             given.seed,
             given.command()
         ));
         let hunt = Hunt {
-            system_file: &system_file,
+            choices: &choices,
+            seed_at: &|index| given.seed.wrapping_add(index),
+            adjust: &adjust,
+            covered: Default::default(),
+            baseline: Vec::new(),
+            runs: u64::MAX,
             store: &setup.store,
             limit: Some(limit),
             jobs: None,
         };
         let began = Instant::now();
-        let tally = hunt.run(tests, &Threads::new(&setup), &mut |event| {
+        let tally = hunt.run(&Threads::new(&setup), &mut |event| {
             if let Event::Note(line) = event {
                 print_line(&line);
             }
         });
         let tally = tally.map_err(Error::of_engine)?;
         let totals = tally.totals();
-        let (summary, failures) = (tally.summary(began.elapsed()), tally.describe_failures(&|_| None));
-        let text = sanitize_lines(&format!("{summary}\n{failures}{}", totals.conclusion()));
+        let (summary, failures) = (
+            tally.summary(began.elapsed()),
+            tally.describe_failures(&|_, _| None),
+        );
+        let header = HuntRecord {
+            system: given.target.name().to_owned(),
+            command: given.command(),
+            unavailable: choices.unavailable.clone(),
+            ..HuntRecord::default()
+        };
+        let page = match Page::new(&setup.store, header, &|_, _| None).write(&tally, began.elapsed(), false) {
+            Ok(path) => path.display().to_string(),
+            Err(error) => format!("not written: {error}"),
+        };
+        let text = sanitize_lines(&format!(
+            "{summary}\n{failures}report: {page}\n{}",
+            totals.conclusion()
+        ));
         if totals.exit_code() == exit::HARNESS {
             return Err(Error::harness(text));
         }
@@ -127,15 +145,27 @@ impl Test {
                 "the report to shrink is not from a run of this test's system",
             ));
         };
+        let system_file = open_system_file(&setup)?;
+        let mut kinds = failure
+            .evidence
+            .verdict
+            .iter()
+            .flat_map(|verdict| verdict.failures())
+            .map(|(kind, _)| kind);
+        let mut settings = base.settings.clone();
+        settings.retain(|(name, _)| {
+            system_file
+                .as_ref()
+                .is_some_and(|file| file.hunt.settings.contains_key(name))
+        });
+        settings.extend_from_slice(&setup.spec.settings);
         let options = shrink::Options {
-            base: TestSpec {
-                settings: setup.spec.settings.clone(),
-                ..base
-            },
+            kind: kinds.find(|kind| system_file.as_ref().is_none_or(|file| !file.hunt.is_known(kind))),
+            base: TestSpec { settings, ..base },
             credentials: Vec::new(),
             store: setup.store.clone(),
             output: failure.folder.path().join(shrink::PLAN_FILE),
-            jobs: default_jobs(open_system_file(&setup)?.is_some_and(|file| file.is_remote())),
+            jobs: default_jobs(system_file.is_some_and(|file| file.is_remote())),
             limit,
         };
         let shrunk = shrink::shrink(
@@ -220,7 +250,7 @@ pub struct HuntReport {
 }
 
 impl HuntReport {
-    /// Invalid if any run has a violation. Valid if each workload has a valid run. Otherwise unknown.
+    /// Invalid if any run has a violation that the system file does not list as known. Valid if each workload has a valid run. Otherwise unknown.
     pub fn verdict(&self) -> Verdict {
         self.verdict
     }

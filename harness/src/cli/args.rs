@@ -114,7 +114,7 @@ pub struct TestArgs {
     #[command(flatten)]
     pub txn: TransactionArgs,
     /// How long to run clients and faults. Default: 30s; for an external cluster with faults, long enough for several
-    /// failovers; 100s for failpoints alone.
+    /// failovers; 100s for failpoints alone and with --overlap.
     #[arg(long, short, env = "PERJURY_TIME_LIMIT", value_name = "TIME", value_parser = seconds_or_duration)]
     pub time_limit: Option<Duration>,
     /// Client timeout per request. The outcome of a request that times out is indeterminate.
@@ -148,6 +148,16 @@ pub struct TestArgs {
         allow_hyphen_values = true
     )]
     pub failpoints: Vec<String>,
+    /// Inject faults in pairs, one inside the other or during its recovery. Each pair follows as soon as the cluster serves
+    /// again. For system files only.
+    #[arg(long, env = "PERJURY_OVERLAP")]
+    pub overlap: bool,
+    /// Restart a node that crashes, and continue. The crash is still a failure. For system files only.
+    #[arg(long, env = "PERJURY_RESTART_CRASHED")]
+    pub restart_crashed: bool,
+    /// Megabytes of the nodes' data that a failed run keeps. Default: 256, or 0 if the variable CI is set. For system files only.
+    #[arg(long, env = "PERJURY_KEEP_DATA", value_name = "MB")]
+    pub keep_data: Option<u32>,
     /// Random seed. Default: chosen at random and printed.
     #[arg(long, short, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
@@ -289,6 +299,16 @@ pub struct HuntArgs {
     /// Choose only functions or file operations whose names match this regular expression. May be repeated.
     #[arg(long, value_name = "REGEX", allow_hyphen_values = true)]
     pub failpoints: Vec<String>,
+    /// Prefer what an earlier hunt of an external system has not covered. HUNT is its folder; by default, the system's latest
+    /// hunt in the store.
+    #[arg(long = "continue", value_name = "HUNT", num_args = 0..=1, default_missing_value = "latest")]
+    pub earlier: Option<PathBuf>,
+    /// Count the findings of this hunt as known, so that only new ones fail. HUNT is its folder or its hunt.json.
+    #[arg(long, value_name = "HUNT")]
+    pub baseline: Option<PathBuf>,
+    /// Megabytes of the nodes' data that a failed run keeps. Default: as for `test`.
+    #[arg(long, value_name = "MB")]
+    pub keep_data: Option<u32>,
     /// Number of parallel runs. Default: 2; for an external system, one for every two cores, from 2 to 8.
     #[arg(long, short, env = "PERJURY_JOBS", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,

@@ -1,7 +1,9 @@
 //! End-to-end tests of external systems: system files, `perjury try`, fault injection and verdicts.
 
 mod containers;
+mod data_checks;
 mod files;
+mod known;
 mod library;
 mod own_checks;
 mod own_faults;
@@ -51,6 +53,8 @@ fn main() -> ExitCode {
     trials.extend(own_checks::trials());
     trials.extend(own_faults::trials());
     trials.extend(search::trials());
+    trials.extend(data_checks::trials());
+    trials.extend(known::trials());
     trials.extend(power::trials());
     trials.extend(try_system::trials());
     trials.extend(files::trials());

@@ -143,6 +143,7 @@ fn the_system_file_reference_is_the_schema() {
         ("`[fault.NAME]`", &tables["fault"]),
         ("`[membership]`", &tables["membership"]),
         ("`[workload.NAME]`", &tables["workload"]),
+        ("`[hunt]`", &tables["hunt"]),
     ] {
         let about = table["description"]
             .as_str()

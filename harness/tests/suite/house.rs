@@ -23,7 +23,7 @@ const STANDS_ON: [(&str, &str); 16] = [
         "harness/external",
         "checker engine inject nemesis results runner workloads",
     ),
-    ("harness/search", "engine external nemesis results runner"),
+    ("harness/search", "checker engine external nemesis results runner"),
     ("systems", ""),
     ("systems/generals", "nemesis systems"),
     ("systems/mining", ""),

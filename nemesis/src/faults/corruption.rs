@@ -5,9 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use super::catalogue::{FaultSort, NamedNemesis};
 use super::enums::kinds;
+use super::file_options::FileOptions;
 use super::generator::FaultGenerator;
 use super::{Definition, ExternalSort, Properties};
-use crate::target::Target;
+use crate::target::{Node, Target};
 
 /// The node is killed and one of its files is damaged; healing restarts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,6 +94,10 @@ impl Definition for Corrupt {
             stops_node: true,
             ..Properties::NONE
         }
+    }
+
+    fn spare_targets(self, file: &FileOptions) -> Option<&[Node]> {
+        Some(&file.victims[..]).filter(|victims| !victims.is_empty())
     }
 
     fn describe(self, nodes: &str) -> String {

@@ -6,9 +6,10 @@ use std::ops::Deref;
 use serde::{Deserialize, Serialize};
 
 use super::catalogue::{FaultSort, NamedNemesis};
+use super::file_options::FileOptions;
 use super::generator::FaultGenerator;
 use super::{Definition, ExternalSort, Properties};
-use crate::target::{Target, TargetClass};
+use crate::target::{Node, Target, TargetClass};
 
 /// A custom fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +68,14 @@ impl Definition for Defined {
             is_action: true,
             ..Properties::NONE
         }
+    }
+
+    fn spare_targets(self, file: &FileOptions) -> Option<&[Node]> {
+        let fault = file.defined.iter().find(|fault| fault.name == self.name)?;
+        // One that stops its node may destroy data, so it stays within its own nodes.
+        let may_move = matches!(fault.class, None | Some(TargetClass::One))
+            && !(fault.stopped && fault.nodes.is_empty());
+        may_move.then_some(&fault.nodes)
     }
 
     fn describe(self, nodes: &str) -> String {

@@ -5,9 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use super::catalogue::{FaultSort, NamedNemesis};
 use super::enums::kinds;
+use super::file_options::FileOptions;
 use super::generator::{FaultGenerator, PACKET_TARGETS};
 use super::{Definition, ExternalSort};
-use crate::target::Target;
+use crate::target::{Node, Target};
 
 /// Its kind, and the name of its nemesis.
 pub const KIND: &str = "lost-response";
@@ -42,6 +43,10 @@ impl Definition for LoseResponses {
             1..=100 => Ok(()),
             _ => Err("\"percent\" must be from 1 to 100".to_owned()),
         }
+    }
+
+    fn spare_targets(self, file: &FileOptions) -> Option<&[Node]> {
+        Some(&file.serving)
     }
 
     fn describe(self, nodes: &str) -> String {

@@ -23,9 +23,10 @@ pub mod upgrade;
 
 use serde::{Deserialize, Serialize};
 
-use crate::target::Target;
+use crate::target::{Node, Target};
 use catalogue::{FaultSort, NamedNemesis};
 use enums::Fault;
+use file_options::FileOptions;
 use generator::FaultGenerator;
 
 /// Why an environment without system files cannot inject an [`ExternalFault`].
@@ -88,7 +89,7 @@ trait Definition: Copy {
     /// Its names for `--nemesis`.
     const NEMESES: &[NamedNemesis];
 
-    /// The one of them that `all`, `swarm` and hunts include.
+    /// The one of them that `all` and `swarm` include. Hunts use it, or else each of them.
     const IN_ALL: Option<&str> = None;
 
     fn kind_of(_sort: Self::Sort) -> &'static str {
@@ -105,6 +106,11 @@ trait Definition: Copy {
 
     /// Chooses its target and parameters.
     fn generate(sort: Self::Sort, generator: &mut FaultGenerator) -> (Target, Self);
+
+    /// The nodes that it may hit instead of its target: empty for those of any fault, `None` if it has to keep its target.
+    fn spare_targets(self, _file: &FileOptions) -> Option<&[Node]> {
+        Some(&[])
+    }
 
     /// Checks parameters that a user wrote into a plan.
     fn validate(self) -> Result<(), String> {
@@ -166,6 +172,14 @@ pub fn external_nemeses_in_all() -> impl Iterator<Item = &'static NamedNemesis> 
             .find(|nemesis| Some(nemesis.name) == row.in_all)
     };
     ROWS.iter().filter_map(of_row)
+}
+
+/// The names under which a hunt uses the faults of system files, besides the custom ones.
+pub fn external_nemeses_in_hunts() -> impl Iterator<Item = &'static str> {
+    ROWS.iter().flat_map(|row| {
+        let names = row.nemeses.iter().map(|nemesis| nemesis.name);
+        names.filter(|name| row.in_all.is_none_or(|whole| whole == *name))
+    })
 }
 
 pub(crate) fn colour(kind: &str) -> Option<&'static str> {
@@ -248,6 +262,10 @@ macro_rules! external_faults {
 
             pub(crate) fn properties(self) -> Properties {
                 match self { $(Self::$name(fault) => fault.properties(),)* }
+            }
+
+            pub(crate) fn spare_targets(self, file: &FileOptions) -> Option<&[Node]> {
+                match self { $(Self::$name(fault) => fault.spare_targets(file),)* }
             }
 
             pub(crate) fn validate(self) -> Result<(), String> {

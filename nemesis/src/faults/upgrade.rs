@@ -9,7 +9,7 @@ use super::enums::{Fault, kinds};
 use super::file_options::FileOptions;
 use super::generator::FaultGenerator;
 use super::{Definition, ExternalFault, ExternalSort, Properties};
-use crate::target::Target;
+use crate::target::{Node, Target};
 
 /// Its kind, and the name of its nemesis.
 pub const KIND: &str = "upgrade";
@@ -54,6 +54,10 @@ impl Definition for Upgrade {
             is_action: true,
             ..Properties::NONE
         }
+    }
+
+    fn spare_targets(self, _: &FileOptions) -> Option<&[Node]> {
+        None
     }
 
     fn describe(self, nodes: &str) -> String {

@@ -20,10 +20,11 @@ use crate::faults::catalogue::FaultSort;
 use crate::faults::enums::{Fault, kinds};
 use crate::faults::file_options::FileOptions;
 use crate::faults::generator::FaultGenerator;
+use crate::faults::partition::Shape;
 use crate::faults::upgrade;
 use crate::plan::{Plan, PlanStep, StepKind};
 use crate::selection::Nemesis;
-use crate::target::{Node, TargetClass};
+use crate::target::{Node, Target, TargetClass};
 
 /// The shortest main phase in which a fault fits.
 pub const MIN_TIME_LIMIT_MS: u64 = 500;
@@ -69,6 +70,31 @@ impl Options {
             unless_named: BTreeSet::new(),
             drift_limit_ppm: 200_000,
             file: None,
+        }
+    }
+
+    /// The nodes that a generated fault of an external system may hit if its own are taken when it is due.
+    pub fn spare_targets(&self, fault: &Fault) -> Vec<Node> {
+        let Some(file) = self
+            .file
+            .as_ref()
+            .filter(|file| !(file.shared_disk && fault.uses_disk()))
+        else {
+            return Vec::new();
+        };
+        let own = match fault {
+            _ if self.targets.contains(&TargetClass::Leader) => None,
+            Fault::Partition {
+                shape: Shape::Minority(_) | Shape::Alone(Target::Leader { .. }),
+            } => None,
+            Fault::Leave { .. } => Some(&file.members[..]),
+            Fault::External { action, .. } => action.spare_targets(file),
+            _ => Some(&[][..]),
+        };
+        match own {
+            Some([]) if file.role.is_empty() => (1..=self.nodes).map(Node).collect(),
+            Some([]) => file.role.clone(),
+            own => own.unwrap_or_default().to_vec(),
         }
     }
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use perjury_checker::transactions::IsolationLevel;
 use perjury_nemesis::{Node, TargetClass};
 use perjury_results::TestRecord;
+use perjury_results::failpoints::HitsByKind;
 use serde::{Deserialize, Serialize};
 
 use crate::guarantee::Guarantee;
@@ -115,6 +116,18 @@ pub struct TestSpec {
     /// Regular expressions that narrow the choice of failpoints.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failpoints: Vec<String>,
+    /// The points that a hunt has tried, so that others are preferred. They are not stored with a run.
+    #[serde(default, skip_serializing_if = "HitsByKind::is_empty")]
+    pub tried_failpoints: HitsByKind,
+    /// Whether faults come in pairs, one inside the other.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overlap: bool,
+    /// Whether a node that crashes is restarted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restart_crashed: bool,
+    /// How many megabytes of the nodes' data a failed run keeps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_data_mb: Option<u32>,
     /// A file with the faults, instead of generating them.
     pub plan: Option<PathBuf>,
     /// The length of the main phase.
@@ -170,6 +183,10 @@ impl TestSpec {
             fault_target: None,
             fault_role: None,
             failpoints: Vec::new(),
+            tried_failpoints: HitsByKind::new(),
+            overlap: false,
+            restart_crashed: false,
+            keep_data_mb: None,
             plan: None,
             time_limit: None,
             request_timeout: Duration::from_secs(1),

@@ -1,10 +1,12 @@
 //! The workloads and faults that a test or a hunt can choose from for an external system on this machine.
 
 use perjury_engine::{Error, Events, Expectation, Result};
-use perjury_nemesis::{Nemesis, file_options::FileOptions};
+use perjury_nemesis::{FaultSort, NamedNemesis, Nemesis};
+use perjury_results::TestRecord;
 
 use super::environment::{ExternalCluster, ExternalConfig, missing_operations};
 use super::schema::SystemFile;
+use super::try_system::{Report, Trial};
 use super::{feasible, workloads};
 
 /// The operations in a driver's hello. The driver is started for that, without the cluster.
@@ -19,6 +21,27 @@ fn driver_operations(
     let net = feasible::network_without_faults(system_file, nodes, network, events)?;
     let cluster = ExternalCluster::prepare(config, net).map_err(Error::usage)?;
     Ok(cluster.operations().to_vec())
+}
+
+/// Tries a kind of transaction step on a cluster of its own, since a driver or a node may exit on one that it does not know.
+fn supports_step(
+    system_file: &SystemFile,
+    nodes: u16,
+    network: Option<&str>,
+    workload: &str,
+    step: &str,
+) -> Result<bool> {
+    let logs = tempfile::Builder::new().prefix("perjury-logs-").tempdir()?;
+    let config = ExternalConfig {
+        workload: workload.to_owned(),
+        ..ExternalConfig::new(system_file.clone(), nodes, logs.path().to_owned())
+    };
+    let net = feasible::network_without_faults(system_file, nodes, network, &Events::default())?;
+    Ok(ExternalCluster::start(config, net).is_ok_and(|cluster| {
+        let mut sink = std::io::sink();
+        let mut report = Report::new(&mut sink, cluster.secrets().clone());
+        Trial::new(system_file, cluster, nodes, &mut report).supports_step(step)
+    }))
 }
 
 /// The workloads that the file allows and that can check the expected guarantee, strictest first.
@@ -67,15 +90,39 @@ pub fn default_workload<'a>(
 ///
 /// # Errors
 /// If there is none, or the driver does not start.
-pub fn workloads(system_file: &SystemFile, nodes: u16, events: &Events) -> Result<Vec<String>> {
+pub fn workloads(
+    system_file: &SystemFile,
+    nodes: u16,
+    network: Option<&str>,
+    events: &Events,
+) -> Result<Vec<String>> {
     let mut names = candidates(system_file, Expectation::default());
     if system_file.clients.has_driver() {
-        let operations = driver_operations(system_file, nodes, None, events)?;
+        let operations = driver_operations(system_file, nodes, network, events)?;
         names.retain(|name| missing_operations(&operations, system_file, name).is_empty());
     }
     // `cas` also reads and writes.
     if names.contains(&"cas") {
         names.retain(|name| *name != "register");
+    }
+    if names.contains(&"txn-append") {
+        for (step, more) in [("w", &["txn-register", "long-fork"][..]), ("add", &["bank"])] {
+            let is_fair = |name: &&str| {
+                workloads::choose_workload(system_file, Some(name), Expectation::default()).is_ok()
+            };
+            let more: Vec<&str> = more.iter().copied().filter(is_fair).collect();
+            match more
+                .first()
+                .map(|name| supports_step(system_file, nodes, network, name, step))
+                .transpose()?
+            {
+                Some(false) => events.note(format_args!(
+                    "leaving out {}: `{step}` steps of `txn` did not work",
+                    more.join(" and ")
+                )),
+                _ => names.extend(more),
+            }
+        }
     }
     if names.is_empty() {
         return Err(Error::Usage(format!(
@@ -86,23 +133,25 @@ pub fn workloads(system_file: &SystemFile, nodes: u16, events: &Events) -> Resul
     Ok(names.into_iter().map(str::to_owned).collect())
 }
 
-/// Those of the named nemeses of which at least one fault can be injected.
+/// The nemeses that were named, each with the reason if none of its faults can be injected.
 ///
 /// # Errors
-/// If a name is unknown, or the hosts cannot be reached.
+/// If the hosts cannot be reached.
 pub fn nemeses(
     system_file: &SystemFile,
-    file: &FileOptions,
-    nodes: u16,
-    names: &[&str],
-) -> Result<Vec<String>> {
-    let nemesis = Nemesis::parse(&names.join(","), Some(file)).map_err(Error::usage)?;
-    let unsupported = feasible::unsupported_faults(&nemesis, None, system_file, nodes)?;
-    let is_possible = |part: &perjury_nemesis::FaultSort| {
-        !unsupported.contains_key(part)
-            && (nodes >= part.least_nodes() || *part == perjury_nemesis::FaultSort::Membership)
+    test: &TestRecord,
+    nemesis: &Nemesis,
+) -> Result<Vec<(NamedNemesis, Option<String>)>> {
+    let unsupported =
+        feasible::unsupported_faults(nemesis, feasible::chosen_network(test), system_file, test.nodes)?;
+    let obstacle = |part: &FaultSort| match unsupported.get(part) {
+        Some(reason) => reason.lines().next().map(str::to_owned),
+        None => (test.nodes < part.least_nodes() && *part != FaultSort::Membership)
+            .then(|| format!("it needs at least {} nodes", part.least_nodes())),
     };
-    let entries = nemesis.entries().iter();
-    let possible = entries.filter(|entry| entry.parts.iter().any(is_possible));
-    Ok(possible.map(|entry| entry.name.to_owned()).collect())
+    let with_reason = |entry: &NamedNemesis| {
+        let reasons: Option<Vec<String>> = entry.parts.iter().map(obstacle).collect();
+        (*entry, reasons.and_then(|reasons| reasons.into_iter().next()))
+    };
+    Ok(nemesis.entries().iter().map(with_reason).collect())
 }

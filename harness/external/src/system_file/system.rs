@@ -84,11 +84,15 @@ impl ExternalSystem {
             clocks: record.plan.kinds().contains(kinds::CLOCK),
             upgrades: record.plan.kinds().contains(upgrade::KIND),
             relay: record.plan.kinds().contains(lost_response::KIND),
+            restart_crashed: TestSpec::of_record(record).is_some_and(|spec| spec.restart_crashed),
+            recovery_limit: Duration::from_millis(record.recovery_limit_ms),
+            tried_failpoints: record.tried_failpoints.clone(),
             client: self.client.clone(),
             progress: context.events.clone(),
             ..ExternalConfig::new(system_file, record.nodes, context.logs.clone())
         };
         let mut cluster = ExternalCluster::start(config, net)?;
+        cluster.validate_data_checks()?;
         let leaks = match feasible::breaks_links(&record.plan) {
             true => cluster.leaking_connections(),
             false => Vec::new(),
@@ -197,9 +201,11 @@ impl Environment for ExternalSystem {
             context.events.note(format_args!("warning: {problem}"));
             None
         });
-        let (mut finished, inspection) = context.drive(runner, cluster.interrupter(), |step, listener| {
+        let (mut finished, mut cluster) = context.drive(runner, cluster.interrupter(), |step, listener| {
             cluster.run(step, listener)
         });
+        let inspection = cluster.finish(&mut finished);
+        let node_data = cluster.into_data(TestSpec::of_record(record).and_then(|spec| spec.keep_data_mb));
         finished.coverage.failpoints = failpoints::counts(&inspection.failpoints);
         let listing = serde_json::to_vec_pretty(&inspection.failpoints).map_err(Error::harness)?;
         let files = Vec::from_iter(finished.coverage.failpoints.map(|_| (failpoints::FILE, listing)));
@@ -220,6 +226,7 @@ impl Environment for ExternalSystem {
             crash_signatures: inspection.crash_signatures,
             system_version,
             files,
+            node_data,
             ..ExecutedTest::of(finished)
         })
     }
@@ -392,6 +399,7 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
         convergence_ms: timing::convergence(record).unwrap_or_default().as_millis() as u64,
         healing_ms: healing_ms(system_file),
         waits: record.waits.clone(),
+        spare_targets: record.spare_targets.clone(),
         has_ready_check: system_file.groups.iter().any(|group| group.ready.is_some()),
         probes_with_writes: perjury_workloads::find(&record.workload)
             .and_then(|row| row.messaging)

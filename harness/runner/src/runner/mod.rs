@@ -52,6 +52,8 @@ pub struct Runner {
     pub(crate) interrupted: bool,
     pub(crate) harness_errors: Vec<HarnessError>,
     pub(crate) failures: Vec<Failure>,
+    /// How many of them are crashes after which the node was restarted.
+    restarts: usize,
     /// The nodes of an external system that may be unavailable for the rest of the run.
     pub(crate) damaged: BTreeSet<Node>,
     /// Coverage gaps that cannot be derived from the counts.
@@ -121,6 +123,7 @@ impl Runner {
             interrupted: false,
             harness_errors: Vec::new(),
             failures: Vec::new(),
+            restarts: 0,
             damaged: BTreeSet::new(),
             gaps: Vec::new(),
             clients: (0..options.concurrency).map(client).collect(),
@@ -219,6 +222,10 @@ impl Runner {
                 }
             }
             Input::NodeDied { node, reason } => self.on_died(node, reason, out),
+            Input::NodeRestarted { node, reason } => {
+                self.restarts += 1;
+                self.record_crash(node, reason, out);
+            }
             Input::NodeDamaged(node) => self.excuse(node),
             Input::NodeRetired(node) => {
                 self.excuse(node);
@@ -316,6 +323,12 @@ impl Runner {
             return;
         }
         self.faults.see_death(node);
+        self.record_crash(node, reason, out);
+        // The violation is proven, so end the main phase.
+        self.stopping = true;
+    }
+
+    fn record_crash(&mut self, node: Node, reason: String, out: &mut Vec<Action>) {
         out.push(Action::Notice(Notice::NodeDied {
             at: self.now_ns,
             node,
@@ -332,8 +345,11 @@ impl Runner {
                 reason,
             });
         }
-        // The violation is proven, so end the main phase.
-        self.stopping = true;
+    }
+
+    /// Whether the system has failed, other than by crashes after which the test went on.
+    pub(crate) fn has_lasting_failure(&self) -> bool {
+        self.failures.len() > self.restarts
     }
 
     pub(crate) fn report_harness_error(&mut self, error: HarnessError, out: &mut Vec<Action>) {

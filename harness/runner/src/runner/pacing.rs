@@ -16,13 +16,16 @@ const FAILPOINT_POLL_MS: u64 = 100;
 #[derive(Debug)]
 pub(crate) struct Pacing {
     waits: VecDeque<Wait>,
+    /// The limit of the wait that has begun.
     wait_limit_ms: u64,
     /// How far the plan's clock is behind.
     waited_ms: u64,
     /// Whether the first of the waits has begun.
     waiting: bool,
-    /// The steps so far at their real times; none for a plan that never waits, which needs no correction.
-    realized: Option<Plan>,
+    /// The steps so far with their real times and targets, for an external system.
+    realized: Plan,
+    /// Whether those may differ from the plan.
+    differs: bool,
 }
 
 impl Pacing {
@@ -32,10 +35,10 @@ impl Pacing {
             .flat_map(|external| external.waits.clone())
             .collect();
         Pacing {
-            realized: (!waits.is_empty() || plan.faults().any(|(_, fault)| fault.failpoint().is_some()))
-                .then(Plan::default),
+            realized: Plan::default(),
+            differs: !waits.is_empty() || plan.faults().any(|(_, fault)| fault.failpoint().is_some()),
             waits,
-            wait_limit_ms: external.map_or(0, |one| one.failover.wait_limit_ms(one.reports_leader)),
+            wait_limit_ms: 0,
             waited_ms: 0,
             waiting: false,
         }
@@ -58,7 +61,7 @@ impl Pacing {
     }
 
     pub(crate) fn into_realized(self, main_ms: u64) -> Option<(Plan, u64)> {
-        Some((self.realized?, main_ms))
+        self.differs.then_some((self.realized, main_ms))
     }
 }
 
@@ -77,7 +80,13 @@ impl Runner {
                     self.pacing.waited_ms = elapsed_ms + FAILPOINT_POLL_MS - step_ms.unwrap_or_default();
                 }
                 None if is_due => self.take_step(elapsed_ms, out),
-                Some(_) if is_due && !self.pacing.waiting => self.pacing.waiting = true,
+                Some(wait) if is_due && !self.pacing.waiting => {
+                    self.pacing.waiting = true;
+                    self.pacing.wait_limit_ms = self
+                        .watch
+                        .as_ref()
+                        .map_or(0, |watch| watch.wait_limit_ms(wait.until));
+                }
                 Some(wait) if self.pacing.waiting && (is_due || self.has_happened(wait.until)) => {
                     self.pacing.waiting = false;
                     self.pacing.waited_ms = elapsed_ms - wait.at_ms;
@@ -92,14 +101,16 @@ impl Runner {
     }
 
     fn take_step(&mut self, at_ms: u64, out: &mut Vec<Action>) {
-        if let (Some(realized), Some(step)) = (&mut self.pacing.realized, self.faults.next_step()) {
-            realized.steps.push(PlanStep {
-                at_ms,
-                ..step.clone()
-            });
-        }
         if let Some(watch) = &self.watch {
             self.faults.see_leader(watch.leader());
+        }
+        if let Some(external) = &self.options.external {
+            self.pacing.differs |= self.faults.retarget_next(&external.spare_targets);
+            let step = self.faults.next_step().cloned();
+            self.pacing
+                .realized
+                .steps
+                .extend(step.map(|step| PlanStep { at_ms, ..step }));
         }
         self.with_faults(out, |faults, out| faults.step(out));
     }

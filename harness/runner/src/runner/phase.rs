@@ -248,7 +248,7 @@ impl Runner {
         }
         let dead = self.faults.dead_nodes().len();
         let majority_left = usize::from(self.options.nodes) - dead > usize::from(self.options.nodes / 2);
-        if !majority_left && self.failures.is_empty() {
+        if !majority_left && !self.has_lasting_failure() {
             let message = "faults left no majority of the nodes for the final reads";
             self.add_gap(GapKind::RecoveryNotShown, message);
         }
@@ -270,7 +270,7 @@ impl Runner {
             self.check_writes(out);
         } else if self.final_reads.is_empty() && !self.is_busy() {
             self.has_final_reads = true;
-            if !self.options.checks_writes || !self.failures.is_empty() {
+            if !self.options.checks_writes || self.has_lasting_failure() {
                 return self.finish_test(out);
             }
             self.write_check = Some(WriteCheck::new(self.now_ns));

@@ -467,3 +467,14 @@ fn a_lagging_replica_is_stale_and_one_that_never_catches_up_does_not_converge() 
         assert_eq!(summary.exit_code, u8::from(violated.is_some()));
     }
 }
+
+#[test]
+fn only_the_first_missed_failover_is_waited_for_in_full() {
+    let stuck = System {
+        timeout_ms: 10_000_000,
+        ..SYNCHRONOUS
+    };
+    let (_, (PacedPlan { plan, .. }, _)) = partitioned(stuck, 1);
+    let is_long = |steps: &&[perjury_nemesis::PlanStep]| steps[1].at_ms - steps[0].at_ms > 20_000;
+    assert_eq!(plan.steps.windows(2).filter(is_long).count(), 1);
+}

@@ -1,42 +1,87 @@
-//! Chooses the test for each seed of a hunt on real clusters: its workload, faults, timing, targets and load.
+//! The test for each seed of a hunt on real clusters: its workload, settings, faults, timing, targets and load.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use perjury_engine::{Environment, Events, Result, TestSpec};
+use perjury_engine::{Environment, Error, Events, Result, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
-use perjury_external::system_file::{repertoire, targets};
-use perjury_nemesis::{Nemesis, TargetClass, catalogue, faults, stream};
+use perjury_external::system_file::{feasible, repertoire, targets};
+use perjury_nemesis::faults::failpoint::Effect;
+use perjury_nemesis::paced::MIN_PACED_LIMIT_MS;
+use perjury_nemesis::{NamedNemesis, Nemesis, TargetClass, catalogue, faults, stream};
+use perjury_results::hunt::HuntCoverage;
 use perjury_runner::Failover;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
 
-/// The faults that expose most known bugs. Every run has at least one of them.
-const MAIN_FAULTS: [&str; 3] = ["kill", "partition", "pause"];
+/// The faults that expose most known bugs. Every run has one of them, unless it has only failpoints.
+pub(super) const MAIN_FAULTS: [&str; 3] = ["kill", "partition", "pause"];
 
-/// The next faults to choose from. The remaining ones of `--nemesis all` follow.
+/// The other faults that bundled systems have too.
 const OTHER_FAULTS: [&str; 6] = [
     "packets",
     "clock",
     "disk-crash",
     "disk-slow",
-    "disk-corrupt",
+    "disk-full",
     "membership",
 ];
 
 /// The length of a run whose faults do not wait for a failover.
 const RUN_SECONDS: u64 = 30;
 
+/// How a run schedules its faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Schedule {
+    /// At random times, or until each failover.
+    Plain,
+    /// One inside another.
+    Overlap,
+    /// Kills at one function after another. They have runs of their own, because each tries only one of hundreds.
+    FunctionKills,
+    /// Other faults at one failpoint after another.
+    Failpoints,
+}
+
+impl Schedule {
+    /// Its share of the runs.
+    pub(super) fn weight(self) -> u64 {
+        match self {
+            Schedule::Plain => 3,
+            Schedule::Overlap => 4,
+            Schedule::FunctionKills | Schedule::Failpoints => 2,
+        }
+    }
+}
+
 /// What the runs of a hunt are chosen from.
 #[derive(Debug)]
 pub struct Choices {
     /// The options that every run has.
     base: TestSpec,
+    pub(super) system_file: SystemFile,
     /// Empty if every run has the default workload.
     workloads: Vec<String>,
-    main_faults: Vec<String>,
-    other_faults: Vec<String>,
-    reports_leader: bool,
-    failover: Failover,
+    settings: BTreeMap<String, Vec<String>>,
+    faults: Vec<NamedNemesis>,
+    main_faults: Vec<NamedNemesis>,
+    fails_over: bool,
+    /// The faults that it cannot use, each with the reason.
+    pub unavailable: BTreeMap<String, String>,
+}
+
+fn effect_of(nemesis: &NamedNemesis) -> Option<Effect> {
+    nemesis.parts.first()?.failpoint()
+}
+
+pub(super) fn has_kind(nemesis: &NamedNemesis, kind: &str) -> bool {
+    nemesis.parts.iter().any(|part| part.kind() == kind)
+}
+
+/// Whether two nemeses can be in one run. Its faults are attributed to them by kind.
+fn are_distinct(one: &NamedNemesis, other: &NamedNemesis) -> bool {
+    one != other && !one.parts.iter().any(|part| has_kind(other, part.kind()))
 }
 
 impl Choices {
@@ -50,171 +95,308 @@ impl Choices {
         system_file: &SystemFile,
         events: &Events,
     ) -> Result<Self> {
-        let nemeses: Vec<String> = base
+        let (wildcards, named): (Vec<&str>, Vec<&str>) = base
             .nemesis
             .split(',')
-            .map(|name| name.trim().to_owned())
-            .collect();
-        let is_free = nemeses
-            .iter()
-            .any(|name| [catalogue::SWARM, "all"].contains(&name.as_str()));
+            .map(str::trim)
+            .partition(|name| [catalogue::SWARM, "all"].contains(name));
+        let is_free = !wildcards.is_empty();
         let spec = TestSpec {
             settings: base.settings.clone(),
             nodes: base.nodes,
             workload: base.workload.clone(),
             nemesis: base.nemesis.clone(),
-            failpoints: base.failpoints.clone(),
+            failpoints: if is_free {
+                Vec::new()
+            } else {
+                base.failpoints.clone()
+            },
             time_limit: base.time_limit,
             ..TestSpec::new(base.target.clone(), 0)
         };
         let planned = perjury_engine::plan(environment, &spec)?;
-        let nodes = planned.nodes;
+        let (nodes, skip) = (planned.nodes, &system_file.hunt.skip);
+        let file = targets::for_planning(system_file, &base, nodes)?;
+        let parse = |names: &str| Nemesis::parse(names, Some(&file)).map_err(Error::usage);
+        let nothing_left = |what| {
+            Error::Usage(format!(
+                "{}: `skip` under [hunt] leaves no {what}",
+                system_file.file
+            ))
+        };
+
+        let all = (MAIN_FAULTS
+            .into_iter()
+            .chain(OTHER_FAULTS)
+            .chain(faults::external_nemeses_in_hunts()))
+        .collect::<Vec<&str>>();
+        let all = all
+            .into_iter()
+            .chain(file.defined.iter().map(|fault| &*fault.name));
+        let names: Vec<&str> = all.filter(|_| is_free).chain(named.iter().copied()).collect();
+        let skipped: Vec<_> = skip
+            .iter()
+            .flat_map(|name| parse(name))
+            .flat_map(|nemesis| nemesis.parts())
+            .collect();
+        let (mut faults, mut unavailable) = (Vec::new(), BTreeMap::new());
+        for (nemesis, obstacle) in repertoire::nemeses(system_file, &planned, &parse(&names.join(","))?)? {
+            let is_skipped =
+                !named.contains(&nemesis.name) && nemesis.parts.iter().any(|part| skipped.contains(part));
+            match is_skipped
+                .then(|| "`skip` under [hunt] lists it, or a part of it".to_owned())
+                .or(obstacle)
+            {
+                Some(reason) => drop(unavailable.insert(nemesis.name.to_owned(), reason)),
+                None => faults.push(nemesis),
+            }
+        }
+        if faults.is_empty() {
+            return Err(nothing_left("fault"));
+        }
+        let mut main_faults: Vec<NamedNemesis> = faults
+            .iter()
+            .copied()
+            .filter(|fault| effect_of(fault).is_none())
+            .collect();
+        if is_free && main_faults.iter().any(|fault| MAIN_FAULTS.contains(&fault.name)) {
+            main_faults.retain(|fault| MAIN_FAULTS.contains(&fault.name));
+        }
+
         let workloads = match &base.workload {
             Some(name) => vec![name.clone()],
             // A client or a workload in this process does not say which operations it has.
-            None if planned.system_file.is_some_and(|file| file.embedded) => Vec::new(),
-            None => repertoire::workloads(system_file, nodes, events)?,
+            None if planned.system_file.as_ref().is_some_and(|file| file.embedded) => Vec::new(),
+            None => {
+                let network = feasible::chosen_network(&planned).map(|kind| kind.name());
+                let mut names = repertoire::workloads(system_file, nodes, network, events)?;
+                names.retain(|name| !skip.contains(name));
+                Some(names)
+                    .filter(|names| !names.is_empty())
+                    .ok_or_else(|| nothing_left("workload"))?
+            }
         };
-        let (mut main_faults, mut other_faults) = (nemeses.clone(), Vec::new());
-        if is_free {
-            let file = targets::for_planning(system_file, &spec, nodes)?;
-            let own = file.defined.iter().map(|fault| &*fault.name);
-            let named = nemeses
-                .iter()
-                .map(String::as_str)
-                .filter(|name| ![catalogue::SWARM, "all"].contains(name));
-            let names: Vec<&str> = MAIN_FAULTS
-                .into_iter()
-                .chain(OTHER_FAULTS)
-                .chain(faults::external_nemeses_in_all().map(|nemesis| nemesis.name))
-                .chain(own)
-                .chain(named)
-                .collect();
-            let possible = repertoire::nemeses(system_file, &file, nodes, &names)?;
-            (main_faults, other_faults) = possible
-                .into_iter()
-                .partition(|name| MAIN_FAULTS.contains(&name.as_str()));
-        }
+        let mut settings = system_file.hunt.settings.clone();
+        settings.retain(|name, _| !system_file.settings.contains_key(name));
         Ok(Choices {
             base,
+            system_file: system_file.clone(),
             workloads,
+            settings,
+            faults,
             main_faults,
-            other_faults,
-            reports_leader: system_file.reports_leader(),
-            failover: system_file.failover,
+            fails_over: system_file.failover != Failover::Never && nodes > 1,
+            unavailable,
         })
     }
 
-    /// Two lines that name the workloads and the faults.
+    /// Lines that name the workloads, the faults and the settings.
     pub fn describe(&self) -> String {
-        let faults = [self.main_faults.as_slice(), &self.other_faults].concat();
-        format!(
+        let faults: Vec<&str> = self.faults.iter().map(|fault| fault.name).collect();
+        let mut text = format!(
             "workloads: {}\nfaults: {}",
             self.workloads.join(", "),
             faults.join(", ")
-        )
+        );
+        for (name, values) in &self.settings {
+            text += &format!("\n{name}: {}", values.join(", "));
+        }
+        text
+    }
+
+    /// Everything that can be covered, with a count of 0.
+    pub fn scope(&self) -> HuntCoverage {
+        let settings = self
+            .settings
+            .iter()
+            .flat_map(|(name, values)| values.iter().map(move |value| (format!("{name}={value}"), 0)));
+        let faults = || self.faults.iter().filter(|fault| !fault.parts.is_empty());
+        let partners = |one: &NamedNemesis| {
+            let others = faults().filter(|other| one.name < other.name && are_distinct(one, other));
+            (
+                one.name.to_owned(),
+                others.map(|other| (other.name.to_owned(), 0)).collect(),
+            )
+        };
+        HuntCoverage {
+            workloads: self.workloads.iter().map(|name| (name.clone(), 0)).collect(),
+            settings: settings.collect(),
+            faults: faults().map(|fault| (fault.name.to_owned(), 0)).collect(),
+            overlaps: faults().map(partners).collect(),
+            ..HuntCoverage::default()
+        }
+    }
+
+    /// The nemeses of one of its tests.
+    pub(super) fn faults_of(&self, test: &TestSpec) -> Vec<NamedNemesis> {
+        let find = |name| {
+            self.faults
+                .iter()
+                .copied()
+                .find(|fault| fault.name == name && !fault.parts.is_empty())
+        };
+        test.nemesis.split(',').filter_map(find).collect()
+    }
+
+    /// The settings that it chose for a test, as `name=value`.
+    pub(super) fn settings_of(&self, test: &TestSpec) -> Vec<String> {
+        let chosen = test
+            .settings
+            .iter()
+            .filter(|(name, _)| self.settings.contains_key(name));
+        chosen.map(|(name, value)| format!("{name}={value}")).collect()
+    }
+
+    /// What the first fault of a run is chosen from; empty if the hunt has no such runs.
+    fn first_faults(&self, schedule: Schedule) -> Vec<NamedNemesis> {
+        let (base, faults) = (&self.base, self.faults.iter().copied());
+        let has_time = base
+            .time_limit
+            .is_none_or(|limit| limit >= Duration::from_millis(MIN_PACED_LIMIT_MS));
+        let may_overlap = has_time && self.faults.len() > 1 && base.interval.is_none() && base.plan.is_none();
+        match schedule {
+            Schedule::Overlap if !may_overlap => Vec::new(),
+            Schedule::Plain | Schedule::Overlap => self.main_faults.clone(),
+            Schedule::FunctionKills => faults
+                .filter(|fault| effect_of(fault) == Some(Effect::HoldKill))
+                .collect(),
+            Schedule::Failpoints => faults
+                .filter(|fault| effect_of(fault).is_some_and(|effect| effect != Effect::HoldKill))
+                .collect(),
+        }
+    }
+
+    fn choose_faults(&self, rng: &mut ChaCha8Rng) -> (Schedule, Vec<NamedNemesis>) {
+        let all = [
+            Schedule::Plain,
+            Schedule::Overlap,
+            Schedule::FunctionKills,
+            Schedule::Failpoints,
+        ];
+        let mut schedules = Vec::from(all.map(|schedule| (schedule, self.first_faults(schedule))));
+        schedules.retain(|(_, faults)| !faults.is_empty());
+        let (schedule, first) = schedules.choose(rng).expect("every fault has a schedule");
+        let mut further = Vec::from_iter(first.choose(rng));
+        match schedule {
+            Schedule::Plain => {
+                further.extend(first.iter().filter(|_| rng.random_bool(0.35)));
+                further.extend(
+                    self.faults
+                        .choose(rng)
+                        .filter(|fault| effect_of(fault).is_none() && rng.random_bool(0.5)),
+                );
+            }
+            Schedule::Overlap => further.extend((0..2).filter_map(|_| self.faults.choose(rng))),
+            Schedule::FunctionKills => {}
+            Schedule::Failpoints => further.extend(first.choose(rng)),
+        }
+        let mut faults = Vec::new();
+        for fault in further {
+            if faults.iter().all(|chosen| are_distinct(chosen, fault)) {
+                faults.push(*fault);
+            }
+        }
+        (*schedule, faults)
     }
 
     /// The test for a seed.
-    pub fn test_for(&self, seed: u64) -> TestSpec {
+    pub(super) fn test_for(&self, seed: u64) -> (Schedule, TestSpec) {
         let rng = &mut stream(seed, "hunt");
-        // A hunt has only dozens of runs, so consecutive seeds go through all pairs of a workload and a main fault.
-        let (workloads, mains) = (self.workloads.len().max(1) as u64, self.main_faults.len() as u64);
-        let workload = seed % workloads;
-        let first = &self.main_faults[((seed / workloads % mains + workload) % mains) as usize];
-        let further = self
-            .main_faults
-            .iter()
-            .filter(|name| *name != first && rng.random_bool(0.35));
-        let mut faults: Vec<&str> = [first].into_iter().chain(further).map(String::as_str).collect();
-        faults.extend(
-            self.other_faults
-                .choose(rng)
-                .filter(|_| rng.random_bool(0.4))
-                .map(String::as_str),
-        );
-
+        let (schedule, faults) = self.choose_faults(rng);
+        let names: Vec<&str> = faults.iter().map(|fault| fault.name).collect();
         let mut test = TestSpec {
-            workload: self.workloads.get(workload as usize).cloned(),
-            nemesis: faults.join(","),
+            workload: self.workloads.choose(rng).cloned(),
+            nemesis: names.join(","),
+            overlap: schedule == Schedule::Overlap,
             seed,
             ..self.base.clone()
         };
-        if !faults.iter().any(|name| {
-            name.parse()
-                .is_ok_and(|nemesis: Nemesis| nemesis.has_only_failpoints())
-        }) {
+        for (name, values) in &self.settings {
+            test.settings
+                .extend(values.choose(rng).map(|value| (name.clone(), value.clone())));
+        }
+        if faults.iter().all(|fault| effect_of(fault).is_none()) {
             test.failpoints.clear();
         }
-        // Crash recovery needs many restarts, and failover needs long faults.
-        let has_long_faults =
-            self.failover != Failover::Never && rng.random_bool(if first == "kill" { 0.2 } else { 0.6 });
-        let mut seconds = RUN_SECONDS;
-        if has_long_faults {
-            let failover_s = match self.failover {
-                Failover::WithinMs(ms) => ms.div_ceil(1_000),
-                _ => 0,
-            };
-            seconds = (RUN_SECONDS + 10).max(4 * failover_s);
-        } else {
-            test.interval = Some(Duration::from_secs([1, 2, 2, 3, 5][rng.random_range(0..5)]));
-            // Other faults keep their own targets: no system survives a wiped disk on every node.
-            if faults.iter().all(|name| MAIN_FAULTS.contains(name)) && rng.random_bool(0.4) {
-                let classes = [TargetClass::Majority, TargetClass::All, TargetClass::Leader];
-                test.fault_role = None;
-                test.fault_target = Some(classes[rng.random_range(0..2 + usize::from(self.reports_leader))]);
+        let failover_s = match self.system_file.failover {
+            Failover::WithinMs(ms) if self.fails_over => ms.div_ceil(1_000),
+            _ => 0,
+        };
+        let seconds = match schedule {
+            // Crash recovery needs many restarts, and failover needs long faults.
+            Schedule::Plain
+                if self.fails_over && rng.random_bool(if names[0] == "kill" { 0.2 } else { 0.6 }) =>
+            {
+                (RUN_SECONDS + 10).max(4 * failover_s)
             }
-        }
+            Schedule::Plain => {
+                test.interval = Some(Duration::from_secs([1, 2, 2, 3, 5][rng.random_range(0..5)]));
+                // Other faults keep their own targets: no system survives a wiped disk on every node.
+                if names.iter().all(|name| MAIN_FAULTS.contains(name)) && rng.random_bool(0.4) {
+                    let classes = [TargetClass::Majority, TargetClass::All, TargetClass::Leader];
+                    test.fault_role = None;
+                    test.fault_target = Some(
+                        classes[rng.random_range(0..2 + usize::from(self.system_file.reports_leader()))],
+                    );
+                }
+                RUN_SECONDS
+            }
+            _ => RUN_SECONDS.max(4 * failover_s),
+        };
         test.time_limit = Some(self.base.time_limit.unwrap_or(Duration::from_secs(seconds)));
-        test.rate = [50.0, 100.0, 200.0, 400.0][rng.random_range(0..4)];
+        // A fault at a failpoint waits for the previous restart, which a high rate slows down.
+        let rates = if faults.iter().any(|fault| effect_of(fault).is_some()) {
+            2
+        } else {
+            4
+        };
+        test.rate = [50.0, 100.0, 200.0, 400.0][rng.random_range(0..rates)];
         test.concurrency = [5, 10, 20][rng.random_range(0..3)].into();
         if rng.random_bool(0.5) {
             test.keys = Some(1);
         }
-        test
+        (schedule, test)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
+pub(super) mod tests {
     use perjury_engine::{Bundled, Target};
 
     use super::*;
 
-    fn choices(workloads: &[&str]) -> Choices {
-        let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
+    /// All faults, a custom one, four workloads and a setting.
+    pub fn choices() -> Choices {
+        let text = "[node]\nstart = 'kv {{ a|default(1) }}'\n[fault.wipe]\ndo = 'true'\n[hunt.settings]\na = ['1', '2', '3']";
+        let system_file = SystemFile::parse_cluster("kv.toml", ".".as_ref(), text, &BTreeMap::new()).unwrap();
+        let base = TestSpec::new(Target::Bundled(Bundled::default()), 0);
+        let names = MAIN_FAULTS
+            .into_iter()
+            .chain(OTHER_FAULTS)
+            .chain(faults::external_nemeses_in_hunts())
+            .chain(["wipe"]);
+        let file = targets::for_planning(&system_file, &base, 3).unwrap();
+        let faults = Nemesis::parse(&Vec::from_iter(names).join(","), Some(&file))
+            .unwrap()
+            .entries()
+            .to_vec();
         Choices {
-            base: TestSpec::new(Target::Bundled(Bundled::default()), 0),
-            workloads: owned(workloads),
-            main_faults: owned(&MAIN_FAULTS),
-            other_faults: owned(&["wipe"]),
-            reports_leader: false,
-            failover: Failover::WithinMs(30_000),
-        }
-    }
-
-    #[test]
-    fn consecutive_seeds_pair_every_workload_with_every_main_fault() {
-        for count in 1..=4 {
-            let choices = choices(&["cas", "set", "watch", "lock"][..count]);
-            let pair = |seed| {
-                let test = choices.test_for(seed);
-                (test.workload, test.nemesis.split(',').next().map(str::to_owned))
-            };
-            let pairs: BTreeSet<_> = (1_000..1_000 + 3 * count as u64).map(pair).collect();
-            assert_eq!(pairs.len(), 3 * count);
+            base,
+            workloads: ["cas", "set", "watch", "lock"].map(str::to_owned).into(),
+            settings: system_file.hunt.settings.clone(),
+            system_file,
+            main_faults: faults[..3].to_vec(),
+            faults,
+            fails_over: true,
+            unavailable: BTreeMap::new(),
         }
     }
 
     #[test]
     fn a_target_is_never_forced_on_the_files_own_faults_or_an_unknown_leader() {
-        let choices = choices(&["cas"]);
-        let aimed: Vec<_> = (0..500)
-            .map(|seed| choices.test_for(seed))
-            .filter(|test| test.fault_target.is_some())
-            .collect();
+        let choices = choices();
+        let tests = (0..2_000).map(|seed| choices.test_for(seed).1);
+        let aimed: Vec<_> = tests.filter(|test| test.fault_target.is_some()).collect();
         assert!(aimed.len() > 20);
         for test in aimed {
             assert!(

@@ -3,6 +3,9 @@
 //! It continues after a failure, because a frequent crash would otherwise hide a rare loss of data.
 
 mod choices;
+mod coverage;
+mod page;
+mod selection;
 mod tally;
 mod totals;
 
@@ -12,18 +15,23 @@ use std::time::{Duration, Instant};
 
 use perjury_engine::{Error, Result, TestSpec};
 use perjury_external::system_file::credentials;
-use perjury_external::system_file::schema::SystemFile;
+use perjury_results::hunt::HuntCoverage;
 use perjury_results::{Evidence, RunOutcome, plural};
 use perjury_runner::exit;
 
 use crate::launcher::{Launcher, ScratchRun, default_jobs};
 pub use choices::Choices;
-use tally::{HARNESS_ERROR, KeptRun};
-pub use tally::{RunLine, Tally};
+pub use page::{Page, earlier_hunts};
+use selection::Selection;
+use tally::{Failure, HARNESS_ERROR, KeptRun};
+pub use tally::{RunLine, ShrinkCommand, Tally};
 pub use totals::Totals;
 
 /// A hunt ends if this many runs had a harness error before any had a verdict.
 const MAX_FIRST_ERRORS: u64 = 3;
+
+/// After this many runs in a row without overload, a hunt that has slowed down runs one more cluster again.
+const CALM_RUNS: u64 = 4;
 
 /// A shorter main phase shows too little.
 const MIN_TIME_LIMIT: Duration = Duration::from_secs(3);
@@ -35,7 +43,7 @@ const UNSTORED: &str = "violation that was not stored";
 pub enum Event<'a> {
     /// A line for the user. It may quote a node's output, so it has to be sanitized before it goes to a terminal.
     Note(String),
-    /// A run is the first of its kind of failure, and is about to be kept.
+    /// A run is the first with a kind of failure that is not known, and is about to be kept.
     Found(&'a Evidence),
     /// A run is about to be counted.
     Finished(&'a RunLine),
@@ -45,8 +53,18 @@ pub enum Event<'a> {
 
 /// The options of a hunt.
 pub struct Hunt<'a> {
-    /// The system, whose credentials are removed from rerun commands.
-    pub system_file: &'a SystemFile,
+    /// What its runs are chosen from.
+    pub choices: &'a Choices,
+    /// The seeds that it selects from, by index.
+    pub seed_at: &'a dyn Fn(u64) -> u64,
+    /// Overrides options of a selected test.
+    pub adjust: &'a dyn Fn(&mut TestSpec),
+    /// What earlier hunts have covered.
+    pub covered: HuntCoverage,
+    /// The known kinds of failure, besides those in the system file.
+    pub baseline: Vec<String>,
+    /// The most runs.
+    pub runs: u64,
     /// Where the first run of each kind of failure is kept.
     pub store: &'a Path,
     /// How long the hunt may take.
@@ -68,37 +86,37 @@ impl Hunt<'_> {
     /// How many clusters run at once in the beginning.
     pub fn initial_jobs(&self) -> u16 {
         self.jobs
-            .unwrap_or_else(|| default_jobs(self.system_file.is_remote()))
+            .unwrap_or_else(|| default_jobs(self.choices.system_file.is_remote()))
     }
 
     /// Runs the tests, until there are no more or the time is up.
     ///
     /// # Errors
     /// If a run could not be stored, and no violation was found.
-    pub fn run(
-        &self,
-        tests: impl Iterator<Item = TestSpec>,
-        launcher: &dyn Launcher,
-        listener: &mut dyn FnMut(Event<'_>),
-    ) -> Result<Tally> {
-        let (mut tests, mut jobs, store) = (tests.peekable(), self.initial_jobs(), self.store);
+    pub fn run(&self, launcher: &dyn Launcher, listener: &mut dyn FnMut(Event<'_>)) -> Result<Tally> {
+        let (mut selection, mut jobs, store) = (
+            Selection::new(self.choices, self.seed_at),
+            self.initial_jobs(),
+            self.store,
+        );
         let (began, mut tally, mut error) = (Instant::now(), Tally::default(), None);
+        tally.cover(self.choices.scope());
+        tally.cover(self.covered.clone());
         std::thread::scope(|scope| {
             let (sender, finished) = mpsc::channel();
-            // What a run takes besides its main phase.
-            let (mut running, mut overhead) = (0, Duration::ZERO);
+            let (mut started, mut running, mut calm_runs) = (0, 0, 0);
+            // The least that a run took besides its main phase. One that fails may wait for minutes.
+            let mut overhead: Option<Duration> = None;
             loop {
-                while running < jobs
-                    && !launcher.is_interrupted()
-                    && let Some(mut spec) = tests.peek().cloned()
-                {
+                while running < jobs && !launcher.is_interrupted() && started < self.runs {
+                    let mut spec = self.complete(selection.select(&tally.coverage), &tally.coverage);
                     let left = self
                         .limit
-                        .map(|limit| limit.saturating_sub(began.elapsed() + overhead));
+                        .map(|limit| limit.saturating_sub(began.elapsed() + overhead.unwrap_or_default()));
                     let Some(is_shortened) = fit(&mut spec, left) else {
                         break;
                     };
-                    tests.next();
+                    started += 1;
                     running += 1;
                     let sender = sender.clone();
                     scope.spawn(move || {
@@ -116,7 +134,10 @@ impl Hunt<'_> {
                     break;
                 };
                 running -= 1;
-                overhead = run.took.saturating_sub(run.spec.time_limit.unwrap_or_default());
+                overhead = overhead
+                    .into_iter()
+                    .chain(run.took.checked_sub(run.spec.time_limit.unwrap_or_default()))
+                    .min();
                 if let Some(reason) = run.reason_not_to_count(launcher.is_interrupted()) {
                     listener(Event::Note(reason));
                     continue;
@@ -125,6 +146,10 @@ impl Hunt<'_> {
                     .result
                     .as_ref()
                     .is_ok_and(|one| one.run.test.overload.is_some());
+                calm_runs = if was_overloaded { 0 } else { calm_runs + 1 };
+                if calm_runs >= CALM_RUNS && jobs < self.initial_jobs() {
+                    (jobs, calm_runs) = (jobs + 1, 0);
+                }
                 if was_overloaded && self.jobs.is_none() && jobs > 1 {
                     jobs -= 1;
                     listener(Event::Note(format!(
@@ -141,20 +166,30 @@ impl Hunt<'_> {
             }
         });
         match error {
-            Some(error) if tally.count(RunOutcome::Invalid) == 0 => return Err(error),
+            Some(error) if tally.totals().failed == 0 => return Err(error),
             Some(error) => listener(Event::Note(format!("error: {error}"))),
             None => {}
         }
         Ok(tally)
     }
 
+    /// Adds the options that do not follow from a test's seed.
+    fn complete(&self, mut spec: TestSpec, coverage: &HuntCoverage) -> TestSpec {
+        let tried = |kind: &str| Some((kind.to_owned(), coverage.tried.get(kind)?.clone()));
+        spec.tried_failpoints = spec.nemesis.split(',').filter_map(tried).collect();
+        spec.restart_crashed |= !self.baseline.is_empty() || self.choices.system_file.hunt.has_known();
+        (self.adjust)(&mut spec);
+        spec
+    }
+
     /// Adds a run to the tally, also if it cannot be stored.
     fn count(&self, run: Finished, tally: &mut Tally, listener: &mut dyn FnMut(Event<'_>)) -> Result<()> {
         let mut line = RunLine::new(run.spec.seed, run.spec.workload.clone(), outcome_of(&run.result));
+        line.took_ms = run.took.as_millis() as u64;
         let stored = match run.result {
-            Ok(scratch) => record(&mut line, scratch, tally, self.store, listener),
+            Ok(scratch) => self.record(&mut line, &run.spec, scratch, tally, listener),
             Err(problem) => {
-                let spec = credentials::redact_spec(&run.spec, self.system_file);
+                let spec = credentials::redact_spec(&run.spec, &self.choices.system_file);
                 record_error(&mut line, &spec, problem, listener)
             }
         };
@@ -168,6 +203,91 @@ impl Hunt<'_> {
         }
         listener(Event::Progress(tally));
         stored
+    }
+
+    /// Reports a run's result, and keeps the run if it is the first of a kind. After an error, `line` still has the result.
+    fn record(
+        &self,
+        line: &mut RunLine,
+        spec: &TestSpec,
+        scratch: ScratchRun,
+        tally: &Tally,
+        listener: &mut dyn FnMut(Event<'_>),
+    ) -> Result<()> {
+        let (test, verdict) = (&scratch.run.test, &scratch.run.verdict);
+        let failure = |(kind, description)| Failure {
+            is_known: self.baseline.contains(&kind) || self.choices.system_file.hunt.is_known(&kind),
+            kind,
+            description,
+        };
+        line.workload = Some(test.workload.clone());
+        line.failures = verdict.failures().into_iter().map(failure).collect();
+        line.doubt = verdict.doubt();
+        let evidence = scratch.evidence();
+        let mut headline = evidence
+            .as_ref()
+            .map_or_else(ToString::to_string, |evidence| evidence.headline());
+        if let Some(error) = verdict.harness_errors.first().filter(|_| line.is_known()) {
+            (line.outcome, headline) = (RunOutcome::HarnessFailed, error.clone());
+            line.failures.clear();
+        }
+        // The headline may have no room for the reason.
+        if let Some(gap) = verdict
+            .coverage
+            .missing
+            .first()
+            .filter(|_| line.outcome == RunOutcome::Unknown && verdict.open_check().is_none())
+        {
+            headline = format!("Coverage was too low: {gap}");
+        }
+        line.kind = match line.outcome {
+            RunOutcome::HarnessFailed => Some(HARNESS_ERROR.to_owned()),
+            _ => line.failures.first().map(|failure| failure.kind.clone()),
+        };
+        let counts = &verdict.coverage;
+        line.faults = counts.faults.values().map(|counts| counts.took_effect).sum();
+        line.failovers = counts
+            .failovers
+            .map_or(counts.leader_changes, |failovers| failovers.observed);
+        let result = match line.outcome {
+            RunOutcome::Valid => line.outcome.word().to_owned(),
+            _ if line.is_known() => format!("known failure. {headline}"),
+            outcome => format!("{}. {headline}", outcome.word()),
+        };
+        let faults = test.nemesis.join(",");
+        listener(Event::Note(format!(
+            "seed {}, {} under {faults}: {result}",
+            test.seed, test.workload
+        )));
+        line.kept = (line.outcome != RunOutcome::Valid).then(|| KeptRun {
+            headline,
+            again: test.command.clone(),
+            stored: None,
+        });
+
+        let evidence = evidence?;
+        line.operations = evidence.history.operations.len() as u64;
+        line.fault_ms = coverage::active_ns(&evidence.faults) / 1_000_000;
+        let settings = self.choices.settings_of(spec).into_iter();
+        line.coverage = HuntCoverage {
+            settings: settings
+                .map(|setting| (setting, line.is_decided().into()))
+                .collect(),
+            failpoints: scratch.failpoints()?,
+            ..coverage::of_faults(&evidence.faults, &self.choices.faults_of(spec))
+        };
+        let mut kinds = line
+            .kind
+            .iter()
+            .chain(line.failures.iter().map(|failure| &failure.kind));
+        let (is_first, is_known) = (kinds.any(|kind| !tally.has_kind(kind)), line.is_known());
+        if let Some(kept) = line.kept.as_mut().filter(|_| is_first) {
+            if !is_known {
+                listener(Event::Found(&evidence));
+            }
+            kept.stored = Some((evidence.test.id, scratch.keep(self.store)?.path().to_owned()));
+        }
+        Ok(())
     }
 }
 
@@ -203,56 +323,6 @@ fn outcome_of(result: &Result<ScratchRun>) -> RunOutcome {
         Err(error) if error.exit_code() == exit::VIOLATION => RunOutcome::Invalid,
         Err(_) => RunOutcome::HarnessFailed,
     }
-}
-
-/// Reports a run's result, and keeps the run if it is the first of its kind. After an error, `line` still has the result.
-fn record(
-    line: &mut RunLine,
-    scratch: ScratchRun,
-    tally: &Tally,
-    store: &Path,
-    listener: &mut dyn FnMut(Event<'_>),
-) -> Result<()> {
-    let (test, verdict) = (&scratch.run.test, &scratch.run.verdict);
-    let coverage = &verdict.coverage;
-    line.kind = match verdict.outcome {
-        RunOutcome::Invalid => verdict.failure_kinds().into_iter().next(),
-        RunOutcome::HarnessFailed => Some(HARNESS_ERROR.to_owned()),
-        _ => None,
-    };
-    line.faults = coverage.faults.values().map(|counts| counts.took_effect).sum();
-    line.failovers = coverage
-        .failovers
-        .map_or(coverage.leader_changes, |failovers| failovers.observed);
-    let evidence = scratch.evidence();
-    let headline = evidence
-        .as_ref()
-        .map_or_else(ToString::to_string, |evidence| evidence.headline());
-    let reason = match verdict.outcome {
-        RunOutcome::Valid => String::new(),
-        _ => format!(". {headline}"),
-    };
-    listener(Event::Note(format!(
-        "seed {}, {} under {}: {}{reason}",
-        test.seed,
-        test.workload,
-        test.nemesis.join(","),
-        verdict.outcome.word()
-    )));
-    let is_first = line.kind.as_ref().is_some_and(|kind| !tally.has_kind(kind));
-    line.kept = is_first.then(|| KeptRun {
-        headline,
-        again: test.command.clone(),
-        stored: None,
-    });
-    let evidence = evidence?;
-    line.failpoints = scratch.failpoints()?;
-    line.operations = evidence.history.operations.len() as u64;
-    if let Some(kept) = &mut line.kept {
-        listener(Event::Found(&evidence));
-        kept.stored = Some((evidence.test.id, scratch.keep(store)?.path().to_owned()));
-    }
-    Ok(())
 }
 
 /// Reports why a test left no run. Returns the error if the store could not take the run. `spec` has no credentials.

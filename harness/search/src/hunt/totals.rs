@@ -14,6 +14,8 @@ pub struct Totals {
     pub runs: u64,
     /// Those with a violation.
     pub failed: u64,
+    /// Those with only known failures, which do not count as failed.
+    pub known: u64,
     /// Those with the verdict unknown.
     pub unknown: u64,
     /// Those with a harness error.
@@ -51,6 +53,9 @@ impl Totals {
             "{runs}{time}; {work}; {} unknown, {} failed",
             self.unknown, self.failed
         );
+        if self.known > 0 {
+            line += &format!(", {} with known failures", self.known);
+        }
         if self.harness_errors > 0 {
             line += &format!(", {} with a harness error", self.harness_errors);
         }
@@ -71,10 +76,17 @@ impl Totals {
             exit::UNKNOWN if self.unknown == self.runs => {
                 format!("unknown: none of {runs} was valid or invalid")
             }
+            exit::UNKNOWN if self.known > 0 => format!(
+                "unknown: apart from known failures, no run of {} was valid or invalid",
+                self.unknown_workloads.join(" or ")
+            ),
             exit::UNKNOWN => format!(
                 "unknown: no run of {} was valid or invalid",
                 self.unknown_workloads.join(" or ")
             ),
+            _ if self.known > 0 => {
+                format!("no new failure in {runs}, of which {} had known ones", self.known)
+            }
             _ if self.unknown > 0 => format!("no violation in {runs}, of which {} unknown", self.unknown),
             _ => format!("no violation in {runs}"),
         }

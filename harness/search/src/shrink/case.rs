@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::faults::failpoint::{During, Effect};
 use perjury_nemesis::{Fault, Node, Plan, PlanStep, Shape, StepKind, Target};
 use perjury_results::Evidence;
@@ -257,8 +258,16 @@ impl Moment {
             is_complete,
         };
         let verdict = evidence.verdict.as_ref();
+        // A check of the nodes' data has no operations, and so no time.
+        let is_timed = |finding: &&Finding| {
+            finding.verdict == Verdict::Invalid
+                && finding
+                    .witnesses
+                    .iter()
+                    .any(|witness| !witness.operations.is_empty())
+        };
         let witnesses = verdict
-            .and_then(|verdict| verdict.violation())
+            .and_then(|verdict| verdict.findings.iter().find(is_timed))
             .into_iter()
             .flat_map(|finding| &finding.witnesses);
         let proofs = witnesses.filter_map(|witness| {

@@ -8,16 +8,20 @@ use std::time::{Duration, Instant};
 
 use perjury_engine::{Error, Events, Result, TestSpec, repeat};
 use perjury_nemesis::faults::failpoint::describe_points;
-use perjury_results::{Evidence, RunFolder, RunOutcome, RunStore, TestRecord, bug_report, plural};
+use perjury_results::{
+    Evidence, RunFolder, RunOutcome, RunStore, TestRecord, VerdictRecord, bug_report, plural,
+};
 
 use crate::files::replace_file;
 use crate::launcher::{Launcher, ScratchRun};
 pub use case::Case;
 use case::Moment;
-use reduce::{Trials, search};
+use reduce::{FEW_FAULTS, Trials, search};
 
 /// The rate comes from fresh runs, since those that selected the case were the lucky ones.
 const MEASURED_RUNS: usize = 10;
+
+const MIN_RECOVERY_LIMIT: Duration = Duration::from_secs(8);
 
 /// The file in a run's folder to which its shrunk plan is written by default.
 pub const PLAN_FILE: &str = "shrunk.json";
@@ -26,6 +30,8 @@ pub const PLAN_FILE: &str = "shrunk.json";
 pub struct Options {
     /// From [`base_spec`].
     pub base: TestSpec,
+    /// The kind of failure to preserve; by default that of the run's headline.
+    pub kind: Option<String>,
     /// Settings that the runs need, but that no printed command may show.
     pub credentials: Vec<(String, String)>,
     /// Where a failing run of the result is kept.
@@ -82,6 +88,7 @@ pub fn base_spec(test: &TestRecord) -> Option<TestSpec> {
     let mut spec = TestSpec::of_record(test)?;
     (spec.interval, spec.fault_target, spec.fault_role) = (None, None, None);
     spec.failpoints.clear();
+    spec.overlap = false;
     // That nemesis also chooses the Byzantine nodes.
     if test.traitors.is_empty() {
         "none".clone_into(&mut spec.nemesis);
@@ -105,16 +112,24 @@ pub fn shrink(
             "this run has no violation, so there is nothing to shrink",
         ));
     };
+    let kind = options.kind.clone().unwrap_or(kind);
+    if !verdict.failure_kinds().contains(&kind) {
+        return Err(Error::Usage(format!(
+            "this run has no failure of the kind {kind:?}; expected one of {:?}",
+            verdict.failure_kinds()
+        )));
+    }
     let original = Case::of(evidence);
     let ran = Duration::from_nanos(verdict.ran_ns + verdict.checked_ns);
     let mut shrinker = Shrinker {
         options,
-        kind,
         launcher,
         events,
         jobs: options.jobs.into(),
         began: Instant::now(),
         overhead: ran.saturating_sub(Duration::from_millis(original.time_limit_ms)),
+        short_recovery: short_recovery_limit(verdict, &kind),
+        kind,
         first_seed: evidence.test.seed,
         runs: 0,
         replaces_result: options.output.is_file(),
@@ -123,6 +138,7 @@ pub fn shrink(
         candidates: Vec::new(),
         error: None,
     };
+    shrinker.overhead = shrinker.overhead.saturating_sub(shrinker.time_saved());
     shrinker.save()?;
     events.note(format_args!(
         "shrinking \"{}\" for up to {}, {} at a time\nfrom {}",
@@ -135,6 +151,8 @@ pub fn shrink(
     if !is_complete && shrinker.error.is_none() && !launcher.is_interrupted() {
         events.note("out of time; a longer limit may give a smaller case");
     }
+    shrinker.overhead += shrinker.time_saved();
+    shrinker.short_recovery = None;
     let (hits, tries, kept) = shrinker.measure();
     match shrinker.error.take() {
         // The exit code of a run that could not be stored is not that of shrinking.
@@ -178,6 +196,21 @@ pub fn shrink(
     Ok(shrunk)
 }
 
+/// Every run with a divergence waits for the whole recovery limit. The search can wait less if the cluster recovers quickly.
+fn short_recovery_limit(verdict: &VerdictRecord, kind: &str) -> Option<Duration> {
+    let recovery = verdict
+        .recovery
+        .as_ref()
+        .filter(|_| verdict.is_divergence(kind))?;
+    let slowest_ns = recovery
+        .nodes
+        .values()
+        .map(|after| after.unwrap_or(recovery.limit_ns))
+        .max()?;
+    let limit = MIN_RECOVERY_LIMIT + 4 * Duration::from_nanos(slowest_ns);
+    (limit < Duration::from_nanos(recovery.limit_ns)).then_some(limit)
+}
+
 struct Shrinker<'a> {
     options: &'a Options,
     /// The kind of failure that has to recur.
@@ -188,6 +221,8 @@ struct Shrinker<'a> {
     began: Instant,
     /// What a run takes besides its main phase.
     overhead: Duration,
+    /// The recovery limit during the search, if it is shorter than that of the measurement.
+    short_recovery: Option<Duration>,
     first_seed: u64,
     runs: u64,
     /// Whether the output file existed before.
@@ -208,6 +243,7 @@ impl Shrinker<'_> {
                 .filter(|keys| *keys > 0)
                 .or(self.options.base.keys),
             time_limit: Some(Duration::from_millis(case.time_limit_ms)),
+            recovery_limit: self.short_recovery.or(self.options.base.recovery_limit),
             plan: Some(plan.to_owned()),
             seed,
             ..self.options.base.clone()
@@ -237,6 +273,11 @@ impl Shrinker<'_> {
         };
         let (_folder, planned) = prepare().map_err(|error| self.error = Some(error)).ok()?;
         self.run_batch(&planned)
+    }
+
+    fn time_saved(&self) -> Duration {
+        let limits = self.options.base.recovery_limit.zip(self.short_recovery);
+        limits.map_or(Duration::ZERO, |(full, short)| full.saturating_sub(short))
     }
 
     fn expected_time(&self, case: &Case) -> Duration {
@@ -342,11 +383,17 @@ impl Trials for Shrinker<'_> {
     }
 
     fn run(&mut self, cases: &[&Case]) -> Option<Vec<bool>> {
-        let measuring = self.expected_time(&self.best) * MEASURED_RUNS.div_ceil(self.jobs) as u32;
+        // A small case is worth more than the exact rate of a large one.
+        let is_small = self.example.is_some() && self.best.fault_ids().len() <= FEW_FAULTS;
+        let batches = if is_small {
+            MEASURED_RUNS.div_ceil(self.jobs)
+        } else {
+            1
+        };
+        let measuring = ((self.expected_time(&self.best) + self.time_saved()) * batches as u32)
+            .min(self.options.limit / if is_small { 2 } else { 10 });
         let batch = cases.iter().map(|case| self.expected_time(case)).max()?;
-        if self.error.is_some()
-            || self.began.elapsed() + batch + measuring.min(self.options.limit / 2) > self.options.limit
-        {
+        if self.error.is_some() || self.began.elapsed() + batch + measuring > self.options.limit {
             return None;
         }
         let runs = self.try_batch(cases)?;

@@ -24,8 +24,11 @@ struct Rule {
 /// For changes that only make the case tidier. They must not make the failure rarer.
 const STRICT: Rule = Rule { hits: 4, misses: 1 };
 
+/// A case that fails half of the time would pass the strict rule too often.
+const RELIABLE: Rule = Rule { hits: 6, misses: 1 };
+
 /// A plan is not repeated beyond this many faults.
-const FEW_FAULTS: usize = 4;
+pub const FEW_FAULTS: usize = 4;
 
 /// Reduces a case, and reports each improvement to [`Trials::accept`]. Returns `None` if the trials ended it early.
 pub fn search(original: &Case, moments: &[Moment], trials: &mut dyn Trials) -> Option<()> {
@@ -73,7 +76,21 @@ pub fn search(original: &Case, moments: &[Moment], trials: &mut dyn Trials) -> O
             while let Some(better) = race(&best.narrower(), rule, trials)? {
                 best = better;
             }
-            return finish(remove_faults(best, rule, trials)?, rule, trials);
+            best = remove_faults(best, rule, trials)?;
+            // With fewer faults the failure may only be rarer, so the time that is left goes into more tries.
+            for factor in [2, 4] {
+                if best.fault_ids().len() > FEW_FAULTS {
+                    best = remove_faults(
+                        best,
+                        Rule {
+                            misses: factor * misses,
+                            ..rule
+                        },
+                        trials,
+                    )?;
+                }
+            }
+            return finish(best, rule, trials);
         }
         starts.push(original.clone());
         starts.dedup();
@@ -83,15 +100,15 @@ pub fn search(original: &Case, moments: &[Moment], trials: &mut dyn Trials) -> O
 
 /// Tidies a case that fails reliably. Any other case is repeated instead, since tidying would make its failure rarer still.
 fn finish(mut best: Case, rule: Rule, trials: &mut dyn Trials) -> Option<()> {
-    if race(std::slice::from_ref(&best), STRICT, trials)?.is_none() {
-        let faults = best.fault_ids().len();
-        let times = [2, 4]
-            .into_iter()
-            .filter(|times| faults * *times as usize <= FEW_FAULTS);
-        let repeated: Vec<Case> = times.filter_map(|times| best.repeated(times)).collect();
-        if race(&repeated, STRICT, trials)?.is_none() {
-            race(&repeated[repeated.len().saturating_sub(1)..], rule, trials)?;
-        }
+    if race(std::slice::from_ref(&best), RELIABLE, trials)?.is_none() {
+        let times = FEW_FAULTS
+            .checked_div(best.fault_ids().len())
+            .filter(|times| *times > 1);
+        race(
+            times.and_then(|times| best.repeated(times as u32)).as_slice(),
+            rule,
+            trials,
+        )?;
         return Some(());
     }
     for variants in [Case::shorter, Case::lighter] {

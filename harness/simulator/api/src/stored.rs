@@ -110,6 +110,7 @@ pub fn simulate(
     let executed = ExecutedTest {
         anomalies: Vec::from_iter(anomaly),
         crash_signatures: Default::default(),
+        node_data: None,
         system_version: None,
         finished: outcome.finished,
         environment_findings: more,

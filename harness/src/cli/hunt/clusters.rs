@@ -1,16 +1,18 @@
 //! `perjury hunt` for an external system: its options, shards and output.
 
 use std::io::{IsTerminal, Write};
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use perjury_checker::words::sanitize_lines;
 use perjury_engine::{Bundled, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::{credentials, systems};
-use perjury_results::plural;
+use perjury_results::hunt::{HuntCoverage, HuntRecord};
+use perjury_results::{LATEST, plural};
 use perjury_runner::exit;
 use perjury_search::Launcher;
-use perjury_search::hunt::{Choices, Event, Hunt, Tally};
+use perjury_search::hunt::{Choices, Event, Hunt, Page, Tally, earlier_hunts};
 use perjury_simulator::Shard;
 
 use super::{end_progress, exit_code, print_progress};
@@ -48,10 +50,27 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         environments::of_target(&base.target),
         listener::events(Detail::Quiet),
     );
+    let covered = earlier_coverage(args)?;
+    let baseline = args
+        .baseline
+        .as_deref()
+        .map(read_hunt)
+        .transpose()?
+        .unwrap_or_default();
     let choices = Choices::new(&*environment, base.clone(), &system_file, &events)?;
     let limit = args.limit.or(args.runs.is_none().then_some(DEFAULT_LIMIT));
+    let shard = args.part.shard.unwrap_or(Shard::WHOLE);
     let hunt = Hunt {
-        system_file: &system_file,
+        choices: &choices,
+        seed_at: &|index| first_seed.wrapping_add(shard.global_index(index)),
+        adjust: &|_| {},
+        covered,
+        baseline: baseline
+            .findings
+            .into_iter()
+            .map(|finding| finding.kind)
+            .collect(),
+        runs: args.runs.map_or(u64::MAX, |runs| shard.share_of(runs)),
         store: &args.store.dir,
         limit,
         jobs: args.jobs,
@@ -67,11 +86,21 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         plural(hunt.initial_jobs().into(), "cluster"),
         choices.describe()
     );
-    let shard = args.part.shard.unwrap_or(Shard::WHOLE);
     let settings: Vec<&String> = args.drawn.settings.iter().map(|(name, _)| name).collect();
+    let redacted = credentials::redact_spec(&base, &system_file);
+    let header = HuntRecord {
+        system: args.drawn.system.clone(),
+        command: command(args, &redacted, first_seed),
+        unavailable: choices.unavailable.clone(),
+        ..HuntRecord::default()
+    };
+    let mut scope = Tally::default();
+    scope.cover(choices.scope());
+    scope.cover(hunt.covered.clone());
     let options = serde_json::json!({
         "system": args.drawn.system, "seed": first_seed, "runs": args.runs, "choices": choices.describe(), "settings": settings,
-        "test": shards::describe_test(&credentials::redact_spec(&base, &system_file)),
+        "test": shards::describe_test(&redacted), "baseline": hunt.baseline,
+        shards::PAGE: scope.to_record(header.clone(), &|_, _| None),
         "system_file": credentials::redact_file(&system_file),
     });
     let create = |shard| ShardWriter::create(&args.store, ShardKind::ClusterHunt, shard, options);
@@ -85,10 +114,13 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
             children.interrupt();
         }
     })?;
-    let share = args.runs.map_or(u64::MAX, |runs| shard.share_of(runs));
-    let tests = (0..share).map(|index| choices.test_for(first_seed.wrapping_add(shard.global_index(index))));
+    let shrink = shrink_command(&args.store);
+    // Shards get one page when they are merged.
+    let mut page = writer
+        .is_none()
+        .then(|| Page::new(&args.store.dir, header, &shrink));
     let began = Instant::now();
-    let tally = hunt.run(tests, &children, &mut |event| match event {
+    let tally = hunt.run(&children, &mut |event| match event {
         Event::Note(line) => {
             end_progress();
             say!("{line}");
@@ -96,6 +128,8 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         Event::Found(evidence) => ci::publish_run(evidence),
         Event::Finished(line) => writer.iter_mut().for_each(|writer| writer.append(line)),
         Event::Progress(tally) => {
+            // The last write reports an error that lasts.
+            let _ = page.as_mut().map(|page| page.write(tally, began.elapsed(), true));
             if std::io::stderr().is_terminal() || tally.runs().is_multiple_of(10) {
                 print_progress(&tally.summary(began.elapsed()));
             }
@@ -103,12 +137,13 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     });
     end_progress();
     let tally = tally?;
+    let path = page.and_then(|page| write_page(page, &tally, began.elapsed(), false));
     shards::finish(writer, &|| {
-        if share == 0 {
+        if hunt.runs == 0 {
             say!("shard {shard} has nothing to do: there are more shards than runs");
             return Ok(exit::VALID);
         }
-        report(&tally, began.elapsed(), &args.store, args.json)
+        report(&tally, began.elapsed(), path.as_deref(), &args.store, args.json)
     })
 }
 
@@ -126,42 +161,135 @@ fn base_spec(args: &HuntArgs, defaults: &TestArgs) -> Result<(TestSpec, SystemFi
     base.workload.clone_from(&args.drawn.workload);
     base.nemesis = args.drawn.nemesis.join(",");
     base.time_limit = args.time_limit;
+    base.keep_data_mb = args.keep_data.or(base.keep_data_mb);
     base.name = Some("hunt".to_owned());
     let system_file = systems::open(&args.drawn.system, &base.settings.iter().cloned().collect(), true)?;
     Ok((base, system_file))
 }
 
+fn read_hunt(path: &Path) -> Result<HuntRecord, CommandError> {
+    HuntRecord::read(path).map_err(CommandError::usage)
+}
+
+/// What the hunt that `--continue` names has covered.
+fn earlier_coverage(args: &HuntArgs) -> Result<HuntCoverage, CommandError> {
+    let earlier = match &args.earlier {
+        None => return Ok(HuntCoverage::default()),
+        Some(path) if path == Path::new(LATEST) => earlier_hunts(&args.store.dir, &args.drawn.system).next(),
+        Some(path) => Some(read_hunt(path)?),
+    };
+    match &earlier {
+        Some(hunt) => say!(
+            "continuing a hunt of {} with {}",
+            hunt.system,
+            plural(hunt.runs, "run")
+        ),
+        None => say!(
+            "the store has no earlier hunt of {}; starting a new one",
+            args.drawn.system
+        ),
+    }
+    Ok(earlier.unwrap_or_default().coverage)
+}
+
+/// The command that repeats a hunt. `base` has no credentials.
+fn command(args: &HuntArgs, base: &TestSpec, seed: u64) -> String {
+    let options = [
+        ("system", Some(args.drawn.system.clone())),
+        ("workload", base.workload.clone()),
+        (
+            "nemesis",
+            Some(base.nemesis.clone()).filter(|names| names != perjury_nemesis::catalogue::SWARM),
+        ),
+        ("nodes", base.nodes.map(|nodes| nodes.to_string())),
+        ("time-limit", args.time_limit.map(repeat::duration_arg)),
+        ("runs", args.runs.map(|runs| runs.to_string())),
+        ("for", args.limit.map(repeat::duration_arg)),
+        (
+            "baseline",
+            args.baseline.as_ref().map(|path| path.display().to_string()),
+        ),
+        ("seed", Some(seed.to_string())),
+    ];
+    let patterns = base
+        .failpoints
+        .iter()
+        .map(|pattern| ("failpoints", Some(pattern.clone())));
+    let mut line = repeat::program_invocation("hunt");
+    for (name, value) in options.into_iter().chain(patterns) {
+        line.extend(value.map(|value| format!(" --{name} {}", repeat::shell_quote(&value))));
+    }
+    line.extend(
+        base.settings
+            .iter()
+            .map(|(name, value)| format!(" {}", repeat::setting_arg(name, value))),
+    );
+    line + &args.store.as_given()
+}
+
+fn shrink_command(store: &StoreArg) -> impl Fn(&str, Option<&str>) -> Option<String> {
+    |id, kind| {
+        let kind = kind
+            .map(|kind| format!(" --kind {}", repeat::shell_quote(kind)))
+            .unwrap_or_default();
+        Some(format!(
+            "{} {id}{kind}{}",
+            repeat::program_invocation("shrink"),
+            store.as_given()
+        ))
+    }
+}
+
+/// A page that cannot be written does not change the result.
+fn write_page(mut page: Page<'_>, tally: &Tally, elapsed: Duration, is_partial: bool) -> Option<PathBuf> {
+    let written = page.write(tally, elapsed, is_partial);
+    written
+        .map_err(|error| say!("warning: the hunt's report was not written: {error}"))
+        .ok()
+}
+
 /// Adds up the runs of all shards.
 pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
     let (elapsed, mut tally) = (shards.elapsed(), Tally::default());
+    let (options, is_partial) = (
+        shards.options::<serde_json::Value>()?,
+        shards.describe_gaps().is_some(),
+    );
+    let header = HuntRecord {
+        system: options["system"].as_str().unwrap_or_default().to_owned(),
+        shards: shards.count() as u64,
+        // Shards of earlier versions have no header for the page.
+        ..serde_json::from_value(options[shards::PAGE].clone()).unwrap_or_default()
+    };
+    tally.cover(header.coverage.clone());
     for record in shards.into_records() {
         tally.add(record?.1);
     }
-    report(&tally, elapsed, &args.store, args.json)
+    let shrink = shrink_command(&args.store);
+    let path = write_page(
+        Page::new(&args.store.dir, header, &shrink),
+        &tally,
+        elapsed,
+        is_partial,
+    );
+    report(&tally, elapsed, path.as_deref(), &args.store, args.json)
 }
 
 /// Prints the result, and returns the exit code.
-fn report(tally: &Tally, elapsed: Duration, store: &StoreArg, as_json: bool) -> Outcome {
+fn report(tally: &Tally, elapsed: Duration, page: Option<&Path>, store: &StoreArg, as_json: bool) -> Outcome {
     let totals = tally.totals();
     let (summary, conclusion) = (tally.summary(elapsed), totals.conclusion());
     say!("{summary}");
     ci::add(&format!("### hunt: {conclusion}\n\n{summary}\n"));
     let mut out = stdout::lock();
     if as_json {
-        writeln!(out, "{}", tally.to_json())?;
+        let mut json = tally.to_json();
+        json["report"] = page.map(Path::to_string_lossy).into();
+        writeln!(out, "{json}")?;
     } else {
-        let shrink = |id: &str| {
-            Some(format!(
-                "{} {id}{}",
-                repeat::program_invocation("shrink"),
-                store.as_given()
-            ))
-        };
-        writeln!(
-            out,
-            "{}{conclusion}",
-            sanitize_lines(&tally.describe_failures(&shrink))
-        )?;
+        let mut text = tally.describe_failures(&shrink_command(store));
+        text.extend(page.map(|path| format!("report: {}\n", path.display())));
+        writeln!(out, "{}{conclusion}", sanitize_lines(&text))?;
     }
     Ok(exit_code(&totals))
 }

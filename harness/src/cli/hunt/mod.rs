@@ -73,8 +73,16 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     if protocol.is_none() && systems::is_external(&args.drawn.system)? {
         return clusters::hunt(args);
     }
-    if !args.failpoints.is_empty() {
-        return Err(CommandError::usage("--failpoints is for external systems only"));
+    let external_only = [
+        ("--failpoints", !args.failpoints.is_empty()),
+        ("--continue", args.earlier.is_some()),
+        ("--baseline", args.baseline.is_some()),
+        ("--keep-data", args.keep_data.is_some()),
+    ];
+    if let Some((option, _)) = external_only.into_iter().find(|(_, given)| *given) {
+        return Err(CommandError::Usage(format!(
+            "{option} is for external systems only"
+        )));
     }
     super::warn_of_slow_build();
     if args.time_limit.is_some() {
@@ -228,6 +236,7 @@ fn report_campaign(
 
 fn totals(tally: &Tally) -> Totals {
     Totals {
+        known: 0,
         runs: tally.runs,
         failed: tally.failed,
         unknown: tally.undecided,

@@ -19,6 +19,9 @@ pub use set::ShardSet;
 /// The folder in the store that shards write to.
 const FOLDER: &str = "shards";
 
+/// The option in a shard's header that only describes the hunt for its page. Shards may differ in it.
+pub const PAGE: &str = "page";
+
 /// Variables in which schedulers number their tasks, each with what is added to count from 1.
 const TASK_NUMBERS: [(&str, u32); 2] = [("JOB_COMPLETION_INDEX", 1), ("SLURM_ARRAY_TASK_ID", 0)];
 
@@ -85,6 +88,7 @@ pub fn describe_test(spec: &TestSpec) -> serde_json::Value {
     let spec = TestSpec {
         expected_by: None,
         name: None,
+        keep_data_mb: None,
         plan: None,
         ..spec.clone()
     };

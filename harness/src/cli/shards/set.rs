@@ -119,6 +119,11 @@ impl ShardSet {
         (!gaps.is_empty()).then(|| gaps.join("; "))
     }
 
+    /// The number of shards that were found.
+    pub fn count(&self) -> usize {
+        self.readers.len()
+    }
+
     /// The records of all shards, in the order in which one machine would have made them.
     pub fn into_records<T: DeserializeOwned>(
         mut self,
@@ -164,7 +169,11 @@ fn find_difference(one: &Header, other: &Header) -> Option<String> {
         ));
     }
     // Earlier versions recorded fewer options.
-    let mut options = one.options.as_object()?.iter();
+    let mut options = one
+        .options
+        .as_object()?
+        .iter()
+        .filter(|(name, _)| *name != super::PAGE);
     options.find_map(|(name, value)| describe_difference(name, value, other.options.get(name)?))
 }
 

@@ -25,6 +25,9 @@ pub struct ShrinkArgs {
     /// Output file. Default: shrunk.json next to the run. For real processes, a bug report is written beside it, as .md.
     #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE")]
     pub output: Option<PathBuf>,
+    /// The kind of failure to preserve, if the run has several (real processes only). Default: that of its headline.
+    #[arg(long)]
+    pub kind: Option<String>,
     /// Time limit (real processes only). Default: 15m.
     #[arg(long = "for", value_parser = duration)]
     pub limit: Option<Duration>,
@@ -98,9 +101,9 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
         return processes::shrink(args, &folder);
     }
     super::warn_of_slow_build();
-    if args.limit.is_some() || args.jobs.is_some() {
+    if args.limit.is_some() || args.jobs.is_some() || args.kind.is_some() {
         return Err(usage_error(
-            "--for and --jobs are for runs on real processes, but this run is simulated",
+            "--kind, --for and --jobs are for runs on real processes, but this run is simulated",
         ));
     }
     let (case, path) = run_file::find_simulated(&args.store, &args.run)?;

@@ -46,6 +46,7 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
     };
     let options = Options {
         base,
+        kind: args.kind.clone(),
         credentials: args.settings.clone(),
         store: args.store.dir.clone(),
         output,

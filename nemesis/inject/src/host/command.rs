@@ -37,6 +37,9 @@ pub struct Output {
     pub stderr: String,
 }
 
+/// An environment variable for a command's supervisor: the id of a node's supervisor, whose simulated disk the command uses.
+pub const MOUNTS_OF: &str = "PERJURY_MOUNTS_OF";
+
 /// A receiver of a command's result.
 pub type OnExit = Box<dyn FnOnce(Output) + Send>;
 
@@ -159,7 +162,11 @@ fn supervise() -> io::Result<()> {
         serde_json::from_str(&io::stdin().lines().next().transpose()?.unwrap_or_default())?;
     let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null());
+    command.args(arguments).stdin(Stdio::null()).env_remove(MOUNTS_OF);
+    #[cfg(target_os = "linux")]
+    if let Some(process) = std::env::var(MOUNTS_OF).ok().and_then(|id| id.parse().ok()) {
+        super::namespaces::join_mounts(process)?;
+    }
     let child = match spawn::spawn(command) {
         Ok(child) => Pid::from_raw(child.id().cast_signed()),
         Err(error) => {

@@ -64,6 +64,8 @@ pub fn test(sample: &Sample) -> TestRecord {
         schema: SCHEMA,
         isolation: None,
         overload: None,
+        spare_targets: Default::default(),
+        tried_failpoints: Default::default(),
         waits: Vec::new(),
         id: run_id(sample.seed, started_at),
         name: "raft-cas-partition".to_owned(),

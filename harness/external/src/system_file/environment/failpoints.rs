@@ -7,7 +7,9 @@ use std::time::Instant;
 
 use perjury_inject::host::failpoints::{Class, Operation, Origin, Point, Trigger};
 use perjury_inject::host::supervisor::Report;
+use perjury_nemesis::ExternalFault;
 use perjury_nemesis::faults::failpoint::{During, Effect, Failpoint};
+use perjury_results::failpoints::HitsByKind;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use regex::RegexSet;
@@ -23,6 +25,8 @@ struct State {
     /// By trigger, the procedure that waits for it.
     waiting: HashMap<u64, Sender<String>>,
     last_trigger: u64,
+    /// The faults of earlier runs.
+    earlier: HitsByKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,16 +95,20 @@ fn share(class: Class) -> f64 {
     }
 }
 
-fn weigh(points: Vec<(&String, &Known)>, fault: Failpoint) -> Vec<Candidate> {
+fn weigh(points: Vec<(&String, &Known)>, fault: Failpoint, earlier: &HitsByKind) -> Vec<Candidate> {
+    let earlier = earlier.get(ExternalFault::Failpoint(fault).kind());
     let mut sizes = BTreeMap::<Class, f64>::new();
     for (_, known) in &points {
         *sizes.entry(known.class).or_default() += 1.0;
     }
     let candidate = |(name, known): (&String, &Known)| {
         let attempts = known.attempts.get(&(fault.effect, fault.during)).unwrap_or(&0);
+        let hits = earlier
+            .and_then(|hits| hits.get(name))
+            .map_or(0.0, |hits| *hits as f64);
         Candidate {
             name: name.clone(),
-            weight: share(known.class) / sizes[&known.class] / f64::from(1 + attempts).powi(5),
+            weight: share(known.class) / sizes[&known.class] / (f64::from(1 + attempts) + hits).powi(5),
         }
     };
     points.into_iter().map(candidate).collect()
@@ -133,6 +141,10 @@ impl State {
 impl Failpoints {
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn note_earlier(&self, hits: HitsByKind) {
+        self.state().earlier = hits;
     }
 
     pub fn note_start(&self, program: usize) {
@@ -214,8 +226,8 @@ impl Failpoints {
             .partition(|(_, known)| known.was_passed(programs, since));
         rare.retain(|(_, known)| known.hits == 0 || frequent.is_empty());
         Candidates {
-            frequent: weigh(frequent, fault),
-            rare: weigh(rare, fault),
+            frequent: weigh(frequent, fault, &state.earlier),
+            rare: weigh(rare, fault, &state.earlier),
         }
     }
 
@@ -225,7 +237,7 @@ impl Failpoints {
         let (seen, others): (Vec<_>, Vec<_>) = state
             .eligible(fault, patterns)
             .partition(|(_, known)| known.in_restart);
-        weigh(if seen.is_empty() { others } else { seen }, fault)
+        weigh(if seen.is_empty() { others } else { seen }, fault, &state.earlier)
     }
 
     /// Every point that was passed, with the number of faults at it.
@@ -235,5 +247,31 @@ impl Failpoints {
             .iter()
             .map(|(name, known)| (name.clone(), known.hits))
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_point_that_an_earlier_run_tried_with_the_same_fault_comes_later() {
+        let failpoints = Failpoints::default();
+        let points = ["held", "killed"].map(|name| Point {
+            name: name.to_owned(),
+            class: Class::Function(Origin::Own),
+        });
+        failpoints.on_report(0, Report::Passed(points.into()));
+        failpoints.note_earlier(
+            serde_json::from_str(r#"{"hold": {"held": 90}, "hold-kill": {"killed": 9}}"#).unwrap(),
+        );
+        let fault = serde_json::from_str(r#"{"effect": "hold-kill"}"#).unwrap();
+        for seed in 0..20 {
+            let mut candidates = failpoints.in_recovery(fault, &RegexSet::empty());
+            assert_eq!(
+                take(&mut candidates, 2, &mut perjury_nemesis::stream(seed, "")),
+                ["held", "killed"]
+            );
+        }
     }
 }

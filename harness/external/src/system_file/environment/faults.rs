@@ -23,6 +23,8 @@ pub(super) struct ActiveFaults {
     /// The pending supervisor commands as (program index, fault id), oldest first, which is the order of a supervisor's reports.
     commands: Vec<(usize, u32)>,
     pub done: Vec<Input>,
+    /// The number of injections so far.
+    pub injections: u64,
 }
 
 #[derive(Debug)]
@@ -53,6 +55,11 @@ impl ActiveFaults {
 
     pub fn is_quiet(&self) -> bool {
         self.active.is_empty()
+    }
+
+    /// Whether a program's supervisor has a command to report on.
+    pub fn awaits_program(&self, index: usize) -> bool {
+        self.commands.iter().any(|(asked, _)| *asked == index)
     }
 
     fn awaits_reports(&self, id: u32) -> bool {
@@ -137,6 +144,7 @@ impl ActiveFault {
 impl ExternalCluster {
     /// Injects a fault. The result is returned by [`ActiveFaults::take_finished`], possibly later.
     pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault) {
+        self.faults.injections += 1;
         let is_target = |process: &Process| fault.nodes().is_some_and(|nodes| nodes.contains(&process.node));
         if self.hits_shared_disk(&fault) && !self.layout.processes.iter().all(is_target) {
             let result =

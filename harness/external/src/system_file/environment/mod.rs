@@ -10,6 +10,7 @@ mod inspection;
 mod leader;
 mod logs;
 mod manual;
+mod node_data;
 mod procedures;
 mod programs;
 mod queries;
@@ -20,13 +21,15 @@ mod setup;
 mod shared_disk;
 mod start;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
+use std::time::Duration;
 
 use perjury_nemesis::Node;
+use perjury_results::failpoints::HitsByKind;
 use perjury_runner::HarnessErrorKind;
 
 use super::driver::message::{DriverConfig, Hello, Response};
@@ -72,6 +75,12 @@ pub struct ExternalConfig {
     pub upgrades: bool,
     /// Whether responses will be dropped, so that clients have to connect through a relay.
     pub relay: bool,
+    /// Whether a program that crashes is restarted.
+    pub restart_crashed: bool,
+    /// How long replicas have to converge, and a node to pass its integrity check.
+    pub recovery_limit: Duration,
+    /// The failpoints that earlier runs have tried.
+    pub tried_failpoints: HitsByKind,
     /// The program to start as supervisor and driver; `None` for the current executable. Tests set it to the `perjury` binary.
     pub program: Option<PathBuf>,
     /// Where progress is reported.
@@ -93,6 +102,9 @@ impl ExternalConfig {
             instrumentation: Instrumentation::default(),
             upgrades: false,
             relay: false,
+            restart_crashed: false,
+            recovery_limit: super::schema::DEFAULT_START_TIMEOUT,
+            tried_failpoints: HitsByKind::new(),
             program: None,
             progress: Events::default(),
             client: None,
@@ -148,7 +160,9 @@ pub struct ExternalCluster {
     /// The pending attempts that went to another node than the runner chose, because of its role.
     rerouted: HashMap<u64, Node>,
     held: responses::HeldResponses,
-    crash_signatures: BTreeMap<Node, String>,
+    crash_signatures: BTreeMap<Node, VecDeque<Option<String>>>,
+    restart_crashed: bool,
+    data_checks: procedures::DataChecks,
     leaders: Leaders,
     readiness: readiness::Readiness,
     /// The programs for which a `waiting:` message was printed.
@@ -157,7 +171,7 @@ pub struct ExternalCluster {
     next_sample_ns: u64,
     responses: calls::ResponseState,
     /// Kills what is left and removes the data, so it is dropped last.
-    _guard: Guard,
+    guard: Option<Guard>,
 }
 
 impl ExternalCluster {
@@ -190,6 +204,9 @@ impl ExternalCluster {
             instrumentation,
             upgrades,
             relay,
+            restart_crashed,
+            recovery_limit,
+            tried_failpoints,
             program,
             progress,
             client,
@@ -221,6 +238,7 @@ impl ExternalCluster {
         )
         .map_err(failed)?;
         programs.instrumentation = instrumentation;
+        programs.failpoints.note_earlier(tried_failpoints);
         for index in (0..layout.processes.len()).filter(|_| upgrades) {
             programs.use_release(&system_file, index, 0).map_err(failed)?;
         }
@@ -328,12 +346,14 @@ impl ExternalCluster {
             faults: ActiveFaults::default(),
             held: Default::default(),
             crash_signatures: BTreeMap::new(),
+            restart_crashed,
+            data_checks: procedures::DataChecks::new(recovery_limit),
             leaders: Leaders::default(),
             readiness: Default::default(),
             announced_waits: BTreeSet::new(),
             next_sample_ns: 0,
             responses: Default::default(),
-            _guard: guard,
+            guard: Some(guard),
         })
     }
 

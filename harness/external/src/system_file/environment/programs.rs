@@ -51,8 +51,10 @@ pub(super) struct Program {
     /// The trigger to arm at its next start.
     pub start_trigger: Option<Trigger>,
     paused: bool,
-    started: Instant,
-    starts: u64,
+    pub started: Instant,
+    pub starts: u64,
+    /// How often in a row it crashed right after a start.
+    pub failed_starts: u32,
 }
 
 /// All programs, in the order in which they are started.
@@ -109,6 +111,7 @@ impl Programs {
                 paused: false,
                 started: Instant::now(),
                 starts: 0,
+                failed_starts: 0,
             });
         }
         Ok(Programs {
@@ -181,6 +184,13 @@ impl Programs {
     /// Whether it is running or paused.
     pub fn is_running(&self, index: usize) -> bool {
         self.all[index].is_running()
+    }
+
+    /// The local process that has a running program's simulated disk mounted, if there is one.
+    pub fn disk_owner(&self, index: usize) -> Option<u32> {
+        self.all[index]
+            .supervisor_id
+            .filter(|_| self.disks && self.is_running(index))
     }
 
     /// Whether a fault allows any running program to exit by itself.

@@ -10,7 +10,7 @@ use crate::system_file::protocol::{Exchange, Reply};
 use crate::system_file::schema::{RequestTemplate, is_true, split_command, text_of, unprotect};
 use crate::system_file::syntax::{ACCEPTS, ASK, is_http};
 use perjury_engine::StartError;
-use perjury_inject::host::command::Output;
+use perjury_inject::host::command::{MOUNTS_OF, Output};
 
 /// Query ids are above those of client attempts.
 pub(super) const FIRST_QUERY_ID: u64 = 1 << 63;
@@ -36,6 +36,14 @@ pub(super) enum QueryPurpose {
     Listens { index: usize },
     /// A procedure's thread waits for the response.
     Procedure,
+    /// The same for a check of a node's data. Its command sees the node's simulated disk, since locks work only within one mount.
+    DataCheck,
+}
+
+impl QueryPurpose {
+    fn has_thread(self) -> bool {
+        matches!(self, Self::Procedure | Self::DataCheck)
+    }
 }
 
 impl ExternalCluster {
@@ -44,7 +52,7 @@ impl ExternalCluster {
         let id = self.register_query(purpose);
         // A client handles one request at a time, and a fault's request may hang.
         let client = match purpose {
-            QueryPurpose::Procedure => FIRST_PROCEDURE_CLIENT + self.procedures.free_client(id),
+            _ if purpose.has_thread() => FIRST_PROCEDURE_CLIENT + self.procedures.free_client(id),
             _ => FIRST_QUERY_CLIENT + index,
         };
         let request = Request {
@@ -105,7 +113,7 @@ impl ExternalCluster {
             };
             return Ok(self.send_query(index, purpose, request));
         }
-        let least = if purpose == QueryPurpose::Procedure {
+        let least = if purpose.has_thread() {
             limit
         } else {
             PROGRAM_LIMIT
@@ -154,11 +162,18 @@ impl ExternalCluster {
             Some(host) => host.run(&words, limit, on_exit),
             None => {
                 let folder = &self.system_file.folder;
-                let spawn = &mut |command| self.net.spawn(node, command);
+                let disk = self
+                    .programs
+                    .disk_owner(index)
+                    .filter(|_| purpose == QueryPurpose::DataCheck);
+                let spawn = &mut |mut command: std::process::Command| {
+                    command.envs(disk.map(|id| (MOUNTS_OF, id.to_string())));
+                    self.net.spawn(node, command)
+                };
                 self.commands
                     .start(&words, folder, limit, spawn, on_exit)
                     .map(|running| {
-                        if purpose == QueryPurpose::Procedure {
+                        if purpose.has_thread() {
                             self.procedures.commands.insert(id, running);
                         }
                     })

@@ -7,7 +7,7 @@ use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
 use perjury_inject::host::supervisor::Report;
 use perjury_nemesis::ResolvedFault;
 use perjury_runner::{
-    Attempt, ClusterView, DRIVER_TIMEOUT, HarnessError, HarnessErrorKind, Input, Notice, Phase,
+    Attempt, ClusterView, DRIVER_TIMEOUT, FinishedTest, HarnessError, HarnessErrorKind, Input, Notice, Phase,
 };
 
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
@@ -17,17 +17,30 @@ use crate::system_file::driver::message::{Request, Response};
 /// How long a driver may take to report an operation beyond its timeout.
 const GRACE: Duration = Duration::from_millis(500);
 
+/// A program stays down once it has crashed this often in a row, each time within [`MIN_UPTIME`].
+const MAX_FAILED_STARTS: u32 = 5;
+const MIN_UPTIME: Duration = Duration::from_secs(1);
+
 impl ExternalCluster {
-    /// Runs a test to its end: passes inputs to `step`, performs its actions, reports notices to `listener`, and stops the
-    /// cluster. Returns what the nodes' own output shows.
-    pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Inspection {
+    /// Runs a test to its end: passes inputs to `step`, performs its actions, and reports notices to `listener`.
+    pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Self {
         event_loop::run(&mut self, step, listener);
-        let unreadable = self.responses.unreadable.finish();
-        Inspection {
-            unreadable,
+        self
+    }
+
+    /// Completes the checks of the nodes' data, and stops the cluster. Returns what that data and the nodes' own output show.
+    pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
+        let checks = self.finish_data_checks(finished);
+        let mut inspection = Inspection {
+            unreadable: self.responses.unreadable.finish(),
             failpoints: self.programs.failpoints.hits(),
             ..self.inspect()
+        };
+        for (finding, anomaly) in checks {
+            inspection.findings.push(finding);
+            inspection.anomalies.extend(anomaly);
         }
+        inspection
     }
 
     /// Handles anything but the response to a client's attempt.
@@ -37,7 +50,7 @@ impl ExternalCluster {
                 QueryPurpose::Leader { index } => self.record_leader_answer(index, &response),
                 QueryPurpose::Ready { index } => return self.record_readiness(index, &response),
                 QueryPurpose::Listens { index } if response.ok => self.on_listens(index),
-                QueryPurpose::Procedure => self.procedures.deliver(response),
+                QueryPurpose::Procedure | QueryPurpose::DataCheck => self.procedures.deliver(response),
                 QueryPurpose::Listens { .. } | QueryPurpose::Waited => {}
             },
             LoopEvent::Silent { what, kind, why } => {
@@ -99,6 +112,8 @@ impl ExternalCluster {
 
     fn on_exit(&mut self, index: usize, report: &Report) -> Option<Input> {
         let reason = self.programs.describe_exit(index, report);
+        // A power failure that is under way needs the program to stay down.
+        let may_restart = self.restart_crashed && !self.faults.awaits_program(index);
         self.on_listens(index);
         self.kill_program(index);
         let program = self.programs.get_mut(index);
@@ -114,14 +129,27 @@ impl ExternalCluster {
             ));
             return Some(Input::NodeRetired(node));
         }
-        if let Some(signature) = program.crash_signature(report) {
-            self.crash_signatures.entry(node).or_insert(signature);
-        }
+        let signature = program.crash_signature(report);
+        self.crash_signatures
+            .entry(node)
+            .or_default()
+            .push_back(signature);
         let reason = if *name == node.to_string() {
             reason
         } else {
             format!("{name}: {reason}")
         };
+        let has_run = program.started.elapsed() >= MIN_UPTIME;
+        program.failed_starts = if has_run { 0 } else { program.failed_starts + 1 };
+        if may_restart
+            && program.failed_starts < MAX_FAILED_STARTS
+            && self
+                .programs
+                .start(index, &mut *self.net, &self.event_sender)
+                .is_ok()
+        {
+            return Some(Input::NodeRestarted { node, reason });
+        }
         Some(Input::NodeDied { node, reason })
     }
 }
@@ -194,7 +222,8 @@ impl Cluster for ExternalCluster {
         };
         match event {
             LoopEvent::Answered(response) if response.id < FIRST_QUERY_ID => {
-                if response.unframed_since.is_some() && self.programs.may_any_exit() {
+                if response.unframed_since.is_some() && (self.restart_crashed || self.programs.may_any_exit())
+                {
                     self.held.hold(response);
                 } else {
                     self.on_response(response, inbox);
@@ -214,6 +243,7 @@ impl Cluster for ExternalCluster {
 
     fn begin_phase(&mut self, phase: Phase, inbox: &mut Inbox) {
         self.procedures.is_ending = phase > Phase::Main;
+        self.start_data_checks(phase);
         if phase == Phase::Recover {
             self.reset_readiness(Duration::ZERO, inbox);
         }

@@ -84,7 +84,8 @@ fn find_ports(system_file: &mut SystemFile) -> Vec<Problem> {
 fn check_templates(group: &ProcessGroup) -> impl Iterator<Item = &LocatedTemplate> {
     let actions = [&group.ready, &group.leader, &group.version]
         .into_iter()
-        .flatten();
+        .flatten()
+        .chain(group.data_checks());
     std::iter::once(&group.start)
         .chain(group.files.iter().flat_map(|(path, text)| [path, text]))
         .chain(&group.init)
@@ -164,6 +165,7 @@ impl Validator<'_> {
             {
                 self.check_meaning(&action.text.key, action.meaning.as_ref(), action.text.line);
             }
+            self.check_data_checks(group);
             if group.start.template.source().trim().is_empty() {
                 self.add_problem(
                     Some(group.start.line),
@@ -192,6 +194,7 @@ impl Validator<'_> {
             self.add_problem(None, what.to_owned());
         }
         self.check_tables(&mut used);
+        self.check_hunt();
         if needs_client {
             self.client_port();
         }
@@ -203,6 +206,17 @@ impl Validator<'_> {
             .iter()
             .chain(&system_file.placement.exec);
         used.extend(launchers.flat_map(|text| text.template.names()));
+        for name in system_file
+            .hunt
+            .settings
+            .keys()
+            .filter(|name| !used.contains(*name))
+        {
+            self.add_problem(
+                None,
+                format!("`{name}` under [hunt.settings] has no effect: no template uses {{{{ {name} }}}}"),
+            );
+        }
         for name in system_file.settings.keys() {
             if !used.contains(name) {
                 let what = format!("--set {name}=… has no effect: no template uses {{{{ {name} }}}}");
@@ -279,6 +293,9 @@ impl Validator<'_> {
         for name in &names {
             let first = name.split('.').next().unwrap_or(name);
             let port = all_ports().any(|port| port == first);
+            if system_file.hunt.settings.contains_key(first) {
+                used.insert(first.to_owned());
+            }
             if system_file.settings.contains_key(first) {
                 used.insert(first.to_owned());
             } else if first == "leader" && group.is_none() && system_file.clients.uses_leader {

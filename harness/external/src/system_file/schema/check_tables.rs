@@ -7,7 +7,9 @@ use perjury_nemesis::TargetClass;
 use regex::Regex;
 
 use super::check::{ANSWER_NAMES, Validator, has_default};
-use super::{CLIENT_PREFIX, FaultTable, LocatedTemplate, MembershipTable, ProcessGroup, SystemFile};
+use super::{
+    CLIENT_PREFIX, FaultTable, LocatedTemplate, MembershipTable, ProcessGroup, RequestTemplate, SystemFile,
+};
 use crate::system_file::syntax::{is_http, split_unquoted};
 
 /// The variables of `leave` and `join`, besides those of the node.
@@ -103,13 +105,33 @@ impl<'a> Validator<'a> {
         }
     }
 
+    pub(super) fn check_data_checks(&mut self, group: &ProcessGroup) {
+        for RequestTemplate { text, meaning } in group.data_checks() {
+            self.check_meaning(&text.key, meaning.as_ref(), text.line);
+            let problem = if text.key == "integrity" && meaning.is_none() {
+                "needs an expression that holds if the data is intact\nhint: for example, [\"mykv fsck\", \"status == 0\"]"
+            } else if self.url_follows_leader() && text.template.source().starts_with(CLIENT_PREFIX) {
+                "would go to the leader, because of `url`\nhint: use a command with the node's own address"
+            } else if self.system_file.is_remote() && !is_request(text) && text.template.uses("data") {
+                "cannot use {{ data }} on other hosts, where it would bypass the simulated disk\nhint: send a request to the node"
+            } else {
+                continue;
+            };
+            self.add_problem(Some(text.line), format!("`{}` {problem}", text.key));
+        }
+    }
+
+    fn url_follows_leader(&self) -> bool {
+        let clients = &self.system_file.clients;
+        clients.url.as_ref().is_some_and(|url| {
+            url.template.source().starts_with("redis+sentinel:")
+                || clients.uses_leader && url.template.uses("leader")
+        })
+    }
+
     /// A request that reached another node than the fault's target could make that node exit, which would count as a crash.
     fn check_routing(&mut self, fault: &FaultTable) {
-        let Some(url) = &self.system_file.clients.url else {
-            return;
-        };
-        let leads_elsewhere = url.template.source().starts_with("redis+sentinel:")
-            || self.system_file.clients.uses_leader && url.template.uses("leader");
+        let leads_elsewhere = self.url_follows_leader();
         // With a variable, the request can name its target.
         let is_misrouted = |line: &&LocatedTemplate| {
             leads_elsewhere

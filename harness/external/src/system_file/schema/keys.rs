@@ -27,6 +27,8 @@ enum Kind {
     /// A request, or a request with an expression for its response.
     Request,
     Guarantees,
+    /// A table of lists of strings.
+    Alternatives,
 }
 
 /// The keys before the first table.
@@ -160,6 +162,18 @@ pub(super) const NODE: &[Key] = &[
         kind: Kind::Boolean,
         about: "Whether disk and file faults cover `{{ shared }}` instead of `{{ data }}`. Each then hits all nodes. Default: false.",
         example: r#"true"#,
+    },
+    Key {
+        name: "integrity",
+        kind: Kind::Request,
+        about: "The system's own check of a running node's data, with an expression that holds if it is intact. It runs after restarts and at the end.",
+        example: r#"["GET /fsck", "json.errors == 0"]"#,
+    },
+    Key {
+        name: "replica_state",
+        kind: Kind::Request,
+        about: "Reads the data that this node holds, without asking its peers. After healing, all nodes have to converge on the same.",
+        example: r#"["GET /dump?local=true", "json.items"]"#,
     },
     Key {
         name: "fail_on_log",
@@ -353,6 +367,27 @@ pub(super) const CLIENT: &[Key] = &[
     },
 ];
 
+pub(super) const HUNT: &[Key] = &[
+    Key {
+        name: "known",
+        kind: Kind::OneOrMore,
+        about: "Kinds of failure that are counted, but do not fail a hunt: as a hunt prints them, or `/…/` for a regular expression.",
+        example: r#"["linearizability: stale read", "/pager.rs:269/"]"#,
+    },
+    Key {
+        name: "skip",
+        kind: Kind::OneOrMore,
+        about: "Nemeses and workloads that a hunt uses only if they are named, such as faults that the system does not claim to survive.",
+        example: r#"["disk-fsync-error", "bank"]"#,
+    },
+    Key {
+        name: "settings",
+        kind: Kind::Alternatives,
+        about: "Alternatives for settings. Each run gets one of them, unless `--set` fixes it.",
+        example: r#"{ engine = ["btree", "lsm"] }"#,
+    },
+];
+
 pub(super) fn names(keys: &[Key]) -> Vec<&'static str> {
     keys.iter().map(|key| key.name).collect()
 }
@@ -367,6 +402,9 @@ fn property(kind: Kind, about: &str, example: &str) -> Value {
         Kind::Boolean => json!({ "type": "boolean" }),
         Kind::Count => json!({ "type": "integer", "minimum": 1, "maximum": perjury_engine::MAX_NODES }),
         Kind::Table => json!({ "type": "object", "additionalProperties": string }),
+        Kind::Alternatives => {
+            json!({ "type": "object", "additionalProperties": { "type": "array", "items": string } })
+        }
         Kind::Request => {
             json!({ "anyOf": [string, { "type": "array", "items": string, "minItems": 2, "maxItems": 2 }] })
         }
@@ -413,7 +451,10 @@ pub fn schema() -> Value {
     let named = |about: &str, table: Value| json!({ "description": about, "type": "object", "additionalProperties": table });
     let mut membership = table(MEMBERSHIP, &["members", "leave"]);
     membership["description"] = "How nodes leave and join, for `--nemesis membership`.".into();
+    let mut hunt = table(HUNT, &[]);
+    hunt["description"] = "What `perjury hunt` varies, leaves out and already knows.".into();
     top.extend([
+        ("hunt".to_owned(), hunt),
         ("role".to_owned(), named("Nodes of different kinds, started in the order of the file. Each takes the keys of `[node]`.", process)),
         ("fault".to_owned(), named("A fault of your own, for `--nemesis NAME`.", table(FAULT, &["do"]))),
         ("workload".to_owned(), named("A checker of your own, for a built-in workload or for your own operations.", table(WORKLOAD, &["check"]))),
@@ -454,8 +495,9 @@ mod tests {
             .map(|one| format!("{} = {}\n", one.key, one.example))
             .collect();
         let text = format!(
-            "{}[node]\n{}[fault.x]\n{}[membership]\n{}[workload.x]\n{}[client]\n{}{operations}",
+            "{}[hunt]\n{}[node]\n{}[fault.x]\n{}[membership]\n{}[workload.x]\n{}[client]\n{}{operations}",
             lines(TOP),
+            lines(HUNT),
             lines(NODE),
             lines(FAULT),
             lines(MEMBERSHIP),

@@ -13,6 +13,7 @@
 
 mod check;
 mod check_tables;
+mod hunt;
 mod keys;
 mod operations;
 mod placement;
@@ -34,6 +35,7 @@ use perjury_runner::Failover;
 use perjury_workloads::Property;
 
 pub(super) use check_tables::is_request;
+pub use hunt::HuntTable;
 pub use keys::schema;
 pub(crate) use operations::key_of;
 pub use operations::required_keys;
@@ -132,6 +134,10 @@ pub struct ProcessGroup {
     pub leader: Option<RequestTemplate>,
     /// The query for the system's version.
     pub version: Option<RequestTemplate>,
+    /// The system's own check of its data.
+    pub integrity: Option<RequestTemplate>,
+    /// The query for the data that this replica holds.
+    pub replica_state: Option<RequestTemplate>,
     /// Its ports, by name.
     pub ports: BTreeSet<String>,
     /// Lines that must not occur in its log.
@@ -145,6 +151,11 @@ pub struct ProcessGroup {
 }
 
 impl ProcessGroup {
+    /// `integrity` and `replica_state`.
+    pub fn data_checks(&self) -> impl Iterator<Item = &RequestTemplate> {
+        self.integrity.iter().chain(&self.replica_state)
+    }
+
     /// The nodes that it runs on, in a cluster of this size.
     pub fn nodes(&self, nodes: u16) -> impl Iterator<Item = Node> + use<> {
         (self.offset + 1..=self.count.map_or(nodes, |count| nodes.min(self.offset + count))).map(Node)
@@ -234,6 +245,8 @@ pub struct SystemFile {
     pub workloads: Vec<WorkloadTable>,
     /// The `[client]` table.
     pub clients: ClientTable,
+    /// The `[hunt]` table.
+    pub hunt: HuntTable,
     /// Where nodes run.
     pub placement: Placement,
     /// The settings given by `--set`.

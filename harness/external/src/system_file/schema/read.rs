@@ -112,7 +112,7 @@ impl SystemFileReader<'_> {
         let (mut faults, mut membership) = (Vec::new(), None);
         let workloads = self.read_named(table, "workload", Self::read_workload);
         let has_roles = table.contains_key("role");
-        let mut role_timeout = None;
+        let (mut role_timeout, mut hunt) = (None, None);
         for (key, item) in table {
             match &**key.get_ref() {
                 "about" => about = self.read_word(key, item)?,
@@ -131,13 +131,22 @@ impl SystemFileReader<'_> {
                 "client" => clients = Some(self.clients(key, item, &workloads)),
                 "fault" => faults = self.read_named(table, "fault", Self::read_fault),
                 "membership" => membership = self.read_membership(key, item),
+                "hunt" => hunt = self.read_hunt(key, item),
                 "workload" => {}
                 _ => self.report_unknown_key(
                     key,
                     "the system file",
                     &[
                         keys::names(TOP),
-                        vec!["node", "role", "client", "fault", "membership", "workload"],
+                        vec![
+                            "node",
+                            "role",
+                            "client",
+                            "fault",
+                            "membership",
+                            "workload",
+                            "hunt",
+                        ],
                     ]
                     .concat(),
                 ),
@@ -182,6 +191,7 @@ impl SystemFileReader<'_> {
             workloads,
             groups,
             clients,
+            hunt: hunt.unwrap_or_default(),
             placement,
             settings: Default::default(),
         })
@@ -265,6 +275,7 @@ impl SystemFileReader<'_> {
     ) -> Option<ProcessGroup> {
         let (mut count, mut start, mut init, mut setup) = (None, None, None, None);
         let (mut ready, mut leader, mut version, mut files) = (None, None, None, Vec::new());
+        let (mut integrity, mut replica_state) = (None, None);
         let (mut fail_on_log, mut corrupt, mut releases, mut assertions) =
             (Vec::new(), Vec::new(), Vec::new(), false);
         for (key, item) in table {
@@ -276,6 +287,8 @@ impl SystemFileReader<'_> {
                 "ready" => ready = self.read_action(key, item),
                 "leader" => leader = self.read_action(key, item),
                 "version" => version = self.read_action(key, item),
+                "integrity" => integrity = self.read_data_check(key, item),
+                "replica_state" => replica_state = self.read_data_check(key, item),
                 "fail_on_log" => fail_on_log = self.read_each(key, item, |_, _, word| word.parse()),
                 "assertions" => assertions = self.read_flag(key, item),
                 "corrupt" => corrupt = self.read_each(key, item, |_, _, word| file_pattern(word)),
@@ -306,6 +319,8 @@ impl SystemFileReader<'_> {
             ready,
             leader,
             version,
+            integrity,
+            replica_state,
             ports: Default::default(),
             offset: 0,
             fail_on_log,

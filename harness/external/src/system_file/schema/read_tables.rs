@@ -12,8 +12,8 @@ use super::keys::{self, CLIENT, FAULT, MEMBERSHIP, WORKLOAD};
 use super::read::{Item, Key, SystemFileReader};
 use super::template::explain;
 use super::{
-    DEFAULT_SCRIPT_TIMEOUT, FaultTable, LocatedTemplate, MembershipTable, ProcessGroup, Script, Template,
-    WorkloadTable,
+    DEFAULT_SCRIPT_TIMEOUT, FaultTable, LocatedTemplate, MembershipTable, ProcessGroup, RequestTemplate,
+    Script, Template, WorkloadTable,
 };
 use crate::system_file::syntax::{ACCEPTS, ASK};
 
@@ -161,6 +161,17 @@ impl SystemFileReader<'_> {
                 template,
             })
         })
+    }
+
+    /// Reads `integrity` or `replica_state`.
+    pub(super) fn read_data_check(
+        &mut self,
+        key: Key<'_, '_>,
+        item: Item<'_, '_>,
+    ) -> Option<RequestTemplate> {
+        let mut request = self.read_action(key, item)?;
+        request.text = command(key.get_ref(), request.text.line, request.text.template.source()).ok()?;
+        Some(request)
     }
 
     /// Reads a string with one command or request on each line.

@@ -172,6 +172,7 @@ impl<'a, 'o> Trial<'a, 'o> {
         if self.marker.is_none() {
             self.show_log()?;
         }
+        self.try_data_checks()?;
         self.try_pauses_and_kills()?;
         for leak in self.cluster.leaking_connections() {
             self.report.mistake(&format!(
@@ -181,6 +182,21 @@ impl<'a, 'o> Trial<'a, 'o> {
         }
         self.try_tables()?;
         self.try_output()
+    }
+
+    fn try_data_checks(&mut self) -> Result<()> {
+        let requests = self
+            .system_file
+            .groups
+            .iter()
+            .flat_map(|group| group.data_checks());
+        let keys: BTreeSet<&str> = requests.map(|request| request.text.key.as_str()).collect();
+        Ok(match self.cluster.validate_data_checks() {
+            Ok(()) => keys
+                .iter()
+                .try_for_each(|key| self.report.ok(&format!("`{key}` passes on the healthy cluster"))),
+            Err(error) => self.report.mistake(&error.message),
+        }?)
     }
 
     fn has_operation(&self, f: &str) -> bool {

@@ -23,6 +23,14 @@ struct StepResult {
 }
 
 impl Trial<'_, '_> {
+    /// Whether `txn` reads what steps of this kind wrote.
+    pub(crate) fn supports_step(mut self, step: &str) -> bool {
+        self.await_first_response()
+            .and_then(|()| self.try_leader())
+            .and_then(|()| self.try_step(step))
+            .is_ok_and(|trial| trial.problem.is_none())
+    }
+
     /// A file need not support every kind of step. One that fails is a mistake if the template names it, or if none works.
     pub(super) fn try_transactions(&mut self) -> Result<()> {
         if !self.has_operation("txn") || self.is_own("txn") {

@@ -6,7 +6,7 @@ mod assertions;
 mod evidence;
 mod logs;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
@@ -40,8 +40,8 @@ pub struct Inspection {
     pub gaps: Vec<Gap>,
     /// The kinds of the invalid findings.
     pub anomalies: Vec<Anomaly>,
-    /// The signature of each node that crashed unexpectedly and logged a reason.
-    pub crash_signatures: BTreeMap<Node, String>,
+    /// For each unexpected crash of a node, the signature of the reason that it logged.
+    pub crash_signatures: BTreeMap<Node, VecDeque<Option<String>>>,
     /// The responses that could not be interpreted.
     pub(crate) unreadable: crate::system_file::unreadable::UnreadableResponses,
 }

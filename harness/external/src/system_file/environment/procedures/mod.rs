@@ -1,6 +1,7 @@
 //! Faults that take several steps. Each runs on a thread of its own, as straight-line code that asks the event loop to do each
 //! step. When the cluster is gone, every step fails, and so the thread ends.
 
+mod data_checks;
 mod defined;
 mod disk;
 mod failpoint;
@@ -19,6 +20,7 @@ use perjury_runner::{FaultEffect, Input};
 
 use super::ExternalCluster;
 use crate::system_file::driver::message::Response;
+pub(super) use data_checks::DataChecks;
 use steps::Steps;
 
 type Outcome = Result<FaultEffect, String>;

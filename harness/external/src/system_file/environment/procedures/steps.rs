@@ -385,12 +385,17 @@ impl Steps {
     }
 
     /// Runs a command, an HTTP request, or a request through the client protocol.
-    pub fn run_line(&self, index: usize, line: String, limit: Duration) -> Result<Reply, LineError> {
+    pub fn exchange(
+        &self,
+        index: usize,
+        line: String,
+        limit: Duration,
+        purpose: QueryPurpose,
+    ) -> Result<Response, String> {
         let statement = line
             .strip_prefix(CLIENT_PREFIX)
             .map(|statement| statement.trim().to_owned());
-        let is_command = statement.is_none() && !is_http(&line);
-        let response = self.query(move |cluster| match statement {
+        self.query(move |cluster| match statement {
             Some(statement) => {
                 let (node, system_file) = (cluster.programs.get(index).process.node, &cluster.system_file);
                 let context = cluster
@@ -411,10 +416,16 @@ impl Steps {
                     timeout_ms: limit.as_millis() as u64,
                     ..Request::default()
                 };
-                Ok(cluster.send_query(index, QueryPurpose::Procedure, request))
+                Ok(cluster.send_query(index, purpose, request))
             }
-            None => cluster.send_line(index, &line, limit, QueryPurpose::Procedure),
-        })?;
+            None => cluster.send_line(index, &line, limit, purpose),
+        })
+    }
+
+    /// The same for a line that has to succeed.
+    pub fn run_line(&self, index: usize, line: String, limit: Duration) -> Result<Reply, LineError> {
+        let is_command = !line.starts_with(CLIENT_PREFIX) && !is_http(&line);
+        let response = self.exchange(index, line, limit, QueryPurpose::Procedure)?;
         match run_exchange(&response) {
             Exchange::Answered(reply)
                 if response.ok && reply.error.is_none() && !reports_error(&reply.json) =>

@@ -7,6 +7,8 @@
 //!  ──┤ isolate the leader … ├── recovery … ──┤ short faults ├── recovery … ──┤ isolate n2 … ├── recovery … ──
 //! ```
 
+mod overlap;
+
 use std::collections::BTreeSet;
 
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -86,6 +88,10 @@ pub struct Pace {
     pub fills_time_limit: bool,
     /// Whether the system reports its leader. Faults at the leader then end sooner, so there are more of them.
     pub reports_leader: bool,
+    /// Whether the plan consists of pairs of faults that overlap, until the time limit.
+    pub overlaps: bool,
+    /// Whether one of those pairs lasts until the cluster has failed over.
+    pub fails_over: bool,
 }
 
 /// Generates a plan in which the leader, and then every node, gets a long fault. Failpoints alone get many short ones.
@@ -115,6 +121,10 @@ pub fn paced_plan(
         now_ms: 0,
         shortest_ms: 0,
     };
+    if pace.overlaps && !parts.is_empty() {
+        builder.add_overlaps(pace.fails_over);
+        return Ok(builder.paced);
+    }
     if parts.iter().all(|part| *part == FaultSort::PartitionFlapping) {
         return Ok(builder.paced);
     }
@@ -183,12 +193,7 @@ impl Builder<'_> {
 
     fn add_pass(&mut self) {
         for (round, fault) in self.long_faults().into_iter().enumerate() {
-            let id = self.next_id();
-            let kind = fault.kind();
-            self.add_step(id, StepKind::Inject(fault));
-            self.add_wait(Until::Reaction(id));
-            self.add_actions(kind);
-            self.add_step(id, StepKind::Heal);
+            self.add_long_fault(fault);
             self.add_wait(Until::Recovery);
             self.add_upgrade();
             if round < BURSTS {
@@ -198,6 +203,15 @@ impl Builder<'_> {
         while self.upgrades.len() > 0 {
             self.add_upgrade();
         }
+    }
+
+    fn add_long_fault(&mut self, fault: Fault) {
+        let id = self.next_id();
+        let kind = fault.kind();
+        self.add_step(id, StepKind::Inject(fault));
+        self.add_wait(Until::Reaction(id));
+        self.add_actions(kind);
+        self.add_step(id, StepKind::Heal);
     }
 
     /// Runs the custom faults while a long one of another kind is still active. A compaction matters most when a node is
@@ -376,6 +390,7 @@ mod tests {
         let pace = Pace {
             fills_time_limit: fill,
             reports_leader: seed.is_multiple_of(2),
+            ..Pace::default()
         };
         paced_plan(&nemesis, options, pace, &mut stream(seed, "nemesis")).expect("a plan")
     }

@@ -1,0 +1,112 @@
+//! Keeps the nodes' files of a failed run.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Read};
+use std::os::unix::fs::{DirBuilderExt, FileExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use perjury_engine::NodeData;
+use perjury_inject::host::guard::Guard;
+
+use super::ExternalCluster;
+use crate::system_file::protocol::secrets::Secrets;
+
+const DEFAULT_LIMIT_MB: u32 = 256;
+
+/// Lists the files that were not kept.
+const OMITTED: &str = "omitted.txt";
+
+const BLOCK_BYTES: usize = 64 << 10;
+
+struct StoppedCluster {
+    root: PathBuf,
+    limit_bytes: u64,
+    secrets: Arc<Secrets>,
+    /// Deletes the files.
+    _guard: Guard,
+}
+
+impl ExternalCluster {
+    /// Stops the cluster, but leaves its files until the verdict is known. `None` if they are not to be kept.
+    pub fn into_data(mut self, limit_mb: Option<u32>) -> Option<Box<dyn NodeData>> {
+        // CI jobs publish the store.
+        let in_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
+        let limit_mb = limit_mb.unwrap_or(if in_ci { 0 } else { DEFAULT_LIMIT_MB });
+        if limit_mb == 0 || self.system_file.is_remote() {
+            return None;
+        }
+        let (root, mut guard) = (self.layout.shared.parent()?.to_owned(), self.guard.take()?);
+        if let Some(driver) = self.clients.take().map(|driver| driver.id()) {
+            guard.forget(driver);
+        }
+        Some(Box::new(StoppedCluster {
+            root,
+            limit_bytes: u64::from(limit_mb) << 20,
+            secrets: Arc::clone(&self.secrets),
+            _guard: guard,
+        }))
+    }
+}
+
+impl NodeData for StoppedCluster {
+    fn copy_to(&self, folder: &Path) -> io::Result<()> {
+        DirBuilder::new().mode(0o700).create(folder)?;
+        let (mut pending, mut files, mut omitted) = (vec![PathBuf::new()], Vec::new(), String::new());
+        let mut omit =
+            |path: &Path, why: &dyn std::fmt::Display| omitted += &format!("{}: {why}\n", path.display());
+        while let Some(directory) = pending.pop() {
+            fs::create_dir_all(folder.join(&directory))?;
+            let entries =
+                fs::read_dir(self.root.join(&directory)).inspect_err(|error| omit(&directory, error));
+            for entry in entries.into_iter().flatten() {
+                let entry = entry?;
+                let path = directory.join(entry.file_name());
+                match entry.metadata()? {
+                    file if file.is_dir() => pending.push(path),
+                    file if file.is_file() => files.push((file.len(), path)),
+                    _ => omit(&path, &"not a regular file"),
+                }
+            }
+        }
+        files.sort();
+        let mut room = self.limit_bytes;
+        for (_, path) in files {
+            match self.copy_file(&self.root.join(&path), &folder.join(&path), room) {
+                Ok(bytes) => room -= bytes,
+                Err(error) if error.kind() == io::ErrorKind::StorageFull => return Err(error),
+                Err(error) => {
+                    omit(&path, &error);
+                    let _ = fs::remove_file(folder.join(&path));
+                }
+            }
+        }
+        match omitted.is_empty() {
+            true => Ok(()),
+            false => fs::write(folder.join(OMITTED), omitted),
+        }
+    }
+}
+
+impl StoppedCluster {
+    /// Returns the bytes written. Zeros become holes, because many logs are preallocated.
+    fn copy_file(&self, from: &Path, to: &Path, room: u64) -> io::Result<u64> {
+        let (source, copy, zeros) = (File::open(from)?, File::create(to)?, vec![0; BLOCK_BYTES]);
+        let (mut block, mut offset, mut written) = (Vec::with_capacity(BLOCK_BYTES), 0, 0);
+        while (&source).take(BLOCK_BYTES as u64).read_to_end(&mut block)? > 0 {
+            if offset == 0 && str::from_utf8(&block).is_ok_and(|text| self.secrets.redact(text) != text) {
+                return Err(io::Error::other("it has a credential"));
+            }
+            if block != zeros[..block.len()] {
+                written += block.len() as u64;
+                if written > room {
+                    return Err(io::Error::other("it does not fit; raise --keep-data"));
+                }
+                copy.write_all_at(&block, offset)?;
+            }
+            offset += block.len() as u64;
+            block.clear();
+        }
+        copy.set_len(offset).map(|()| written)
+    }
+}

@@ -1,0 +1,89 @@
+//! The `[hunt]` table.
+
+use std::collections::BTreeMap;
+
+use perjury_nemesis::CATALOGUE;
+
+use super::check::Validator;
+use super::keys::{self, HUNT};
+use super::read::{Item, Key, SystemFileReader, find_nearest};
+use super::tables::LogPattern;
+
+/// What a file says about its hunts.
+#[derive(Clone, Debug, Default)]
+pub struct HuntTable {
+    line: usize,
+    known: Vec<LogPattern>,
+    /// The nemeses and workloads that a hunt does not choose by itself.
+    pub skip: Vec<String>,
+    /// The alternatives of each setting.
+    pub settings: BTreeMap<String, Vec<String>>,
+}
+
+impl HuntTable {
+    /// Whether it lists any known failure.
+    pub fn has_known(&self) -> bool {
+        !self.known.is_empty()
+    }
+
+    /// Whether it lists this kind of failure. Plain text has to be the whole kind, or `node crashed` would hide every new panic.
+    pub fn is_known(&self, kind: &str) -> bool {
+        self.known
+            .iter()
+            .any(|pattern| match pattern.source.starts_with('/') {
+                true => pattern.regex.is_match(kind),
+                false => pattern.source == kind,
+            })
+    }
+}
+
+impl SystemFileReader<'_> {
+    pub(super) fn read_hunt(&mut self, name: Key<'_, '_>, item: Item<'_, '_>) -> Option<HuntTable> {
+        let mut hunt = HuntTable {
+            line: self.line_at(name.span().start),
+            ..HuntTable::default()
+        };
+        let as_is = |_: &str, _, word: &str| Ok(word.to_owned());
+        for (key, item) in self.read_table(name, item)? {
+            match &**key.get_ref() {
+                "known" | "skip" if item.get_ref().as_array().is_some_and(|items| items.is_empty()) => {}
+                "known" => hunt.known = self.read_each(key, item, |_, _, word| word.trim().parse()),
+                "skip" => hunt.skip = self.read_each(key, item, as_is),
+                "settings" => {
+                    for (name, values) in self.read_table(key, item)? {
+                        hunt.settings
+                            .insert(name.get_ref().to_string(), self.read_each(name, values, as_is));
+                    }
+                }
+                _ => self.report_unknown_key(key, "[hunt]", &keys::names(HUNT)),
+            }
+        }
+        Some(hunt)
+    }
+}
+
+impl Validator<'_> {
+    pub(super) fn check_hunt(&mut self) {
+        let file = self.system_file;
+        let names: Vec<&str> = (CATALOGUE.iter().map(|nemesis| nemesis.name))
+            .chain(file.faults.iter().map(|fault| &*fault.name))
+            .chain(perjury_workloads::all().map(|workload| workload.name))
+            .chain(file.workloads.iter().map(|table| table.name.as_str()))
+            .collect();
+        for name in file
+            .hunt
+            .skip
+            .iter()
+            .filter(|name| !names.contains(&name.as_str()))
+        {
+            let meant = find_nearest(name, names.iter().copied());
+            let hint = meant
+                .map(|meant| format!("; did you mean {meant:?}?"))
+                .unwrap_or_default();
+            self.add_problem(
+                Some(file.hunt.line),
+                format!("`skip`: {name:?} is neither a nemesis nor a workload{hint}"),
+            );
+        }
+    }
+}

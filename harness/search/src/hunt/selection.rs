@@ -1,0 +1,217 @@
+//! Selects the next run of a hunt: of the coming seeds, the one whose test has the most that was not tried yet.
+//!
+//! A seed always stands for the same test, so a run can be repeated without the hunt that selected it.
+
+use std::collections::BTreeMap;
+
+use perjury_engine::TestSpec;
+use perjury_nemesis::{ExternalSort, FaultSort, NamedNemesis};
+use perjury_results::hunt::HuntCoverage;
+
+use super::choices::{Choices, MAIN_FAULTS, Schedule};
+
+const CANDIDATES: u64 = 512;
+
+/// How much more a choice is worth while it is not covered.
+const UNCOVERED: f64 = 4.0;
+
+/// The attempts after which a fault that never took effect, such as a hold in an interpreter, becomes rare.
+const MAX_ATTEMPTS: u64 = 3;
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Choice {
+    Fault(&'static str),
+    /// A custom fault or a membership change that overlaps a main fault.
+    Interrupted(&'static str),
+    Overlap(&'static str, &'static str),
+    Workload(String),
+    WorkloadUnder(String, &'static str),
+    Setting(String),
+}
+
+impl Choice {
+    fn is_covered(&self, coverage: &HuntCoverage) -> bool {
+        let count = match self {
+            Choice::Fault(name) => coverage.faults.get(*name),
+            Choice::Interrupted(name) => {
+                return MAIN_FAULTS
+                    .iter()
+                    .any(|main| overlap(name, main).is_covered(coverage));
+            }
+            Choice::Overlap(one, other) => coverage.overlaps.get(*one).and_then(|others| others.get(*other)),
+            Choice::Workload(name) | Choice::WorkloadUnder(name, _) => coverage.workloads.get(name),
+            Choice::Setting(setting) => coverage.settings.get(setting),
+        };
+        count > Some(&0)
+    }
+}
+
+fn overlap(one: &'static str, other: &'static str) -> Choice {
+    Choice::Overlap(one.min(other), one.max(other))
+}
+
+fn is_operation(fault: &NamedNemesis) -> bool {
+    matches!(
+        fault.parts,
+        [FaultSort::Membership | FaultSort::External(ExternalSort::Defined(_))]
+    )
+}
+
+pub(super) struct Selection<'a> {
+    choices: &'a Choices,
+    seed_at: &'a dyn Fn(u64) -> u64,
+    next: u64,
+    runs: BTreeMap<Schedule, u64>,
+    attempts: BTreeMap<Choice, u64>,
+}
+
+impl<'a> Selection<'a> {
+    pub fn new(choices: &'a Choices, seed_at: &'a dyn Fn(u64) -> u64) -> Self {
+        Selection {
+            choices,
+            seed_at,
+            next: 0,
+            runs: BTreeMap::new(),
+            attempts: BTreeMap::new(),
+        }
+    }
+
+    /// The first test is that of the first seed.
+    pub fn select(&mut self, coverage: &HuntCoverage) -> TestSpec {
+        let count = if self.next == 0 { 1 } else { CANDIDATES };
+        let candidates =
+            (self.next..self.next + count).map(|index| (index, self.choices.test_for((self.seed_at)(index))));
+        let best = candidates.min_by_key(|(_, (schedule, test))| {
+            let due = 1_000 * (2 * self.runs.get(schedule).unwrap_or(&0) + 1) / schedule.weight();
+            let (is_futile, value) = self.rate(test, coverage);
+            // Positive numbers sort as their bits do.
+            (is_futile, due, std::cmp::Reverse(value.to_bits()))
+        });
+        let (index, (schedule, test)) = best.expect("there is a candidate");
+        self.next = index + 1;
+        *self.runs.entry(schedule).or_default() += 1;
+        for (choice, _) in self.choices_of(&test) {
+            *self.attempts.entry(choice).or_default() += 1;
+        }
+        test
+    }
+
+    /// Whether a test has a fault that keeps having no effect, and how much of it is new.
+    fn rate(&self, test: &TestSpec, coverage: &HuntCoverage) -> (bool, f64) {
+        let (runs, mut is_futile, mut value) = (self.runs.values().sum::<u64>(), false, 0.0);
+        for (choice, weight) in self.choices_of(test) {
+            let (attempts, is_covered) = (
+                *self.attempts.get(&choice).unwrap_or(&0),
+                choice.is_covered(coverage),
+            );
+            is_futile |= matches!(choice, Choice::Fault(_))
+                && !is_covered
+                && attempts >= MAX_ATTEMPTS
+                && runs < 5 * attempts.pow(2);
+            value += weight * if is_covered { 1.0 } else { UNCOVERED } / (1.0 + attempts as f64).powi(2);
+        }
+        (is_futile, value)
+    }
+
+    /// The choices of a test, with their weights. Its faults share one, or runs with the most faults would always win.
+    fn choices_of(&self, test: &TestSpec) -> Vec<(Choice, f64)> {
+        let faults = self.choices.faults_of(test);
+        let share = 1.0 / faults.len() as f64;
+        let settings = self
+            .choices
+            .settings_of(test)
+            .into_iter()
+            .map(|setting| (Choice::Setting(setting), 0.3));
+        let mut choices: Vec<_> = settings
+            .chain(test.workload.clone().map(|name| (Choice::Workload(name), 1.0)))
+            .collect();
+        for (position, fault) in faults.iter().enumerate() {
+            choices.push((Choice::Fault(fault.name), 2.0 * share));
+            choices.extend(
+                test.workload
+                    .clone()
+                    .map(|name| (Choice::WorkloadUnder(name, fault.name), 0.5 * share)),
+            );
+            if test.overlap {
+                choices.extend(
+                    faults[..position]
+                        .iter()
+                        .map(|other| (overlap(fault.name, other.name), 0.2)),
+                );
+                choices.extend(is_operation(fault).then_some((Choice::Interrupted(fault.name), 2.0)));
+            }
+        }
+        choices
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::choices::tests::choices;
+    use super::*;
+
+    /// The tests of a hunt in which every fault but `futile` takes effect.
+    fn hunt(first_seed: u64, runs: usize, futile: &str, coverage: &mut HuntCoverage) -> Vec<TestSpec> {
+        let (choices, seed_at) = (choices(), |index| first_seed + index);
+        let mut selection = Selection::new(&choices, &seed_at);
+        let run = |_| {
+            let test = selection.select(coverage);
+            assert_eq!(test, choices.test_for(test.seed).1);
+            let faults = test.nemesis.split(',').filter(|name| *name != futile);
+            coverage.faults.extend(faults.map(|name| (name.to_owned(), 1)));
+            coverage
+                .workloads
+                .extend(test.workload.clone().map(|name| (name, 1)));
+            coverage
+                .settings
+                .extend(choices.settings_of(&test).into_iter().map(|name| (name, 1)));
+            test
+        };
+        (0..runs).map(run).collect()
+    }
+
+    #[test]
+    fn sixteen_runs_try_everything_and_interrupt_the_custom_fault() {
+        for seed in [1, 100_000, 200_000] {
+            let mut coverage = choices().scope();
+            let tests = hunt(seed, 16, "", &mut coverage);
+            assert_eq!(tests[0].seed, seed);
+            for (name, count) in [coverage.faults, coverage.workloads, coverage.settings]
+                .into_iter()
+                .flatten()
+            {
+                assert_eq!(count, 1, "{name} with seed {seed}");
+            }
+            assert!(
+                tests
+                    .iter()
+                    .any(|test| test.overlap && test.nemesis.contains("wipe"))
+            );
+        }
+    }
+
+    #[test]
+    fn a_continued_hunt_begins_with_what_is_left() {
+        for left in ["clock", "file-error", "disk-slow"] {
+            let mut coverage = choices().scope();
+            coverage
+                .faults
+                .iter_mut()
+                .for_each(|(name, count)| *count = u64::from(name != left));
+            hunt(1, 5, "", &mut coverage);
+            assert_eq!(coverage.faults[left], 1, "{left}");
+        }
+    }
+
+    #[test]
+    fn a_fault_without_effect_becomes_rare() {
+        let runs = |futile| {
+            let tests = hunt(1, 33, futile, &mut HuntCoverage::default());
+            tests
+                .iter()
+                .filter(|test| test.nemesis.contains("hold-kill"))
+                .count()
+        };
+        assert!(runs("hold-kill") == 3 && runs("") >= 6);
+    }
+}

@@ -1,0 +1,62 @@
+//! `replica_state` and `integrity`: the evidence that their verdicts need.
+
+use libtest_mimic::{Failed, Trial};
+
+use super::{described, expect, perjury, write};
+
+const STATE: &str = "replica_state = 'sh check.sh {{ name }}'";
+const INTEGRITY: &str = r#"integrity = ["sh check.sh {{ name }}", "text|trim == 'ok'"]"#;
+const EXIT_CODE: &str = r#"integrity = ["sh check.sh {{ name }}", "status == 0"]"#;
+
+/// The key, its script, and the expected result. `hit` holds on n2 after a fault has restarted it.
+#[rustfmt::skip]
+const CASES: &[(&str, &str, &str, i32, &str)] = &[
+    ("order does not matter", STATE, "hit && echo '[1, 2]' || echo '[2, 1]'", 0, "hold the same 2 items"),
+    ("a replica may catch up", STATE, "hit && mkdir once && echo old || echo new", 0, "hold the same"),
+    ("a lasting difference", STATE, "echo a; hit || echo b", 1, "of which 1 not on n2; b"),
+    ("a replica that still changes", STATE, "hit && echo $$ || echo 0", 2, "had not settled"),
+    ("a state that cannot be read", STATE, "echo a; ! hit", 2, "failed on n2"),
+    ("empty states", STATE, "echo []", 2, "empty on every node"),
+    ("a state with the node's name", STATE, "echo $1", 255, "differs before any fault"),
+    ("intact data", INTEGRITY, "echo ok", 0, "integrity check passed"),
+    ("damage that is repaired later", INTEGRITY, "hit && mkdir once && echo bad page || echo ok", 1, "bad page"),
+    ("a check that cannot run", INTEGRITY, "! hit && echo ok", 2, "could not run on n2"),
+    ("damage by exit code", EXIT_CODE, "! hit", 1, "failed on n2"),
+    ("a check that never passes", INTEGRITY, "echo OK", 255, "does not pass on n1 before any fault"),
+];
+
+const PLAN: &str = r#"{"steps": [{"at_ms": 300, "id": 1, "inject": {"kind": "external", "target": {"nodes": ["n2"]},
+    "action": {"defined": {"name": "mark", "stopped": true}}}}, {"at_ms": 400, "id": 1, "heal": true}]}"#;
+
+pub fn trials() -> impl Iterator<Item = Trial> {
+    CASES.iter().map(|&(name, key, script, code, words)| {
+        Trial::test(format!("data checks: {name}"), move || {
+            run(key, script, code, words)
+        })
+    })
+}
+
+fn run(key: &str, script: &str, code: i32, words: &str) -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let folder = folder.path();
+    let file = described("none")?.replace(
+        "[node]",
+        &format!("[node]\nfailover = 'never'\nstart_timeout = '3s'\n{key}"),
+    );
+    write(
+        folder,
+        &(file + "\n[fault.mark]\nstopped = true\ndo = 'touch {{ name }}'"),
+    )?;
+    std::fs::write(
+        folder.join("check.sh"),
+        format!("node=$1; hit() {{ [ -e $node ]; }}\n{script}"),
+    )?;
+    std::fs::write(folder.join("plan.json"), PLAN)?;
+    let line = "test --system ./mykv.toml -w register --rate 100 --seed 7 -t 1500ms --recovery-limit 3s --plan plan.json";
+    let result = perjury(folder, &Vec::from_iter(line.split(' ')))?;
+    // Overload excuses a divergence, but it is still named.
+    if key == STATE && code == 1 && result.1.contains("was overloaded") {
+        return expect(result, 2, &["Replicas diverged"]);
+    }
+    expect(result, code, &[words])
+}

@@ -1,0 +1,109 @@
+//! Hunts with known failures, settings and earlier hunts, and the data that a failed run keeps.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use libtest_mimic::{Failed, Trial};
+use perjury_results::hunt::{HuntFolder, HuntRecord};
+
+use super::{described, expect, perjury, write};
+
+/// n2 panics once, shortly after the fault `arm`.
+const WRAPPER: &str = r#"data=$1 node=$2 message=$3; shift 3
+    [ "$node" = n2 ] && [ ! -e "$data/crashed" ] || exec "$@"
+    "$@" &
+    until [ -e "$data/../armed" ]; do sleep 0.1; done
+    echo kept > "$data/crashed"; echo "$TOKEN" > "$data/config"; head -c 2000000 /dev/urandom > "$data/large"
+    kill $!; wait; echo "panic: $message"; exit 1"#;
+
+pub fn trials() -> Vec<Trial> {
+    vec![
+        Trial::test("known failures: only new ones fail a hunt", only_new_ones_fail),
+        Trial::test("known failures: mistakes in [hunt] are reported", mistakes),
+    ]
+}
+
+fn hunt(folder: &Path, bug: &str, table: &str, more: &str) -> Result<(Option<i32>, String), Failed> {
+    std::fs::write(folder.join("wrap.sh"), WRAPPER)?;
+    let start =
+        "start  = \"env TOKEN={{ password }} sh wrap.sh {{ data }} {{ name }} {{ message|default('none') }} ";
+    let file = described(bug)?
+        .replace("start  = \"", start)
+        .replace("[node]", "[node]\nfailover = 'never'");
+    write(
+        folder,
+        &format!("{file}\n[fault.arm]\ndo = 'touch {{{{ data }}}}/../armed'\n[hunt]\n{table}"),
+    )?;
+    let line = format!("hunt --system ./mykv.toml --seed 1 -t 4s -w register --runs 1 -n arm {more}");
+    perjury(folder, &Vec::from_iter(line.split_whitespace()))
+}
+
+fn latest(folder: &Path) -> Result<(HuntFolder, HuntRecord), Failed> {
+    let hunt = HuntFolder::all(&folder.join("results/runs"))
+        .into_iter()
+        .next()
+        .ok_or("no hunt")?;
+    let record = hunt.read()?;
+    Ok((hunt, record))
+}
+
+fn only_new_ones_fail() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let folder = folder.path();
+    let settings = "settings.message = ['torn']";
+    let found = hunt(
+        folder,
+        "none",
+        &format!("{settings}\nknown = 'node crashed'"),
+        "--keep-data 1",
+    )?;
+    expect(
+        found,
+        1,
+        &[
+            "node crashed: panic torn: 1 run",
+            "--set message=torn",
+            "report: ",
+        ],
+    )?;
+    let data = folder.join("results/runs/latest/node-data");
+    assert_eq!(data.metadata()?.permissions().mode() & 0o777, 0o700);
+    assert_eq!(
+        ["crashed", "config", "large"].map(|name| data.join("n2").join(name).exists()),
+        [true, false, false]
+    );
+    assert!(std::fs::read_to_string(data.join("omitted.txt"))?.contains("n2/large: it does not fit"));
+
+    let options = format!(
+        "--baseline {} --continue --keep-data 0",
+        latest(folder)?.0.path().display()
+    );
+    expect(hunt(folder, "none", settings, &options)?, 0, &["no new failure"])?;
+    let (_, record) = latest(folder)?;
+    assert_eq!((record.known, record.coverage.settings["message=torn"]), (1, 2));
+    assert_eq!(
+        record.previous_findings,
+        Some(vec![record.findings[0].kind.clone()])
+    );
+    assert!(!data.exists());
+    expect(perjury(folder, &["show"])?, 1, &["every node recovered"])?;
+
+    let found = hunt(folder, "loses-writes", "known = '/panic/'", "")?;
+    expect(
+        found,
+        1,
+        &["known: node crashed: panic none", "\nlinearizability"],
+    )
+}
+
+fn mistakes() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    for (table, options, words) in [
+        ("skip = ['kil']", "", "did you mean \"kill\""),
+        ("settings.mesage = ['a']", "", "has no effect"),
+        ("", "--baseline wrap.sh", "wrap.sh"),
+    ] {
+        expect(hunt(folder.path(), "none", table, options)?, 254, &[words])?;
+    }
+    Ok(())
+}
