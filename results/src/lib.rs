@@ -31,6 +31,7 @@ pub mod junit;
 mod layout;
 mod likelihood;
 mod loss;
+mod lost_writes;
 mod messages;
 mod migration;
 mod names;

@@ -125,12 +125,12 @@ impl<'a> Loss<'a> {
     }
 }
 
-fn key_of(operation: &Operation) -> Value {
+pub(crate) fn key_of(operation: &Operation) -> Value {
     operation.key.clone().map_or(Value::Nil, Value::Text)
 }
 
 /// The keys and values of a transaction's steps with one of these names.
-fn steps<'v>(transaction: &'v Value, names: &[&str]) -> Vec<(Value, &'v Value)> {
+pub(crate) fn steps<'v>(transaction: &'v Value, names: &[&str]) -> Vec<(Value, &'v Value)> {
     let step = |step: &'v Value| match as_list(step)? {
         [Value::Text(name), key, value] if names.contains(&&**name) => Some((key.clone(), value)),
         _ => None,
@@ -151,7 +151,7 @@ fn as_list(value: &Value) -> Option<&[Value]> {
     }
 }
 
-fn elements_written(operation: &Operation) -> Vec<Element> {
+pub(crate) fn elements_written(operation: &Operation) -> Vec<Element> {
     match operation.f {
         Function::Add | Function::Append => vec![(key_of(operation), operation.argument.clone())],
         Function::Txn => steps(&operation.argument, &["append"])
@@ -162,7 +162,7 @@ fn elements_written(operation: &Operation) -> Vec<Element> {
     }
 }
 
-fn lists_read(operation: &Operation) -> Vec<(Value, &[Value])> {
+pub(crate) fn lists_read(operation: &Operation) -> Vec<(Value, &[Value])> {
     let result = &operation.completion.value;
     let values = match (operation.completion.outcome, &operation.f) {
         (Outcome::Ok, Function::Read) => vec![(key_of(operation), result)],

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::devtools::Page;
 use crate::runs::{KINDS, Runs};
-use crate::{Check, axe, million, picture, store};
+use crate::{Check, axe, hunt, million, picture, store};
 
 pub const ALL: &[(&str, Check)] = &[
     (
@@ -34,6 +34,11 @@ pub const ALL: &[(&str, Check)] = &[
     ),
     ("a narrow window does not cut anything off", narrow),
     ("hostile values are shown as text", hostile),
+    (
+        "the page of a hunt leads to the report",
+        hunt::leads_to_the_report,
+    ),
+    ("the nodes' data is not served", store::node_data_is_private),
     (
         "the store is served, sorted, filtered and compared",
         store::served,

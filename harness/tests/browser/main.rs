@@ -6,6 +6,7 @@
 
 mod checks;
 mod devtools;
+mod hunt;
 mod million;
 mod runs;
 mod store;

@@ -7,6 +7,7 @@ use perjury_checker::Outcome;
 
 use super::gossip::Gossip;
 use super::likelihood::Curve;
+use super::lost_writes::LostWrites;
 use super::nodes::{NodeRow, nodes};
 use super::picture::px;
 use crate::evidence::Evidence;
@@ -100,6 +101,7 @@ pub(crate) struct Charts {
     pub frame: ChartFrame,
     pub likelihood: Option<Curve>,
     pub gossip: Option<Gossip>,
+    pub lost_writes: Option<LostWrites>,
     pub latency: LatencyChart,
     pub throughput: ThroughputChart,
     pub nodes: Vec<NodeRow>,
@@ -119,6 +121,7 @@ impl Charts {
         Some(Charts {
             likelihood: Curve::of(evidence),
             gossip: Gossip::of(evidence, end),
+            lost_writes: LostWrites::of(evidence, end),
             latency: build_latency(evidence, end, &series),
             throughput: build_throughput(&series, end),
             nodes_bottom: TOP + super::nodes::ROW_PX * nodes.len() as f64,

@@ -12,6 +12,7 @@ mod gossip;
 pub mod hunt;
 mod likelihood;
 mod logs;
+mod lost_writes;
 mod messages;
 mod nodes;
 mod page;

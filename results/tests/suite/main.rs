@@ -1,5 +1,7 @@
 //! Tests of the store and the reports. They are one program, so that it is linked once.
 
+mod hunts;
+mod lost_writes;
 mod report;
 mod samples;
 mod schema;

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use perjury_checker::History;
 use perjury_results::{
-    Evidence, PrunePolicy, RunOutcome, RunState, RunStore, TestRecord, Timestamp, read_history,
+    Evidence, NODE_DATA, PrunePolicy, RunOutcome, RunState, RunStore, TestRecord, Timestamp, read_history,
 };
 use perjury_runner::Notice;
 use samples::{Sample, run};
 
-fn store() -> (tempfile::TempDir, RunStore) {
+pub fn store() -> (tempfile::TempDir, RunStore) {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let store = RunStore::at(dir.path().join("runs"));
     (dir, store)
@@ -28,7 +28,7 @@ fn sample(seed: u64) -> Sample {
 }
 
 /// A test that began some minutes after the first.
-fn test(seed: u64, minutes: i64) -> TestRecord {
+pub fn test(seed: u64, minutes: i64) -> TestRecord {
     let mut test = samples::test(&sample(seed));
     test.started_at += Duration::from_secs(minutes as u64 * 60);
     test.id = perjury_results::run_id(seed, test.started_at);
@@ -36,7 +36,7 @@ fn test(seed: u64, minutes: i64) -> TestRecord {
 }
 
 /// Records a whole run as the control node does.
-fn record(store: &RunStore, test: &TestRecord, outcome: RunOutcome) -> Evidence {
+pub fn record(store: &RunStore, test: &TestRecord, outcome: RunOutcome) -> Evidence {
     let mut evidence = run(&sample(test.seed));
     evidence.test = test.clone();
     evidence.logs.clear();
@@ -468,4 +468,37 @@ fn an_archive_that_is_not_a_run_is_rejected_and_leaves_nothing() {
         .filter(|name| !name.ends_with(".zip"))
         .collect();
     assert!(left.is_empty(), "{left:?}");
+}
+
+#[test]
+fn node_data_moves_with_its_run_but_is_in_no_report_or_archive() {
+    const PRIVATE: &str = "a private row";
+    let (dir, store) = store();
+    let scratch = RunStore::at(dir.path().join("scratch"));
+    record(&scratch, &test(1, 0), RunOutcome::Invalid);
+    let run = scratch.find("latest").unwrap();
+    fs::create_dir_all(run.path().join(NODE_DATA).join("n1")).unwrap();
+    let files = ["n1.log", "n1/wal.log"];
+    for file in files {
+        fs::write(run.path().join(NODE_DATA).join(file), PRIVATE).unwrap();
+    }
+
+    let run = store.adopt(&run).unwrap();
+    let data = run.path().join(NODE_DATA);
+    assert!(files.iter().all(|file| data.join(file).is_file()));
+    run.write_reports(&run.read_evidence().unwrap()).unwrap();
+    for report in [run.report_path(), run.junit_path()] {
+        assert!(!fs::read_to_string(report).unwrap().contains(PRIVATE));
+    }
+    let archive = dir.path().join("run.zip");
+    run.export(fs::File::create(&archive).unwrap()).unwrap();
+    let copy = store.find(archive.to_str().unwrap()).unwrap();
+    assert!(copy.history().exists() && !copy.path().join(NODE_DATA).exists());
+
+    let everything = PrunePolicy {
+        keep: Some(0),
+        ..PrunePolicy::default()
+    };
+    store.prune(&everything, Timestamp::now()).unwrap();
+    assert!(!data.exists());
 }
