@@ -193,6 +193,7 @@ fn record(case: &Case, options: &Options) -> TestRecord {
         keys: 0,
         values: None,
         txn_length: None,
+        load: Default::default(),
         reads: None,
         time_limit_ms: options.time_limit_ms,
         request_timeout_ms: options.request_timeout_ms,

@@ -7,7 +7,7 @@ use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::{IsolationLevel, Order};
 use perjury_nemesis::paced::Wait;
 use perjury_nemesis::{Node, Plan};
-use perjury_workloads::{Subject, guarantees_of};
+use perjury_workloads::{Load, Subject, guarantees_of};
 use serde::{Deserialize, Serialize};
 
 /// The schema version that this program writes, and the newest that it reads. Adding a field with a default does not need a
@@ -47,6 +47,9 @@ pub struct TestRecord {
     /// The percentage of transaction steps that are reads; `None` for the workload's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads: Option<u32>,
+    /// Value sizes, cold keys and the other load options.
+    #[serde(default, skip_serializing_if = "Load::is_default")]
+    pub load: Load,
     /// The duration of the main phase, in milliseconds.
     pub time_limit_ms: u64,
     /// The request timeout, in milliseconds.

@@ -35,8 +35,11 @@ impl AppendWorkload {
         AppendWorkload {
             keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
-                options.ops_per_key.unwrap_or(OPS_PER_KEY),
-            ),
+                options
+                    .ops_per_key
+                    .unwrap_or(options.load.ops_per_collection(OPS_PER_KEY)),
+            )
+            .with_cold_keys(options.load.cold_keys),
             elements: ValueGenerator::new(None),
         }
     }

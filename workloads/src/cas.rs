@@ -12,6 +12,7 @@ use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::{self, Online, Watch};
 use perjury_checker::models::Cell;
 use perjury_checker::{Function, History, Operation, Outcome, Value};
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
@@ -32,6 +33,8 @@ pub struct CasWorkload {
     keys: RotatingKeys,
     values: ValueGenerator,
     seen: Vec<SeenValues>,
+    /// The share of updates that are deletes, in thousandths.
+    deletes: u32,
 }
 
 /// The values that were observed for a key.
@@ -52,13 +55,29 @@ impl SeenValues {
 impl CasWorkload {
     /// Creates the workload.
     pub fn new(options: &Options) -> Self {
-        let share = if options.values.is_some() { 100 } else { 300 };
-        let keys = RotatingKeys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share));
+        let deletes = options.load.deletes.unwrap_or(0);
+        // Values that repeat, as nil does after a delete, need a search.
+        let share = if options.values.is_some() || deletes > 0 {
+            100
+        } else {
+            300
+        };
+        let keys = RotatingKeys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share))
+            .with_cold_keys(options.load.cold_keys);
         CasWorkload {
             seen: vec![SeenValues::default(); keys.slot_count().len()],
             keys,
+            deletes,
             values: ValueGenerator::new(options.values),
         }
+    }
+}
+
+fn model(has_deletes: bool) -> Cell {
+    if has_deletes {
+        Cell::key_value()
+    } else {
+        Cell::cas_register()
     }
 }
 
@@ -74,6 +93,13 @@ impl Workload for CasWorkload {
         }
         if chance_percent(rng, READS_PERCENT) {
             return common::read(key);
+        }
+        if self.deletes > 0 && rng.random_range(0..1000) < self.deletes {
+            return Call {
+                f: Function::Delete,
+                key,
+                value: Value::Nil,
+            };
         }
         let new = Value::Int(self.values.next(rng));
         if chance_percent(rng, WRITES_PERCENT) {
@@ -105,6 +131,7 @@ impl Workload for CasWorkload {
         let seen = match (&operation.f, completion.outcome) {
             (Function::Read, Outcome::Ok) => Some(completion.value.clone()),
             (Function::Write, Outcome::Ok) => Some(operation.argument.clone()),
+            (Function::Delete, Outcome::Ok) => Some(Value::Nil),
             (Function::Cas, Outcome::Ok) => match &operation.argument {
                 Value::List(pair) => pair.get(1).cloned(),
                 _ => None,
@@ -126,14 +153,18 @@ impl Workload for CasWorkload {
     }
 
     fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
-        vec![linearizability::classify(history, &Cell::cas_register(), options)]
+        // A copy of the history is checked without the options of its run.
+        let has_deletes = history.operations.iter().any(|one| one.f == Function::Delete);
+        vec![linearizability::classify(history, &model(has_deletes), options)]
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
-        Some(Box::new(Online::new(Cell::cas_register())))
+        Some(Box::new(Online::new(model(self.deletes > 0))))
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
-        common::minimum(&[(Function::Read, 10), (Function::Write, 5), (Function::Cas, 10)])
+        let mut least = vec![(Function::Read, 10), (Function::Write, 5), (Function::Cas, 10)];
+        least.extend((self.deletes > 0).then_some((Function::Delete, 1)));
+        common::minimum(&least)
     }
 }

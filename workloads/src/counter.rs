@@ -54,7 +54,8 @@ impl CounterWorkload {
             keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
-            ),
+            )
+            .with_cold_keys(options.load.cold_keys),
             convergence: options
                 .convergence
                 .filter(|_| matches!(options.promise, Promise::Sequential | Promise::Eventual)),

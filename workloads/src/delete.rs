@@ -37,7 +37,8 @@ impl DeleteWorkload {
     pub fn new(options: &Options) -> Self {
         let share = options.ops_per_key.unwrap_or(OPS_PER_KEY);
         DeleteWorkload {
-            keys: RotatingKeys::new(options.keys.unwrap_or(KEYS), share),
+            keys: RotatingKeys::new(options.keys.unwrap_or(KEYS), share)
+                .with_cold_keys(options.load.cold_keys),
             values: ValueGenerator::new(options.values),
             promise: options.promise,
         }

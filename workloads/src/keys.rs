@@ -6,11 +6,16 @@ use perjury_checker::Key;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+/// One in this many operations goes to a cold key, if there are any.
+const COLD_PERIOD: u32 = 4;
+
 /// A few keys at a time, each replaced by a fresh one after a fixed number of operations. Contention stays high, and
 /// each key's history stays short enough to check and to read.
 #[derive(Clone, Debug)]
 pub(crate) struct RotatingKeys {
     active: Vec<ActiveKey>,
+    /// How many of the last slots are rarely chosen.
+    cold: usize,
     used: Vec<Key>,
     share: u64,
     counts_reads: bool,
@@ -27,6 +32,7 @@ impl RotatingKeys {
     pub(crate) fn new(count: usize, share: u64) -> Self {
         let mut keys = RotatingKeys {
             active: Vec::new(),
+            cold: 0,
             used: Vec::new(),
             share: share.max(1),
             counts_reads: true,
@@ -46,6 +52,27 @@ impl RotatingKeys {
         }
     }
 
+    /// Adds slots that are rarely chosen. Each gets its key when it is first chosen, so that final reads skip the others.
+    pub(crate) fn with_cold_keys(mut self, count: Option<u32>) -> Self {
+        self.cold = count.unwrap_or(0) as usize;
+        let unused = ActiveKey {
+            key: "".into(),
+            uses_left: 0,
+        };
+        self.active.extend(std::iter::repeat_n(unused, self.cold));
+        self
+    }
+
+    fn choose_slot(&self, rng: &mut ChaCha8Rng) -> usize {
+        let hot = self.active.len() - self.cold;
+        if self.cold == 0 || !rng.random_ratio(1, COLD_PERIOD) {
+            return rng.random_range(0..hot);
+        }
+        // Halving the range a random number of times approximates Zipf's law.
+        let range = self.cold >> rng.random_range(0..=self.cold.ilog2());
+        hot + rng.random_range(0..range)
+    }
+
     /// Notes that the key just chosen from this slot is only read, which does not count against a write limit.
     pub(crate) fn note_read(&mut self, position: usize) {
         self.active[position].uses_left += u64::from(!self.counts_reads);
@@ -62,7 +89,7 @@ impl RotatingKeys {
 
     /// Chooses a key at random. Returns its slot, the key, and whether it is fresh.
     pub(crate) fn draw(&mut self, rng: &mut ChaCha8Rng) -> (usize, Key, bool) {
-        let position = rng.random_range(0..self.active.len());
+        let position = self.choose_slot(rng);
         let spent = self.active[position].uses_left == 0;
         if spent {
             self.active[position] = self.fresh_key();

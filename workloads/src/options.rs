@@ -6,6 +6,7 @@ use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::IsolationLevel;
 
 use crate::guarantees::Properties;
+use crate::load::Load;
 
 /// The options of a workload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,4 +34,6 @@ pub struct Options {
     pub convergence: Option<Duration>,
     /// For `queue` and `lock`: the guarantees to check.
     pub properties: Properties,
+    /// For an external system: the load options.
+    pub load: Load,
 }

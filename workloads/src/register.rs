@@ -38,7 +38,8 @@ impl RegisterWorkload {
     pub fn new(options: &Options) -> Self {
         let share = if options.values.is_some() { 100 } else { 300 };
         RegisterWorkload {
-            keys: RotatingKeys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share)),
+            keys: RotatingKeys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share))
+                .with_cold_keys(options.load.cold_keys),
             values: ValueGenerator::new(options.values),
             promise: options.promise,
         }

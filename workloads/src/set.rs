@@ -42,8 +42,11 @@ impl SetWorkload {
         SetWorkload {
             keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
-                options.ops_per_key.unwrap_or(OPS_PER_KEY),
-            ),
+                options
+                    .ops_per_key
+                    .unwrap_or(options.load.ops_per_collection(OPS_PER_KEY)),
+            )
+            .with_cold_keys(options.load.cold_keys),
             elements: ValueGenerator::new(None),
             promise: options.promise,
             convergence: options.convergence,

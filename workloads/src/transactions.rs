@@ -57,9 +57,12 @@ impl TransactionsWorkload {
             model: TransactionModel::ListAppend,
             keys: RotatingKeys::with_write_limit(
                 options.keys.unwrap_or(KEYS),
-                options.ops_per_key.unwrap_or(OPS_PER_KEY),
+                options
+                    .ops_per_key
+                    .unwrap_or(options.load.ops_per_collection(OPS_PER_KEY)),
                 options.writes_per_key,
-            ),
+            )
+            .with_cold_keys(options.load.cold_keys),
             values: ValueGenerator::new(None),
             length: options.txn_length.unwrap_or(LENGTH).max(1),
             reads: options.reads.unwrap_or(READS_PERCENT),

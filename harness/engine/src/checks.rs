@@ -103,6 +103,7 @@ pub(crate) fn workload_options(
             .map(|values| u32::try_from(values).unwrap_or(u32::MAX)),
         txn_length: record.txn_length,
         reads: record.reads,
+        load: record.load,
         promise: promise_of(environment, record),
         isolation: record.isolation_level().unwrap_or_default(),
         convergence: timing::convergence(record),

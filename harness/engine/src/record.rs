@@ -50,6 +50,7 @@ pub fn of_spec(spec: &TestSpec) -> Result<TestRecord> {
         values: spec.values.map(u64::from),
         txn_length: spec.txn_length,
         reads: spec.reads,
+        load: spec.load,
         time_limit_ms: timing::time_limit_ms(spec),
         request_timeout_ms: spec.request_timeout.as_millis() as u64,
         recovery_limit_ms: timing::recovery_limit_ms(spec, 0),

@@ -113,6 +113,8 @@ pub struct TestArgs {
     pub values: Option<u32>,
     #[command(flatten)]
     pub txn: TransactionArgs,
+    #[command(flatten)]
+    pub load: super::load_args::LoadArgs,
     /// How long to run clients and faults. Default: 30s; for an external cluster with faults, long enough for several
     /// failovers; 100s for failpoints alone.
     #[arg(long, short, env = "PERJURY_TIME_LIMIT", value_name = "TIME", value_parser = seconds_or_duration)]

@@ -27,6 +27,7 @@ mod init;
 mod interrupt;
 mod list;
 mod listener;
+mod load_args;
 mod maelstrom;
 mod maelstrom_args;
 mod matrix;

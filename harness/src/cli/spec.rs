@@ -88,6 +88,7 @@ pub fn with_target(args: &TestArgs, target: Target, seed: u64) -> TestSpec {
         values: args.values,
         txn_length: args.txn.txn_length,
         reads: args.txn.reads.map(|permille| (permille / 10) as u32),
+        load: args.load.load(),
         nemesis: args.nemesis.join(","),
         interval: args.interval,
         fault_target: args.target.as_ref().and_then(|target| target.class),

@@ -1,6 +1,7 @@
 //! `perjury test`: runs a test and prints its verdict.
 
 use perjury_engine::{StoredRun, repeat};
+use perjury_external::system_file::systems;
 use perjury_node::BundledSystem;
 use perjury_runner::exit;
 
@@ -14,6 +15,7 @@ pub fn test_command(args: &TestArgs) -> Outcome {
     let mut args = args.clone();
     maelstrom::translate_options(&mut args)?;
     args.settings = args.quorums.settings().chain(args.settings).collect();
+    reject_load_options(&args)?;
     if let Some(protocol) = generals::find_protocol(&args.system) {
         generals::test_command(&args, protocol)
     } else if args.system == ALL_SYSTEMS {
@@ -21,6 +23,21 @@ pub fn test_command(args: &TestArgs) -> Outcome {
     } else {
         test_one(&args)
     }
+}
+
+/// Only the clients of a system file have load options.
+fn reject_load_options(args: &TestArgs) -> Result<(), CommandError> {
+    let Some((option, _)) = args.load.load().enabled().next() else {
+        return Ok(());
+    };
+    if systems::is_known(&args.system) && args.maelstrom.is_none() && spec::read_planned_case(args)?.is_none()
+    {
+        return Ok(());
+    }
+    Err(CommandError::Usage(format!(
+        "{} is for system files, not for bundled systems or Maelstrom nodes",
+        option.flag()
+    )))
 }
 
 /// Tests each bundled system in turn, whatever comes of the others. Those that cannot have this test are left out,

@@ -6,6 +6,8 @@ use std::fmt;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::load::{self, Load};
+
 /// The default length of the main phase.
 const TIME_LIMIT_MS: u64 = 3_000;
 
@@ -153,6 +155,9 @@ pub struct Case {
     pub bug_period: u64,
     /// Such a bug begins this long after the first operation.
     pub bug_onset_ms: u64,
+    /// The bug affects only the requests that this option causes.
+    pub bug_needs: Option<Load>,
+    pub load: BTreeSet<Load>,
     pub fault: Fault,
     /// The node that the fault hits, from 1.
     pub target: usize,
@@ -366,6 +371,8 @@ impl Case {
             bug,
             bug_period: random.pick(&[4, 10, 25]),
             bug_onset_ms: random.pick(&[0, 0, 2_400]),
+            bug_needs: None,
+            load: BTreeSet::new(),
             fault,
             target: 1 + random.below(3) as usize,
             fault_at_ms,
@@ -395,7 +402,12 @@ impl Case {
             // Without n1 no operation succeeds, and the fault is not covered.
             case.target = case.target.max(2);
         }
-        case
+        for &option in Load::ALL {
+            if random.percent(30) && option.applies_to(&case) {
+                case.load.insert(option);
+            }
+        }
+        load::with_bug_of_option(case)
     }
 
     /// Whether a habit applies to this case and is legal together with the habits chosen so far.
@@ -453,6 +465,10 @@ impl Case {
         self.habits.contains(&habit)
     }
 
+    pub fn uses(&self, option: Load) -> bool {
+        self.load.contains(&option)
+    }
+
     fn has_any(&self, habits: &[Habit]) -> bool {
         habits.iter().any(|habit| self.has(*habit))
     }
@@ -474,6 +490,7 @@ impl Case {
     pub fn operations(&self) -> Vec<&'static str> {
         let extra: &[&str] = match self.has(Habit::ExtraOperations) {
             true => &["read", "write"],
+            false if self.uses(Load::Deletes) => &["delete"],
             false => &[],
         };
         [self.workload.definition().1, extra].concat()
@@ -515,8 +532,8 @@ impl fmt::Display for Case {
         }
         write!(
             f,
-            ", fault {:?}, ending {:?}, habits {:?}",
-            self.fault, self.ending, self.habits
+            ", fault {:?}, ending {:?}, habits {:?}, load {:?}",
+            self.fault, self.ending, self.habits, self.load
         )
     }
 }

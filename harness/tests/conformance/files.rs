@@ -6,6 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::case::{Bug, Case, Ending, Fault, Habit, Workload};
+use crate::load::Load;
 
 pub const NODES: usize = 3;
 
@@ -44,6 +45,7 @@ pub fn write(case: &Case, folder: &Path) -> io::Result<Vec<String>> {
             Workload::Lock => " --keys 3",
             _ => " --keys 2",
         };
+        line.extend(case.load.iter().map(|option| option.arguments()));
         line += match case.fault {
             Fault::None => "",
             Fault::Generated => " --nemesis kill,pause --interval 700ms",
@@ -179,15 +181,23 @@ fn ok_rule(case: &Case) -> Option<String> {
 }
 
 fn operation(case: &Case, f: &str) -> String {
-    let request = match f {
+    let mut request = match f {
         "read" | "members" | "scan" => format!("GET /{f}/{{{{ key }}}}"),
         "poll" => "GET /poll/{{ key }}/{{ offset }}".to_owned(),
         "watch" => "GET /watch/{{ key }}/{{ revision }}".to_owned(),
         "cas" => "POST /cas/{{ key }}/{{ old }}/{{ new }}".to_owned(),
+        "txn" if case.uses(Load::Aborts) || case.uses(Load::TxnPause) => {
+            "POST /txn?{{ 'abort' if abort else 'commit' }}={{ pause_ms }} {{ steps|tojson }}".to_owned()
+        }
         "txn" => "POST /txn {{ steps|tojson }}".to_owned(),
         "delete" | "dequeue" | "generate" => format!("POST /{f}/{{{{ key }}}}"),
         _ => format!("POST /{f}/{{{{ key }}}}/{{{{ value }}}}"),
     };
+    if case.uses(Load::ValueSize) {
+        for name in ["value", "old", "new", "steps"] {
+            request = request.replace(&format!("{{ {name}"), &format!("{{ {name}|pad"));
+        }
+    }
     let is_bare = case.has(Habit::BareBodies);
     let needs_expression = match f {
         "write" => case.workload == Workload::Watch,
@@ -195,6 +205,11 @@ fn operation(case: &Case, f: &str) -> String {
         "cas" => true,
         _ => !is_bare,
     };
+    if case.uses(Load::EquivalentRequests) && matches!(f, "read" | "members") {
+        let result = if is_bare { "json" } else { "json.value" };
+        let table = |query: &str| format!("{{ request = '{request}{query}', result = '{result}' }}");
+        return format!("{f} = [{}, {}]\n", table(""), table("?index"));
+    }
     match needs_expression {
         true => format!(
             "{f} = {}\n",

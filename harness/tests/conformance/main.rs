@@ -8,6 +8,7 @@ mod campaign;
 mod case;
 mod driver;
 mod files;
+mod load;
 mod node;
 mod replica;
 mod run;
@@ -52,6 +53,10 @@ fn main() -> io::Result<ExitCode> {
         Some(_) => vec![Trial::test("campaign", full_campaign)],
         None => vec![
             Trial::test("a_slice_of_the_seeds_has_no_wrong_verdict", quick_slice),
+            Trial::test(
+                "each_load_option_detects_a_bug_that_needs_it",
+                load::each_option_detects_its_bug,
+            ),
             Trial::test("a_campaign_has_every_habit_bug_and_workload", covers_everything),
             Trial::test(
                 "a_witness_counts_only_if_the_clients_observed_it",
@@ -93,6 +98,12 @@ fn covers_everything() -> Result<(), Failed> {
     }
     for bug in Bug::ALL {
         assert!(cases.iter().any(|case| case.is(*bug)), "{bug:?}");
+    }
+    for option in load::Load::ALL {
+        assert!(
+            cases.iter().any(|case| case.uses(*option) && case.bug.is_none()),
+            "{option:?}"
+        );
     }
     for workload in Workload::ALL {
         let is_legal_run =

@@ -5,12 +5,14 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use crate::case::{Bug, Case, Habit};
+use crate::load::{self, Load};
 use crate::replica::{Replica, random};
 use crate::state::{RESTART, Reply, Request};
 use crate::truth::{self, Record, Witness};
@@ -20,12 +22,17 @@ const START_DELAY: Duration = Duration::from_millis(600);
 /// A habit that spoils responses affects one in this many.
 const ERROR_PERIOD: u64 = 20;
 
+const LARGE_REQUEST_BYTES: usize = 1024;
+
 struct Node {
     case: Case,
     index: usize,
     peers: Vec<String>,
     /// This file exists once the leader has moved.
     moved: PathBuf,
+    shared: PathBuf,
+    /// Whether a client has closed a connection that it used for the workload.
+    has_closed_session: AtomicBool,
     started: Instant,
     is_restarted: bool,
     /// The maintenance modes that own faults have entered.
@@ -76,6 +83,8 @@ pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
         index,
         peers: peers.split(',').map(str::to_owned).collect(),
         moved,
+        shared: shared.into(),
+        has_closed_session: false.into(),
         started: Instant::now(),
         is_restarted,
         modes: Mutex::default(),
@@ -85,7 +94,10 @@ pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
         for stream in listener.incoming().flatten() {
             scope.spawn(move || {
                 let mut reader = BufReader::new(&stream);
-                while node.serve(&mut reader).is_some() {}
+                let mut operations = 0;
+                while node.serve(&mut reader, &mut operations).is_some() {}
+                node.has_closed_session
+                    .fetch_or(operations > 0, Ordering::Relaxed);
             });
         }
     });
@@ -128,7 +140,12 @@ fn parse_request(path: &str, body: &str) -> Request {
         }
         _ => value(),
     };
-    Request { f, key, argument }
+    Request {
+        f,
+        key,
+        argument,
+        ..Request::default()
+    }
 }
 
 fn quote_numbers(value: Value) -> Value {
@@ -145,10 +162,11 @@ fn error(status: u16, message: &str) -> (u16, Value) {
 
 impl Node {
     /// Handles one request. Returns `None` to close the connection.
-    fn serve(&self, reader: &mut BufReader<&TcpStream>) -> Option<()> {
+    fn serve(&self, reader: &mut BufReader<&TcpStream>, operations: &mut u64) -> Option<()> {
         let (path, body) = read_request(reader)?;
-        let request = parse_request(&path, &body);
+        let request = self.receive(&path, &body, *operations == 0);
         let is_operation = !matches!(&*request.f, "health" | "enter" | "leave" | "fail" | "crash");
+        *operations += u64::from(is_operation && !request.is_probe());
         let (status, body) = match is_operation {
             true => self.operate(request),
             false => self.administer(&request),
@@ -180,6 +198,30 @@ impl Node {
             .write_all(response.as_bytes())
             .ok()
             .filter(|()| !is_cut_off)
+    }
+
+    /// Parses a request with what the load options add: padding, `?index`, and `?commit=PAUSE` or `?abort=PAUSE`.
+    fn receive(&self, path: &str, body: &str, is_new_session: bool) -> Request {
+        let (path, query) = path.split_once('?').unwrap_or((path, ""));
+        let pause_ms = query
+            .split_once('=')
+            .and_then(|(_, ms)| ms.parse().ok())
+            .unwrap_or(0);
+        sleep(Duration::from_millis(pause_ms));
+        let stored = |text| load::store_values(text, &self.shared);
+        let mut request = parse_request(&stored(path), &stored(body));
+        request.aborts = query.starts_with("abort");
+        request.avoids_bug = self.case.bug_needs.is_some_and(|option| match option {
+            Load::ValueSize => path.len() < LARGE_REQUEST_BYTES,
+            // The state machine knows which keys are cached.
+            Load::ColdKeys => false,
+            Load::Deletes => request.f != "delete",
+            Load::Aborts => !request.aborts,
+            Load::Reconnects => !is_new_session || !self.has_closed_session.load(Ordering::Relaxed),
+            Load::TxnPause => pause_ms == 0,
+            Load::EquivalentRequests => query != "index",
+        });
+        request
     }
 
     fn leader(&self) -> usize {
@@ -294,6 +336,9 @@ impl Node {
             }
             Reply::Ok(result) => result,
         };
+        if self.case.uses(Load::ValueSize) {
+            result = load::restore_values(result, &self.shared);
+        }
         if has(Habit::NumbersAsStrings) {
             result = quote_numbers(result);
         }

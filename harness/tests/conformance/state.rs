@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::case::{Bug, Case, Habit, Workload};
+use crate::load::Load;
 use crate::truth::{Record, Step, Witness};
 
 /// The function of the command that a node logs when it starts again.
@@ -13,6 +14,7 @@ pub const RESTART: &str = "restart";
 
 /// No client writes this value.
 const PHANTOM: u64 = 987_654_321;
+const CACHED_KEYS: usize = 3;
 const LAG_MS: u64 = 400;
 const READ_ONLY_MS: u64 = 1_200;
 const RETENTION_MS: u64 = 1_500;
@@ -23,6 +25,9 @@ pub struct Request {
     pub f: String,
     pub key: String,
     pub argument: Value,
+    pub aborts: bool,
+    /// The bug needs a load option that did not affect this request.
+    pub avoids_bug: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -51,7 +56,7 @@ impl Request {
     }
 
     /// Probes are not in the history, so bugs leave them alone.
-    fn is_probe(&self) -> bool {
+    pub fn is_probe(&self) -> bool {
         self.key.contains("probe") || self.argument.to_string().contains("probe")
     }
 
@@ -180,11 +185,22 @@ impl State {
         let triggers = self.case.is(bug)
             && onset_ms.is_some_and(|onset_ms| command.at_ms >= onset_ms)
             && command.random.is_multiple_of(self.case.bug_period)
+            && !command.request.avoids_bug
+            && (self.case.bug_needs != Some(Load::ColdKeys) || self.is_evicted(&command.request.key))
             && !command.request.is_probe();
         if triggers {
             self.records.push(Record::Triggered);
         }
         triggers
+    }
+
+    fn is_evicted(&self, key: &str) -> bool {
+        let written_ms = |key: &str| Some(self.entries.get(key)?.last()?.at_ms);
+        let newer = self
+            .entries
+            .keys()
+            .filter(|other| written_ms(other) > written_ms(key));
+        newer.count() >= CACHED_KEYS
     }
 
     fn witness(&mut self, witness: Witness) {
@@ -317,10 +333,14 @@ impl State {
 
     /// Records that an operation saw `seen`, or no value, after a later write had replaced it.
     fn witness_overwritten(&mut self, seen: Option<&Entry>, later: &Entry, operation: Step) {
-        let writes = seen
-            .into_iter()
-            .chain([later])
-            .map(|entry| entry.request.ended("ok"));
+        // Any delete may explain a missing value.
+        if self.case.uses(Load::Deletes) && seen.is_none_or(|entry| entry.value.is_null()) {
+            return;
+        }
+        let writes = seen.into_iter().chain([later]).map(|entry| match entry.value {
+            Value::Null => entry.request.returned(None, 1),
+            _ => entry.request.ended("ok"),
+        });
         self.witness(Witness::Sequence(writes.chain([operation]).collect()));
     }
 
@@ -389,15 +409,19 @@ impl State {
     fn txn(&mut self, command: &Command) -> Reply {
         let request = &command.request;
         let mut steps = request.argument.as_array().cloned().unwrap_or_default();
-        let (mut appended, mut missed) = (Vec::new(), Vec::new());
+        if request.aborts && !self.triggers(Bug::FailedWriteApplied, command) {
+            return Reply::Missing;
+        }
+        let (mut appended, mut missed, mut seen) = (Vec::new(), Vec::new(), Vec::new());
         for step in &mut steps {
             let key = step[1].as_str().unwrap_or_default().to_owned();
             if step[0] == "r" {
                 let View { visible, hidden } = self.view(command, &key);
-                step[2] = visible.into_iter().map(|entry| entry.value).collect();
+                step[2] = visible.iter().map(|entry| entry.value.clone()).collect();
+                seen.extend(visible);
                 missed.extend(hidden.into_iter().rev().take(2));
             } else {
-                self.push(command, &key, &step[2]);
+                self.push(command, &key, &step[2]).was_rejected = request.aborts;
                 appended.push((self.entries_of(&key).len() - 1, key));
             }
         }
@@ -407,6 +431,7 @@ impl State {
             }
         }
         let result = Value::from(steps);
+        self.witness_rejected(&seen, &request.returned(Some(&result), 1));
         for entry in missed {
             let steps = vec![entry.request.ended("ok"), request.returned(Some(&result), 1)];
             self.witness(Witness::Sequence(steps));

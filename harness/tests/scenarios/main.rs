@@ -3,6 +3,7 @@
 //! `table.rs` lists the runs. `PERJURY_FULL_TESTS=1` makes them longer and adds seeds, and `SCENARIO_PERJURY` selects
 //! another build of the program. `SCENARIO_EXAMPLES` names a copy of `examples/`.
 
+mod clients;
 mod commands;
 mod needs;
 mod retries;
@@ -29,9 +30,11 @@ fn main() -> ExitCode {
 fn trials() -> Vec<Trial> {
     let retries = Arc::new(Retries::default());
     let mut trials = commands::trials();
+    trials.extend(clients::trials());
     trials.extend(
         table::rows()
             .into_iter()
+            .chain(clients::rows())
             .map(|row| row.into_trial(Arc::clone(&retries))),
     );
     trials

@@ -30,8 +30,8 @@ impl Sandbox {
         if let Some(python) = crate::needs::python() {
             symlink(python, bin.join("python3"))?;
         }
-        let examples =
-            ["broker", "failpoints", "sqlite"].map(|name| fs::read_dir(example(name)).expect("an example"));
+        let examples = ["broker", "failpoints", "objects", "sqlite"]
+            .map(|name| fs::read_dir(example(name)).expect("an example"));
         for entry in examples.into_iter().flatten() {
             let entry = entry?;
             if entry.file_type()?.is_file() {

@@ -210,7 +210,7 @@ fn broker(name: &str, exit: i32, seconds: u32, arguments: &str) -> Row {
 }
 
 /// The first attempt is as cheap as possible, and the last ones are long enough for a busy machine.
-fn small_attempts(seconds: u32) -> Vec<(Option<u32>, u32)> {
+pub fn small_attempts(seconds: u32) -> Vec<(Option<u32>, u32)> {
     (1..)
         .zip([1, 2, 4, 8, 16, 16])
         .map(|(seed, factor)| (Some(seed), factor * seconds))

@@ -139,6 +139,7 @@ fn the_system_file_reference_is_the_schema() {
         ("Top level", &schema),
         ("`[node]`", &tables["node"]),
         ("`[client]`", &tables["client"]),
+        ("`[client.OPERATION]`", &schema["definitions"]["operation"]),
         ("`[role.NAME]`", &tables["role"]),
         ("`[fault.NAME]`", &tables["fault"]),
         ("`[membership]`", &tables["membership"]),

@@ -21,7 +21,7 @@ fn init(folder: &Path, arguments: &[&str]) -> (Option<i32>, String) {
 
 #[test]
 fn each_template_is_a_valid_system_file_also_with_its_optional_keys() {
-    for protocol in ["http", "redis", "sql", "driver"] {
+    for protocol in ["http", "redis", "sql", "driver", "embedded"] {
         let folder = tempfile::tempdir().expect("a folder");
         let (code, printed) = init(folder.path(), &[protocol, "--name", "store"]);
         assert_eq!(code, Some(0));

@@ -52,6 +52,7 @@ impl TestSpec {
             option("values", self.values),
             option("txn-length", self.txn_length),
             option("reads", self.reads.map(|percent| format!("{percent}%"))),
+            self.load.arguments(),
             option("time-limit", self.time_limit.map(duration_arg)),
             option("request-timeout", Some(duration_arg(self.request_timeout))),
             option("recovery-limit", self.recovery_limit.map(duration_arg)),

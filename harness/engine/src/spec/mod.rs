@@ -12,6 +12,7 @@ use std::time::Duration;
 use perjury_checker::transactions::IsolationLevel;
 use perjury_nemesis::{Node, TargetClass};
 use perjury_results::TestRecord;
+use perjury_workloads::Load;
 use serde::{Deserialize, Serialize};
 
 use crate::guarantee::Guarantee;
@@ -102,6 +103,9 @@ pub struct TestSpec {
     pub txn_length: Option<u32>,
     /// The percentage of transaction steps that are reads.
     pub reads: Option<u32>,
+    /// Value sizes, cold keys and the other load options.
+    #[serde(default, skip_serializing_if = "Load::is_default")]
+    pub load: Load,
     /// The faults to inject, comma-separated.
     pub nemesis: String,
     /// The mean time between faults.
@@ -165,6 +169,7 @@ impl TestSpec {
             values: None,
             txn_length: None,
             reads: None,
+            load: Load::default(),
             nemesis: "none".to_owned(),
             interval: None,
             fault_target: None,

@@ -45,6 +45,9 @@ pub struct Layout {
     /// The value of `{{ password }}`, if it was generated.
     #[serde(default)]
     pub password: Option<String>,
+    /// The values of `from_setup` that are known so far.
+    #[serde(default)]
+    pub from_setup: BTreeMap<String, String>,
 }
 
 /// A random password that starts with a letter and needs no quoting in a shell, URL, SQL or YAML.
@@ -119,6 +122,7 @@ impl Layout {
             nodes,
             processes,
             shared: data.join("shared"),
+            from_setup: BTreeMap::new(),
             password: system_file
                 .generates_password()
                 .then(generate_password)
@@ -209,6 +213,11 @@ impl Layout {
             context.extend(self.process_fields(process, Viewpoint::ByClients));
         }
         context.insert("name".into(), node.to_string().into());
+        for value in &system_file.clients.from_setup {
+            // The whole of `setup` is rendered before its first line has returned anything.
+            let text = self.from_setup.get(&value.name).map_or("", String::as_str);
+            context.insert(value.name.clone(), text.into());
+        }
         let leader = leader.filter(|_| system_file.clients.uses_leader);
         if let Some(process) = leader.and_then(|leader| self.processes_of(leader).next()) {
             let mut fields = self.process_fields(process, Viewpoint::ByClients);

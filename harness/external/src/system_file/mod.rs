@@ -8,6 +8,8 @@ pub mod failed_writes;
 pub mod feasible;
 mod installed;
 pub mod layout;
+pub mod load;
+mod padding;
 pub mod protocol;
 pub mod repertoire;
 pub mod schema;

@@ -26,7 +26,7 @@ use perjury_workloads::{Gap, GapKind, Workload, guarantees_of};
 use super::driver::EmbeddedDriver;
 use super::environment::{ExternalCluster, ExternalConfig};
 use super::schema::{DEFAULT_SCRIPT_TIMEOUT, DEFAULT_START_TIMEOUT, SystemFile};
-use super::{checker, credentials, failed_writes, feasible, repertoire, systems, targets, workloads};
+use super::{checker, credentials, failed_writes, feasible, load, repertoire, systems, targets, workloads};
 
 /// Builds a workload that is not in the catalogue.
 pub type CustomWorkload = Box<dyn Fn() -> Box<dyn Workload>>;
@@ -79,6 +79,7 @@ impl ExternalSystem {
         };
         let config = ExternalConfig {
             workload: record.workload.clone(),
+            deliveries: load::Deliveries::new(record.load, record.seed),
             disks: feasible::breaks_disks(&record.plan),
             instrumentation: feasible::instrumentation(&record.plan),
             clocks: record.plan.kinds().contains(kinds::CLOCK),
@@ -125,6 +126,7 @@ impl Environment for ExternalSystem {
             (None, given) => workloads::choose_workload(&system_file, given, expected)?,
         }
         .to_owned();
+        load::validate(spec, &system_file, &record.workload)?;
         system.clone_into(&mut record.system);
         "process".clone_into(&mut record.environment);
         record.system_file = Some(SystemFileRecord {
@@ -207,6 +209,7 @@ impl Environment for ExternalSystem {
         inspection
             .unreadable
             .add_gaps(&mut finished.failures, &mut finished.coverage);
+        load::excuse_size_limits(record.load, &mut finished.failures, &mut finished.coverage);
         let own = run_own_checker(&system_file, &record.workload, &mut finished, context.check_limit);
         let own_anomaly = own.as_ref().and_then(checker::anomaly);
         Ok(ExecutedTest {

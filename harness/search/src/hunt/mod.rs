@@ -3,6 +3,7 @@
 //! It continues after a failure, because a frequent crash would otherwise hide a rare loss of data.
 
 mod choices;
+mod load;
 mod tally;
 mod totals;
 

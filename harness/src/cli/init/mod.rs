@@ -34,6 +34,8 @@ pub enum Protocol {
     Sql,
     /// Your own client library, in a driver program. Also writes driver.py.
     Driver,
+    /// An embedded database, behind a small host program. Also writes host.py.
+    Embedded,
 }
 
 /// The name goes into a file name and a command, so it is restricted to characters that need no quotes.
@@ -60,14 +62,17 @@ pub fn init_command(args: &InitArgs) -> Outcome {
         Protocol::Redis => include_str!("redis.toml"),
         Protocol::Sql => include_str!("sql.toml"),
         Protocol::Driver => include_str!("driver.toml"),
+        Protocol::Embedded => include_str!("embedded.toml"),
     };
     let system_file = format!("{}.toml", args.name);
     let mut files = vec![(
         &*system_file,
         template.replace("./NAME", &format!("./{}", args.name)),
     )];
-    if args.protocol == Protocol::Driver {
-        files.push(("driver.py", include_str!("driver.py").to_owned()));
+    match args.protocol {
+        Protocol::Driver => files.push(("driver.py", include_str!("driver.py").to_owned())),
+        Protocol::Embedded => files.push(("host.py", include_str!("host.py").to_owned())),
+        _ => {}
     }
     if let Some((path, _)) = files
         .iter()
@@ -83,10 +88,10 @@ pub fn init_command(args: &InitArgs) -> Outcome {
             .map_err(|error| CommandError::Harness(format!("cannot write {path}: {error}")))?;
         writeln!(out, "wrote {path}")?;
     }
-    let edit = if args.protocol == Protocol::Driver {
-        "`start` and `perform`"
-    } else {
-        "`start` and the requests"
+    let edit = match args.protocol {
+        Protocol::Driver => "`start` and `perform`",
+        Protocol::Embedded => "`Database` in host.py",
+        _ => "`start` and the requests",
     };
     writeln!(
         out,

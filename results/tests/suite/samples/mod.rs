@@ -81,6 +81,7 @@ pub fn test(sample: &Sample) -> TestRecord {
         keys: 3,
         values: None,
         txn_length: None,
+        load: Default::default(),
         reads: None,
         time_limit_ms: sample.seconds * 1_000,
         request_timeout_ms: 1_000,

@@ -4,12 +4,12 @@ use std::collections::HashMap;
 use std::io::{self, BufRead, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use super::client::TemplateClient;
 use super::meaning::{Outcome, Rules};
-use super::message::{Hello, RawExchange, Request, Response, SETUP, Welcome};
+use super::message::{DriverConfig, Hello, RawExchange, Request, Response, SETUP, Welcome};
 use super::routes::{Route, Routes};
 use crate::system_file::layout::Layout;
 use crate::system_file::protocol::secrets::Secrets;
@@ -24,7 +24,6 @@ struct DriverState {
     routes: Routes,
     settings: Settings,
     protocol: protocol::Open,
-    answers: Mutex<io::Stdout>,
 }
 
 /// Runs the driver until its input ends.
@@ -46,30 +45,33 @@ fn run() -> Result<(), String> {
     };
     let Some(first) = line() else { return Ok(()) };
     let hello: Hello = serde_json::from_str(&first).map_err(|error| error.to_string())?;
-    let shared = Arc::new(prepare(hello)?);
-    shared.write_message(&Welcome {
+    let mut config = hello
+        .system_file
+        .ok_or("the built-in driver needs a system file; only perjury itself can start it")?;
+    let mut shared = Arc::new(prepare(&config)?);
+    write_message(&Welcome {
         hello: 1,
         ops: shared.system_file.clients.operations.keys().cloned().collect(),
     });
-    let mut clients: HashMap<usize, mpsc::Sender<Request>> = HashMap::new();
+    let mut clients: HashMap<usize, mpsc::Sender<(Arc<DriverState>, Request)>> = HashMap::new();
     while let Some(line) = line() {
         let request: Request = serde_json::from_str(&line).map_err(|error| format!("{line}: {error}"))?;
+        if request.setup.len() > config.layout.from_setup.len() {
+            config.layout.from_setup.clone_from(&request.setup);
+            shared = Arc::new(prepare(&config)?);
+        }
         let client = clients.entry(request.client).or_insert_with(|| {
             let (orders, inbox) = mpsc::channel();
-            let shared = Arc::clone(&shared);
-            std::thread::spawn(move || serve_client(&shared, &inbox));
+            std::thread::spawn(move || serve_client(&inbox));
             orders
         });
         // The client's thread runs until its sender is dropped.
-        let _ = client.send(request);
+        let _ = client.send((Arc::clone(&shared), request));
     }
     Ok(())
 }
 
-fn prepare(hello: Hello) -> Result<DriverState, String> {
-    let config = hello
-        .system_file
-        .ok_or("the built-in driver needs a system file; only perjury itself can start it")?;
+fn prepare(config: &DriverConfig) -> Result<DriverState, String> {
     let system_file = SystemFile::parse_cluster(&config.file, &config.folder, &config.text, &config.settings)
         .map_err(|problems| problems.to_string())?;
     let clients = &system_file.clients;
@@ -81,6 +83,11 @@ fn prepare(hello: Hello) -> Result<DriverState, String> {
         secrets: Secrets::of(&system_file, config.layout.password.as_deref()),
         ..Settings::default()
     };
+    for (index, value) in clients.from_setup.iter().enumerate() {
+        if let Some(text) = config.layout.from_setup.get(&value.name) {
+            settings.secrets.add_from_setup(index, text);
+        }
+    }
     for process in &config.layout.processes {
         for (port, address) in &process.ports {
             let real = address.direct.to_string();
@@ -99,30 +106,30 @@ fn prepare(hello: Hello) -> Result<DriverState, String> {
     Ok(DriverState {
         protocol: protocol::find_by_name(&routes.scheme)?,
         system_file,
-        layout: config.layout,
+        layout: config.layout.clone(),
         routes,
         settings,
-        answers: Mutex::new(io::stdout()),
     })
 }
 
-impl DriverState {
-    fn write_message(&self, message: &impl serde::Serialize) {
-        let Ok(mut line) = serde_json::to_string(message) else {
-            return;
-        };
-        line.push('\n');
-        let mut out = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
-        // If the control node has closed this pipe, the driver's input ends too.
-        let _ = out.write_all(line.as_bytes()).and_then(|()| out.flush());
-    }
+fn write_message(message: &impl serde::Serialize) {
+    let Ok(mut line) = serde_json::to_string(message) else {
+        return;
+    };
+    line.push('\n');
+    let mut out = io::stdout().lock();
+    // If the control node has closed this pipe, the driver's input ends too.
+    let _ = out.write_all(line.as_bytes()).and_then(|()| out.flush());
 }
 
 /// Performs one client's operations in order.
-fn serve_client(shared: &DriverState, inbox: &mpsc::Receiver<Request>) {
+fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>) {
     let mut connection: Option<Box<dyn Connection>> = None;
     let mut http: Option<Box<dyn Connection>> = None;
-    for request in inbox {
+    for (shared, request) in inbox {
+        if request.delivery.reconnects {
+            connection = None;
+        }
         let mut response = match &*request.f {
             ACCEPTS => is_listening(&request),
             ASK => with_connection(&mut http, protocol::http::open, &shared.settings, |http| {
@@ -174,7 +181,7 @@ fn serve_client(shared: &DriverState, inbox: &mpsc::Receiver<Request>) {
             }),
         };
         response.id = request.id;
-        shared.write_message(&response);
+        write_message(&response);
     }
 }
 

@@ -1,5 +1,6 @@
 //! Sends the requests that a system file defines for an operation. [`super::meaning`] classifies each response.
 
+use std::borrow::Cow;
 use std::time::{Duration, Instant, SystemTime};
 
 use minijinja::value::Serde;
@@ -12,9 +13,13 @@ use super::meaning::{
     MAX_QUOTED_CHARS, Outcome, Rules, answer_context, history_result, is_read, normalize, with_reads,
 };
 use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response};
+use crate::system_file::padding;
 use crate::system_file::protocol::{Connection, Destination, Exchange, Reply, json, zookeeper};
-use crate::system_file::schema::{RequestTemplate, SystemFile};
+use crate::system_file::schema::{ABORT, PAUSE_MS, RequestTemplate, SystemFile};
 use crate::system_file::syntax::is_http;
+
+/// The error of a transaction that `--aborts` rolled back.
+const ROLLED_BACK: &str = "rolled back on purpose";
 
 /// Performs operations as a system file defines them.
 pub struct TemplateClient<'a> {
@@ -33,11 +38,14 @@ impl TemplateClient<'_> {
     pub fn carry_out(&self, request: &Request, connection: &mut dyn Connection) -> Response {
         let (mut raws, began) = (Vec::new(), SystemTime::now());
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
-        let outcome = match self.system_file.clients.operations.get(&request.f) {
+        let operation = self.system_file.clients.operations.get(&request.f);
+        let variant = operation.map(|first| first.variants().nth(request.delivery.variant).unwrap_or(first));
+        connection.set_pause(Duration::from_millis(request.delivery.pause_ms.into()));
+        let outcome = match variant {
             Some(action) if operations::find(&request.f).is_none_or(|row| !row.is_single_request) => {
                 self.run_sequence(request, action, connection, deadline, &mut raws)
             }
-            Some(action) if action.text.template.names().contains("version") => {
+            Some(action) if action.uses("version") => {
                 self.run_versioned(request, action, connection, deadline, &mut raws)
             }
             Some(action) => {
@@ -67,18 +75,18 @@ impl TemplateClient<'_> {
         deadline: Instant,
         raws: &mut Vec<RawExchange>,
     ) -> Outcome {
-        let steps = match self.render(request, action, &Json::Null) {
-            Ok(text) => split_requests(&text),
+        let (steps, to) = match self.render(request, action, &Json::Null) {
+            Ok((text, to)) => (split_requests(&text), to),
             Err(why) => return Outcome::Failed(why),
         };
-        let rules = Rules::new(self.system_file, &request.f);
+        let rules = Rules::new(self.system_file, &request.f).for_variant(action);
         let mut outcome = Outcome::Ok(Json::Null);
         for (index, sent) in steps.iter().enumerate() {
             let is_last = index + 1 == steps.len();
             let left = deadline.saturating_duration_since(Instant::now());
             let got = match request.listen_ms.filter(|_| is_last) {
-                Some(listen_ms) => connection.listen(self.to, sent, Duration::from_millis(listen_ms), left),
-                None => connection.exchange(self.to, sent, left),
+                Some(listen_ms) => connection.listen(&to, sent, Duration::from_millis(listen_ms), left),
+                None => connection.exchange(&to, sent, left),
             };
             outcome = match &got {
                 _ if !is_last => rules.for_earlier_request().classify(&got),
@@ -86,7 +94,7 @@ impl TemplateClient<'_> {
                 _ => rules.classify(&got),
             };
             raws.push(RawExchange {
-                sent: sent.clone(),
+                sent: with_headers(sent.clone(), action, &to),
                 got,
             });
             match outcome {
@@ -98,7 +106,7 @@ impl TemplateClient<'_> {
                 _ => break,
             }
         }
-        outcome
+        without_padding(outcome, request)
     }
 
     /// Reads the version, then sends the conditional request. Both are one operation: a version conflict between them is
@@ -162,13 +170,13 @@ impl TemplateClient<'_> {
         }
     }
 
-    /// The text of a request, or why it cannot be sent.
+    /// The text of a request and its destination with the headers, or why it cannot be sent.
     pub(super) fn render(
         &self,
         request: &Request,
         action: &RequestTemplate,
         version: &Json,
-    ) -> Result<String, String> {
+    ) -> Result<(String, Cow<'_, Destination>), String> {
         let present = |value: &Json| match value {
             Json::Null => Value::UNDEFINED,
             value => Value::from(Serde(value)),
@@ -192,18 +200,34 @@ impl TemplateClient<'_> {
             ..shared
         };
         match request.f.as_str() {
+            "txn" => {
+                let arguments = [
+                    (ABORT, Value::from(request.delivery.aborts)),
+                    (PAUSE_MS, Value::from(request.delivery.pause_ms)),
+                ];
+                let taken = arguments
+                    .into_iter()
+                    .filter(|(name, _)| self.system_file.takes_argument(action, name));
+                context = context! { ..Value::from_pairs(taken), ..context };
+            }
             "poll" => context = context! { offset => present(&request.value), ..context },
             "watch" => {
                 context = context! { revision => present(&request.value), listen_ms => request.listen_ms, ..context }
             }
             _ => {}
         }
-        action.text.template.fill(&context).map_err(|why| {
-            match request.leader.is_none() && action.text.template.uses("leader") {
-                true => NO_LEADER.to_owned(),
-                false => format!("`{}`: {why}", request.f),
-            }
-        })
+        let size = Value::from_pairs([(padding::SIZE_VARIABLE, request.delivery.value_size)]);
+        let context = context! { ..size, ..context };
+        let explain = |why| match request.leader.is_none() && action.uses("leader") {
+            true => NO_LEADER.to_owned(),
+            false => format!("`{}`: {why}", request.f),
+        };
+        let mut to = Cow::Borrowed(self.to);
+        for (name, value) in &action.headers {
+            to.to_mut()
+                .set_header(name, value.template.fill(&context).map_err(explain)?.trim());
+        }
+        Ok((action.text.template.fill(&context).map_err(explain)?, to))
     }
 
     fn request_once(
@@ -215,18 +239,24 @@ impl TemplateClient<'_> {
         deadline: Instant,
         raws: &mut Vec<RawExchange>,
     ) -> (Outcome, Option<Reply>) {
-        let text = match self.render(request, action, version) {
-            Ok(text) => text,
+        let (text, to) = match self.render(request, action, version) {
+            Ok(rendered) => rendered,
             Err(why) => return (Outcome::Failed(why), None),
         };
         let left = deadline.saturating_duration_since(Instant::now());
-        let exchange = connection.exchange(self.to, &text, left);
+        let exchange = connection.exchange(&to, &text, left);
         raws.push(RawExchange {
-            sent: text,
+            sent: with_headers(text, action, &to),
             got: exchange.clone(),
         });
         let f = request.f.as_str();
-        let rules = Rules::new(self.system_file, f);
+        let rules = Rules::new(self.system_file, f).for_variant(action);
+        if request.delivery.aborts {
+            return match rules.for_earlier_request().classify(&exchange) {
+                Outcome::Ok(_) => (Outcome::Failed(ROLLED_BACK.to_owned()), None),
+                other => (other, None),
+            };
+        }
         let Exchange::Answered(mut reply) = exchange else {
             return (rules.classify(&exchange), None);
         };
@@ -249,8 +279,27 @@ impl TemplateClient<'_> {
             (Outcome::Ok(result), "txn") => complete_transaction(&request.value, normalize(result), &reply),
             (other, _) => other,
         };
-        (outcome, Some(reply))
+        (without_padding(outcome, request), Some(reply))
     }
+}
+
+fn without_padding(outcome: Outcome, request: &Request) -> Outcome {
+    match outcome {
+        Outcome::Ok(result) => Outcome::Ok(padding::strip(result, request.delivery.value_size)),
+        other => other,
+    }
+}
+
+/// A request with the operation's own headers, for display.
+fn with_headers(mut text: String, action: &RequestTemplate, to: &Destination) -> String {
+    for (name, value) in action
+        .headers
+        .iter()
+        .filter_map(|(name, _)| to.headers.get_key_value(name))
+    {
+        text += &format!(" [{name}: {value}]");
+    }
+    text
 }
 
 /// A transaction's steps with its reads. The result is the value of its only read, or a list with one value for each.

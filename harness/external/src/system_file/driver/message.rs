@@ -97,6 +97,33 @@ pub struct Request {
     /// Whether the response should include the raw exchange. Set only for the built-in driver.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub raw: bool,
+    /// The values of `from_setup`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub setup: BTreeMap<String, String>,
+    /// How to send it. Set only for the built-in driver.
+    #[serde(default, skip_serializing_if = "Delivery::is_default")]
+    pub delivery: Delivery,
+}
+
+/// How the built-in driver sends an operation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delivery {
+    /// The index among the operation's equivalent requests.
+    pub variant: usize,
+    /// The maximum size of padded values; 0 for no padding.
+    pub value_size: u32,
+    /// Whether to use a new connection.
+    pub reconnects: bool,
+    /// Whether to roll the transaction back.
+    pub aborts: bool,
+    /// How long to keep the transaction open.
+    pub pause_ms: u32,
+}
+
+impl Delivery {
+    fn is_default(&self) -> bool {
+        *self == Delivery::default()
+    }
 }
 
 /// The error of a compare-and-set whose comparison failed.

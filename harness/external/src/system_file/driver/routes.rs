@@ -98,7 +98,17 @@ fn route(
         },
         (None, None) => String::new(),
     };
-    let headers = clients.headers.iter();
+    // The request that obtains a token is sent without the header for it.
+    let missing = || {
+        clients
+            .from_setup
+            .iter()
+            .filter(|value| !layout.from_setup.contains_key(&value.name))
+    };
+    let headers = clients
+        .headers
+        .iter()
+        .filter(|(_, text)| !missing().any(|value| text.template.uses(&value.name)));
     let headers = headers.map(|(name, text)| Ok((name.clone(), system_file.render(text, &context)?)));
     let to = Destination {
         node: node.to_string(),

@@ -133,7 +133,7 @@ impl ExternalCluster {
     }
 
     /// The request for a call, without its id, client and node.
-    pub(super) fn request_for(&self, call: &Call, timeout_ms: u64) -> Request {
+    pub(super) fn request_for(&mut self, call: &Call, timeout_ms: u64) -> Request {
         let has_driver = self.clients.is_some() || self.embedded.is_some();
         let mut request = Request {
             leader: self.known_leader().map(|leader| leader.to_string()),
@@ -145,6 +145,7 @@ impl ExternalCluster {
             .to_owned(),
             key: call.key.to_string(),
             timeout_ms,
+            setup: self.layout.from_setup.clone(),
             // An attempt that follows a rejected one has less time.
             listen_ms: (call.f.name() == WATCH).then(|| WATCH_MS.min(timeout_ms * 2 / 3)),
             ..Request::default()
@@ -155,6 +156,11 @@ impl ExternalCluster {
                 request.new = pair.get(1).map(to_json).unwrap_or_default();
             }
             (_, value) => request.value = to_json(value),
+        }
+        if !has_driver {
+            request.delivery = self
+                .deliveries
+                .choose(&self.system_file, &request, self.procedures.is_ending);
         }
         request
     }

@@ -3,6 +3,7 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -42,11 +43,22 @@ impl Log {
         }
         let (reader, writer) = io::pipe()?;
         let secrets = Arc::clone(&self.secrets);
+        let path = self.path.clone();
+        let mut learned = secrets.learned().count();
         self.filter = Some(std::thread::spawn(move || {
+            // A program may log a token before `setup` returns it.
+            let mut catch_up = || {
+                let now = secrets.learned().count();
+                if std::mem::replace(&mut learned, now) != now {
+                    let _ = overwrite_credentials(&path, &secrets);
+                }
+            };
             for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
                 // A full disk must not block the program.
                 let _ = file.write_all((secrets.redact(&String::from_utf8_lossy(&line)) + "\n").as_bytes());
+                catch_up();
             }
+            catch_up();
         }));
         Ok(OwnedFd::from(writer).into())
     }
@@ -99,6 +111,15 @@ impl Log {
             .collect::<Vec<_>>()
             .join("\n")
     }
+}
+
+/// Replaces the credentials in a log with asterisks, which keeps the recorded offsets valid.
+fn overwrite_credentials(path: &Path, secrets: &Secrets) -> io::Result<()> {
+    let file = OpenOptions::new().write(true).open(path)?;
+    for (span, _) in secrets.occurrences(&std::fs::read_to_string(path)?) {
+        file.write_all_at(&vec![b'*'; span.len()], span.start as u64)?;
+    }
+    Ok(())
 }
 
 impl Drop for Log {

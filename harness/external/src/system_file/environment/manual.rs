@@ -11,7 +11,7 @@ use serde_json::Value as Json;
 
 use super::ExternalCluster;
 use super::queries::{QueryPurpose, is_affirmative, text_of_answer};
-use crate::system_file::driver::message::{Request, Response};
+use crate::system_file::driver::message::{Delivery, Request, Response};
 use crate::system_file::schema::DEFAULT_START_TIMEOUT;
 use perjury_engine::StartError;
 
@@ -42,6 +42,7 @@ impl ExternalCluster {
         f: &str,
         key: &str,
         arguments: [Json; 3],
+        delivery: Delivery,
         limit: Duration,
     ) -> Result<Response, StartError> {
         let [value, old, new] = arguments;
@@ -58,6 +59,8 @@ impl ExternalCluster {
             timeout_ms: limit.as_millis() as u64,
             listen_ms: (f == "watch").then_some(LISTEN_MS),
             raw: self.clients.is_none(),
+            setup: self.layout.from_setup.clone(),
+            delivery,
         };
         let driver = self.clients.as_mut().unwrap_or(&mut self.built_in_driver);
         driver

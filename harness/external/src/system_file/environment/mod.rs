@@ -32,6 +32,7 @@ use perjury_runner::HarnessErrorKind;
 use super::driver::message::{DriverConfig, Hello, Response};
 use super::driver::{Driver, DriverOutput, EmbeddedDriver, SendRequest};
 use super::layout::Layout;
+use super::load::Deliveries;
 use super::protocol::secrets::Secrets;
 use super::schema::{SystemFile, required_keys, split_command};
 use directories::Modes;
@@ -60,6 +61,8 @@ pub struct ExternalConfig {
     pub nodes: u16,
     /// The clients' workload.
     pub workload: String,
+    /// How the clients' requests vary.
+    pub deliveries: Deliveries,
     /// Where the nodes' logs go; created if it is missing.
     pub folder: PathBuf,
     /// Whether the plan has disk faults, which need a separate file system.
@@ -87,6 +90,7 @@ impl ExternalConfig {
             system_file,
             nodes,
             workload: "register".to_owned(),
+            deliveries: Deliveries::new(Default::default(), 0),
             folder,
             disks: false,
             clocks: false,
@@ -127,6 +131,7 @@ pub struct ExternalCluster {
     system_file: Arc<SystemFile>,
     layout: Layout,
     workload: String,
+    deliveries: Deliveries,
     progress: Events,
     // Fields drop in order, and drivers and programs must exit before their network is removed.
     embedded: Option<SendRequest>,
@@ -184,6 +189,7 @@ impl ExternalCluster {
             system_file,
             nodes,
             workload,
+            deliveries,
             folder,
             disks,
             clocks,
@@ -309,6 +315,7 @@ impl ExternalCluster {
             system_file: Arc::new(system_file),
             layout,
             workload,
+            deliveries,
             progress,
             embedded,
             clients,

@@ -50,6 +50,7 @@ impl ExternalCluster {
         let request = Request {
             id,
             client,
+            setup: self.layout.from_setup.clone(),
             ..request
         };
         if let Err(error) = self.built_in_driver.send(&request) {

@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 use perjury_nemesis::Node;
 
 use super::ExternalCluster;
-use super::queries::QueryPurpose;
+use super::queries::{QueryPurpose, run_exchange};
 use super::start::REQUEST_LIMIT;
-use crate::system_file::driver::message::{NO_LEADER, Request, SETUP};
-use crate::system_file::schema::LocatedTemplate;
+use crate::system_file::driver::meaning::answer_context;
+use crate::system_file::driver::message::{NO_LEADER, Request, Response, SETUP};
+use crate::system_file::protocol::Exchange;
+use crate::system_file::schema::{LocatedTemplate, text_of};
 use perjury_engine::StartError;
 
 /// How long only the first node is tried. It may just be slow to start, and files rely on it going first.
@@ -50,8 +52,12 @@ impl ExternalCluster {
             let mut reason = String::new();
             loop {
                 let (index, lines) = &scripts[current];
-                let Err(why) = self.run_startup_line(*index, &lines[position], "setup")? else {
-                    break;
+                let why = match self.run_startup_line(*index, &lines[position], "setup")? {
+                    Ok(response) => {
+                        self.take_setup_values(&response);
+                        break;
+                    }
+                    Err(why) => why,
                 };
                 if current == 0 || reason.is_empty() {
                     reason = format!("could not be set up: {}: {why}", lines[position]);
@@ -124,7 +130,41 @@ impl ExternalCluster {
         };
         let id = self.send_query(0, QueryPurpose::Waited, request);
         let response = self.wait_for(id)?;
+        if response.ok {
+            self.take_setup_values(&response);
+        }
         Ok((!response.ok).then(|| response.fail.unwrap_or_default()))
+    }
+
+    /// Gives each entry of `from_setup` the first value that its expression finds.
+    fn take_setup_values(&mut self, response: &Response) {
+        let Exchange::Answered(reply) = run_exchange(response) else {
+            return;
+        };
+        for (index, value) in self.system_file.clients.from_setup.iter().enumerate() {
+            // An expression may fail on the response to another line.
+            let found = value
+                .expression
+                .evaluate(&answer_context(reply))
+                .unwrap_or_default();
+            let text = text_of(&found).trim().to_owned();
+            if !text.is_empty() && !self.layout.from_setup.contains_key(&value.name) {
+                self.secrets.add_from_setup(index, &text);
+                self.layout.from_setup.insert(value.name.clone(), text);
+            }
+        }
+    }
+
+    pub(super) fn require_setup_values(&self) -> Result<(), StartError> {
+        let mut values = self.system_file.clients.from_setup.iter();
+        let Some(missing) = values.find(|value| !self.layout.from_setup.contains_key(&value.name)) else {
+            return Ok(());
+        };
+        let (name, expression) = (&missing.name, missing.expression.source());
+        Err(self.error_at(
+            missing.line,
+            &format!("`{name}` has no value: {expression} found nothing in the responses to `setup`"),
+        ))
     }
 }
 

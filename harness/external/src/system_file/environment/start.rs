@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use super::ExternalCluster;
 use super::directories::{self, Modes};
 use super::queries::{QueryPurpose, is_affirmative};
+use crate::system_file::driver::message::Response;
 use crate::system_file::schema::{DEFAULT_START_TIMEOUT, LocatedTemplate, unprotect};
 use crate::system_file::syntax::is_http;
 use perjury_engine::StartError;
@@ -82,13 +83,14 @@ impl ExternalCluster {
             }
         }
         self.set_up_clients(Instant::now() + timeout)?;
+        self.require_setup_values()?;
         if system_file.durable_setup {
             self.programs.write_back();
         }
         Ok(())
     }
 
-    fn error_at(&self, line: usize, what: &str) -> StartError {
+    pub(super) fn error_at(&self, line: usize, what: &str) -> StartError {
         StartError::new(format!("{}:{line}: {what}", self.system_file.file))
     }
 
@@ -250,7 +252,7 @@ impl ExternalCluster {
         index: usize,
         line: &str,
         key: &str,
-    ) -> Result<Result<(), String>, StartError> {
+    ) -> Result<Result<Response, String>, StartError> {
         let limit = if is_http(line) {
             REQUEST_LIMIT
         } else {
@@ -260,6 +262,6 @@ impl ExternalCluster {
             .send_line(index, line, limit, QueryPurpose::Waited)
             .map_err(|why| StartError::new(format!("`{key}`: {why}")))?;
         let response = self.wait_for(id)?;
-        Ok(is_affirmative(None, &response))
+        Ok(is_affirmative(None, &response).map(|()| response))
     }
 }

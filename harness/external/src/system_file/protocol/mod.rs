@@ -37,6 +37,16 @@ pub struct Destination {
 }
 
 impl Destination {
+    /// Replaces a header, also after a redirect. An empty value removes it.
+    pub fn set_header(&mut self, name: &str, value: &str) {
+        for headers in self.peer_headers.values_mut().chain([&mut self.headers]) {
+            headers.retain(|other, _| !other.eq_ignore_ascii_case(name));
+            if !value.is_empty() {
+                headers.insert(name.to_owned(), value.to_owned());
+            }
+        }
+    }
+
     /// The `HOST:PORT` of its URL.
     pub fn address(&self) -> &str {
         address_of(&self.url)
@@ -168,6 +178,9 @@ pub trait Connection: Send {
         self.exchange(to, request, limit)
     }
 
+    /// Sets how long the following transactions idle between their statements in total, if the protocol has statements.
+    fn set_pause(&mut self, _pause: Duration) {}
+
     /// The `HOST:PORT` that the last request reached, if the protocol has redirects.
     fn last_server(&self) -> Option<&str> {
         None
@@ -185,6 +198,8 @@ pub const PROTOCOLS: &[(&str, Open)] = &[
     ("postgres", sql::postgres::open),
     ("redis", redis::open),
     ("redis+sentinel", redis::open),
+    ("s3+http", http::open),
+    ("s3+https", http::open),
     ("zookeeper", zookeeper::open),
 ];
 

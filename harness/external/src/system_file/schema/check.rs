@@ -8,10 +8,10 @@ use super::read::find_nearest;
 use super::{Expression, LocatedTemplate, Problem, Problems, ProcessGroup, RequestTemplate, SystemFile};
 
 /// The names that a node's templates can use besides ports, groups and settings.
-const NODE_NAMES: &[&str] = &["name", "index", "data", "shared", "all", "others"];
+pub(super) const NODE_NAMES: &[&str] = &["name", "index", "data", "shared", "all", "others"];
 
 /// The variables of client templates, besides ports, groups and settings.
-const CLIENT_NAMES: &[&str] = &["name", "index", "all", "key", "version"];
+pub(super) const CLIENT_NAMES: &[&str] = &["name", "index", "all", "key", "version"];
 
 /// The names that expressions can use.
 pub(super) const ANSWER_NAMES: &[&str] = &["status", "json", "text", "headers", "code", "error"];
@@ -177,8 +177,11 @@ impl Validator<'_> {
             self.check_names(text, None, &[], &mut used);
         }
         for (key, action) in &clients.operations {
-            self.check_operation(key, action, &mut used);
+            for variant in action.variants() {
+                self.check_operation(key, variant, &mut used);
+            }
         }
+        self.check_setup_values();
         for (key, expression) in [
             ("ok", &clients.ok),
             ("fail", &clients.fail),
@@ -210,35 +213,6 @@ impl Validator<'_> {
             }
         }
         self.problems
-    }
-
-    fn check_operation(&mut self, key: &str, action: &RequestTemplate, used: &mut BTreeSet<String>) {
-        self.check_meaning(key, action.meaning.as_ref(), action.text.line);
-        let Some(asked) = perjury_workloads::operations::find(key) else {
-            return self.check_names(&action.text, None, &["value"], used);
-        };
-        self.check_names(&action.text, None, asked.names, used);
-        let names = action.text.template.names();
-        let says = |name: &str| names.iter().any(|one| one.split('.').next() == Some(name));
-        for &name in asked.required {
-            // A compare-and-set may compare versions instead.
-            let may_lack = name == "old" && says("version");
-            if !says(name) && !may_lack {
-                let what = format!(
-                    "`{key}` does not use {{{{ {name} }}}}\nhint: for example, {key} = {}",
-                    asked.example
-                );
-                self.add_problem(Some(action.text.line), what);
-            }
-        }
-        if says("version") && self.system_file.clients.version.is_none() {
-            let what = format!(
-                "`{key}` uses {{{{ version }}}}, but `version` is not defined\n\
-                 hint: add under [client] an expression for the version in a read's response, such as version = \
-                 \"headers.etag\""
-            );
-            self.add_problem(Some(action.text.line), what);
-        }
     }
 
     pub fn check_meaning(&mut self, key: &str, expression: Option<&Expression>, line: usize) {
@@ -285,6 +259,12 @@ impl Validator<'_> {
                 self.check_leader(text, name.split('.').nth(1));
             } else if known.contains(&first)
                 || first == "password"
+                || group.is_none()
+                    && system_file
+                        .clients
+                        .from_setup
+                        .iter()
+                        .any(|value| value.name == first)
                 || more.contains(&first)
                 || optional.contains(&first)
                 || FUNCTIONS.contains(&first)
@@ -394,7 +374,7 @@ impl Validator<'_> {
 
 impl SystemFile {
     /// Whether a setting, a port or a kind of process has this name.
-    fn defines(&self, name: &str) -> bool {
+    pub(super) fn defines(&self, name: &str) -> bool {
         self.settings.contains_key(name)
             || self.is_kind(name)
             || self.groups.iter().any(|group| group.ports.contains(name))
@@ -404,7 +384,13 @@ impl SystemFile {
         let clients = &self.clients;
         (clients.url.iter().chain(&clients.driver).chain(&clients.setup))
             .chain(clients.headers.iter().map(|(_, text)| text))
-            .chain(clients.operations.values().map(|action| &action.text))
+            .chain(
+                clients
+                    .operations
+                    .values()
+                    .flat_map(RequestTemplate::variants)
+                    .flat_map(RequestTemplate::templates),
+            )
     }
 
     /// Whether a template needs `{{ password }}`. One that gives it a default means an optional setting.

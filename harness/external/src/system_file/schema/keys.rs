@@ -26,6 +26,8 @@ enum Kind {
     Table,
     /// A request, or a request with an expression for its response.
     Request,
+    /// The same, a table with the keys of [`OPERATION`], or a list of such tables.
+    Operation,
     Guarantees,
 }
 
@@ -328,6 +330,12 @@ pub(super) const CLIENT: &[Key] = &[
         example: r#""CREATE TABLE kv (k text PRIMARY KEY, v int)""#,
     },
     Key {
+        name: "from_setup",
+        kind: Kind::Table,
+        about: "Variables for the clients, each with an expression for a response to `setup`. They are redacted like credentials.",
+        example: r#"{ token = "json.token" }"#,
+    },
+    Key {
         name: "ok",
         kind: Kind::String,
         about: "An expression that must hold for a response to count as a success.",
@@ -353,6 +361,28 @@ pub(super) const CLIENT: &[Key] = &[
     },
 ];
 
+/// The keys of an operation that is written as a table.
+pub(super) const OPERATION: &[Key] = &[
+    Key {
+        name: "request",
+        kind: Kind::String,
+        about: "The request. Required.",
+        example: r#""PUT /kv/{{ key }} {{ new }}""#,
+    },
+    Key {
+        name: "result",
+        kind: Kind::String,
+        about: "The expression that interprets the response.",
+        example: r#""json.swapped""#,
+    },
+    Key {
+        name: "headers",
+        kind: Kind::Table,
+        about: "HTTP headers that add to or replace those under `[client]`. An empty one is not sent.",
+        example: r#"{ If-Match = "{{ version|default('') }}" }"#,
+    },
+];
+
 pub(super) fn names(keys: &[Key]) -> Vec<&'static str> {
     keys.iter().map(|key| key.name).collect()
 }
@@ -369,6 +399,11 @@ fn property(kind: Kind, about: &str, example: &str) -> Value {
         Kind::Table => json!({ "type": "object", "additionalProperties": string }),
         Kind::Request => {
             json!({ "anyOf": [string, { "type": "array", "items": string, "minItems": 2, "maxItems": 2 }] })
+        }
+        Kind::Operation => {
+            let table = json!({ "$ref": "#/definitions/operation" });
+            let pair = json!({ "type": "array", "items": string, "minItems": 2, "maxItems": 2 });
+            json!({ "anyOf": [string, pair, table, { "type": "array", "items": table, "minItems": 1 }] })
         }
         Kind::Guarantees => {
             let levels = IsolationLevel::all().map(IsolationLevel::name);
@@ -398,7 +433,7 @@ pub fn schema() -> Value {
     for operation in OPERATIONS {
         client.insert(
             operation.key.to_owned(),
-            property(Kind::Request, operation.about, operation.example),
+            property(Kind::Operation, operation.about, operation.example),
         );
     }
     let process = json!({ "type": "object", "properties": properties(NODE), "required": ["start"], "additionalProperties": false });
@@ -411,6 +446,9 @@ pub fn schema() -> Value {
     });
     let table = |keys, required: &[&str]| json!({ "type": "object", "properties": properties(keys), "required": required, "additionalProperties": false });
     let named = |about: &str, table: Value| json!({ "description": about, "type": "object", "additionalProperties": table });
+    let mut operation = table(OPERATION, &["request"]);
+    operation["description"] =
+        "An operation as a table. In a list of such tables, each request chooses one at random.".into();
     let mut membership = table(MEMBERSHIP, &["members", "leave"]);
     membership["description"] = "How nodes leave and join, for `--nemesis membership`.".into();
     top.extend([
@@ -423,7 +461,7 @@ pub fn schema() -> Value {
         "description": "How to send operations. A test with a client written in Rust does not need it.",
         "type": "object",
         "properties": client,
-        "additionalProperties": property(Kind::Request, "An operation that a `[workload.NAME]` lists.", r#""POST /insert {{ value }}""#),
+        "additionalProperties": property(Kind::Operation, "An operation that a `[workload.NAME]` lists.", r#""POST /insert {{ value }}""#),
     });
     top.extend([("node".to_owned(), node), ("client".to_owned(), client)]);
     json!({
@@ -431,6 +469,7 @@ pub fn schema() -> Value {
         "title": "Perjury system file",
         "type": "object",
         "properties": top,
+        "definitions": { "operation": operation },
         "anyOf": [{ "required": ["node"] }, { "required": ["role"] }],
         "additionalProperties": false,
     })

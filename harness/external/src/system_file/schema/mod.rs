@@ -12,11 +12,13 @@
 //! before anything is started.
 
 mod check;
+mod check_client;
 mod check_tables;
 mod keys;
 mod operations;
 mod placement;
 mod read;
+mod read_client;
 mod read_tables;
 mod tables;
 mod template;
@@ -33,6 +35,7 @@ use perjury_nemesis::Node;
 use perjury_runner::Failover;
 use perjury_workloads::Property;
 
+pub(crate) use check_client::{ABORT, PAUSE_MS};
 pub(super) use check_tables::is_request;
 pub use keys::schema;
 pub(crate) use operations::key_of;
@@ -98,9 +101,37 @@ pub struct RequestTemplate {
     pub text: LocatedTemplate,
     /// The expression for the response; `None` for the default.
     pub meaning: Option<Expression>,
+    /// For an operation: its own HTTP headers.
+    pub headers: Vec<(String, LocatedTemplate)>,
+    /// For an operation: further requests that are equivalent to this one.
+    pub alternatives: Vec<RequestTemplate>,
 }
 
 impl RequestTemplate {
+    fn new(text: LocatedTemplate, meaning: Option<Expression>) -> Self {
+        RequestTemplate {
+            text,
+            meaning,
+            headers: Vec::new(),
+            alternatives: Vec::new(),
+        }
+    }
+
+    /// This request and its alternatives.
+    pub fn variants(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(&self.alternatives)
+    }
+
+    /// The templates of the request and of its headers.
+    pub(crate) fn templates(&self) -> impl Iterator<Item = &LocatedTemplate> {
+        std::iter::once(&self.text).chain(self.headers.iter().map(|(_, text)| text))
+    }
+
+    /// Whether the request or one of its headers uses this variable.
+    pub(crate) fn uses(&self, name: &str) -> bool {
+        self.templates().any(|text| text.template.uses(name))
+    }
+
     /// Whether it is an HTTP request, and not a command or a statement.
     pub fn is_http(&self) -> bool {
         crate::system_file::syntax::is_http(self.text.template.source())
@@ -151,6 +182,17 @@ impl ProcessGroup {
     }
 }
 
+/// An entry of `from_setup`.
+#[derive(Clone, Debug)]
+pub struct SetupValue {
+    /// The variable.
+    pub name: String,
+    /// The line of the entry.
+    pub line: usize,
+    /// Extracts the value from a response.
+    pub expression: Expression,
+}
+
 /// The `[client]` table.
 #[derive(Clone, Debug, Default)]
 pub struct ClientTable {
@@ -162,6 +204,8 @@ pub struct ClientTable {
     pub driver: Option<LocatedTemplate>,
     /// Requests that are sent once through the client protocol.
     pub setup: Option<LocatedTemplate>,
+    /// Variables of client templates, each with its expression for a response to `setup`.
+    pub from_setup: Vec<SetupValue>,
     /// Whether a response is a success.
     pub ok: Option<Expression>,
     /// Whether the operation definitely failed.

@@ -10,17 +10,16 @@ use perjury_workloads::Property;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
-use super::OPERATIONS;
-use super::keys::{self, CLIENT, NODE, TOP};
+use super::keys::{self, NODE, TOP};
 use super::placement::{self, Placement};
 use super::read_tables::file_pattern;
 use super::{
-    ClientTable, Expression, Guarantee, LocatedTemplate, Problem, Problems, ProcessGroup, RequestTemplate,
-    SystemFile, Template, WorkloadTable,
+    Expression, Guarantee, LocatedTemplate, Problem, Problems, ProcessGroup, RequestTemplate, SystemFile,
+    Template,
 };
 
 pub(super) type Key<'a, 'i> = &'a Spanned<DeString<'i>>;
-type Promises = (Option<Promise>, Option<IsolationLevel>, Vec<Property>);
+pub(super) type Promises = (Option<Promise>, Option<IsolationLevel>, Vec<Property>);
 pub(super) type Item<'a, 'i> = &'a Spanned<DeValue<'i>>;
 
 /// Parses a system file. References between its keys are validated later.
@@ -315,60 +314,6 @@ impl SystemFileReader<'_> {
         })
     }
 
-    fn clients(
-        &mut self,
-        key: Key<'_, '_>,
-        item: Item<'_, '_>,
-        workloads: &[WorkloadTable],
-    ) -> Option<(ClientTable, Promises)> {
-        let own = workloads
-            .iter()
-            .flat_map(|table| table.operations.iter().chain(&table.finals));
-        let operations: Vec<&str> = OPERATIONS
-            .iter()
-            .map(|asked| asked.key)
-            .chain(own.map(String::as_str))
-            .collect();
-        let mut clients = ClientTable::default();
-        let mut promise = Promises::default();
-        for (key, item) in self.read_table(key, item)? {
-            let name = &**key.get_ref();
-            match name {
-                "url" => clients.url = self.read_template(key, item),
-                "driver" => clients.driver = self.read_template(key, item),
-                "setup" => clients.setup = self.read_template(key, item),
-                "ok" => clients.ok = self.read_expression(key, item),
-                "fail" => clients.fail = self.read_expression(key, item),
-                "version" => clients.version = self.read_expression(key, item),
-                "role" => {
-                    (clients.role, clients.role_line) =
-                        (self.read_word(key, item), self.line_at(key.span().start))
-                }
-                "certificate" => clients.certificate = self.read_word(key, item),
-                "promises" => promise = self.read_promises(key, item),
-                "headers" => {
-                    for (header, text) in self.read_table(key, item)? {
-                        let text = self.read_template(key, text);
-                        clients
-                            .headers
-                            .extend(text.map(|text| (header.get_ref().to_string(), text)));
-                    }
-                }
-                _ if operations.contains(&name) => {
-                    let action = self.read_action(key, item);
-                    clients
-                        .operations
-                        .extend(action.map(|action| (name.to_owned(), action)));
-                }
-                _ => {
-                    let known = [&keys::names(CLIENT)[..], &operations].concat();
-                    self.report_unknown_key(key, "[client]", &known);
-                }
-            }
-        }
-        Some((clients, promise))
-    }
-
     pub(super) fn read_table<'a, 'i>(
         &mut self,
         key: Key<'_, '_>,
@@ -470,7 +415,7 @@ impl SystemFileReader<'_> {
     }
 
     /// A guarantee, or a list of them.
-    fn read_promises(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Promises {
+    pub(super) fn read_promises(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Promises {
         let items = item
             .get_ref()
             .as_array()
@@ -495,7 +440,7 @@ impl SystemFileReader<'_> {
         (promise, isolation, properties)
     }
 
-    fn read_template(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<LocatedTemplate> {
+    pub(super) fn read_template(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<LocatedTemplate> {
         let source = self.read_word(key, item)?;
         let line = self.line_at(item.span().start);
         self.parse(key.get_ref().as_ref(), line, &source)
@@ -517,7 +462,7 @@ impl SystemFileReader<'_> {
         }
     }
 
-    fn read_expression(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Expression> {
+    pub(super) fn read_expression(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Expression> {
         let source = self.read_word(key, item)?;
         match Expression::parse(&source) {
             Ok(expression) => Some(expression),
@@ -532,10 +477,7 @@ impl SystemFileReader<'_> {
     /// Reads a request, or a `[request, expression]` pair.
     pub(super) fn read_action(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<RequestTemplate> {
         let Some(pair) = item.get_ref().as_array() else {
-            return Some(RequestTemplate {
-                text: self.read_template(key, item)?,
-                meaning: None,
-            });
+            return Some(RequestTemplate::new(self.read_template(key, item)?, None));
         };
         let parts: Vec<_> = pair.iter().collect();
         let [text, meaning] = parts[..] else {
@@ -546,10 +488,11 @@ impl SystemFileReader<'_> {
             self.add_problem(Some(self.line_at(item.span().start)), what);
             return None;
         };
-        Some(RequestTemplate {
-            text: self.read_template(key, text)?,
-            meaning: Some(self.read_expression(key, meaning)?),
-        })
+        let text = self.read_template(key, text)?;
+        Some(RequestTemplate::new(
+            text,
+            Some(self.read_expression(key, meaning)?),
+        ))
     }
 }
 

@@ -84,6 +84,7 @@ fn build_environment(undefined: UndefinedBehavior) -> Environment<'static> {
     environment.add_filter("each", expand_for_each);
     environment.add_filter("b64", |value: &Value| BASE64.encode(text_of(value)));
     environment.add_filter("unb64", decode_base64);
+    environment.add_filter("pad", crate::system_file::padding::filter);
     environment
 }
 
@@ -92,6 +93,8 @@ fn build_environment(undefined: UndefinedBehavior) -> Environment<'static> {
 pub struct Template {
     source: &'static str,
     template: minijinja::Template<'static, 'static>,
+    /// Finding these parses the source again, which is too slow for every request.
+    variables: HashSet<String>,
 }
 
 impl fmt::Debug for Template {
@@ -121,7 +124,11 @@ impl Template {
         // Leaking is harmless: a process parses only a few system files, and needs them until it exits.
         let source: &'static str = String::leak(source.to_owned());
         let template = environment.template_from_str(source)?;
-        Ok(Template { source, template })
+        Ok(Template {
+            source,
+            variables: template.undeclared_variables(false),
+            template,
+        })
     }
 
     /// The text as it was written.
@@ -163,7 +170,7 @@ impl Template {
 
     /// Whether it uses this name, or an attribute of it.
     pub fn uses(&self, name: &str) -> bool {
-        self.template.undeclared_variables(false).contains(name)
+        self.variables.contains(name)
     }
 
     /// The placeholders in single braces, which the `each` filter expands for each node.

@@ -14,6 +14,7 @@ const SHIPPED: &[(&str, &str)] = &[
     ("mariadb", include_str!("mariadb.toml")),
     ("postgres", include_str!("postgres.toml")),
     ("redis", include_str!("redis.toml")),
+    ("seaweedfs", include_str!("seaweedfs.toml")),
     ("zookeeper", include_str!("zookeeper.toml")),
 ];
 

@@ -5,6 +5,7 @@
 //! cannot cause, and lists what it could not check.
 
 mod availability;
+mod deliveries;
 mod faults;
 mod markers;
 mod messaging;
@@ -22,7 +23,7 @@ use perjury_workloads::kafka::{COMPACTED, LOG_TXN};
 use serde_json::{Value as Json, json};
 
 use super::driver::meaning::history_result;
-use super::driver::message::{PRECONDITION, RawExchange};
+use super::driver::message::{Delivery, PRECONDITION, RawExchange};
 use super::environment::ExternalCluster;
 use super::protocol::{Exchange, abbreviate};
 use super::schema::{DEFAULT_START_TIMEOUT, OPERATIONS, SystemFile};
@@ -124,6 +125,10 @@ pub struct Trial<'a, 'o> {
     /// Whether the cluster has recovered from every fault so far.
     is_healthy: bool,
     faults_tried: u32,
+    /// How requests are sent.
+    delivery: Delivery,
+    /// Gives repeated checks fresh keys.
+    key_suffix: String,
 }
 
 impl<'a, 'o> Trial<'a, 'o> {
@@ -154,6 +159,8 @@ impl<'a, 'o> Trial<'a, 'o> {
             dequeued: Vec::new(),
             is_healthy: true,
             faults_tried: 0,
+            delivery: Delivery::default(),
+            key_suffix: String::new(),
         }
     }
 
@@ -166,6 +173,7 @@ impl<'a, 'o> Trial<'a, 'o> {
         self.try_leader()?;
         self.try_registers()?;
         self.try_transactions()?;
+        self.try_deliveries()?;
         self.try_messaging()?;
         self.try_own_workloads()?;
         self.try_remaining_operations()?;
@@ -215,7 +223,14 @@ impl<'a, 'o> Trial<'a, 'o> {
     ) -> Result<Answer> {
         let began = Instant::now();
         let argument = arguments[0].clone();
-        let response = self.cluster.run_operation(node, f, key, arguments, limit)?;
+        let key = if key.is_empty() {
+            String::new()
+        } else {
+            format!("{key}{}", self.key_suffix)
+        };
+        let response = self
+            .cluster
+            .run_operation(node, f, &key, arguments, self.delivery, limit)?;
         let answer = match (response.ok, response.fail) {
             // A test accepts other spellings of a value, such as "1".
             (true, _) if matches!(f, "read" | "members" | "txn") && !self.is_own(f) => {

@@ -33,6 +33,10 @@ impl Trial<'_, '_> {
         let source = template.map_or("", |txn| txn.text.template.source());
         let (mut failed, mut works) = (Vec::new(), false);
         for (step, workloads) in STEPS {
+            // Amounts are never padded.
+            if step == "add" && self.delivery.value_size > 0 {
+                continue;
+            }
             // A driver may exit on a step that it does not know.
             if template.is_none() && works {
                 self.report
@@ -47,6 +51,7 @@ impl Trial<'_, '_> {
                 works = true;
                 self.offer_marker(Marker::Transaction(step));
                 self.show_trial(step, trial)?;
+                self.try_abort(step)?;
             } else if self.last.timed_out {
                 self.show_trial(step, trial)?;
                 return Ok(self.report.skip("the other steps of `txn`")?);
@@ -69,7 +74,7 @@ impl Trial<'_, '_> {
 
     /// Writes a key twice, in transactions that have no read, two reads, and one.
     fn try_step(&mut self, step: &str) -> Result<StepResult> {
-        let [key, missing] = ["a", "b"].map(|name| format!("try-txn-{step}-{name}"));
+        let [key, missing] = ["a", "b"].map(|name| format!("try-txn-{step}-{name}{}", self.key_suffix));
         let (first, second) = match step {
             "append" => (json!([5]), json!([5, 6])),
             "add" => (json!(5), json!(11)),

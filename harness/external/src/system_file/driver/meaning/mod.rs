@@ -18,11 +18,11 @@ use serde_json::Value as Json;
 
 use super::message::{PRECONDITION, Response, SETUP};
 use crate::system_file::protocol::{Exchange, Reply, json};
-use crate::system_file::schema::{Expression, SystemFile, is_true};
+use crate::system_file::schema::{Expression, RequestTemplate, SystemFile, is_true};
 
 pub use offsets::Offsets;
-pub use results::{history_result, is_false, without_objects};
-pub(super) use results::{is_read, normalize, with_reads};
+pub use results::{history_result, is_false, is_read, without_objects};
+pub(super) use results::{normalize, with_reads};
 
 /// How much of a response an error quotes.
 pub(super) const MAX_QUOTED_CHARS: usize = 160;
@@ -101,6 +101,14 @@ impl<'a> Rules<'a> {
                 .operations
                 .get(f)
                 .and_then(|operation| operation.meaning.as_ref()),
+        }
+    }
+
+    /// The rules for one of the operation's equivalent requests.
+    pub fn for_variant(self, request: &'a RequestTemplate) -> Self {
+        Rules {
+            result: request.meaning.as_ref(),
+            ..self
         }
     }
 

@@ -309,7 +309,7 @@ fn a_setting_does_not_stand_in_for_the_missing_value_of_a_cas() {
         ..Request::default()
     };
     let text = client.render(&request, &system_file.clients.operations["cas"], &Json::Null);
-    assert_eq!(text.as_deref(), Ok("PUT /k 0 2 fast"));
+    assert_eq!(text.expect("rendered").0, "PUT /k 0 2 fast");
 }
 
 #[test]

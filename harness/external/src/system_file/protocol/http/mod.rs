@@ -3,11 +3,13 @@
 //! A refused connection is a definite failure. A transport error after connecting is indeterminate.
 
 mod redirect;
+mod s3;
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::time::{Duration, Instant};
 
+use perjury_results::Timestamp;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING};
 use reqwest::{Certificate, Client, Method, StatusCode, Url, retry};
 use tokio::runtime::{Builder, Runtime};
@@ -91,7 +93,7 @@ fn header_map(given: &Headers) -> Result<HeaderMap, String> {
 impl Connection for Http {
     fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
         self.last_server = None;
-        let (method, url, body) = match parse(&to.url, request) {
+        let (method, url, body) = match parse(to.url.trim_start_matches(s3::SCHEME_PREFIX), request) {
             Ok(parts) => parts,
             Err(why) => return Exchange::NotDone(why),
         };
@@ -179,7 +181,15 @@ impl Http {
                 Ok(map) => map,
                 Err(why) => return Exchange::NotDone(why),
             };
-            let mut request = self.client.request(method.clone(), url.clone());
+            let mut target = url.clone();
+            // After a redirect, only a trusted URL has the credentials.
+            if to.url.starts_with(s3::SCHEME_PREFIX) && url.password().is_some() {
+                target = match s3::sign(method, url, &headers, Timestamp::now()) {
+                    Ok(signed) => signed,
+                    Err(why) => return Exchange::NotDone(why),
+                };
+            }
+            let mut request = self.client.request(method.clone(), target);
             if !body.is_empty() {
                 if body.starts_with(['{', '[']) {
                     map.entry(CONTENT_TYPE)

@@ -28,7 +28,7 @@ impl Secrets {
     /// The result as the system returned it, for a user's checker. The generated password stays masked unless it is known.
     pub fn unmask(&self, value: &Value) -> Value {
         map_strings(value, &|text| {
-            let secrets = self.0.iter().enumerate().filter(|_| text.contains(REDACTED));
+            let secrets = self.all().enumerate().filter(|_| text.contains(REDACTED));
             secrets.fold(text.to_owned(), |text, (index, secret)| {
                 text.replace(&placeholder(index), secret)
             })
@@ -42,8 +42,7 @@ impl Secrets {
         is_match(line)
             || line.contains(REDACTED)
                 && self
-                    .0
-                    .iter()
+                    .all()
                     .filter(is_sought)
                     .any(|secret| is_match(&line.replace(REDACTED, secret)))
     }
@@ -89,11 +88,12 @@ mod tests {
     use super::*;
 
     fn secrets() -> Secrets {
-        Secrets(
-            ["first-secret", "first-secret-2", "append", "1234", "postgres"]
+        Secrets {
+            known: ["first-secret", "first-secret-2", "append", "1234", "postgres"]
                 .map(str::to_owned)
                 .into(),
-        )
+            ..Secrets::default()
+        }
     }
 
     fn masked(result: &Value) -> Value {

@@ -5,12 +5,13 @@ mod literals;
 
 use std::cmp::Reverse;
 use std::ops::Range;
+use std::sync::OnceLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 
-use crate::system_file::schema::{SystemFile, Template};
+use crate::system_file::schema::{LocatedTemplate, RequestTemplate, SystemFile, Template};
 
 /// What replaces a credential.
 pub const REDACTED: &str = "REDACTED";
@@ -43,7 +44,7 @@ const SWITCHES: &[&str] = &[
 ];
 
 /// The characters that are percent-encoded in a URL.
-const URL_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC
+pub(super) const URL_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
@@ -71,7 +72,25 @@ pub fn is_secret_header(name: &str, value: &str) -> bool {
 
 /// The credentials of one run. Those that do not depend on the generated password come first, so their indexes are fixed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Secrets(Vec<String>);
+pub struct Secrets {
+    known: Vec<String>,
+    /// The spellings of each value of `from_setup`, once a response has given it.
+    from_setup: Vec<OnceLock<Vec<String>>>,
+}
+
+/// The headers for all requests, and those of each operation.
+fn headers(system_file: &SystemFile) -> impl Iterator<Item = &(String, LocatedTemplate)> {
+    let requests = system_file
+        .clients
+        .operations
+        .values()
+        .flat_map(RequestTemplate::variants);
+    system_file
+        .clients
+        .headers
+        .iter()
+        .chain(requests.flat_map(|request| &request.headers))
+}
 
 impl Secrets {
     /// The credentials in a system file and its settings, and the generated password.
@@ -85,8 +104,16 @@ impl Secrets {
             }
             secrets.scan(value, system_file);
         }
-        secrets.scan(&system_file.text, system_file);
-        for (name, text) in &system_file.clients.headers {
+        let mut text = system_file.text.clone();
+        for value in &system_file.clients.from_setup {
+            secrets.from_setup.push(OnceLock::new());
+            // In `token = "json.token"`, the expression is no credential.
+            for quote in ['"', '\''] {
+                text = text.replace(&format!("{quote}{}{quote}", value.expression.source()), "''");
+            }
+        }
+        secrets.scan(&text, system_file);
+        for (name, text) in headers(system_file) {
             if is_secret_header(name, text.template.source()) {
                 secrets.add_template(text.template.source(), system_file);
             }
@@ -97,6 +124,22 @@ impl Secrets {
             secrets.add_rendered(system_file, generated);
         }
         secrets
+    }
+
+    /// Adds the value of the entry of `from_setup` with this index.
+    pub fn add_from_setup(&self, index: usize, value: &str) {
+        let mut spellings = Secrets::default();
+        spellings.add(value);
+        self.from_setup[index].get_or_init(|| spellings.known);
+    }
+
+    /// The credentials that `setup` has returned so far.
+    pub fn learned(&self) -> impl Iterator<Item = &String> {
+        self.from_setup.iter().filter_map(OnceLock::get).flatten()
+    }
+
+    fn all(&self) -> impl Iterator<Item = &String> {
+        self.known.iter().chain(self.learned())
     }
 
     /// Adds the credentials of URLs and headers as they are sent. Servers and proxies log the encoded form of `user:password`.
@@ -112,7 +155,7 @@ impl Secrets {
                 self.add(&BASE64.encode(percent_decode(&render(info).unwrap_or_default())));
             }
         }
-        for (name, text) in &system_file.clients.headers {
+        for (name, text) in headers(system_file) {
             let value = text.template.fill(&context).unwrap_or_default();
             if is_secret_header(name, &value) {
                 self.add_words(&value);
@@ -146,8 +189,8 @@ impl Secrets {
         // Logs are redacted line by line.
         forms.extend(secret.lines().filter(|line| line.len() >= 16).map(str::to_owned));
         for form in forms {
-            if !self.0.contains(&form) {
-                self.0.push(form);
+            if !self.known.contains(&form) {
+                self.known.push(form);
             }
         }
     }
@@ -213,9 +256,9 @@ impl Secrets {
         }
     }
 
-    /// Whether there are none.
+    /// Whether there are none, and none will be added.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.known.is_empty() && self.from_setup.is_empty()
     }
 
     /// Whether a string contains a credential.
@@ -225,7 +268,7 @@ impl Secrets {
 
     /// The value of a setting with each credential replaced, however short.
     pub fn redact_value(&self, value: &str) -> String {
-        if self.0.iter().any(|secret| secret == value.trim()) {
+        if self.all().any(|secret| secret == value.trim()) {
             REDACTED.to_owned()
         } else {
             self.redact(value)
@@ -237,7 +280,7 @@ impl Secrets {
         let mut spans: Vec<_> = self.occurrences(text).into_iter().map(|(span, _)| span).collect();
         // An error that was abbreviated can end in the middle of a credential.
         for (cut, _) in text.match_indices('…') {
-            for secret in &self.0 {
+            for secret in self.all() {
                 let mut prefixes = (4..secret.len()).rev().filter_map(|length| secret.get(..length));
                 spans.extend(
                     prefixes
@@ -272,9 +315,9 @@ impl Secrets {
     }
 
     /// Where each credential occurs, with its index: from left to right, and the longest first.
-    fn occurrences(&self, text: &str) -> Vec<(Range<usize>, usize)> {
+    pub(crate) fn occurrences(&self, text: &str) -> Vec<(Range<usize>, usize)> {
         let mut found = Vec::new();
-        for (index, secret) in self.0.iter().enumerate() {
+        for (index, secret) in self.all().enumerate() {
             for (at, _) in text.match_indices(secret.as_str()) {
                 let (before, after) = (&text[..at], &text[at + secret.len()..]);
                 let whole_word = (!before.ends_with(char::is_alphanumeric) || before.ends_with(" -p"))
@@ -353,7 +396,7 @@ fn user_infos(text: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-fn percent_decode(text: &str) -> String {
+pub(super) fn percent_decode(text: &str) -> String {
     percent_encoding::percent_decode_str(text)
         .decode_utf8_lossy()
         .into_owned()
@@ -434,7 +477,10 @@ mod tests {
 
     #[test]
     fn a_short_password_does_not_garble_other_text() {
-        let secrets = Secrets(["p".to_owned(), "test".to_owned()].into());
+        let secrets = Secrets {
+            known: ["p".to_owned(), "test".to_owned()].into(),
+            ..Secrets::default()
+        };
         assert_eq!(
             secrets.redact("redis://me:p@host -p 7, password: p, the latest test"),
             "redis://me:REDACTED@host -p 7, password: REDACTED, the latest REDACTED"

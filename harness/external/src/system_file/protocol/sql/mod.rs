@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 use tokio::runtime::{Builder, Runtime};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Connection, Destination, Exchange, Reply};
 use statements::{Dialect, Kind};
@@ -53,6 +53,16 @@ trait Session: Sized + Send + 'static {
 /// One client. Each session has its own runtime: dropping that closes the socket at once, which releases the session's locks.
 struct SqlClient<S> {
     open: Option<(String, S, Runtime)>,
+    pause: Duration,
+}
+
+impl<S> SqlClient<S> {
+    fn new() -> Self {
+        SqlClient {
+            open: None,
+            pause: Duration::ZERO,
+        }
+    }
 }
 
 fn new_runtime() -> std::io::Result<Runtime> {
@@ -60,6 +70,10 @@ fn new_runtime() -> std::io::Result<Runtime> {
 }
 
 impl<S: Session> Connection for SqlClient<S> {
+    fn set_pause(&mut self, pause: Duration) {
+        self.pause = pause;
+    }
+
     fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
         let deadline = Instant::now() + limit;
         let known = self
@@ -80,7 +94,7 @@ impl<S: Session> Connection for SqlClient<S> {
                 }
             }
         };
-        let (exchange, next) = runtime.block_on(carry_out(&mut session, request, deadline));
+        let (exchange, next) = runtime.block_on(carry_out(&mut session, request, self.pause, deadline));
         match next {
             Next::Reuse => self.open = Some((url, session, runtime)),
             Next::Close => {}
@@ -108,14 +122,22 @@ enum Next {
     Cancel,
 }
 
-async fn carry_out<S: Session>(session: &mut S, request: &str, deadline: Instant) -> (Exchange, Next) {
+async fn carry_out<S: Session>(
+    session: &mut S,
+    request: &str,
+    pause: Duration,
+    deadline: Instant,
+) -> (Exchange, Next) {
     let mut results = Vec::new();
     let mut results_at_commit = None;
     // Whether a transaction is open, what it has done, and whether anything may have been committed.
     let (mut open, mut queried, mut written, mut committed) = (false, false, false, false);
     let mut discarded = false;
     let mut next = Next::Reuse;
-    for statement in statements::split(request, S::DIALECT) {
+    let statements = statements::split(request, S::DIALECT);
+    let is_step = |kind| matches!(kind, Kind::Query | Kind::Write);
+    let pause = pause / statements.iter().filter(|one| is_step(one.kind)).count().max(1) as u32;
+    for statement in statements {
         let kind = statement.kind;
         let may_commit = match kind {
             Kind::Commit | Kind::Other => true,
@@ -142,6 +164,10 @@ async fn carry_out<S: Session>(session: &mut S, request: &str, deadline: Instant
                     // It may have ended the transaction, as `XA COMMIT` does.
                     Kind::Other if open => (queried, written, next) = (false, false, Next::Close),
                     Kind::Other | Kind::Session => {}
+                }
+                if open && is_step(kind) && !pause.is_zero() {
+                    // Half of the remaining time is kept for the commit.
+                    sleep(pause.min(deadline.saturating_duration_since(Instant::now()) / 2)).await;
                 }
                 continue;
             }
@@ -257,6 +283,17 @@ mod tests {
     }
 
     #[test]
+    fn a_pause_keeps_the_transaction_open() {
+        let (began, pause) = (Instant::now(), Duration::from_millis(40));
+        let (request, deadline) = ("BEGIN; SELECT 1; INSERT; COMMIT", began + Duration::from_secs(60));
+        let (exchange, _) =
+            new_runtime()
+                .expect("a runtime")
+                .block_on(carry_out(&mut Scripted, request, pause, deadline));
+        assert!(matches!(exchange, Exchange::Answered(_)) && began.elapsed() >= pause);
+    }
+
+    #[test]
     fn a_request_fails_only_if_nothing_can_have_committed() {
         use Next::{Cancel, Close, Reuse};
         let runtime = new_runtime().expect("a runtime");
@@ -292,7 +329,8 @@ mod tests {
             ("BEGIN; SELECT 1; ROLLBACK", "ok", Reuse),
         ] {
             let deadline = Instant::now() + Duration::from_millis(5);
-            let (exchange, found) = runtime.block_on(carry_out(&mut Scripted, request, deadline));
+            let (exchange, found) =
+                runtime.block_on(carry_out(&mut Scripted, request, Duration::ZERO, deadline));
             let class = match exchange {
                 Exchange::Answered(Reply { error: None, .. }) => "ok",
                 Exchange::Answered(_) => "error",

@@ -14,7 +14,7 @@ use crate::system_file::protocol::{Connection, Settings};
 /// # Errors
 /// Never.
 pub fn open(_: &Settings) -> Result<Box<dyn Connection>, String> {
-    Ok(Box::new(SqlClient::<Conn> { open: None }))
+    Ok(Box::new(SqlClient::<Conn>::new()))
 }
 
 fn options(url: &str) -> Result<Opts, String> {

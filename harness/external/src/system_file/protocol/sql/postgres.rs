@@ -23,7 +23,7 @@ struct Postgres {
 /// # Errors
 /// Never.
 pub fn open(_: &Settings) -> Result<Box<dyn Connection>, String> {
-    Ok(Box::new(SqlClient::<Postgres> { open: None }))
+    Ok(Box::new(SqlClient::<Postgres>::new()))
 }
 
 fn to_sql_error(error: &Error) -> SqlError {

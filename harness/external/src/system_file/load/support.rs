@@ -1,0 +1,191 @@
+//! Rejects a load option that would have no effect, or that could make a correct system fail.
+
+use perjury_checker::quorum::Promise;
+use perjury_checker::transactions::Order;
+use perjury_engine::{Error, Guarantee, Result, TestSpec};
+use perjury_workloads::LoadOption;
+use regex::Regex;
+
+use crate::system_file::schema::{ABORT, PAUSE_MS, RequestTemplate, SystemFile, required_keys};
+
+/// Checks the load options of a test.
+///
+/// # Errors
+/// If the file or the workload does not support one.
+pub fn validate(spec: &TestSpec, system_file: &SystemFile, workload: &str) -> Result<()> {
+    for (option, _) in spec.load.enabled() {
+        if let Some(reason) = obstacle(option, spec, system_file, workload) {
+            return Err(Error::Usage(format!(
+                "{} does not apply: {reason}",
+                option.flag()
+            )));
+        }
+    }
+    let least_timeout_ms = 2 * u128::from(spec.load.txn_pause_ms.unwrap_or(0));
+    if spec.request_timeout.as_millis() < least_timeout_ms {
+        return Err(Error::Usage(format!(
+            "--txn-pause can be at most half of the request timeout\nhint: add --request-timeout {least_timeout_ms}ms"
+        )));
+    }
+    Ok(())
+}
+
+/// Why a test cannot have this option.
+pub fn obstacle(
+    option: LoadOption,
+    spec: &TestSpec,
+    system_file: &SystemFile,
+    workload: &str,
+) -> Option<String> {
+    if !option.workloads().contains(&workload) || system_file.own_workload(workload).is_some() {
+        let supported = option.workloads().join(", ");
+        return Some(format!(
+            "the workload {workload} does not support it\nhint: use --workload with one of: {supported}"
+        ));
+    }
+    let file = &system_file.file;
+    let mut transactions = requests(system_file, "txn");
+    match option {
+        LoadOption::ColdKeys => None,
+        _ if system_file.clients.has_driver() => Some(format!("it needs a built-in protocol, and {file} has a driver")),
+        LoadOption::ValueSize => missing_padding(system_file, workload),
+        LoadOption::Deletes => obstacle_to_deletes(system_file),
+        LoadOption::Aborts => transactions.any(|txn| !system_file.takes_argument(txn, ABORT)).then(|| {
+            format!("`txn` in {file} does not use `abort`\nhint: end it with {{{{ 'ROLLBACK' if abort else 'COMMIT' }}}}")
+        }),
+        LoadOption::Reconnects => checks_sessions(spec, system_file).then(|| {
+            "the guarantee under test holds within a session, which a new connection may end".to_owned()
+        }),
+        LoadOption::TxnPause => transactions.any(|txn| !can_pause(system_file, txn)).then(|| {
+            format!("`txn` in {file} neither begins an SQL transaction nor passes {{{{ pause_ms }}}} to the server")
+        }),
+    }
+}
+
+fn requests<'a>(system_file: &'a SystemFile, f: &str) -> impl Iterator<Item = &'a RequestTemplate> {
+    system_file
+        .clients
+        .operations
+        .get(f)
+        .into_iter()
+        .flat_map(RequestTemplate::variants)
+}
+
+fn matches(request: &RequestTemplate, pattern: &str) -> bool {
+    let pattern = Regex::new(pattern).expect("a valid pattern");
+    request
+        .templates()
+        .any(|text| pattern.is_match(text.template.source()))
+}
+
+fn can_pause(system_file: &SystemFile, txn: &RequestTemplate) -> bool {
+    let is_sql = matches!(system_file.client_scheme().as_deref(), Some("postgres" | "mysql"));
+    system_file.takes_argument(txn, PAUSE_MS)
+        || is_sql && matches(txn, r"(?i)\b(BEGIN|START\s+TRANSACTION|AUTOCOMMIT)\b")
+}
+
+/// Every write has to pad. So does the comparison of a compare-and-set, which would otherwise fail on the right value.
+pub(in crate::system_file) fn missing_padding(system_file: &SystemFile, workload: &str) -> Option<String> {
+    for &f in required_keys(workload) {
+        for request in requests(system_file, f) {
+            let names: &[&str] = match f {
+                "cas" if request.uses("version") && !matches(request, r"\{\{[-\s(]*old\b") => &["new"],
+                "cas" => &["new", "old"],
+                "write" | "append" | "add" | "enqueue" | "txn" => &["value"],
+                _ => &[],
+            };
+            // A transaction chooses its own name for the value of a step.
+            let is_padded = |name: &str| match f {
+                "txn" => matches(request, r"\|\s*pad\b"),
+                _ => matches(
+                    request,
+                    &format!(r"\b{name}\s*(\|\s*default\([^)]*\)\s*)?\|\s*pad\b"),
+                ),
+            };
+            if let Some(name) = names.iter().find(|name| !is_padded(name)) {
+                return Some(format!(
+                    "`{f}` at {}:{} does not pad `{name}`\nhint: write {{{{ {name}|pad }}}} where the system accepts a string",
+                    system_file.file, request.text.line
+                ));
+            }
+        }
+    }
+    None
+}
+
+fn obstacle_to_deletes(system_file: &SystemFile) -> Option<String> {
+    let clients = &system_file.clients;
+    if !clients.operations.contains_key("delete") {
+        return Some(format!("{} does not define `delete`", system_file.file));
+    }
+    // ZooKeeper's versions start again after a delete. An ETag must differ for different content (RFC 9110, section 8.8.1).
+    let is_etag = clients
+        .version
+        .as_ref()
+        .is_some_and(|version| version.source().contains("etag"));
+    (!is_etag && requests(system_file, "cas").any(|cas| cas.uses("version"))).then(|| {
+        "`cas` compares a version other than an ETag, and versions may repeat after a delete\nhint: use --workload delete".to_owned()
+    })
+}
+
+fn checks_sessions(spec: &TestSpec, system_file: &SystemFile) -> bool {
+    let (promise, isolation) = match spec.expect {
+        Some(Guarantee::Registers(promise)) => (Some(promise), None),
+        Some(Guarantee::Isolation(level)) => (system_file.promise, Some(level)),
+        _ => (system_file.promise, spec.isolation.or(system_file.isolation)),
+    };
+    promise == Some(Promise::Sequential) || isolation.is_some_and(|level| level.order() == Order::Session)
+}
+
+#[cfg(test)]
+mod tests {
+    use perjury_engine::Target;
+
+    use super::LoadOption::*;
+    use super::*;
+
+    #[test]
+    fn an_option_is_rejected_unless_it_is_effective_and_sound() {
+        let versioned = "delete = 'D'\ncas = 'P {{ version }} {{ new|pad }}'\nversion =";
+        for (option, workload, client, is_supported) in [
+            (ValueSize, "register", "write = 'P {{ value | pad }}'", true),
+            (ValueSize, "register", "write = 'P {{ value }}'", false),
+            (ValueSize, "cas", "cas = 'P {{ old }} {{ new|pad }}'", false),
+            (ValueSize, "cas", &format!("{versioned} 'json.v'"), true),
+            (ValueSize, "bank", "txn = 'P {{ steps|pad }}'", false),
+            (Deletes, "cas", "cas = 'P {{ old }} {{ new }}'", false),
+            (Deletes, "cas", &format!("{versioned} 'json.v'"), false),
+            (Deletes, "cas", &format!("{versioned} 'headers.etag'"), true),
+            (Aborts, "bank", "txn = 'P {{ steps }} {{ abort }}'", true),
+            (
+                Aborts,
+                "bank",
+                "txn = 'P {{ steps }} {{ abort|default(1) }}'",
+                false,
+            ),
+            (TxnPause, "bank", "txn = 'POST / BEGIN {{ steps }}'", false),
+            (
+                TxnPause,
+                "bank",
+                "url = 'mysql://{{ http }}'\ntxn = 'BEGIN; {{ steps }}'",
+                true,
+            ),
+            (Reconnects, "register", "", true),
+            (Reconnects, "register", "promises = 'sequential'", false),
+            (Reconnects, "register", "driver = 'd'", false),
+            (Reconnects, "lock", "", false),
+            (ColdKeys, "register", "driver = 'd'", true),
+        ] {
+            let text = format!("[node]\nstart = 'x {{{{ http.listen }}}}'\n[client]\n{client}");
+            let file =
+                SystemFile::parse_cluster("x.toml", ".".as_ref(), &text, &Default::default()).expect(client);
+            let mut spec = TestSpec::new(Target::Bundled(Default::default()), 0);
+            *spec.load.field(option) = Some(100);
+            assert_eq!(
+                validate(&spec, &file, workload).is_ok(),
+                is_supported,
+                "{option:?} {client}"
+            );
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Validates the operations and `from_setup` under `[client]`.
+
+use std::collections::BTreeSet;
+
+use reqwest::header::HeaderName;
+
+use super::check::{CLIENT_NAMES, NODE_NAMES, Validator, has_default};
+use super::{OPERATIONS, RequestTemplate, SystemFile};
+
+/// The variable of `txn` that asks for a rollback.
+pub const ABORT: &str = "abort";
+
+/// The variable of `txn` for how long it should stay open.
+pub const PAUSE_MS: &str = "pause_ms";
+
+impl SystemFile {
+    /// The scheme of the clients' URL, unless it depends on more than the settings.
+    pub(crate) fn client_scheme(&self) -> Option<String> {
+        let Some(url) = &self.clients.url else {
+            return Some("http".to_owned());
+        };
+        let rendered = url.template.fill(&self.settings_context());
+        let (scheme, _) = rendered
+            .as_deref()
+            .unwrap_or(url.template.source())
+            .split_once("://")?;
+        (!scheme.contains('{')).then(|| scheme.trim().to_owned())
+    }
+
+    /// Whether a request uses [`ABORT`] or [`PAUSE_MS`], and not a setting of that name.
+    pub(crate) fn takes_argument(&self, request: &RequestTemplate, name: &str) -> bool {
+        !self.defines(name)
+            && request
+                .templates()
+                .any(|text| text.template.uses(name) && !has_default(text, name))
+    }
+}
+
+impl Validator<'_> {
+    pub(super) fn check_operation(
+        &mut self,
+        key: &str,
+        action: &RequestTemplate,
+        used: &mut BTreeSet<String>,
+    ) {
+        self.check_meaning(key, action.meaning.as_ref(), action.text.line);
+        self.check_headers(key, action);
+        let asked = perjury_workloads::operations::find(key);
+        let mut names = asked.map_or(vec!["value"], |row| row.names.to_vec());
+        if key == "txn" {
+            names.extend([ABORT, PAUSE_MS]);
+        }
+        for text in action.templates() {
+            self.check_names(text, None, &names, used);
+        }
+        let Some(asked) = asked else { return };
+        let says = |name: &str| action.uses(name);
+        for &name in asked.required {
+            // A compare-and-set may compare versions instead.
+            let may_lack = name == "old" && says("version");
+            if !says(name) && !may_lack {
+                let what = format!(
+                    "`{key}` does not use {{{{ {name} }}}}\nhint: for example, {key} = {}",
+                    asked.example
+                );
+                self.add_problem(Some(action.text.line), what);
+            }
+        }
+        if says("version") && self.system_file.clients.version.is_none() {
+            let what = format!(
+                "`{key}` uses {{{{ version }}}}, but `version` is not defined\n\
+                 hint: add under [client] an expression for the version in a read's response, such as version = \
+                 \"headers.etag\""
+            );
+            self.add_problem(Some(action.text.line), what);
+        }
+    }
+
+    fn check_headers(&mut self, key: &str, action: &RequestTemplate) {
+        let other_protocol = self
+            .system_file
+            .client_scheme()
+            .filter(|scheme| !scheme.contains("http"));
+        for (name, text) in &action.headers {
+            let what = match &other_protocol {
+                Some(scheme) => format!("`{key}` has headers, but {scheme}:// has none"),
+                None if HeaderName::try_from(name).is_err() => format!("invalid header name {name:?}"),
+                None => continue,
+            };
+            self.add_problem(Some(text.line), what);
+        }
+    }
+
+    pub(super) fn check_setup_values(&mut self) {
+        let system_file = self.system_file;
+        let clients = &system_file.clients;
+        let has_setup =
+            clients.setup.is_some() || system_file.groups.iter().any(|group| group.setup.is_some());
+        for value in &clients.from_setup {
+            let name = value.name.as_str();
+            self.check_meaning(name, Some(&value.expression), value.line);
+            let mut reserved = OPERATIONS.iter().map(|row| row.names).chain([
+                CLIENT_NAMES,
+                NODE_NAMES,
+                &["password", "leader", ABORT, PAUSE_MS],
+            ]);
+            let is_identifier = name.starts_with(char::is_alphabetic)
+                && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+            let what = if !has_setup {
+                "`from_setup` needs `setup` under [node] or [client]".to_owned()
+            } else if !is_identifier {
+                format!("invalid name {name:?} in `from_setup`; expected letters, digits and '_'")
+            } else if system_file.defines(name) || reserved.any(|names| names.contains(&name)) {
+                format!("`from_setup`: {{{{ {name} }}}} is already defined; choose another name")
+            } else if clients
+                .driver
+                .as_ref()
+                .is_some_and(|driver| driver.template.uses(name))
+            {
+                format!(
+                    "`driver` starts before `setup`, so it cannot use {{{{ {name} }}}}; each request has a `setup` field"
+                )
+            } else {
+                continue;
+            };
+            self.add_problem(Some(value.line), what);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mistakes_in_operation_tables_and_setup_values_are_named() {
+        for (client, expected) in [
+            ("read = { result = 'json' }", "missing key `request`"),
+            (
+                "read = { request = 'GET /', header = {} }",
+                "did you mean `headers`",
+            ),
+            (
+                "read = { request = 'GET /', headers = { 'A B' = '1' } }",
+                "invalid header name",
+            ),
+            (
+                "read = { request = 'GET /', headers = { A = '{{ value }}' } }",
+                "unknown variable",
+            ),
+            (
+                "url = 'redis://{{ http }}'\nread = { request = 'GET a', headers = { A = '1' } }",
+                "has none",
+            ),
+            (
+                "write = [{ request = 'PUT / {{ value }}' }, { request = 'PUT /' }]",
+                "does not use {{ value }}",
+            ),
+            (
+                "cas = { request = 'PUT / {{ new }}', headers = { A = '{{ version }}' } }",
+                "`version` is not defined",
+            ),
+            ("from_setup.id = 'text'", "needs `setup`"),
+            ("setup = 'GET /'\nfrom_setup.key = 'text'", "already defined"),
+            (
+                "setup = 'GET /'\nfrom_setup.id = 'text'\ndriver = 'd {{ id }}'",
+                "starts before `setup`",
+            ),
+        ] {
+            let text = format!("[node]\nstart = 'x {{{{ http.listen }}}}'\n[client]\n{client}");
+            let problems =
+                SystemFile::parse("x.toml", ".".as_ref(), &text, &Default::default()).expect_err(client);
+            assert!(problems.to_string().contains(expected), "{problems}");
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Parses `[client]`.
+
+use super::keys::{self, CLIENT, OPERATION};
+use super::read::{Item, Key, Promises, SystemFileReader};
+use super::{ClientTable, LocatedTemplate, OPERATIONS, RequestTemplate, SetupValue, WorkloadTable};
+
+impl SystemFileReader<'_> {
+    pub(super) fn clients(
+        &mut self,
+        key: Key<'_, '_>,
+        item: Item<'_, '_>,
+        workloads: &[WorkloadTable],
+    ) -> Option<(ClientTable, Promises)> {
+        let own = workloads
+            .iter()
+            .flat_map(|table| table.operations.iter().chain(&table.finals));
+        let operations: Vec<&str> = OPERATIONS
+            .iter()
+            .map(|asked| asked.key)
+            .chain(own.map(String::as_str))
+            .collect();
+        let mut clients = ClientTable::default();
+        let mut promise = Promises::default();
+        for (key, item) in self.read_table(key, item)? {
+            let name = &**key.get_ref();
+            match name {
+                "url" => clients.url = self.read_template(key, item),
+                "driver" => clients.driver = self.read_template(key, item),
+                "setup" => clients.setup = self.read_template(key, item),
+                "ok" => clients.ok = self.read_expression(key, item),
+                "fail" => clients.fail = self.read_expression(key, item),
+                "version" => clients.version = self.read_expression(key, item),
+                "role" => {
+                    (clients.role, clients.role_line) =
+                        (self.read_word(key, item), self.line_at(key.span().start))
+                }
+                "certificate" => clients.certificate = self.read_word(key, item),
+                "promises" => promise = self.read_promises(key, item),
+                "headers" => clients.headers = self.read_headers(key, item),
+                "from_setup" => clients.from_setup = self.read_setup_values(key, item),
+                _ if operations.contains(&name) => {
+                    let action = self.read_operation(key, item);
+                    clients
+                        .operations
+                        .extend(action.map(|action| (name.to_owned(), action)));
+                }
+                _ => {
+                    let known = [&keys::names(CLIENT)[..], &operations].concat();
+                    self.report_unknown_key(key, "[client]", &known);
+                }
+            }
+        }
+        Some((clients, promise))
+    }
+
+    fn read_headers(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Vec<(String, LocatedTemplate)> {
+        let entries = self.read_table(key, item).into_iter().flatten();
+        entries
+            .filter_map(|(name, text)| Some((name.get_ref().to_string(), self.read_template(key, text)?)))
+            .collect()
+    }
+
+    fn read_setup_values(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Vec<SetupValue> {
+        let entries = self.read_table(key, item).into_iter().flatten();
+        let values = entries.filter_map(|(name, expression)| {
+            Some(SetupValue {
+                name: name.get_ref().to_string(),
+                line: self.line_at(name.span().start),
+                expression: self.read_expression(name, expression)?,
+            })
+        });
+        values.collect()
+    }
+
+    /// Reads one request, or a list of equivalent ones. A list of strings is a request with its expression.
+    fn read_operation(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<RequestTemplate> {
+        match item.get_ref().as_array() {
+            Some(items) if !items.is_empty() && items.iter().all(|item| item.get_ref().is_table()) => {
+                let mut variants = items.iter().filter_map(|item| self.read_request(key, item));
+                let first = variants.next()?;
+                Some(RequestTemplate {
+                    alternatives: variants.collect(),
+                    ..first
+                })
+            }
+            _ => self.read_request(key, item),
+        }
+    }
+
+    fn read_request(&mut self, operation: Key<'_, '_>, item: Item<'_, '_>) -> Option<RequestTemplate> {
+        let Some(table) = item.get_ref().as_table() else {
+            return self.read_action(operation, item);
+        };
+        let title = format!("[client.{}]", operation.get_ref());
+        let (mut text, mut result, mut headers) = (None, None, Vec::new());
+        for (key, item) in table {
+            match &**key.get_ref() {
+                "request" => text = self.read_template(operation, item),
+                "result" => result = self.read_expression(key, item),
+                "headers" => headers = self.read_headers(key, item),
+                _ => self.report_unknown_key(key, &title, &keys::names(OPERATION)),
+            }
+        }
+        if !table.contains_key("request") {
+            self.add_problem(
+                Some(self.line_at(item.span().start)),
+                format!("missing key `request` in {title}"),
+            );
+        }
+        Some(RequestTemplate {
+            headers,
+            ..RequestTemplate::new(text?, result)
+        })
+    }
+}

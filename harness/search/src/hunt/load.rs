@@ -1,0 +1,115 @@
+//! Chooses the load options of a hunt's run.
+
+use perjury_engine::TestSpec;
+use perjury_external::system_file::load::{self, LoadOption};
+use perjury_external::system_file::schema::SystemFile;
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+
+/// The probability of each option. Many runs keep the plain load, which is the fastest.
+const PROBABILITY: f64 = 0.25;
+
+/// Two values of the largest size, in Base64, fit into the common request limit of a megabyte.
+const VALUE_SIZES: [u32; 4] = [1 << 10, 4 << 10, 32 << 10, 256 << 10];
+
+/// Limits on the maximum value size times the number of operations. The mean size is about a tenth of the maximum.
+const MAX_BYTES_PER_SECOND: f64 = 14e6;
+const MAX_BYTES_PER_RUN: f64 = 1e9;
+
+/// The assumed length of a run without a time limit.
+const LONG_RUN_SECONDS: f64 = 600.0;
+
+/// Each closed connection occupies a port for a minute, and a server may start a process for each new one.
+const MAX_RECONNECTS_PER_SECOND: f64 = 10.0;
+
+/// Sets some of the options that the file and the workload support and that are not set. The test must already have its
+/// workload, rate and time limit.
+pub(super) fn vary(test: &mut TestSpec, system_file: &SystemFile, rng: &mut ChaCha8Rng) {
+    // The file's own checker may rely on the plain workload.
+    let has_own_checker = |name: &String| system_file.workloads.iter().any(|table| table.name == *name);
+    let Some(workload) = test.workload.clone().filter(|name| !has_own_checker(name)) else {
+        return;
+    };
+    for option in LoadOption::ALL {
+        // The other options delay or discard writes, which could look like an outage.
+        let is_harmless = system_file.max_outage.is_none() || option == LoadOption::ColdKeys;
+        if rng.random_bool(PROBABILITY)
+            && is_harmless
+            && test.load.field(option).is_none()
+            && load::obstacle(option, test, system_file, &workload).is_none()
+        {
+            *test.load.field(option) = candidates(option, test, &workload).choose(rng).copied();
+        }
+    }
+}
+
+fn candidates(option: LoadOption, test: &TestSpec, workload: &str) -> Vec<u32> {
+    let rate = if test.rate > 0.0 { test.rate } else { f64::INFINITY };
+    let up_to = |values: &[u32], limit: f64| {
+        values
+            .iter()
+            .copied()
+            .filter(|value| f64::from(*value) <= limit)
+            .collect()
+    };
+    match option {
+        LoadOption::ValueSize => {
+            let seconds = test
+                .time_limit
+                .map_or(LONG_RUN_SECONDS, |limit| limit.as_secs_f64());
+            // Collections and transactions move many values per operation.
+            let values_per_operation = match workload {
+                "register" | "cas" | "delete" | "queue" => 1.0,
+                "txn-register" => 4.0,
+                _ => 30.0,
+            };
+            up_to(
+                &VALUE_SIZES,
+                MAX_BYTES_PER_SECOND.min(MAX_BYTES_PER_RUN / seconds) / rate / values_per_operation,
+            )
+        }
+        LoadOption::ColdKeys => vec![20, 100],
+        LoadOption::Deletes | LoadOption::Aborts => vec![50, 200],
+        LoadOption::Reconnects => up_to(&[10, 50], 1000.0 * MAX_RECONNECTS_PER_SECOND / rate),
+        LoadOption::TxnPause => up_to(&[20, 100], test.request_timeout.as_millis() as f64 / 10.0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::time::Duration;
+
+    use perjury_engine::Target;
+    use perjury_external::system_file::systems;
+
+    use super::*;
+
+    #[test]
+    fn every_supported_option_is_chosen_unless_the_user_set_it() {
+        for (system, workload, expected) in [
+            (
+                "postgres",
+                "txn-append",
+                "--aborts --reconnects --txn-pause --value-size",
+            ),
+            ("redis", "cas", "--deletes --reconnects --value-size"),
+            ("zookeeper", "cas", "--reconnects"),
+            ("etcd", "lock", ""),
+        ] {
+            let file = systems::open(system, &Default::default(), true).expect("shipped");
+            let mut chosen = BTreeSet::new();
+            for seed in 0..40 {
+                let mut test = TestSpec::new(Target::Bundled(Default::default()), seed);
+                test.workload = Some(workload.to_owned());
+                test.time_limit = Some(Duration::from_secs(30));
+                test.load.cold_keys = Some(0);
+                vary(&mut test, &file, &mut perjury_nemesis::stream(seed, "hunt"));
+                load::validate(&test, &file, workload).expect("supported");
+                chosen.extend(test.load.enabled().map(|(option, _)| option.flag()));
+            }
+            assert_eq!(Vec::from_iter(chosen).join(" "), expected, "{system}");
+        }
+    }
+}

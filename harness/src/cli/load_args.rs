@@ -1,0 +1,120 @@
+//! The load options of `test`.
+
+use clap::Args;
+use perjury_workloads::Load;
+
+use super::parse::{duration, permille};
+
+const MIN_VALUE_SIZE: u32 = 32;
+const MAX_VALUE_SIZE: u32 = 16 << 20;
+
+/// Options that make a workload reach more of an external system.
+#[derive(Clone, Debug, Args)]
+pub struct LoadArgs {
+    /// Pad values to varying sizes up to this one. For example 4KiB or 1MB; at most 16MiB. The system file must use the
+    /// filter `pad`.
+    #[arg(long, env = "PERJURY_VALUE_SIZE", value_name = "SIZE", value_parser = size)]
+    value_size: Option<u32>,
+    /// Skew the choice of keys by adding N rarely used ones. They get a quarter of the operations, in a Zipf-like
+    /// distribution.
+    #[arg(long, env = "PERJURY_COLD_KEYS", value_name = "N", value_parser = clap::value_parser!(u32).range(..=1000))]
+    cold_keys: Option<u32>,
+    /// Fraction of updates that are deletes. For the workload `cas`; at most 50%.
+    #[arg(long, env = "PERJURY_DELETES", value_name = "SHARE", value_parser = at_most_half)]
+    deletes: Option<u32>,
+    /// Fraction of writing transactions to roll back. At most 50%. The system file's `txn` must use `abort`.
+    #[arg(long, env = "PERJURY_ABORTS", value_name = "SHARE", value_parser = at_most_half)]
+    aborts: Option<u32>,
+    /// Fraction of requests that use a new connection.
+    #[arg(long, env = "PERJURY_RECONNECTS", value_name = "SHARE", value_parser = share)]
+    reconnects: Option<u32>,
+    /// Keep one transaction in 20 open for this long. At most half of --request-timeout.
+    #[arg(long, env = "PERJURY_TXN_PAUSE", value_name = "TIME", value_parser = milliseconds)]
+    txn_pause: Option<u32>,
+}
+
+impl LoadArgs {
+    pub fn load(&self) -> Load {
+        Load {
+            value_size: self.value_size,
+            cold_keys: self.cold_keys,
+            deletes: self.deletes,
+            aborts: self.aborts,
+            reconnects: self.reconnects,
+            txn_pause_ms: self.txn_pause,
+        }
+    }
+}
+
+fn size(text: &str) -> Result<u32, &'static str> {
+    const EXPECTED: &str = "expected a size from 32 bytes to 16MiB, such as 500, 4KiB or 1.5MB";
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let unit = match &*unit.to_lowercase() {
+        "" | "b" => 1,
+        "kb" => 1_000,
+        "mb" => 1_000_000,
+        "k" | "kib" => 1 << 10,
+        "m" | "mib" => 1 << 20,
+        _ => return Err(EXPECTED),
+    };
+    let bytes = number.trim().parse::<f64>().map_err(|_| EXPECTED)? * f64::from(unit);
+    let is_valid = bytes == 0.0 || (MIN_VALUE_SIZE..=MAX_VALUE_SIZE).contains(&(bytes as u32));
+    is_valid.then_some(bytes as u32).ok_or(EXPECTED)
+}
+
+fn share(text: &str) -> Result<u32, String> {
+    match permille(text)? {
+        0 if text.contains(|digit| ('1'..='9').contains(&digit)) => {
+            Err("expected 0, or at least 0.1%".to_owned())
+        }
+        share => Ok(share as u32),
+    }
+}
+
+fn at_most_half(text: &str) -> Result<u32, String> {
+    match share(text)? {
+        share @ ..=500 => Ok(share),
+        _ => Err("expected at most 50%, so that enough writes remain to be checked".to_owned()),
+    }
+}
+
+fn milliseconds(text: &str) -> Result<u32, String> {
+    u32::try_from(duration(text)?.as_nanos().div_ceil(1_000_000))
+        .map_err(|_| "the time is too long".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches};
+
+    use super::*;
+
+    fn parse(line: &str) -> Option<Load> {
+        let command = LoadArgs::augment_args(Command::new("test").no_binary_name(true));
+        let matches = command.try_get_matches_from(line.split_whitespace()).ok()?;
+        Some(LoadArgs::from_arg_matches(&matches).ok()?.load())
+    }
+
+    #[test]
+    fn the_rerun_command_has_the_same_options() {
+        for (size, bytes) in [("1.5MB", 1_500_000), ("2m", 2 << 20), ("100", 100)] {
+            let others = "--cold-keys 9 --deletes 0.5 --aborts 0.7% --reconnects 1 --txn-pause 2s";
+            let load = parse(&format!("--value-size {size} {others}")).expect("valid");
+            assert_eq!((load.value_size, load.enabled().count()), (Some(bytes), 6));
+            assert_eq!(parse(&load.arguments()), Some(load));
+        }
+    }
+
+    #[test]
+    fn values_out_of_range_are_rejected() {
+        for line in [
+            "--value-size 17MiB",
+            "--value-size 1,5MB",
+            "--value-size 4",
+            "--aborts 51%",
+            "--deletes 0.01%",
+        ] {
+            assert_eq!(parse(line), None, "{line}");
+        }
+    }
+}

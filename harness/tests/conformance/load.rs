@@ -1,0 +1,169 @@
+//! The load options: which cases have them, and for each a bug that only it exposes.
+
+use std::path::Path;
+use std::sync::LazyLock;
+
+use libtest_mimic::Failed;
+use regex::{Captures, Regex};
+use serde_json::Value;
+
+use crate::campaign;
+use crate::case::{Bug, Case, Ending, Fault, Habit, Workload};
+use crate::run::{Truth, Verdict};
+
+/// From this seed on, and again every 50 seeds, each option has a case with its bug.
+const FIRST_BUG_SEED: u64 = 41;
+
+/// A busy machine may keep a run from reaching its bug.
+const ATTEMPTS: u64 = 4;
+
+/// An option, with the bug that needs it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Load {
+    /// Writes of large values are lost.
+    ValueSize,
+    /// A key that has left the cache is read from an old copy.
+    ColdKeys,
+    /// Deletes are lost.
+    Deletes,
+    /// A rollback leaves the writes behind.
+    Aborts,
+    /// A new connection inherits the snapshot of a closed one.
+    Reconnects,
+    /// A transaction that has expired is acknowledged.
+    TxnPause,
+    /// The secondary index lags.
+    EquivalentRequests,
+}
+
+impl Load {
+    #[rustfmt::skip]
+    pub const ALL: &[Self] = &[
+        Self::ValueSize, Self::ColdKeys, Self::Deletes, Self::Aborts, Self::Reconnects, Self::TxnPause, Self::EquivalentRequests,
+    ];
+
+    pub fn arguments(self) -> &'static str {
+        match self {
+            Self::ValueSize => " --value-size 8KiB",
+            Self::ColdKeys => " --cold-keys 8",
+            Self::Deletes => " --deletes 25%",
+            Self::Aborts => " --aborts 20%",
+            Self::Reconnects => " --reconnects 20%",
+            Self::TxnPause => " --txn-pause 100ms",
+            Self::EquivalentRequests => "",
+        }
+    }
+
+    pub fn applies_to(self, case: &Case) -> bool {
+        use Workload::*;
+        let is = |workloads: &[Workload]| workloads.contains(&case.workload);
+        let has_keys = is(&[Register, Cas, Delete, Append, Set, Counter, TxnAppend]);
+        match self {
+            _ if case.ending == Ending::Hunt => false,
+            Self::ColdKeys => has_keys,
+            _ if case.uses_driver => false,
+            Self::ValueSize => is(&[Register, Cas, Delete, Append, Set, TxnAppend, Queue]),
+            Self::Deletes => is(&[Cas]),
+            Self::Aborts | Self::TxnPause => is(&[TxnAppend]),
+            Self::Reconnects => has_keys && !case.has(Habit::SequentialLag),
+            Self::EquivalentRequests => has_keys && !is(&[TxnAppend]),
+        }
+    }
+
+    fn bug(self) -> (Workload, Bug) {
+        match self {
+            Self::ValueSize => (Workload::Register, Bug::LostWrite),
+            Self::Deletes => (Workload::Cas, Bug::LostWrite),
+            Self::Aborts => (Workload::TxnAppend, Bug::FailedWriteApplied),
+            Self::TxnPause => (Workload::TxnAppend, Bug::LostWrite),
+            Self::ColdKeys | Self::Reconnects | Self::EquivalentRequests => {
+                (Workload::Register, Bug::StaleRead)
+            }
+        }
+    }
+}
+
+/// Replaces a case if its seed belongs to the bug of an option.
+pub fn with_bug_of_option(case: Case) -> Case {
+    let index = (case.seed % 50).checked_sub(FIRST_BUG_SEED);
+    let Some(&option) = index.and_then(|index| Load::ALL.get(index as usize)) else {
+        return case;
+    };
+    let (workload, bug) = option.bug();
+    Case {
+        workload,
+        habits: [].into(),
+        bug: Some(bug),
+        bug_period: 1,
+        bug_onset_ms: 0,
+        bug_needs: Some(option),
+        load: [option].into(),
+        fault: Fault::None,
+        uses_driver: false,
+        ending: Ending::TimeLimit,
+        ..case
+    }
+}
+
+pub fn each_option_detects_its_bug() -> Result<(), Failed> {
+    let mut cases: Vec<_> = (FIRST_BUG_SEED..)
+        .take(Load::ALL.len())
+        .map(Case::generate)
+        .collect();
+    // The same store without the option. Clients also reconnect after a timeout, which a busy machine can cause.
+    let controls = cases.iter().map(|case| Case {
+        load: [].into(),
+        ..case.clone()
+    });
+    cases.extend(controls.collect::<Vec<_>>());
+    for _ in 0..ATTEMPTS {
+        let mut outcomes = campaign::run(cases, Load::ALL.len(), |_| {})?;
+        campaign::check_verdicts(&outcomes)?;
+        outcomes.retain(|outcome| match outcome.case.load.is_empty() {
+            true => outcome.truth != Truth::Legal,
+            false => (outcome.truth, outcome.verdict) != (Truth::Violated, Verdict::Invalid),
+        });
+        cases = outcomes
+            .into_iter()
+            .map(|outcome| Case {
+                seed: outcome.case.seed + 50,
+                ..outcome.case
+            })
+            .collect();
+    }
+    match cases.first() {
+        Some(case) => Err(format!("the bug does not depend on {:?}: {case}", case.bug_needs).into()),
+        None => Ok(()),
+    }
+}
+
+/// Moves the padded values of a request into files, so that the state machine and its witnesses have the history's integers.
+pub fn store_values(text: &str, folder: &Path) -> String {
+    static PADDED: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r#""?(([0-9]+)_[a-z]*)"?"#).expect("a valid pattern"));
+    let store = |found: &Captures<'_>| {
+        let file = tempfile::NamedTempFile::new_in(folder).expect("the folder is writable");
+        std::fs::write(&file, &found[1]).expect("the file is writable");
+        file.persist(folder.join(&found[2]))
+            .expect("the folder is writable");
+        found[2].to_owned()
+    };
+    match text.contains('_') {
+        true => PADDED.replace_all(text, store).into_owned(),
+        false => text.to_owned(),
+    }
+}
+
+/// Puts the stored values back into a result.
+pub fn restore_values(result: Value, folder: &Path) -> Value {
+    match result {
+        Value::Array(elements) => elements
+            .into_iter()
+            .map(|element| restore_values(element, folder))
+            .collect(),
+        Value::Number(_) => {
+            std::fs::read_to_string(folder.join(result.to_string())).map_or(result, Value::from)
+        }
+        other => other,
+    }
+}

@@ -1,0 +1,88 @@
+//! Scenarios for what `[client]` can express: S3, values from `setup`, load options and an embedded database.
+
+use std::fs;
+
+use libtest_mimic::{Failed, Trial};
+
+use crate::needs::Need::Python;
+use crate::row::{INVALID, Row, VALID};
+use crate::sandbox::Sandbox;
+use crate::scenario;
+use crate::table::small_attempts;
+
+const USAGE: i32 = 254;
+
+#[rustfmt::skip]
+pub fn rows() -> Vec<Row> {
+    let row = |name: &str, exit, arguments: &str| {
+        let arguments = format!("--system objects.toml --rate 100 --keys 1 {arguments}");
+        Row::new(format!("objects::{name}"), arguments, exit, small_attempts(2)).needs(Python)
+    };
+    vec![
+        row("correct", VALID, "--deletes 20% --value-size 100KiB --reconnects 2% --cold-keys 5").checks_copy().usually(2),
+        row("if-match", INVALID, "--set bug=if-match"),
+        row("if-none-match", INVALID, "--set bug=if-none-match --deletes 30%").checks_copy().usually(2),
+        row("truncates", INVALID, "--set bug=truncates -w register --value-size 1MiB").prints("damaged at byte 65535").usually(2),
+    ]
+}
+
+pub fn trials() -> Vec<Trial> {
+    vec![
+        scenario("usage::load-options", &[Python], unsupported_options),
+        scenario("client::token", &[Python], token_from_setup),
+        scenario("client::embedded", &[Python], embedded_template),
+    ]
+}
+
+fn unsupported_options(sandbox: &Sandbox) -> Result<(), Failed> {
+    for (arguments, message) in [
+        ("--system raft --cold-keys 5", "is for system files"),
+        ("--system objects.toml --aborts 5%", "cas does not support"),
+        ("--system sqlite.toml --value-size 1KiB", "does not pad `value`"),
+    ] {
+        sandbox
+            .perjury(&format!("test {arguments}"))?
+            .expect(USAGE, &[message])?;
+    }
+    Ok(())
+}
+
+/// The node creates the secret key and logs it, and only `setup` can give it to the clients.
+fn token_from_setup(sandbox: &Sandbox) -> Result<(), Failed> {
+    const TOKEN: &str = "made-up-by-the-node";
+    fs::write(
+        sandbox.path("start.sh"),
+        format!("printf {TOKEN} | tee $3/key; echo; exec python3 objects.py $@"),
+    )?;
+    let file = fs::read_to_string(sandbox.path("objects.toml"))?
+        .replace("python3 objects.py", "sh start.sh")
+        .replace("file.key = \"{{ password }}\"", "setup = 'cat {{ data }}/key'")
+        .replace("{{ password }}", "{{ token }}")
+        .replace("[client]", "[client]\nfrom_setup.token = 'text'");
+    fs::write(sandbox.path("token.toml"), &file)?;
+    let outcome = sandbox.perjury("test --system token.toml --time-limit 1s --store runs")?;
+    assert!(matches!(outcome.exit, Some(0 | 2)), "{}", outcome.output);
+    let stored = |name: &str| fs::read_to_string(sandbox.path("runs/latest").join(name));
+    assert!(stored("history.jsonl")?.contains(r#""type":"ok""#));
+    assert!(stored("nodes/n1.log")?.contains(&"*".repeat(TOKEN.len())));
+    sandbox
+        .run(&mut sandbox.command("grep", &format!("-r {TOKEN} runs")))?
+        .expect(1, &[])
+}
+
+/// `try` accepts the template, and notices a host that commits in spite of `abort`.
+fn embedded_template(sandbox: &Sandbox) -> Result<(), Failed> {
+    let host = sandbox.path("host.py");
+    fs::remove_file(&host)?;
+    sandbox.perjury("init embedded")?.expect(VALID, &[])?;
+    sandbox
+        .perjury("try mykv.toml")?
+        .expect(VALID, &["padded values", "rolls `append` steps back"])?;
+    fs::write(
+        &host,
+        fs::read_to_string(&host)?.replace("if abort:", "if False:"),
+    )?;
+    sandbox
+        .perjury("try mykv.toml")?
+        .expect(USAGE, &["although `abort` was true"])
+}

@@ -1,0 +1,120 @@
+//! Options that make a workload reach more of an external system, without changing what its history has to satisfy.
+
+use serde::{Deserialize, Serialize};
+
+/// The load options of a test. Shares are in thousandths. Zero turns an option off, also in a hunt.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Load {
+    /// The size of the largest values, in bytes.
+    pub value_size: Option<u32>,
+    /// The number of rarely used keys, besides the contended ones.
+    pub cold_keys: Option<u32>,
+    /// The share of updates that are deletes.
+    pub deletes: Option<u32>,
+    /// The share of writing transactions that are rolled back.
+    pub aborts: Option<u32>,
+    /// The share of requests that use a new connection.
+    pub reconnects: Option<u32>,
+    /// How long some transactions stay open, in milliseconds.
+    pub txn_pause_ms: Option<u32>,
+}
+
+/// A field of [`Load`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the fields are documented")]
+pub enum LoadOption {
+    ValueSize,
+    ColdKeys,
+    Deletes,
+    Aborts,
+    Reconnects,
+    TxnPause,
+}
+
+impl LoadOption {
+    /// Every option.
+    pub const ALL: [Self; 6] = [
+        Self::ValueSize,
+        Self::ColdKeys,
+        Self::Deletes,
+        Self::Aborts,
+        Self::Reconnects,
+        Self::TxnPause,
+    ];
+
+    /// Its flag in `perjury test`.
+    pub fn flag(self) -> &'static str {
+        match self {
+            Self::ValueSize => "--value-size",
+            Self::ColdKeys => "--cold-keys",
+            Self::Deletes => "--deletes",
+            Self::Aborts => "--aborts",
+            Self::Reconnects => "--reconnects",
+            Self::TxnPause => "--txn-pause",
+        }
+    }
+
+    /// The workloads that support it.
+    #[rustfmt::skip]
+    pub fn workloads(self) -> &'static [&'static str] {
+        match self {
+            Self::ValueSize => &["register", "cas", "delete", "append", "set", "txn-append", "txn-register", "queue"],
+            Self::ColdKeys => &["register", "cas", "delete", "append", "set", "counter", "txn-append", "txn-register"],
+            Self::Deletes => &["cas"],
+            Self::Aborts | Self::TxnPause => &["txn-append", "txn-register", "bank", "long-fork"],
+            // A lock or a message in delivery may belong to its connection.
+            Self::Reconnects => &[
+                "register", "cas", "delete", "append", "set", "counter", "txn-append", "txn-register", "bank", "long-fork",
+                "unique-ids",
+            ],
+        }
+    }
+}
+
+impl Load {
+    /// Whether no option is set.
+    pub fn is_default(&self) -> bool {
+        *self == Load::default()
+    }
+
+    /// The field of an option.
+    pub fn field(&mut self, option: LoadOption) -> &mut Option<u32> {
+        match option {
+            LoadOption::ValueSize => &mut self.value_size,
+            LoadOption::ColdKeys => &mut self.cold_keys,
+            LoadOption::Deletes => &mut self.deletes,
+            LoadOption::Aborts => &mut self.aborts,
+            LoadOption::Reconnects => &mut self.reconnects,
+            LoadOption::TxnPause => &mut self.txn_pause_ms,
+        }
+    }
+
+    /// The options that are on, with their values.
+    pub fn enabled(mut self) -> impl Iterator<Item = (LoadOption, u32)> {
+        let options = LoadOption::ALL.into_iter();
+        options.filter_map(move |option| Some((option, self.field(option).filter(|value| *value > 0)?)))
+    }
+
+    /// The arguments that set these options, each after a space.
+    pub fn arguments(self) -> String {
+        let argument = |(option, value): (LoadOption, u32)| {
+            let value = match option {
+                LoadOption::ValueSize if value % 1024 == 0 => format!("{}KiB", value / 1024),
+                LoadOption::ValueSize | LoadOption::ColdKeys => value.to_string(),
+                LoadOption::TxnPause => format!("{value}ms"),
+                _ => format!("{}%", f64::from(value) / 10.0),
+            };
+            format!(" {} {value}", option.flag())
+        };
+        self.enabled().map(argument).collect()
+    }
+
+    /// The number of operations on one list or set. A read returns all elements, so large ones have to be few.
+    pub(crate) fn ops_per_collection(self, default: u64) -> u64 {
+        const MAX_BYTES: u64 = 4 << 20;
+        const MIN_OPERATIONS: u64 = 10;
+        let fitting = MAX_BYTES.checked_div(self.value_size.unwrap_or(0).into());
+        fitting.map_or(default, |fitting| fitting.clamp(MIN_OPERATIONS, default))
+    }
+}
