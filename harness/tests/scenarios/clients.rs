@@ -15,13 +15,13 @@ const USAGE: i32 = 254;
 #[rustfmt::skip]
 pub fn rows() -> Vec<Row> {
     let row = |name: &str, exit, arguments: &str| {
-        let arguments = format!("--system objects.toml --rate 100 --keys 1 {arguments}");
+        let arguments = format!("--system objects.toml --rate 200 --keys 1 {arguments}");
         Row::new(format!("objects::{name}"), arguments, exit, small_attempts(2)).needs(Python)
     };
     vec![
         row("correct", VALID, "--deletes 20% --value-size 100KiB --reconnects 2% --cold-keys 5").checks_copy().usually(2),
         row("if-match", INVALID, "--set bug=if-match"),
-        row("if-none-match", INVALID, "--set bug=if-none-match --deletes 30%").checks_copy().usually(2),
+        row("if-none-match", INVALID, "--set bug=if-none-match --deletes 50%").checks_copy().usually(2),
         row("truncates", INVALID, "--set bug=truncates -w register --value-size 1MiB").prints("damaged at byte 65535").usually(2),
     ]
 }
