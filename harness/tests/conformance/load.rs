@@ -30,7 +30,7 @@ pub enum Load {
     Aborts,
     /// A new connection inherits the snapshot of a closed one.
     Reconnects,
-    /// A transaction that has expired is acknowledged.
+    /// A long transaction misses versions that were garbage-collected.
     TxnPause,
     /// The secondary index lags.
     EquivalentRequests,
@@ -44,7 +44,7 @@ impl Load {
 
     pub fn arguments(self) -> &'static str {
         match self {
-            Self::ValueSize => " --value-size 8KiB",
+            Self::ValueSize => " --value-size 4KiB",
             Self::ColdKeys => " --cold-keys 8",
             Self::Deletes => " --deletes 25%",
             Self::Aborts => " --aborts 20%",
@@ -72,10 +72,10 @@ impl Load {
 
     fn bug(self) -> (Workload, Bug) {
         match self {
-            Self::ValueSize => (Workload::Register, Bug::LostWrite),
+            Self::ValueSize => (Workload::Append, Bug::LostWrite),
             Self::Deletes => (Workload::Cas, Bug::LostWrite),
             Self::Aborts => (Workload::TxnAppend, Bug::FailedWriteApplied),
-            Self::TxnPause => (Workload::TxnAppend, Bug::LostWrite),
+            Self::TxnPause => (Workload::TxnAppend, Bug::StaleRead),
             Self::ColdKeys | Self::Reconnects | Self::EquivalentRequests => {
                 (Workload::Register, Bug::StaleRead)
             }
