@@ -6,6 +6,8 @@ use std::fmt;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::load::{self, Load};
+
 /// The default length of the main phase.
 const TIME_LIMIT_MS: u64 = 3_000;
 
@@ -88,6 +90,8 @@ pub enum Habit {
     /// The driver reports some requests that it never sent as both `ok` and `info`.
     DriverContradictsItself,
     CheckerCrashes,
+    /// The file has `replica_state` and `integrity`. At first, a restarted node lags and its check is busy.
+    DataChecks,
 }
 
 /// Behaviour that the declared guarantee forbids.
@@ -111,6 +115,10 @@ pub enum Bug {
     NoWritesAfterRestart,
     CannotRestart,
     Crash,
+    /// A restarted node lacks an entry that clients never read.
+    SilentDivergence,
+    /// A restarted node has a damaged page that clients never read.
+    SilentCorruption,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -153,6 +161,9 @@ pub struct Case {
     pub bug_period: u64,
     /// Such a bug begins this long after the first operation.
     pub bug_onset_ms: u64,
+    /// The bug affects only the requests that this option causes.
+    pub bug_needs: Option<Load>,
+    pub load: BTreeSet<Load>,
     pub fault: Fault,
     /// The node that the fault hits, from 1.
     pub target: usize,
@@ -196,7 +207,7 @@ impl Bug {
         Self::StaleRead, Self::LostWrite, Self::LostOnRestart, Self::NoReplication, Self::PhantomValue,
         Self::FailedWriteApplied, Self::CasIgnoresPrecondition, Self::Duplicate, Self::TwoLockHolders,
         Self::EndlessCompaction, Self::NeverListensAgain, Self::NeverReadyAgain, Self::ErrorsAfterRestart,
-        Self::NoWritesAfterRestart, Self::CannotRestart, Self::Crash,
+        Self::NoWritesAfterRestart, Self::CannotRestart, Self::Crash, Self::SilentDivergence, Self::SilentCorruption,
     ];
 
     /// The workloads in which the store can name a witness of this bug.
@@ -218,6 +229,8 @@ impl Bug {
             Self::NeverListensAgain
             | Self::NeverReadyAgain
             | Self::ErrorsAfterRestart
+            | Self::SilentDivergence
+            | Self::SilentCorruption
             | Self::CannotRestart => Workload::ALL,
         }
     }
@@ -243,7 +256,13 @@ impl Bug {
     }
 
     fn needs_restart(self) -> bool {
-        matches!(self, Self::LostOnRestart | Self::NoWritesAfterRestart) || self.breaks_one_node()
+        matches!(self, Self::LostOnRestart | Self::NoWritesAfterRestart)
+            || self.breaks_one_node()
+            || self.is_silent()
+    }
+
+    pub fn is_silent(self) -> bool {
+        matches!(self, Self::SilentDivergence | Self::SilentCorruption)
     }
 
     pub fn breaks_one_node(self) -> bool {
@@ -297,6 +316,7 @@ pub const HABITS: &[(Habit, u64)] = &[
     (Habit::DriverExits, 6),
     (Habit::DriverContradictsItself, 12),
     (Habit::CheckerCrashes, 15),
+    (Habit::DataChecks, 30),
 ];
 
 const FOLLOWER_HABITS: &[Habit] = &[
@@ -366,6 +386,8 @@ impl Case {
             bug,
             bug_period: random.pick(&[4, 10, 25]),
             bug_onset_ms: random.pick(&[0, 0, 2_400]),
+            bug_needs: None,
+            load: BTreeSet::new(),
             fault,
             target: 1 + random.below(3) as usize,
             fault_at_ms,
@@ -384,6 +406,9 @@ impl Case {
         if case.is(Bug::Duplicate) && case.workload == Workload::Lock {
             case.habits.insert(Habit::FencingTokens);
         }
+        if case.bug.is_some_and(Bug::is_silent) {
+            case.habits.insert(Habit::DataChecks);
+        }
         for &(habit, percent) in HABITS {
             if random.percent(percent) && case.allows(habit) {
                 case.habits.insert(habit);
@@ -395,7 +420,12 @@ impl Case {
             // Without n1 no operation succeeds, and the fault is not covered.
             case.target = case.target.max(2);
         }
-        case
+        for &option in Load::ALL {
+            if random.percent(30) && option.applies_to(&case) {
+                case.load.insert(option);
+            }
+        }
+        load::with_bug_of_option(case)
     }
 
     /// Whether a habit applies to this case and is legal together with the habits chosen so far.
@@ -419,6 +449,8 @@ impl Case {
             LargeNumbers => is(&[Kafka, Watch, Lock, UniqueIds]),
             OffsetGaps => is(&[Kafka, Watch]),
             BareMessages => is(&[Kafka]) && is_legal && !self.has(LargeNumbers),
+            // A single storage node has no peer to differ from.
+            StorageRole if self.is(Bug::SilentDivergence) => false,
             StorageRole => matches!(self.fault, Fault::Kill | Fault::Pause),
             EventualLag => is(&[Register, Set, Counter, Kafka]) && is_legal,
             SequentialLag => is(&[Register, Set, Counter]) && is_legal && !self.has(EventualLag),
@@ -445,12 +477,16 @@ impl Case {
             }
             CheckerCrashes => is(&[Rows]),
             ErrorBodies | ErrorsAfterEffect | CutOffResponses | UnframedResponses | SlowStart
-            | UnreadyAtFirst => true,
+            | UnreadyAtFirst | DataChecks => true,
         }
     }
 
     pub fn has(&self, habit: Habit) -> bool {
         self.habits.contains(&habit)
+    }
+
+    pub fn uses(&self, option: Load) -> bool {
+        self.load.contains(&option)
     }
 
     fn has_any(&self, habits: &[Habit]) -> bool {
@@ -474,6 +510,7 @@ impl Case {
     pub fn operations(&self) -> Vec<&'static str> {
         let extra: &[&str] = match self.has(Habit::ExtraOperations) {
             true => &["read", "write"],
+            false if self.uses(Load::Deletes) => &["delete"],
             false => &[],
         };
         [self.workload.definition().1, extra].concat()
@@ -515,8 +552,8 @@ impl fmt::Display for Case {
         }
         write!(
             f,
-            ", fault {:?}, ending {:?}, habits {:?}",
-            self.fault, self.ending, self.habits
+            ", fault {:?}, ending {:?}, habits {:?}, load {:?}",
+            self.fault, self.ending, self.habits, self.load
         )
     }
 }

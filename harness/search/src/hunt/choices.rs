@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use perjury_engine::{Environment, Error, Events, Result, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
-use perjury_external::system_file::{feasible, repertoire, targets};
+use perjury_external::system_file::{feasible, load, repertoire, targets};
 use perjury_nemesis::faults::failpoint::Effect;
 use perjury_nemesis::paced::MIN_PACED_LIMIT_MS;
 use perjury_nemesis::{NamedNemesis, Nemesis, TargetClass, catalogue, faults, stream};
@@ -171,6 +171,11 @@ impl Choices {
                 let network = feasible::chosen_network(&planned).map(|kind| kind.name());
                 let mut names = repertoire::workloads(system_file, nodes, network, events)?;
                 names.retain(|name| !skip.contains(name));
+                // If none supports the load options that the user set, planning says why.
+                let supports_load = |name: &String| load::validate(&base, system_file, name).is_ok();
+                if names.iter().any(supports_load) {
+                    names.retain(supports_load);
+                }
                 Some(names)
                     .filter(|names| !names.is_empty())
                     .ok_or_else(|| nothing_left("workload"))?

@@ -4,6 +4,7 @@
 
 mod choices;
 mod coverage;
+mod load;
 mod page;
 mod selection;
 mod tally;
@@ -173,12 +174,14 @@ impl Hunt<'_> {
         Ok(tally)
     }
 
-    /// Adds the options that do not follow from a test's seed.
+    /// Adds the options that play no part in the selection.
     fn complete(&self, mut spec: TestSpec, coverage: &HuntCoverage) -> TestSpec {
         let tried = |kind: &str| Some((kind.to_owned(), coverage.tried.get(kind)?.clone()));
         spec.tried_failpoints = spec.nemesis.split(',').filter_map(tried).collect();
         spec.restart_crashed |= !self.baseline.is_empty() || self.choices.system_file.hunt.has_known();
         (self.adjust)(&mut spec);
+        let rng = &mut perjury_nemesis::stream(spec.seed, "hunt/load");
+        load::vary(&mut spec, &self.choices.system_file, rng);
         spec
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use perjury_engine::Result;
 use perjury_results::hunt::{HuntFolder, HuntRecord};
+use perjury_runner::exit;
 
 use super::{ShrinkCommand, Tally};
 
@@ -57,7 +58,12 @@ impl<'a> Page<'a> {
             is_partial,
             ..self.header.clone()
         };
-        folder.write(&tally.to_record(header, self.shrink))?;
+        let mut record = tally.to_record(header, self.shrink);
+        if is_partial && record.shards > 0 && record.exit_code == exit::VALID {
+            record.exit_code = exit::UNKNOWN;
+            record.conclusion = format!("unknown: shards are missing or incomplete; {}", record.conclusion);
+        }
+        folder.write(&record)?;
         Ok(folder.page_path())
     }
 }

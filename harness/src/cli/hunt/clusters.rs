@@ -51,6 +51,11 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         listener::events(Detail::Quiet),
     );
     let covered = earlier_coverage(args)?;
+    // A continued hunt would otherwise repeat the seeds of the earlier one.
+    let first_seed = covered
+        .faults
+        .values()
+        .fold(first_seed, |seed, faults| seed.wrapping_add(faults << 10));
     let baseline = args
         .baseline
         .as_deref()

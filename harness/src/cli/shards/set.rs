@@ -145,7 +145,7 @@ fn find_files(folder: &Path, files: &mut BTreeSet<PathBuf>) -> std::io::Result<(
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
         // Archives made on macOS have a hidden twin of every file; volumes have a folder that only root may read.
-        if name.starts_with('.') || name == "lost+found" {
+        if name.starts_with('.') || name == "lost+found" || name == perjury_results::NODE_DATA {
             continue;
         }
         if entry.file_type()?.is_dir() {

@@ -35,6 +35,7 @@ use perjury_runner::HarnessErrorKind;
 use super::driver::message::{DriverConfig, Hello, Response};
 use super::driver::{Driver, DriverOutput, EmbeddedDriver, SendRequest};
 use super::layout::Layout;
+use super::load::Deliveries;
 use super::protocol::secrets::Secrets;
 use super::schema::{SystemFile, required_keys, split_command};
 use directories::Modes;
@@ -63,6 +64,8 @@ pub struct ExternalConfig {
     pub nodes: u16,
     /// The clients' workload.
     pub workload: String,
+    /// How the clients' requests vary.
+    pub deliveries: Deliveries,
     /// Where the nodes' logs go; created if it is missing.
     pub folder: PathBuf,
     /// Whether the plan has disk faults, which need a separate file system.
@@ -96,6 +99,7 @@ impl ExternalConfig {
             system_file,
             nodes,
             workload: "register".to_owned(),
+            deliveries: Deliveries::new(Default::default(), 0),
             folder,
             disks: false,
             clocks: false,
@@ -139,6 +143,7 @@ pub struct ExternalCluster {
     system_file: Arc<SystemFile>,
     layout: Layout,
     workload: String,
+    deliveries: Deliveries,
     progress: Events,
     // Fields drop in order, and drivers and programs must exit before their network is removed.
     embedded: Option<SendRequest>,
@@ -198,6 +203,7 @@ impl ExternalCluster {
             system_file,
             nodes,
             workload,
+            deliveries,
             folder,
             disks,
             clocks,
@@ -327,6 +333,7 @@ impl ExternalCluster {
             system_file: Arc::new(system_file),
             layout,
             workload,
+            deliveries,
             progress,
             embedded,
             clients,

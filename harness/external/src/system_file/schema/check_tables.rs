@@ -106,7 +106,7 @@ impl<'a> Validator<'a> {
     }
 
     pub(super) fn check_data_checks(&mut self, group: &ProcessGroup) {
-        for RequestTemplate { text, meaning } in group.data_checks() {
+        for RequestTemplate { text, meaning, .. } in group.data_checks() {
             self.check_meaning(&text.key, meaning.as_ref(), text.line);
             let problem = if text.key == "integrity" && meaning.is_none() {
                 "needs an expression that holds if the data is intact\nhint: for example, [\"mykv fsck\", \"status == 0\"]"
