@@ -206,6 +206,8 @@ fn record(case: &Case, options: &Options) -> TestRecord {
         expected_by: None,
         spec: None,
         isolation: None,
+        spare_targets: Default::default(),
+        tried_failpoints: Default::default(),
         waits: Vec::new(),
         overload: None,
         system_file: None,

@@ -143,10 +143,10 @@ impl Hunt<'_> {
                     listener(Event::Note(reason));
                     continue;
                 }
-                let was_overloaded = run
-                    .result
-                    .as_ref()
-                    .is_ok_and(|one| one.run.test.overload.is_some());
+                // A valid run recovers so quickly that its load is measured only once or twice.
+                let was_overloaded = run.result.as_ref().is_ok_and(|one| {
+                    one.run.test.overload.is_some() && one.run.verdict.outcome != RunOutcome::Valid
+                });
                 calm_runs = if was_overloaded { 0 } else { calm_runs + 1 };
                 if calm_runs >= CALM_RUNS && jobs < self.initial_jobs() {
                     (jobs, calm_runs) = (jobs + 1, 0);
