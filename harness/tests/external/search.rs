@@ -63,12 +63,14 @@ fn found_and_shrunk() -> Result<(), Failed> {
     let folder = folder.path();
     std::fs::write(folder.join("perjury.toml"), "[test]\nrequest-timeout = '2s'")?;
     let found = hunt(folder, "--nemesis pause --runs 2")?;
+    // The second run is kept only if it has a further anomaly.
+    let kept = found.1.matches("saved in").count();
     expect(
         found,
         1,
         &["linearizability: stale read: 2 runs", "rerun: ", "shrink: "],
     )?;
-    assert_eq!(stored_runs(folder)?, 1);
+    assert_eq!(stored_runs(folder)?, kept);
 
     // Remove the spec, to imitate a run stored by an earlier version.
     let path = folder.join("results/runs/latest/test.json");
@@ -78,6 +80,11 @@ fn found_and_shrunk() -> Result<(), Failed> {
         .and_then(|record| record.remove("spec"))
         .ok_or("no spec")?;
     assert_eq!([&spec["request_timeout"], &spec["nemesis"]], ["2s", "pause"]);
+    let newer_options = regex::Regex::new(r" --(cold-keys|reconnects) \S+")?;
+    record["command"] = newer_options
+        .replace_all(record["command"].as_str().ok_or("no command")?, "")
+        .into_owned()
+        .into();
     std::fs::write(&path, record.to_string())?;
 
     let (shrink, mut progress) = start_shrink(folder)?;
@@ -103,7 +110,7 @@ fn found_and_shrunk() -> Result<(), Failed> {
         .1;
     let words: Vec<&str> = ["test"].into_iter().chain(again.split(' ')).collect();
     expect(perjury(folder, &words)?, 1, &["0 faults"])?;
-    assert_eq!(stored_runs(folder)?, 2);
+    assert_eq!(stored_runs(folder)?, kept + 1);
 
     let earlier = "an earlier result";
     std::fs::write(folder.join("small.json"), earlier)?;

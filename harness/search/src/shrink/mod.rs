@@ -6,6 +6,7 @@ mod reduce;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use perjury_checker::Verdict;
 use perjury_engine::{Error, Events, Result, TestSpec, repeat};
 use perjury_nemesis::faults::failpoint::describe_points;
 use perjury_results::{
@@ -128,6 +129,11 @@ pub fn shrink(
         jobs: options.jobs.into(),
         began: Instant::now(),
         overhead: ran.saturating_sub(Duration::from_millis(original.time_limit_ms)),
+        symptoms: if verdict.is_divergence(&kind) {
+            verdict.failure_kinds()
+        } else {
+            Vec::new()
+        },
         short_recovery: short_recovery_limit(verdict, &kind),
         kind,
         first_seed: evidence.test.seed,
@@ -215,6 +221,8 @@ struct Shrinker<'a> {
     options: &'a Options,
     /// The kind of failure that has to recur.
     kind: String,
+    /// If it is a divergence, all kinds of the original run.
+    symptoms: Vec<String>,
     launcher: &'a dyn Launcher,
     events: &'a Events,
     jobs: usize,
@@ -320,7 +328,13 @@ impl Shrinker<'_> {
             let scratch = result.map_err(|error| self.error = Some(error)).ok()?;
             let verdict = &scratch.run.verdict;
             let kinds = verdict.failure_kinds();
-            let recurred = kinds.contains(&self.kind);
+            // Overload makes a divergence unknown, but its stale reads still show it.
+            let is_excused = scratch.run.test.overload.is_some()
+                && verdict.findings.iter().any(|finding| {
+                    finding.verdict == Verdict::Unknown && self.kind.starts_with(&finding.property)
+                });
+            let recurred = kinds.contains(&self.kind)
+                || is_excused && kinds.iter().any(|kind| self.symptoms.contains(kind));
             let result = match (kinds.first(), verdict.harness_errors.first()) {
                 _ if recurred => "reproduced".to_owned(),
                 (Some(other), _) => format!("another failure, \"{other}\""),

@@ -114,11 +114,11 @@ pub(super) fn compare(steps: &Steps, sets: &[Vec<Subject>], limit: Duration) -> 
     Ok(doubt.map_or_else(|| Outcome::Passed(sentences.join(" ")), Outcome::Unknown))
 }
 
-/// A difference is a divergence if it outlasts the limit, and no replica changed for nine tenths of that time in a row. The rest
-/// allows for the write that follows the final reads.
+/// A difference is a divergence if it outlasts the limit, and no change was seen for nine tenths of that time in a row. The rest
+/// allows for the write that follows the final reads. Reads may be slow, so equal ones have to span only half of the limit.
 fn await_agreement(steps: &Steps, replicas: &[Subject], limit: Duration) -> Result<Outcome, String> {
     let (began, mut pause, mut ended) = (Instant::now(), POLL_INTERVAL, None);
-    let (mut last, mut unchanged_since, mut was_stable) = (Vec::new(), began, false);
+    let (mut last, mut unchanged, mut was_stable) = (Vec::new(), began..began, false);
     loop {
         let asked_at = Instant::now();
         let doubt = match read_states(steps, replicas, limit) {
@@ -136,7 +136,11 @@ fn await_agreement(steps: &Steps, replicas: &[Subject], limit: Duration) -> Resu
                     });
                 };
                 let is_unchanged = states == last;
-                was_stable |= is_unchanged && asked_at >= unchanged_since + limit * 9 / 10;
+                if is_unchanged {
+                    unchanged.end = asked_at;
+                }
+                was_stable |= unchanged.end >= unchanged.start + limit / 2
+                    && unchanged.start.elapsed() >= limit * 9 / 10;
                 if is_unchanged && was_stable && asked_at >= began + limit {
                     let waited = duration(limit.as_nanos() as u64);
                     let sentence = format!("Replicas diverged: {waited} after recovery, {difference}.");
@@ -148,12 +152,12 @@ fn await_agreement(steps: &Steps, replicas: &[Subject], limit: Duration) -> Resu
                     });
                 }
                 if !is_unchanged {
-                    (last, unchanged_since) = (states, Instant::now());
+                    (last, unchanged, pause) = (states, asked_at..asked_at, POLL_INTERVAL);
                 }
                 format!("The replicas had not settled when the run ended: {difference}.")
             }
             Err(why) => {
-                last.clear();
+                (last, unchanged) = (Vec::new(), asked_at..asked_at);
                 why
             }
         };
@@ -168,6 +172,6 @@ fn await_agreement(steps: &Steps, replicas: &[Subject], limit: Duration) -> Resu
         if is_hopeless || ended.is_some_and(|ended| ended.elapsed() > limit * 2) {
             return Ok(Outcome::Unknown(doubt));
         }
-        pause = (pause * 2).min(limit / 30).max(POLL_INTERVAL);
+        pause = (pause * 4).min(limit / 12).max(POLL_INTERVAL);
     }
 }
