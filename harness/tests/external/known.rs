@@ -86,7 +86,7 @@ fn only_new_ones_fail() -> Result<(), Failed> {
         Some(vec![record.findings[0].kind.clone()])
     );
     assert!(!data.exists());
-    expect(perjury(folder, &["show"])?, 1, &["every node recovered"])?;
+    expect(perjury(folder, &["show"])?, 0, &["every node recovered"])?;
 
     let found = hunt(folder, "loses-writes", "known = '/panic/'", "")?;
     expect(

@@ -263,7 +263,8 @@ fn stalled() -> Result<(), Failed> {
     expect(
         (control.wait()?.code(), output),
         2,
-        &["control node was overloaded", "did not recover within 3000 ms"],
+        // If the stall catches a probe in flight, the deadline that is missed is that of the final reads.
+        &["control node was overloaded", "within 3000 ms"],
     )?;
     expect(perjury(folder.path(), &["check", "results/runs/latest"])?, 2, &[])
 }
