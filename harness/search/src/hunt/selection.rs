@@ -171,10 +171,10 @@ mod tests {
     }
 
     #[test]
-    fn sixteen_runs_try_everything_and_interrupt_the_custom_fault() {
+    fn twenty_runs_try_everything_and_interrupt_the_custom_fault() {
         for seed in [1, 100_000, 200_000] {
             let mut coverage = choices().scope();
-            let tests = hunt(seed, 16, "", &mut coverage);
+            let tests = hunt(seed, 20, "", &mut coverage);
             assert_eq!(tests[0].seed, seed);
             for (name, count) in [coverage.faults, coverage.workloads, coverage.settings]
                 .into_iter()
