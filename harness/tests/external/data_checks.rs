@@ -16,6 +16,8 @@ const CASES: &[(&str, &str, &str, i32, &str)] = &[
     ("a lasting difference", STATE, "echo a; hit || echo b", 1, "of which 1 not on n2; b"),
     ("a replica that still changes", STATE, "hit && echo $$ || echo 0", 2, "had not settled"),
     ("a state that cannot be read", STATE, "echo a; ! hit", 2, "failed on n2"),
+    ("bytes that cannot be compared", STATE, r"hit && printf '\376' || printf '\377'", 2, "not UTF-8"),
+    ("one damage after another", INTEGRITY, "hit && echo bad page || { [ -e n2 ] && echo $1 bad index || echo ok; }", 1, "bad index"),
     ("empty states", STATE, "echo []", 2, "empty on every node"),
     ("a state with the node's name", STATE, "echo $1", 255, "differs before any fault"),
     ("intact data", INTEGRITY, "echo ok", 0, "integrity check passed"),

@@ -8,8 +8,9 @@ use perjury_results::hunt::{HuntFolder, HuntRecord};
 
 use super::{described, expect, perjury, write};
 
-/// n2 panics once, shortly after the fault `arm`.
+/// n2 panics once, shortly after the fault `arm`. With the message `twice`, it then also dies without a word.
 const WRAPPER: &str = r#"data=$1 node=$2 message=$3; shift 3
+    [ "$message" = twice ] && [ -e "$data/crashed" ] && mkdir "$data/again" 2>/dev/null && kill -KILL $$
     [ "$node" = n2 ] && [ ! -e "$data/crashed" ] || exec "$@"
     "$@" &
     until [ -e "$data/../armed" ]; do sleep 0.1; done
@@ -88,11 +89,15 @@ fn only_new_ones_fail() -> Result<(), Failed> {
     assert!(!data.exists());
     expect(perjury(folder, &["show"])?, 0, &["every node recovered"])?;
 
-    let found = hunt(folder, "loses-writes", "known = '/panic/'", "")?;
+    let found = hunt(folder, "loses-writes", "known = '/panic/'", "--set message=twice")?;
     expect(
         found,
         1,
-        &["known: node crashed: panic none", "\nlinearizability"],
+        &[
+            "known: node crashed: panic twice",
+            "\nnode crashed: 1 run",
+            "\nlinearizability",
+        ],
     )
 }
 

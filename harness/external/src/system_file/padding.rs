@@ -58,6 +58,27 @@ pub fn strip(result: Json, max_size: u32) -> Json {
     }
 }
 
+/// Marks the values that an operation read as damaged if they have lost all their padding, since they would pass as intact.
+pub fn mark_unpadded(f: &str, result: &mut Json) {
+    match (f, result) {
+        ("txn", Json::Array(steps)) => {
+            let reads = steps.iter_mut().filter(|step| step[0] == "r");
+            reads
+                .filter_map(|step| step.get_mut(2))
+                .for_each(|value| mark_unpadded("read", value));
+        }
+        ("read" | "members" | "dequeue", Json::Array(values)) => {
+            values.iter_mut().for_each(|value| mark_unpadded(f, value))
+        }
+        ("read" | "members" | "dequeue", value) => {
+            if let Some(number) = value.as_f64().or_else(|| value.as_str()?.trim().parse().ok()) {
+                *value = format!("{number} without padding").into();
+            }
+        }
+        _ => {}
+    }
+}
+
 fn strip_text(text: &str, max_size: u32) -> Json {
     // A value that was written with `tojson` and is read as text has quotes, which its integer would not have.
     let unquoted = text
@@ -89,6 +110,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_read_of_only_the_integer_is_damaged() {
+        let mut steps = json!([["append", "k", 3], ["r", "k", [1, "2", pad(3, 64)]]]);
+        mark_unpadded("txn", &mut steps);
+        assert_eq!(
+            strip(steps, 64),
+            json!([
+                ["append", "k", 3],
+                ["r", "k", ["1 without padding", "2 without padding", 3]]
+            ])
+        );
+    }
 
     #[test]
     fn sizes_span_the_range_and_every_value_is_restored() {

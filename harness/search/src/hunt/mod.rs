@@ -254,8 +254,14 @@ impl Hunt<'_> {
             .map_or(counts.leader_changes, |failovers| failovers.observed);
         let result = match line.outcome {
             RunOutcome::Valid => line.outcome.word().to_owned(),
-            _ if line.is_known() => format!("known failure. {headline}"),
-            outcome => format!("{}. {headline}", outcome.word()),
+            _ if line.is_known() => match &line.doubt {
+                Some(doubt) => format!("known failure, and otherwise unknown ({doubt}). {headline}"),
+                None => format!("known failure. {headline}"),
+            },
+            outcome => match line.failures.iter().position(|failure| !failure.is_known) {
+                Some(new @ 1..) => format!("{}. {}", outcome.word(), line.failures[new].description),
+                _ => format!("{}. {headline}", outcome.word()),
+            },
         };
         let faults = test.nemesis.join(",");
         listener(Event::Note(format!(

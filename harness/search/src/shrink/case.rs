@@ -129,7 +129,9 @@ impl Case {
         {
             return None;
         }
-        let (last_id, period_ms) = (*ids.iter().max()?, self.plan.steps.last()?.at_ms);
+        // A node that is still catching up meets a failpoint in another state.
+        let rest_ms = if self.points().is_empty() { 0 } else { MIN_GAP_MS };
+        let (last_id, period_ms) = (*ids.iter().max()?, self.plan.steps.last()?.at_ms + rest_ms);
         let round = |round: u32| {
             self.plan.steps.iter().map(move |step| PlanStep {
                 at_ms: step.at_ms + u64::from(round) * period_ms,

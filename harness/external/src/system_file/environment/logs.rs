@@ -99,7 +99,12 @@ impl Log {
 
     /// The last lines of a program that has ended, indented.
     pub fn last_lines(&self) -> String {
-        let text = self.tail(LAST_BYTES, 0);
+        self.last_lines_from(0)
+    }
+
+    /// The same without what precedes an offset.
+    pub fn last_lines_from(&self, from: u64) -> String {
+        let text = self.tail(LAST_BYTES, from);
         let lines: Vec<&str> = text
             .lines()
             .map(str::trim_end)

@@ -418,7 +418,8 @@ impl Programs {
         if let Report::NotStarted(why) = report {
             return format!("cannot run {}: {why}", program.command[0]);
         }
-        let last = program.log.last_lines();
+        // The panic of an earlier start must not be taken for the reason.
+        let last = program.log.last_lines_from(program.evidence.last_start());
         let mut text = format!(
             "{report} after {:.1} s of uptime",
             program.started.elapsed().as_secs_f64()

@@ -81,6 +81,11 @@ impl Evidence {
         Ok(words)
     }
 
+    /// Where the output of the latest start begins.
+    pub fn last_start(&self) -> u64 {
+        self.log_starts.last().copied().unwrap_or(0)
+    }
+
     /// Records how far the output has grown.
     pub(super) fn sample(&mut self, at_ns: u64, log: u64) {
         let assertions = self.assertions_end();
@@ -112,7 +117,7 @@ impl Evidence {
 impl Program {
     /// The signature of its crash: from its crash report, or from its last output if it exited with a code.
     pub fn crash_signature(&self, report: &Report) -> Option<String> {
-        let start = self.evidence.log_starts.last().copied().unwrap_or(0);
+        let start = self.evidence.last_start();
         let tail = self.log.tail(CRASH_REPORT_BYTES, start);
         let tail = without_colours(&tail);
         let last_words =

@@ -83,13 +83,21 @@ fn check(steps: &Steps, subject: &Subject, limit: Duration) -> Result<Option<Str
 /// Checks programs that have restarted until the test ends, and then all of them.
 pub(super) fn watch(steps: &Steps, subjects: &[Subject], limit: Duration) -> Result<Outcome, String> {
     let (mut checked_starts, mut passes) = (vec![1; subjects.len()], 0);
-    let failed = |subject: &Subject, when: &str, output: String| Outcome::Failed {
-        lines: vec![format!(
-            "The integrity check failed on {} {when}: {output}",
-            subject.name
-        )],
-        kind: AnomalyKind::OwnCheck,
-        signature: Some(signature_of(&output)).filter(|signature| !signature.is_empty()),
+    // It goes on after a failure, because that one may be known.
+    let (mut lines, mut signatures) = (Vec::new(), Vec::new());
+    let mut record = |subject: &Subject, when: &str, damage: Option<String>| {
+        let Some(output) = damage else {
+            passes += 1;
+            return;
+        };
+        let signature = Some(signature_of(&output)).filter(|signature| !signature.is_empty());
+        if !signatures.contains(&signature) {
+            signatures.push(signature);
+            lines.push(format!(
+                "The integrity check failed on {} {when}: {output}",
+                subject.name
+            ));
+        }
     };
     while steps.call(|cluster| cluster.data_checks.phase)? != Phase::Done {
         for (subject, checked) in subjects.iter().zip(&mut checked_starts) {
@@ -98,8 +106,10 @@ pub(super) fn watch(steps: &Steps, subjects: &[Subject], limit: Duration) -> Res
                 continue;
             };
             match check(steps, subject, limit) {
-                Ok(Some(output)) => return Ok(failed(subject, "after a restart", output)),
-                Ok(None) => (*checked, passes) = (period.start, passes + 1),
+                Ok(damage) => {
+                    *checked = period.start;
+                    record(subject, "after a restart", damage);
+                }
                 Err(_) => std::thread::sleep(RETRY_PAUSE),
             }
         }
@@ -113,8 +123,7 @@ pub(super) fn watch(steps: &Steps, subjects: &[Subject], limit: Duration) -> Res
                 !cluster.data_checks.is_cancelled && cluster.programs.is_running(index)
             })?;
             match check(steps, subject, limit) {
-                Ok(Some(output)) => return Ok(failed(subject, "at the end", output)),
-                Ok(None) => passes += 1,
+                Ok(damage) => record(subject, "at the end", damage),
                 Err(_) if may_retry && Instant::now() < deadline => {
                     std::thread::sleep(RETRY_PAUSE);
                     continue;
@@ -130,6 +139,11 @@ pub(super) fn watch(steps: &Steps, subjects: &[Subject], limit: Duration) -> Res
         }
     }
     Ok(match doubt {
+        _ if !lines.is_empty() => Outcome::Failed {
+            lines,
+            kind: AnomalyKind::OwnCheck,
+            signatures,
+        },
         Some(doubt) => Outcome::Unknown(doubt),
         None if passes == 0 => {
             Outcome::Unknown("Not checked: faults damaged the data of every node.".to_owned())

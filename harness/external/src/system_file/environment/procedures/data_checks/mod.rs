@@ -29,7 +29,8 @@ enum Outcome {
     Failed {
         lines: Vec<String>,
         kind: AnomalyKind,
-        signature: Option<String>,
+        /// One for each distinct failure.
+        signatures: Vec<Option<String>>,
     },
     Unknown(String),
 }
@@ -176,12 +177,15 @@ impl ExternalCluster {
     pub(in super::super) fn finish_data_checks(
         &mut self,
         finished: &mut FinishedTest,
-    ) -> Vec<(Finding, Option<Anomaly>)> {
+    ) -> Vec<(Finding, Vec<Anomaly>)> {
         let (threads, at) = (
             std::mem::take(&mut self.data_checks.threads),
             finished.phases.last().map_or(0, |(_, at)| *at),
         );
         self.data_checks.phase = Phase::Done;
+        if threads.iter().any(|(_, thread)| !thread.is_finished()) {
+            self.progress.note("checking the nodes' data");
+        }
         while !threads.iter().all(|(_, thread)| thread.is_finished()) {
             self.data_checks.is_cancelled =
                 finished.interrupted || !finished.harness_errors.is_empty() || !finished.has_final_reads;
@@ -211,27 +215,27 @@ impl ExternalCluster {
             .collect()
     }
 
-    fn finding_of(&self, property: &str, outcome: Outcome) -> (Finding, Option<Anomaly>) {
+    fn finding_of(&self, property: &str, outcome: Outcome) -> (Finding, Vec<Anomaly>) {
         let redact = |text: &String| self.secrets.redact(text);
         let finding =
             |verdict, sentence| Finding::new(property, verdict, redact(sentence), "the nodes' data");
         match &outcome {
-            Outcome::Passed(sentence) => (finding(Verdict::Valid, sentence), None),
-            Outcome::Unknown(sentence) => (finding(Verdict::Unknown, sentence), None),
+            Outcome::Passed(sentence) => (finding(Verdict::Valid, sentence), Vec::new()),
+            Outcome::Unknown(sentence) => (finding(Verdict::Unknown, sentence), Vec::new()),
             Outcome::Failed {
                 lines,
                 kind,
-                signature,
+                signatures,
             } => {
                 let witness = Witness::from_story(lines.iter().map(redact).collect::<Vec<_>>());
-                let anomaly = Anomaly {
+                let anomaly = |signature: &Option<String>| Anomaly {
                     property: property.to_owned(),
                     kind: *kind,
                     signature: signature.as_ref().map(redact),
                 };
                 (
                     finding(Verdict::Invalid, &lines[0]).with_evidence(0, vec![witness]),
-                    Some(anomaly),
+                    signatures.iter().map(anomaly).collect(),
                 )
             }
         }

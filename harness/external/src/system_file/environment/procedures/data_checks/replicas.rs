@@ -1,6 +1,5 @@
 //! `replica_state`: compares what the replicas hold after all faults are healed.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use perjury_checker::words::{duration, join_with_and};
@@ -63,8 +62,12 @@ fn find_difference(replicas: &[Subject], states: &[State]) -> Option<(String, Ve
         .min_by_key(|state| holders(state).len())?;
     let names = |state| join_with_and(&holders(state));
     let lines = [(common, rare), (rare, common)].map(|(one, other)| {
-        let others: BTreeSet<&String> = other.iter().collect();
-        let own: Vec<&String> = one.iter().filter(|item| !others.contains(item)).collect();
+        let count_in_other =
+            |item| other.partition_point(|it| it <= item) - other.partition_point(|it| it < item);
+        let own: Vec<&String> = one
+            .chunk_by(String::eq)
+            .flat_map(|copies| copies.iter().skip(count_in_other(&copies[0])))
+            .collect();
         let examples = own
             .iter()
             .take(MAX_EXAMPLES)
@@ -121,46 +124,50 @@ fn await_agreement(steps: &Steps, replicas: &[Subject], limit: Duration) -> Resu
     let (mut last, mut unchanged, mut was_stable) = (Vec::new(), began..began, false);
     loop {
         let asked_at = Instant::now();
-        let doubt = match read_states(steps, replicas, limit) {
-            Ok(states) => {
-                let Some((difference, examples)) = find_difference(replicas, &states) else {
-                    return Ok(match states[0].len() as u64 {
+        let doubt =
+            match read_states(steps, replicas, limit) {
+                Ok(states) => {
+                    let Some((difference, examples)) = find_difference(replicas, &states) else {
+                        return Ok(match states[0].len() as u64 {
                         0 => Outcome::Unknown(
                             "Not checked: `replica_state` is empty on every node.".to_owned(),
                         ),
+_ if states[0].iter().any(|item| item.contains(char::REPLACEMENT_CHARACTER)) => {
+Outcome::Unknown("Not checked: `replica_state` is not UTF-8; encode it, or use a checksum.".to_owned())
+}
                         items => Outcome::Passed(format!(
                             "{} replicas hold the same {}.",
                             replicas.len(),
                             plural(items, "item")
                         )),
                     });
-                };
-                let is_unchanged = states == last;
-                if is_unchanged {
-                    unchanged.end = asked_at;
+                    };
+                    let is_unchanged = states == last;
+                    if is_unchanged {
+                        unchanged.end = asked_at;
+                    }
+                    was_stable |= unchanged.end >= unchanged.start + limit / 2
+                        && unchanged.start.elapsed() >= limit * 9 / 10;
+                    if is_unchanged && was_stable && asked_at >= began + limit {
+                        let waited = duration(limit.as_nanos() as u64);
+                        let sentence = format!("Replicas diverged: {waited} after recovery, {difference}.");
+                        let lines = [sentence].into_iter().chain(examples).collect();
+                        return Ok(Outcome::Failed {
+                            lines,
+                            kind: AnomalyKind::Divergence,
+                            signatures: vec![None],
+                        });
+                    }
+                    if !is_unchanged {
+                        (last, unchanged, pause) = (states, asked_at..asked_at, POLL_INTERVAL);
+                    }
+                    format!("The replicas had not settled when the run ended: {difference}.")
                 }
-                was_stable |= unchanged.end >= unchanged.start + limit / 2
-                    && unchanged.start.elapsed() >= limit * 9 / 10;
-                if is_unchanged && was_stable && asked_at >= began + limit {
-                    let waited = duration(limit.as_nanos() as u64);
-                    let sentence = format!("Replicas diverged: {waited} after recovery, {difference}.");
-                    let lines = [sentence].into_iter().chain(examples).collect();
-                    return Ok(Outcome::Failed {
-                        lines,
-                        kind: AnomalyKind::Divergence,
-                        signature: None,
-                    });
+                Err(why) => {
+                    (last, unchanged) = (Vec::new(), asked_at..asked_at);
+                    why
                 }
-                if !is_unchanged {
-                    (last, unchanged, pause) = (states, asked_at..asked_at, POLL_INTERVAL);
-                }
-                format!("The replicas had not settled when the run ended: {difference}.")
-            }
-            Err(why) => {
-                (last, unchanged) = (Vec::new(), asked_at..asked_at);
-                why
-            }
-        };
+            };
         let indexes: Vec<usize> = replicas.iter().map(|replica| replica.index).collect();
         if steps.call(|cluster| cluster.data_checks.phase)? == Phase::Done {
             ended.get_or_insert_with(Instant::now);
