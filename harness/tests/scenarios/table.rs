@@ -176,7 +176,7 @@ fn shared_disk() -> [Row; 3] {
         row("unsynced", INVALID, 3, "-n disk-lose-unsynced --recovery-limit 3s").prints("unsynced bytes .* db-wal"),
         row("synced", VALID, 6, "-n disk-lose-unsynced,file-power-failure --set sync=FULL --interval 2s"),
         Row::new("failpoints::shared-disk::unused".into(), "--system ledger.toml -n disk-lose-unsynced --rate 50".into(), UNKNOWN, small_attempts(3))
-            .edits("count = 1", "count = 1\nshared_disk = true").prints(r"verdict\.\n  no disk fault .* with `shared_disk`").needs(Fuse),
+            .edits("count = 1", "count = 1\nshared_disk = true").prints(r"\n  nothing was written .* with `shared_disk`").needs(Fuse),
     ]
 }
 
