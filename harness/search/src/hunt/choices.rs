@@ -32,11 +32,11 @@ const OTHER_FAULTS: [&str; 6] = [
 const RUN_SECONDS: u64 = 30;
 
 /// Together they give about as many operations as other runs have at most.
-pub(super) const SATURATED_RATE: f64 = 1_500.0;
+const SATURATED_RATE: f64 = 1_500.0;
 const SATURATED_SECONDS: u64 = 12;
 
 /// The name of the number of nodes in the coverage. No setting can have it.
-pub(super) const NODES: &str = "--nodes";
+const NODES: &str = "--nodes";
 
 /// How a run schedules its faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,8 +51,12 @@ pub(super) enum Schedule {
     Overlap,
     /// Kills at one function after another. They have runs of their own, because each tries only one of hundreds.
     FunctionKills,
-    /// Other faults at one failpoint after another.
-    Failpoints,
+    /// Holds at one function after another, which expose races between threads.
+    Holds,
+    /// Crashes at one file operation after another.
+    FileCrashes,
+    /// Errors and delays at one file operation after another.
+    FileErrors,
     /// Crashes or I/O errors at the failpoints inside one of the file's own faults, such as a compaction.
     Interruptions,
 }
@@ -61,8 +65,18 @@ impl Schedule {
     /// Its share of the runs.
     pub(super) fn weight(self) -> u64 {
         match self {
-            Schedule::Overlap | Schedule::FunctionKills => 2,
+            Schedule::FunctionKills => 3,
+            Schedule::Overlap | Schedule::Holds | Schedule::FileCrashes => 2,
             _ => 1,
+        }
+    }
+
+    fn of(effect: Effect) -> Self {
+        match effect {
+            Effect::HoldKill => Schedule::FunctionKills,
+            Effect::Hold => Schedule::Holds,
+            Effect::FileKill | Effect::FilePowerFailure => Schedule::FileCrashes,
+            Effect::FileDelay | Effect::FileError | Effect::DiskFsyncError => Schedule::FileErrors,
         }
     }
 }
@@ -112,23 +126,29 @@ impl Choices {
         // A fault that the user named may need the default size.
         let may_vary = base.nodes.is_none() && base.plan.is_none() && base.nemesis == catalogue::SWARM;
         let Some((largest, smaller)) = system_file.hunt.nodes.split_last().filter(|_| may_vary) else {
-            return Self::of_one_size(environment, base, system_file, events);
+            return Self::of_one_size(environment, base, system_file, None, events);
         };
-        let of_size = |nodes: &u16| {
+        let of_size = |nodes: &u16, workloads| {
             let base = TestSpec {
                 nodes: Some(*nodes),
                 ..base.clone()
             };
-            Self::of_one_size(environment, base, system_file, events).map_err(|error| match error {
-                Error::Usage(why) => Error::Usage(format!(
-                    "{why}\nnote: --nodes {nodes} comes from `nodes` under [hunt]"
-                )),
-                other => other,
-            })
+            Self::of_one_size(environment, base, system_file, workloads, events).map_err(
+                |error| match error {
+                    Error::Usage(why) => Error::Usage(format!(
+                        "{why}\nnote: --nodes {nodes} comes from `nodes` under [hunt]"
+                    )),
+                    other => other,
+                },
+            )
         };
+        let largest = of_size(largest, None)?;
+        let smaller = smaller
+            .iter()
+            .map(|nodes| of_size(nodes, Some(largest.workloads.clone())));
         Ok(Choices {
-            smaller: smaller.iter().map(of_size).collect::<Result<_>>()?,
-            ..of_size(largest)?
+            smaller: smaller.collect::<Result<_>>()?,
+            ..largest
         })
     }
 
@@ -136,6 +156,7 @@ impl Choices {
         environment: &dyn Environment,
         base: TestSpec,
         system_file: &SystemFile,
+        known_workloads: Option<Vec<String>>,
         events: &Events,
     ) -> Result<Self> {
         let (wildcards, named): (Vec<&str>, Vec<&str>) = base
@@ -206,8 +227,8 @@ impl Choices {
             main_faults.retain(|fault| MAIN_FAULTS.contains(&fault.name));
         }
 
-        let workloads = match &base.workload {
-            Some(name) => vec![name.clone()],
+        let workloads = match base.workload.clone().map(|name| vec![name]).or(known_workloads) {
+            Some(names) => names,
             // A client or a workload in this process does not say which operations it has.
             None if planned.system_file.as_ref().is_some_and(|file| file.embedded) => Vec::new(),
             None => {
@@ -344,12 +365,11 @@ impl Choices {
                 .filter(|fault| fault.name == "pause" || self.is_online(fault))
                 .collect(),
             Schedule::Restarts => faults.filter(|fault| fault.name == "kill").collect(),
-            Schedule::FunctionKills => faults
-                .filter(|fault| effect_of(fault) == Some(Effect::HoldKill))
-                .collect(),
-            Schedule::Failpoints => faults
-                .filter(|fault| effect_of(fault).is_some_and(|effect| effect != Effect::HoldKill))
-                .collect(),
+            Schedule::FunctionKills | Schedule::Holds | Schedule::FileCrashes | Schedule::FileErrors => {
+                faults
+                    .filter(|fault| effect_of(fault).map(Schedule::of) == Some(schedule))
+                    .collect()
+            }
         }
     }
 
@@ -360,7 +380,9 @@ impl Choices {
             Schedule::Saturated,
             Schedule::Overlap,
             Schedule::FunctionKills,
-            Schedule::Failpoints,
+            Schedule::Holds,
+            Schedule::FileCrashes,
+            Schedule::FileErrors,
             Schedule::Interruptions,
         ];
         let mut schedules = Vec::from(all.map(|schedule| (schedule, self.first_faults(schedule))));
@@ -378,14 +400,14 @@ impl Choices {
             }
             Schedule::Overlap => further.extend((0..2).filter_map(|_| self.faults.choose(rng))),
             Schedule::Restarts => further.extend(self.main_faults.choose(rng)),
-            Schedule::Saturated | Schedule::FunctionKills => {}
+            Schedule::Saturated | Schedule::FunctionKills | Schedule::Holds => {}
             Schedule::Interruptions => further.extend(
                 self.faults
                     .iter()
                     .filter(|fault| self.is_online(fault))
                     .choose(rng),
             ),
-            Schedule::Failpoints => further.extend(first.choose(rng)),
+            Schedule::FileCrashes | Schedule::FileErrors => further.extend(first.choose(rng)),
         }
         let mut faults = Vec::new();
         for fault in further {

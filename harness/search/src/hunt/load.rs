@@ -7,9 +7,6 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-/// The probability of each option. Many runs keep the plain load, which is the fastest.
-const PROBABILITY: f64 = 0.25;
-
 /// Two values of the largest size, in Base64, fit into the common request limit of a megabyte.
 const VALUE_SIZES: [u32; 4] = [1 << 10, 4 << 10, 32 << 10, 256 << 10];
 
@@ -34,13 +31,22 @@ pub(super) fn vary(test: &mut TestSpec, system_file: &SystemFile, rng: &mut ChaC
     for option in LoadOption::ALL {
         // The other options delay or discard writes, which could look like an outage.
         let is_harmless = system_file.max_outage.is_none() || option == LoadOption::ColdKeys;
-        if rng.random_bool(PROBABILITY)
+        if rng.random_bool(probability(option))
             && is_harmless
             && test.load.field(option).is_none()
             && load::obstacle(option, test, system_file, &workload).is_none()
         {
             *test.load.field(option) = candidates(option, test, &workload).choose(rng).copied();
         }
+    }
+}
+
+/// Many runs keep the plain load, which is the fastest. Only large values span pages, and so can be torn by a crash.
+fn probability(option: LoadOption) -> f64 {
+    if option == LoadOption::ValueSize {
+        0.5
+    } else {
+        0.25
     }
 }
 

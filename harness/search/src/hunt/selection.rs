@@ -9,7 +9,7 @@ use perjury_nemesis::faults::failpoint::{Effect, is_file_point};
 use perjury_nemesis::{ExternalSort, FaultSort, NamedNemesis};
 use perjury_results::hunt::HuntCoverage;
 
-use super::choices::{Choices, MAIN_FAULTS, NODES, SATURATED_RATE, Schedule, effect_of};
+use super::choices::{Choices, MAIN_FAULTS, Schedule, effect_of};
 
 const CANDIDATES: u64 = 512;
 
@@ -43,8 +43,8 @@ impl Choice {
             {
                 CUMULATIVE_SHARE
             }
-            // Once covered, sizes keep the shares that the seeds give them.
-            Choice::Setting(setting) if is_covered && setting.starts_with(NODES) => f64::INFINITY,
+            // Once covered, a value that the file lists twice gets twice the runs.
+            Choice::Setting(_) if is_covered => f64::INFINITY,
             _ => 1.0,
         }
     }
@@ -107,7 +107,7 @@ impl<'a> Selection<'a> {
             && self.is_backing_off(self.runs_with_holds);
         let best = candidates.min_by_key(|(_, (schedule, test))| {
             let due = 1_000 * (2 * self.runs.get(schedule).unwrap_or(&0) + 1) / schedule.weight();
-            let (is_futile, value) = self.rate(test, coverage);
+            let (is_futile, value) = self.rate(*schedule, test, coverage);
             // Positive numbers sort as their bits do.
             (
                 is_futile || holds_are_futile && self.has_holds(test),
@@ -119,7 +119,7 @@ impl<'a> Selection<'a> {
         self.next = index + 1;
         self.runs_with_holds += u64::from(self.has_holds(&test));
         *self.runs.entry(schedule).or_default() += 1;
-        for (choice, _) in self.choices_of(&test) {
+        for (choice, _) in self.choices_of(schedule, &test) {
             *self.attempts.entry(choice).or_default() += 1;
         }
         test
@@ -139,9 +139,9 @@ impl<'a> Selection<'a> {
     }
 
     /// Whether a test has a fault that keeps having no effect, and how much of it is new.
-    fn rate(&self, test: &TestSpec, coverage: &HuntCoverage) -> (bool, f64) {
+    fn rate(&self, schedule: Schedule, test: &TestSpec, coverage: &HuntCoverage) -> (bool, f64) {
         let (mut is_futile, mut value) = (false, 0.0);
-        for (choice, weight) in self.choices_of(test) {
+        for (choice, weight) in self.choices_of(schedule, test) {
             let (attempts, is_covered) = (
                 *self.attempts.get(&choice).unwrap_or(&0),
                 choice.is_covered(coverage),
@@ -157,7 +157,7 @@ impl<'a> Selection<'a> {
     }
 
     /// The choices of a test, with their weights. Its faults share one, or runs with the most faults would always win.
-    fn choices_of(&self, test: &TestSpec) -> Vec<(Choice, f64)> {
+    fn choices_of(&self, schedule: Schedule, test: &TestSpec) -> Vec<(Choice, f64)> {
         let faults = self.choices.faults_of(test);
         let share = 1.0 / faults.len() as f64;
         let settings = self
@@ -168,7 +168,7 @@ impl<'a> Selection<'a> {
         let mut choices: Vec<_> = settings
             .chain(test.workload.clone().map(|name| (Choice::Workload(name), 1.0)))
             .collect();
-        let saturated = test.workload.clone().filter(|_| test.rate >= SATURATED_RATE);
+        let saturated = test.workload.clone().filter(|_| schedule == Schedule::Saturated);
         choices.extend(saturated.map(|name| (Choice::WorkloadUnder(name, "saturation"), 1.0)));
         for (position, fault) in faults.iter().enumerate() {
             choices.push((Choice::Fault(fault.name), 2.0 * share));
@@ -183,7 +183,7 @@ impl<'a> Selection<'a> {
                         .iter()
                         .map(|other| (overlap(fault.name, other.name), 0.2)),
                 );
-                let is_interrupted = is_operation(fault) && MAIN_FAULTS.contains(&faults[0].name);
+                let is_interrupted = is_operation(fault) && schedule == Schedule::Overlap;
                 choices.extend(is_interrupted.then_some((Choice::Interrupted(fault.name), 2.0)));
             }
         }
@@ -252,6 +252,15 @@ mod tests {
                 .count()
         };
         assert!(runs("set") >= 2 * runs("cas") && runs("cas") >= 3);
+    }
+
+    #[test]
+    fn holds_and_crashes_at_file_points_get_several_runs_of_their_own() {
+        let tests = hunt(1, 40, "", &mut HuntCoverage::default());
+        for names in [&["hold"][..], &["file-kill", "file-power-failure"]] {
+            let has_only = |test: &&TestSpec| test.nemesis.split(',').all(|name| names.contains(&name));
+            assert!(tests.iter().filter(has_only).count() >= 5, "{names:?}");
+        }
     }
 
     #[test]
