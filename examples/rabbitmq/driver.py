@@ -1,4 +1,4 @@
-"""A driver for RabbitMQ: one quorum queue for each key. Nothing is retried.
+"""A driver for RabbitMQ: one quorum queue for each key, or on a single node the type in $SINGLE_QUEUE. Nothing is retried.
 
 Usage: driver.py confirm=yes|confirm=no  runs the driver, with or without publisher confirms
        driver.py declare HOST:PORT,...   declares the workload's queues and checks that every node has them
@@ -57,12 +57,12 @@ class Client:
             self.channel.confirm_delivery(self.on_event, self.on_event)
             await self.next_event()
 
-    async def declare(self, queue: str, passive: bool = False) -> None:
-        arguments = {"x-queue-type": "quorum"}
+    async def declare(self, queue: str, nodes: int, passive: bool = False) -> None:
+        arguments = {"x-queue-type": os.environ["SINGLE_QUEUE"] if nodes == 1 else "quorum"}
         self.channel.queue_declare(queue, passive, durable=True, arguments=arguments, callback=self.on_event)
         await self.next_event()
 
-    async def enqueue(self, queue: str, value: int) -> Json:
+    async def enqueue(self, queue: str, value: int | str) -> Json:
         self.channel.basic_publish("", queue, str(value), PERSISTENT, mandatory=self.confirm)
         self.published = True
         if self.confirm:
@@ -78,7 +78,7 @@ class Client:
         _, method, _, body = delivery
         # If the ack is lost, the message is delivered again. The workload allows duplicates.
         self.channel.basic_ack(method.delivery_tag)
-        return {"ok": True, "value": int(body)}
+        return {"ok": True, "value": body.decode(errors="replace")}
 
     def close(self) -> None:
         if not (self.connection.is_closing or self.connection.is_closed):
@@ -95,7 +95,7 @@ async def serve(confirm: bool) -> None:
         if not client.channel:
             await client.open()
         if queue not in declared:
-            await client.declare(queue)
+            await client.declare(queue, len(nodes))
             declared.add(queue)
         if operation["f"] == "enqueue":
             return await client.enqueue(queue, operation["value"])
@@ -130,7 +130,7 @@ async def declare(addresses: list[str]) -> None:
         await client.open()
     for client in clients:
         for queue in ("k0", "probe"):
-            await client.declare(queue, passive=client is not clients[0])
+            await client.declare(queue, len(clients), passive=client is not clients[0])
 
 
 match sys.argv[1:]:

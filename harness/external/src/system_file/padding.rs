@@ -45,10 +45,25 @@ pub fn filter(state: &State<'_, '_>, value: &Value) -> Result<Value, Error> {
     }
 }
 
+/// Pads every integer in an argument for a driver.
+pub fn pad_argument(argument: &mut Json, max_size: u32) {
+    if let Some(number) = argument.as_i64() {
+        *argument = pad(number, max_size).into();
+    }
+    for element in argument.as_array_mut().into_iter().flatten() {
+        pad_argument(element, max_size);
+    }
+}
+
+/// The result of the operation `f` as the history records it.
+pub fn restore(f: &str, mut result: Json, max_size: u32) -> Json {
+    mark_unpadded(f, &mut result);
+    strip(result, max_size)
+}
+
 /// Replaces the padded values in a result with their integers. A damaged one becomes a short text that no client wrote.
-pub fn strip(result: Json, max_size: u32) -> Json {
+fn strip(result: Json, max_size: u32) -> Json {
     match result {
-        _ if max_size == 0 => result,
         Json::Array(elements) => elements
             .into_iter()
             .map(|element| strip(element, max_size))
@@ -59,7 +74,7 @@ pub fn strip(result: Json, max_size: u32) -> Json {
 }
 
 /// Marks the values that an operation read as damaged if they have lost all their padding, since they would pass as intact.
-pub fn mark_unpadded(f: &str, result: &mut Json) {
+fn mark_unpadded(f: &str, result: &mut Json) {
     match (f, result) {
         ("txn", Json::Array(steps)) => {
             let reads = steps.iter_mut().filter(|step| step[0] == "r");

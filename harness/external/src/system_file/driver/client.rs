@@ -285,9 +285,8 @@ impl TemplateClient<'_> {
 
 fn without_padding(outcome: Outcome, request: &Request) -> Outcome {
     match outcome {
-        Outcome::Ok(mut result) if request.delivery.value_size > 0 => {
-            padding::mark_unpadded(&request.f, &mut result);
-            Outcome::Ok(padding::strip(result, request.delivery.value_size))
+        Outcome::Ok(result) if request.delivery.value_size > 0 => {
+            Outcome::Ok(padding::restore(&request.f, result, request.delivery.value_size))
         }
         other => other,
     }

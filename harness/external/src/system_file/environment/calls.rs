@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 use super::ExternalCluster;
 use crate::system_file::driver::meaning::{Offsets, Outcome, history_result, is_false, without_objects};
 use crate::system_file::driver::message::{CONNECTION_REFUSED, NO_LEADER, PRECONDITION, Request, Response};
+use crate::system_file::padding;
 use crate::system_file::protocol::abbreviate;
 use crate::system_file::schema::{key_of, required_keys};
 use crate::system_file::unreadable::{Unreadable, UnreadableResponses};
@@ -162,14 +163,22 @@ impl ExternalCluster {
                 .deliveries
                 .choose(&self.system_file, &request, self.procedures.is_ending);
         }
+        if let Some(size) = self.deliveries.driver_value_size(&self.system_file) {
+            for argument in [&mut request.value, &mut request.old, &mut request.new] {
+                padding::pad_argument(argument, size);
+            }
+        }
         request
     }
 
     /// Classifies a driver's response for the runner.
-    pub(super) fn conclude(&mut self, call: &Call, response: Response) -> Answer {
+    pub(super) fn conclude(&mut self, call: &Call, mut response: Response) -> Answer {
         let (f, is_probe) = (call.f.name(), &*call.key == PROBE_KEY);
         let is_lock = f == "acquire" && self.messaging_probe().is_some();
         self.responses.has_begun |= !is_probe;
+        if let Some(size) = self.deliveries.driver_value_size(&self.system_file) {
+            response.value = padding::restore(f, response.value, size);
+        }
         let answer = match Outcome::of_response(response) {
             Outcome::Ok(result) if is_lock && !is_probe && is_false(&result) => {
                 Ok(failure(PRECONDITION_FAILED))

@@ -66,6 +66,13 @@ impl Deliveries {
         delivery
     }
 
+    /// The maximum size of values, if the control node pads them for a driver.
+    pub(super) fn driver_value_size(&self, system_file: &SystemFile) -> Option<u32> {
+        self.load
+            .value_size
+            .filter(|size| *size > 0 && system_file.clients.pads)
+    }
+
     fn happens(&mut self, permille: Option<u32>) -> bool {
         permille.is_some_and(|permille| self.rng.random_range(0..1000) < permille)
     }

@@ -47,6 +47,9 @@ pub fn obstacle(
     let mut transactions = requests(system_file, "txn");
     match option {
         LoadOption::ColdKeys => None,
+        LoadOption::ValueSize if system_file.clients.driver.is_some() => (!system_file.clients.pads).then(|| {
+            format!("{file} has a driver\nhint: if it can store strings, set `pad = true` under [client]")
+        }),
         _ if system_file.clients.has_driver() => Some(format!("it needs a built-in protocol, and {file} has a driver")),
         LoadOption::ValueSize => missing_padding(system_file, workload),
         LoadOption::Deletes => obstacle_to_deletes(system_file),
@@ -152,6 +155,8 @@ mod tests {
             (ValueSize, "register", "write = 'P {{ value }}'", false),
             (ValueSize, "cas", "cas = 'P {{ old }} {{ new|pad }}'", false),
             (ValueSize, "cas", &format!("{versioned} 'json.v'"), true),
+            (ValueSize, "queue", "driver = 'd'", false),
+            (ValueSize, "queue", "driver = 'd'\npad = true", true),
             (ValueSize, "bank", "txn = 'P {{ steps|pad }}'", false),
             (Deletes, "cas", "cas = 'P {{ old }} {{ new }}'", false),
             (Deletes, "cas", &format!("{versioned} 'json.v'"), false),

@@ -339,6 +339,12 @@ pub(super) const CLIENT: &[Key] = &[
         example: r#""python3 driver.py""#,
     },
     Key {
+        name: "pad",
+        kind: Kind::Boolean,
+        about: "Whether the driver can store strings in place of integers, which `--value-size` needs. Default: false.",
+        example: "true",
+    },
+    Key {
         name: "setup",
         kind: Kind::String,
         about: "Requests, one per line, that are sent once through the client protocol before the clients start.",
@@ -431,16 +437,15 @@ pub(super) fn names(keys: &[Key]) -> Vec<&'static str> {
 
 fn property(kind: Kind, about: &str, example: &str) -> Value {
     let string = json!({ "type": "string" });
+    let count = json!({ "type": "integer", "minimum": 1, "maximum": perjury_engine::MAX_NODES });
     let list = |items: &Value, most: usize| json!({ "type": "array", "items": items, "minItems": 1, "maxItems": most });
     let mut schema = match kind {
         Kind::String => string,
         Kind::Strings => json!({ "type": "array", "items": string, "minItems": 1 }),
         Kind::OneOrMore => json!({ "anyOf": [string, { "type": "array", "items": string, "minItems": 1 }] }),
         Kind::Boolean => json!({ "type": "boolean" }),
-        Kind::Count => json!({ "type": "integer", "minimum": 1, "maximum": perjury_engine::MAX_NODES }),
-        Kind::Counts => {
-            json!({ "type": "array", "items": { "type": "integer", "minimum": 1, "maximum": perjury_engine::MAX_NODES } })
-        }
+        Kind::Count => count,
+        Kind::Counts => json!({ "type": "array", "items": count }),
         Kind::Table => json!({ "type": "object", "additionalProperties": string }),
         Kind::Alternatives => {
             json!({ "type": "object", "additionalProperties": { "type": "array", "items": string } })

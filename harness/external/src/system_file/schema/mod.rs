@@ -213,6 +213,8 @@ pub struct ClientTable {
     pub headers: Vec<(String, LocatedTemplate)>,
     /// A program that performs the operations.
     pub driver: Option<LocatedTemplate>,
+    /// Whether that program accepts padded values.
+    pub pads: bool,
     /// Requests that are sent once through the client protocol.
     pub setup: Option<LocatedTemplate>,
     /// Variables of client templates, each with its expression for a response to `setup`.

@@ -20,12 +20,18 @@ impl SystemFileReader<'_> {
             .chain(own.map(String::as_str))
             .collect();
         let mut clients = ClientTable::default();
+        let mut pad_line = None;
         let mut promise = Promises::default();
         for (key, item) in self.read_table(key, item)? {
             let name = &**key.get_ref();
             match name {
                 "url" => clients.url = self.read_template(key, item),
                 "driver" => clients.driver = self.read_template(key, item),
+                // A file's own workload may have an operation of this name.
+                "pad" if !operations.contains(&name) => {
+                    clients.pads = self.read_flag(key, item);
+                    pad_line = Some(self.line_at(key.span().start));
+                }
                 "setup" => clients.setup = self.read_template(key, item),
                 "ok" => clients.ok = self.read_expression(key, item),
                 "fail" => clients.fail = self.read_expression(key, item),
@@ -49,6 +55,10 @@ impl SystemFileReader<'_> {
                     self.report_unknown_key(key, "[client]", &known);
                 }
             }
+        }
+        if clients.pads && clients.driver.is_none() {
+            let message = "`pad` needs `driver`; in a request, write {{ value|pad }}";
+            self.add_problem(pad_line, message.to_owned());
         }
         Some((clients, promise))
     }
