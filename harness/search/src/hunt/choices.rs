@@ -65,9 +65,9 @@ impl Schedule {
     /// Its share of the runs.
     pub(super) fn weight(self) -> u64 {
         match self {
-            Schedule::FunctionKills => 3,
-            Schedule::Overlap | Schedule::Holds | Schedule::FileCrashes => 2,
-            _ => 1,
+            Schedule::FunctionKills => 4,
+            Schedule::Plain | Schedule::FileErrors | Schedule::Interruptions => 1,
+            _ => 2,
         }
     }
 
@@ -422,7 +422,7 @@ impl Choices {
     pub(super) fn test_for(&self, seed: u64) -> (Schedule, TestSpec) {
         let sizes: Vec<&Choices> = self.smaller.iter().chain([self]).collect();
         // A single node runs none of the code for replication.
-        let weight = |size: &&Choices| if size.base.nodes == Some(1) { 1 } else { 3 };
+        let weight = |size: &&Choices| if size.base.nodes == Some(1) { 1 } else { 4 };
         let size = sizes.choose_weighted(&mut stream(seed, "hunt/nodes"), weight);
         size.expect("there is a size").test_of_one_size(seed)
     }

@@ -21,7 +21,7 @@ const MAX_ATTEMPTS: u64 = 2;
 
 /// These workloads never overwrite a value, so they show any write that is lost or reordered, and get more runs.
 const CUMULATIVE_WORKLOADS: [&str; 3] = ["txn-append", "set", "append"];
-const CUMULATIVE_SHARE: f64 = 4.0;
+const CUMULATIVE_SHARE: f64 = 8.0;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Choice {
@@ -106,7 +106,9 @@ impl<'a> Selection<'a> {
         let holds_are_futile = coverage.failpoints.keys().all(|point| is_file_point(point))
             && self.is_backing_off(self.runs_with_holds);
         let best = candidates.min_by_key(|(_, (schedule, test))| {
-            let due = 1_000 * (2 * self.runs.get(schedule).unwrap_or(&0) + 1) / schedule.weight();
+            // Most kinds of faults occur only in a few schedules, which get more runs until each kind was tried.
+            let weight = schedule.weight() + 2 * u64::from(self.has_untried_fault(test, coverage));
+            let due = 1_000 * (2 * self.runs.get(schedule).unwrap_or(&0) + 1) / weight;
             let (is_futile, value) = self.rate(*schedule, test, coverage);
             // Positive numbers sort as their bits do.
             (
@@ -123,6 +125,15 @@ impl<'a> Selection<'a> {
             *self.attempts.entry(choice).or_default() += 1;
         }
         test
+    }
+
+    fn has_untried_fault(&self, test: &TestSpec, coverage: &HuntCoverage) -> bool {
+        let mut faults = self
+            .choices
+            .faults_of(test)
+            .into_iter()
+            .map(|fault| Choice::Fault(fault.name));
+        faults.any(|fault| !self.attempts.contains_key(&fault) && !fault.is_covered(coverage))
     }
 
     fn has_holds(&self, test: &TestSpec) -> bool {
@@ -259,7 +270,7 @@ mod tests {
         let tests = hunt(1, 40, "", &mut HuntCoverage::default());
         for names in [&["hold"][..], &["file-kill", "file-power-failure"]] {
             let has_only = |test: &&TestSpec| test.nemesis.split(',').all(|name| names.contains(&name));
-            assert!(tests.iter().filter(has_only).count() >= 5, "{names:?}");
+            assert!(tests.iter().filter(has_only).count() >= 4, "{names:?}");
         }
     }
 
