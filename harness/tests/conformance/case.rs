@@ -66,6 +66,8 @@ pub enum Habit {
     EventualLag,
     /// The same with `sequential`.
     SequentialLag,
+    /// Lagging followers take longer than the recovery limit for the first key, and only then apply the others.
+    Backlog,
     DeclaresRegular,
     LateRedelivery,
     /// Redelivery takes 20 s, which the recovery limit allows.
@@ -401,7 +403,24 @@ impl Case {
             (case.bug, case.workload, case.ending) =
                 (Some(Bug::LostWrite), Workload::Queue, Ending::TimeLimit);
             (case.fault, case.fault_at_ms, case.heal_at_ms) = (Fault::Pause, 100, 1_300);
-            (case.bug_onset_ms, case.bug_period, case.time_limit_ms) = (2_400, 25, 4_000);
+            (case.bug_onset_ms, case.bug_period, case.time_limit_ms) = (3_900, 25, 5_500);
+        }
+        if seed % 50 == 48 {
+            // Alternately, the final reads are interrupted or have to wait for the backlog.
+            let endings = [
+                Ending::Interrupt {
+                    after_ms: 5 * TIME_LIMIT_MS,
+                },
+                Ending::TimeLimit,
+            ];
+            return Case {
+                workload: Workload::Set,
+                habits: [Habit::EventualLag, Habit::Backlog].into(),
+                bug: None,
+                fault: Fault::None,
+                ending: endings[(seed / 50 % 2) as usize],
+                ..case
+            };
         }
         if case.is(Bug::Duplicate) && case.workload == Workload::Lock {
             case.habits.insert(Habit::FencingTokens);
@@ -454,6 +473,7 @@ impl Case {
             StorageRole => matches!(self.fault, Fault::Kill | Fault::Pause),
             EventualLag => is(&[Register, Set, Counter, Kafka]) && is_legal,
             SequentialLag => is(&[Register, Set, Counter]) && is_legal && !self.has(EventualLag),
+            Backlog => false,
             DeclaresRegular => is(&[Register, Set]) && !self.lags(),
             RejectingFollowers | UnavailableFollowers | RedirectingFollowers => {
                 !self.has_leader() && !self.lags() && !self.has(StorageRole) && !self.is(Bug::NoReplication)

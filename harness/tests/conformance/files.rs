@@ -150,7 +150,12 @@ fn client_table(case: &Case, driver: &str) -> String {
         table += &entry("role", "gateway");
     }
     if case.uses_driver {
-        return table + &entry("driver", driver);
+        let pad = if case.uses(Load::ValueSize) {
+            "pad = true\n"
+        } else {
+            ""
+        };
+        return table + &entry("driver", driver) + pad;
     }
     table += &entry("fail", "status == 421");
     if let Some(rule) = ok_rule(case) {

@@ -61,8 +61,8 @@ impl Load {
         match self {
             _ if case.ending == Ending::Hunt => false,
             Self::ColdKeys => has_keys,
-            _ if case.uses_driver => false,
             Self::ValueSize => is(&[Register, Cas, Delete, Append, Set, TxnAppend, Queue]),
+            _ if case.uses_driver => false,
             Self::Deletes => is(&[Cas]),
             Self::Aborts | Self::TxnPause => is(&[TxnAppend]),
             Self::Reconnects => has_keys && !case.has(Habit::SequentialLag),
@@ -99,7 +99,7 @@ pub fn with_bug_of_option(case: Case) -> Case {
         bug_needs: Some(option),
         load: [option].into(),
         fault: Fault::None,
-        uses_driver: false,
+        uses_driver: option == Load::ValueSize && case.seed % 100 >= 50,
         ending: Ending::TimeLimit,
         ..case
     }
@@ -135,6 +135,21 @@ pub fn each_option_detects_its_bug() -> Result<(), Failed> {
         Some(case) => Err(format!("the bug does not depend on {:?}: {case}", case.bug_needs).into()),
         None => Ok(()),
     }
+}
+
+pub fn a_driver_gets_large_values() -> Result<(), Failed> {
+    let is_padded = |case: &Case| case.bug_needs == Some(Load::ValueSize) && case.uses_driver;
+    for case in (1..)
+        .map(Case::generate)
+        .filter(is_padded)
+        .take(ATTEMPTS as usize)
+    {
+        let outcome = crate::run::run(case)?;
+        if (outcome.truth, outcome.verdict) == (Truth::Violated, Verdict::Invalid) {
+            return Ok(());
+        }
+    }
+    Err("no loss of a large value was detected".into())
 }
 
 /// Moves the padded values of a request into files, so that the state machine and its witnesses have the history's integers.

@@ -57,6 +57,7 @@ fn main() -> io::Result<ExitCode> {
                 "each_load_option_detects_a_bug_that_needs_it",
                 load::each_option_detects_its_bug,
             ),
+            Trial::test("a_driver_gets_large_values", load::a_driver_gets_large_values),
             Trial::test("a_campaign_has_every_habit_bug_and_workload", covers_everything),
             Trial::test(
                 "a_witness_counts_only_if_the_clients_observed_it",

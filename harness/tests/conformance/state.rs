@@ -16,6 +16,7 @@ pub const RESTART: &str = "restart";
 const PHANTOM: u64 = 987_654_321;
 const CACHED_KEYS: usize = 3;
 const LAG_MS: u64 = 400;
+const BACKLOG_SLOWDOWN: u64 = 6;
 const READ_ONLY_MS: u64 = 1_200;
 const RETENTION_MS: u64 = 1_500;
 
@@ -304,7 +305,13 @@ impl State {
 
     fn view(&mut self, command: &Command, key: &str) -> View {
         let mut entries = self.entries_of(key).clone();
-        if self.case.lags() && command.node != 1 {
+        if self.case.has(Habit::Backlog) && command.node != 1 && !command.request.is_probe() {
+            let first_ms = self.first_operation_ms.unwrap_or(0);
+            let applied_ms = command.at_ms.saturating_sub(first_ms) / BACKLOG_SLOWDOWN;
+            entries.retain(|it| {
+                applied_ms > self.case.time_limit_ms || key == "k0" && it.at_ms <= first_ms + applied_ms
+            });
+        } else if self.case.lags() && command.node != 1 {
             // A follower catches up whenever it writes, which keeps each of its clients' order.
             let has_arrived = |it: &Entry| it.at_ms + LAG_MS <= command.at_ms || it.node == command.node;
             entries.truncate(entries.iter().rposition(has_arrived).map_or(0, |last| last + 1));

@@ -15,8 +15,8 @@ use serde_json::Value;
 /// The store's journal, in the case's folder.
 const JOURNAL: &str = "truth.jsonl";
 
-/// How long after its timeout, or after a fault, a dequeue may still be executed.
-const LATE_DEQUEUE_NS: u64 = 1_000_000_000;
+/// How long after its timeout, or after a fault, a dequeue may still be executed. The manual allows 2 s from the node's next response.
+const LATE_DEQUEUE_NS: u64 = 2_500_000_000;
 
 /// Matches operations in a history.
 #[derive(Clone, Debug, Serialize, Deserialize)]
