@@ -164,6 +164,14 @@ impl<'a> Selection<'a> {
             value += weight * if is_covered { 1.0 } else { UNCOVERED }
                 / (1.0 + attempts as f64 / choice.share(is_covered)).powi(2);
         }
+        // A crash point is tried about once, so the workload has to show any write that is lost there.
+        let is_cumulative = test
+            .workload
+            .as_deref()
+            .is_some_and(|name| CUMULATIVE_WORKLOADS.contains(&name));
+        if is_cumulative && matches!(schedule, Schedule::FunctionKills | Schedule::FileCrashes) {
+            value += UNCOVERED;
+        }
         (is_futile, value)
     }
 
@@ -263,6 +271,8 @@ mod tests {
                 .count()
         };
         assert!(runs("set") >= 2 * runs("cas") && runs("cas") >= 3);
+        let mut kills = tests[1..].iter().filter(|test| test.nemesis == "hold-kill");
+        assert!(kills.all(|test| test.workload.as_deref() == Some("set")));
     }
 
     #[test]
