@@ -38,14 +38,17 @@ pub enum Lie {
     RepeatParts,
     /// Replaces a part of some messages by the same part of an earlier one.
     ReuseParts,
+    /// Also sends the messages that it receives, true or forged, as its own. A follower thus sends those of a leader.
+    Usurp,
 }
 
 impl Lie {
     /// All of them.
-    pub const ALL: [Lie; 11] = {
-        let mut all = [Lie::ReuseParts; 11];
+    pub const ALL: [Lie; 12] = {
+        let mut all = [Lie::Usurp; 12];
         all.split_at_mut(9).0.copy_from_slice(&Lie::BASIC);
         all[9] = Lie::RepeatParts;
+        all[10] = Lie::ReuseParts;
         all
     };
 
@@ -76,6 +79,7 @@ impl Lie {
             Lie::Mixed => "mixed",
             Lie::RepeatParts => "repeat-parts",
             Lie::ReuseParts => "reuse-parts",
+            Lie::Usurp => "usurp",
         }
     }
 }

@@ -23,6 +23,9 @@ pub struct HuntCoverage {
     missing_faults: BTreeSet<&'static str>,
     /// Whether any run tried to remove a member.
     has_tried_removal: bool,
+    elections: u64,
+    faults: u64,
+    membership_changes: u64,
 }
 
 /// Runs that have a parameter in common.
@@ -78,6 +81,9 @@ impl HuntCoverage {
             cluster_sizes: BTreeMap::new(),
             missing_faults: faults.filter(is_required).collect(),
             has_tried_removal: false,
+            elections: 0,
+            faults: 0,
+            membership_changes: 0,
         }
     }
 
@@ -88,6 +94,8 @@ impl HuntCoverage {
         workload.count(seed, gap.as_ref());
         let size = self.cluster_sizes.entry(setup.options.nodes).or_default();
         size.count(seed, gap.as_ref());
+        self.elections += outcome.elections;
+        self.faults += outcome.struck.len() as u64;
         for fault in &outcome.finished.faults {
             // The simulator carries out every other fault itself, but the protocol can refuse a membership change.
             let is_membership = fault.kind == kinds::MEMBERSHIP;
@@ -97,9 +105,31 @@ impl HuntCoverage {
                 false => fault.injected_at.is_some(),
             };
             if has_happened {
+                self.faults += u64::from(!is_membership);
+                // A removal and an addition.
+                self.membership_changes += 2 * u64::from(is_membership);
                 self.missing_faults.remove(&*fault.kind);
             }
         }
+    }
+
+    /// The number of runs.
+    pub fn runs(&self) -> u64 {
+        self.workloads.values().map(|group| group.runs).sum()
+    }
+
+    /// What the runs have exercised, for progress lines and summaries.
+    pub fn describe(&self) -> String {
+        let HuntCoverage {
+            elections,
+            faults,
+            membership_changes,
+            ..
+        } = self;
+        let covered: u64 = self.workloads.values().map(|group| group.covered).sum();
+        format!(
+            "covered runs: {covered}, elections: {elections}, faults: {faults}, membership changes: {membership_changes}"
+        )
     }
 
     /// What the hunt has not shown.

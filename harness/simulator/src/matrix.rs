@@ -42,6 +42,10 @@ pub struct Matrix {
     pub budget: Duration,
     /// The number of threads. Each runs whole hunts.
     pub jobs: usize,
+    /// Whether most runs use the settings, workload and faults that are known to expose the mutant.
+    pub hints: bool,
+    /// Whether each campaign has its black-box hunt.
+    pub black_box: bool,
 }
 
 /// The cost of a hunt so far.
@@ -270,7 +274,7 @@ fn play_schedules(matrix: &Matrix, mutant: Option<&str>) -> Result<Vec<ScheduleR
             .parse()
             .map_err(|error| ConfigError(format!("schedule {name}: {error}")))?;
         let about = mutant.is_none_or(|mutant| schedule.convicts.iter().any(|one| one == mutant));
-        if schedule.system == matrix.base.system && about {
+        if matrix.hints && schedule.system == matrix.base.system && about {
             let played = schedule
                 .play(mutant)
                 .map_err(|error| ConfigError(format!("schedule {name}: {error}")))?;
@@ -291,8 +295,12 @@ fn hunt(
     clock: &(dyn Fn() -> Duration + Sync),
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<HuntResult, ConfigError> {
+    if !job.checks_invariants && !matrix.black_box {
+        return Ok(HuntResult::default());
+    }
     let swarm = match mutant {
-        Some(mutant) => Swarm::for_mutant(matrix.base.clone(), mutant),
+        Some(mutant) if matrix.hints => Swarm::for_mutant(matrix.base.clone(), mutant),
+        Some(mutant) => Swarm::without_hints(matrix.base.clone(), mutant),
         None => Swarm::new(matrix.base.clone()),
     };
     let wanted = RunOptions {

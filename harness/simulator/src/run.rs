@@ -248,6 +248,8 @@ pub struct Outcome {
     pub fsyncs: u64,
     /// Time without a leader after all faults were healed, divided by the run's slowness factor.
     pub leaderless_ms: u64,
+    /// The number of terms that had a leader.
+    pub elections: u64,
     /// The time at which the run was branched, if it was, in nanoseconds.
     pub branched_ns: Option<u64>,
     /// The parts of the script that took effect, if there was one.
@@ -547,6 +549,7 @@ pub fn run_watched<R: Simulated>(
         packets: (traffic.sent, traffic.lost),
         delivered: world.delivered,
         fsyncs: world.fsyncs,
+        elections: leadership.elections,
         leaderless_ms: leadership.vacant_ns / setup.network_profile.scale_time(MILLISECOND).max(1),
         branched_ns,
         played: world.play.map(|play| play.played).unwrap_or_default(),

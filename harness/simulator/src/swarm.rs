@@ -3,9 +3,13 @@
 //! Many runs that each omit some features find more bugs than runs that enable everything (Groce et al., Swarm Testing,
 //! ISSTA 2012), because a fault that is always present hides the bugs that occur only without it.
 
+mod covering;
 mod custom;
 mod load;
 mod moments;
+mod pairs;
+mod profile;
+mod settings;
 pub(crate) mod slowness;
 
 use std::collections::BTreeMap;
@@ -20,10 +24,13 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::run::validate;
 use crate::setup::{Setup, WorkloadSpec};
-use crate::systems::{self, Draws};
-use crate::world::{NetworkProfile, chance_percent, draw_below, pick};
-pub use custom::CustomSystem;
+use crate::systems::drawing::Moment;
+use crate::systems::{self, DrawTable, Draws};
+use crate::world::{chance_percent, draw_below, pick};
+pub use custom::{CustomSystem, Variations};
 use moments::draw_triggers;
+use profile::{answers_everything, draw_echoes, draw_late_requests, draw_profile};
+use settings::{draw_extremes, draw_quorums, draw_small_logs};
 
 /// The distribution of a campaign's runs.
 #[derive(Clone, Debug)]
@@ -133,6 +140,23 @@ impl Swarm {
         }
     }
 
+    /// A swarm with this mutant and the same runs as for the correct system, as if the bug were unknown.
+    pub fn without_hints(mut base: Setup, mutant: &MutantInfo) -> Self {
+        base.mutant = mutant.name.rsplit('/').next().map(str::to_owned);
+        Swarm::new(base)
+    }
+
+    /// In some runs that the user has left free, a kind of trigger point for which the rest of the run is chosen.
+    fn draw_focus(&self, drawing: &DrawTable, seed: u64) -> Option<&'static Moment> {
+        let rng = &mut stream(seed, "focus");
+        let is_free = self.draws.triggers
+            && self.draws.settings
+            && self.base.settings.is_empty()
+            && self.nemesis == perjury_nemesis::catalogue::SWARM;
+        (is_free && chance_percent(rng, 50))
+            .then(|| &drawing.moments[draw_below(rng, drawing.moments.len() as u64) as usize])
+    }
+
     /// Draws who lies, if anybody is to and the system bears it.
     fn draw_liars(
         &self,
@@ -163,6 +187,8 @@ impl Swarm {
             if chance_percent(rng, 25) {
                 let strategy = pick(rng, &[Lie::RepeatParts, Lie::ReuseParts]);
                 setup.traitors.values_mut().for_each(|lie| *lie = strategy);
+            } else if chance_percent(rng, 20) {
+                setup.traitors.values_mut().for_each(|lie| *lie = Lie::Usurp);
             }
         }
         setup.options.has_traitors = !setup.traitors.is_empty();
@@ -189,7 +215,15 @@ impl Swarm {
         if self.draws.nodes {
             setup.options.nodes = pick(rng, &[3, 3, 3, 4, 5, 5, 5, 5, 5, 7]);
         }
-        let moment = hint.and_then(|hint| drawing.find_moment(&hint.moment));
+        let is_unhinted = self.hint.is_none() && self.custom.is_none();
+        let covers_pairs = is_unhinted && pairs::is_due(seed);
+        let focus = self
+            .draw_focus(&drawing, seed)
+            .filter(|_| is_unhinted && !covers_pairs);
+        for (name, value) in focus.iter().flat_map(|focus| focus.settings) {
+            setup.settings.insert((*name).to_owned(), (*value).to_owned());
+        }
+        let moment = hint.and_then(|hint| drawing.find_moment(&hint.moment)).or(focus);
         let sizes = moment.map_or(&[][..], |moment| moment.nodes);
         if self.draws.nodes && !sizes.is_empty() {
             setup.options.nodes = pick(rng, sizes);
@@ -224,16 +258,15 @@ impl Swarm {
                 setup.settings.entry(name.to_owned()).or_insert(value);
             }
         }
-        if self.draws.settings {
+        if self.draws.settings && self.custom.is_none() {
             draw_small_logs(&mut setup, &self.base, &mut stream(seed, "small-logs"));
+            draw_extremes(&mut setup, &self.base, &mut stream(seed, "extremes"));
+            if covers_pairs {
+                setup = pairs::with_row(&setup, &self.base, &drawing, self.draws.workload).unwrap_or(setup);
+            }
             draw_quorums(&mut setup, &self.base, &mut stream(seed, "quorums"));
         }
-        let cluster = setup.effective_cluster();
-        let promise = systems::promise_for(&setup.system, &cluster);
-        // A planted bug names its workload together with its settings.
-        let can_pass = |name: &str| hint.is_some() || systems::can_pass(&setup.system, &cluster, name);
-        let checkers =
-            |name: &str| perjury_workloads::guarantees_of(name).suits_bundled(promise) && can_pass(name);
+        let checkers = |name: &str| can_check(&setup, name, hint.is_some());
         if !checkers(&setup.workload.name)
             && let Some(fit) = drawing.workloads.iter().find(|name| checkers(name))
         {
@@ -242,9 +275,11 @@ impl Swarm {
         if let Some(custom) = &self.custom {
             let index = draw_below(rng, custom.workloads.len() as u64) as usize;
             setup.workload.name.clone_from(&custom.workloads[index]);
+            custom.variations.apply(&mut setup, &custom.workloads);
         }
         if self.draws.network_profile {
             setup.network_profile = draw_profile(rng);
+            setup.network_profile.late_request_ppm = draw_late_requests(&mut stream(seed, "late-requests"));
             let packets = hint.is_some_and(|hint| hint.nemesis.contains("packets"));
             // Where every message is answered, each copy would breed more.
             if !answers_everything(&setup.system) {
@@ -288,7 +323,10 @@ impl Swarm {
             planning.supported_kinds.remove(kind);
         }
         let draw = |nemesis: &Nemesis| plan(nemesis, &planning, &mut stream(seed, "nemesis"));
-        let hinted = hint.map(|hint| hint.nemesis.parse().and_then(|nemesis| draw(&nemesis)));
+        let wanted = hint
+            .map(|hint| &*hint.nemesis)
+            .or(focus.and_then(|focus| focus.nemesis));
+        let hinted = wanted.map(|wanted| wanted.parse().and_then(|nemesis| draw(&nemesis)));
         setup.plan = match hinted {
             Some(Ok(hinted)) => hinted,
             // So few nodes cannot have what the hint asks for.
@@ -296,7 +334,7 @@ impl Swarm {
         };
         setup.quorum_trial |= self.draws.trial && chance_percent(rng, 50);
         if self.draws.triggers {
-            let drawn = draw_triggers(&setup, &drawing, hint.map(|hint| hint.moment.as_str()), rng);
+            let drawn = draw_triggers(&setup, &drawing, moment.map(|moment| moment.name), rng);
             if drawn.len() > 8 && chance_percent(rng, 40) {
                 setup.plan = Plan::default();
             }
@@ -332,6 +370,13 @@ impl Swarm {
         }
         Ok(setup)
     }
+}
+
+/// Whether the system guarantees, under a setup's settings, what a workload checks. A mutant's own workload suits its settings.
+fn can_check(setup: &Setup, workload: &str, is_hinted: bool) -> bool {
+    let cluster = setup.effective_cluster();
+    perjury_workloads::guarantees_of(workload).suits_bundled(systems::promise_for(&setup.system, &cluster))
+        && (is_hinted || systems::can_pass(&setup.system, &cluster, workload))
 }
 
 fn draw_workload(setup: &mut Setup, workloads: &[&str], rng: &mut ChaCha8Rng) {
@@ -370,98 +415,4 @@ fn draw_transactions(setup: &mut Setup, rng: &mut ChaCha8Rng) {
         setup.workload.txn_length = pick(rng, &[None, None, Some(2), Some(8)]);
         setup.workload.reads = pick(rng, &[None, None, Some(20), Some(80)]);
     }
-}
-
-/// Logs that keep next to nothing: what comes late finds that everything around it is gone.
-fn draw_small_logs(setup: &mut Setup, base: &Setup, rng: &mut ChaCha8Rng) {
-    if !chance_percent(rng, 20) {
-        return;
-    }
-    let known = registry::find_system(&setup.system).map_or(&[][..], |system| system.settings);
-    for (name, value) in [("snapshot-every", "5"), ("snapshot-keep", "0")] {
-        if known.iter().any(|setting| setting.name == name) && !base.settings.contains_key(name) {
-            setup.settings.insert(name.to_owned(), value.to_owned());
-        }
-    }
-}
-
-/// Requests that say themselves how many replicas have to store and to answer, where the system itself would be content with
-/// one.
-fn draw_quorums(setup: &mut Setup, base: &Setup, rng: &mut ChaCha8Rng) {
-    let number = |name: &str| setup.settings.get(name).and_then(|text| text.parse::<u16>().ok());
-    let given = ["n", "w", "r"]
-        .iter()
-        .any(|name| base.settings.contains_key(*name));
-    let (Some(n), Some(w), Some(r)) = (number("n"), number("w"), number("r")) else {
-        return;
-    };
-    if given || w + r <= n || !chance_percent(rng, 25) {
-        return;
-    }
-    setup.quorums = Some((w, r));
-    for name in ["w", "r"] {
-        setup.settings.insert(name.to_owned(), "1".to_owned());
-    }
-}
-
-/// Whether nodes answer whatever they are told, late copies too: those that bring services to one outcome.
-fn answers_everything(system: &str) -> bool {
-    registry::find_system(system)
-        .is_some_and(|system| system.workloads.contains(&"commit") || system.workloads.contains(&"orders"))
-}
-
-/// Copies of packets that come back seconds later, more often if packets are what matters.
-fn draw_echoes(network_profile: &mut NetworkProfile, packets: bool, rng: &mut ChaCha8Rng) {
-    if chance_percent(rng, if packets { 75 } else { 25 }) {
-        network_profile.echo_ppm = pick(rng, &[20_000, 200_000, 500_000]);
-        network_profile.echo_ms = pick(rng, &[500, 2_000, 5_000]);
-    }
-}
-
-fn draw_profile(rng: &mut ChaCha8Rng) -> NetworkProfile {
-    let mut network_profile = NetworkProfile::FAIR;
-    if chance_percent(rng, 50) {
-        network_profile.latency_us = pick(rng, &[50, 200, 1_000, 4_000]);
-        network_profile.jitter_us = pick(rng, &[50, 500, 3_000, 10_000]);
-        network_profile.spread = pick(rng, &[1, 2, 5]);
-    }
-    if chance_percent(rng, 20) {
-        network_profile.heavy_percent = pick(rng, &[20, 50, 100]);
-    }
-    network_profile.connections = chance_percent(rng, 20);
-    if chance_percent(rng, 30) {
-        network_profile.loss_ppm = pick(rng, &[1_000, 10_000, 50_000]);
-    }
-    if chance_percent(rng, 30) {
-        network_profile.duplicate_ppm = pick(rng, &[1_000, 20_000, 100_000]);
-    }
-    if chance_percent(rng, 40) {
-        network_profile.reorder_ppm = pick(rng, &[10_000, 50_000, 200_000]);
-        network_profile.reorder_ms = pick(rng, &[5, 30, 200]);
-    }
-    if chance_percent(rng, 30) {
-        network_profile.clog_every_ms = pick(rng, &[200, 800, 2_000]);
-        network_profile.clog_ms = pick(rng, &[50, 300, 1_000]);
-    }
-    if chance_percent(rng, 50) {
-        network_profile.fsync_us = pick(rng, &[20, 200, 2_000]);
-        network_profile.fsync_jitter_us = pick(rng, &[50, 1_000, 5_000]);
-    }
-    if chance_percent(rng, 25) {
-        network_profile.stall_ppm = pick(rng, &[1_000, 20_000]);
-        network_profile.stall_ms = pick(rng, &[50, 300]);
-    }
-    if chance_percent(rng, 40) {
-        // As much as the system bears, at most.
-        network_profile.drift_ppm = pick(rng, &[500, 10_000, u32::MAX, u32::MAX]);
-        network_profile.offset_ms = pick(rng, &[0, 1_000]);
-    }
-    if chance_percent(rng, 25) {
-        network_profile.transfer_every_ms = pick(rng, &[100, 300, 1_000]);
-    }
-    if chance_percent(rng, 20) {
-        network_profile.client_loss_ppm = pick(rng, &[1_000, 20_000]);
-    }
-    network_profile.boot_ms = pick(rng, &[1, 20, 20, 200]);
-    network_profile
 }

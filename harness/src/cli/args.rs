@@ -342,6 +342,13 @@ pub struct MatrixArgs {
     /// Test only the core mutants. These are bugs that any test harness should detect.
     #[arg(long, env = "PERJURY_CORE")]
     pub core: bool,
+    /// Hunt as if the bugs were unknown (simulation only). By default, most runs use the settings, workload and faults that
+    /// expose the mutant, and its scripted schedules are played.
+    #[arg(long, env = "PERJURY_NO_HINTS")]
+    pub no_hints: bool,
+    /// Skip the hunts by history alone (simulation only). They take most of the time.
+    #[arg(long, env = "PERJURY_NO_BLACK_BOX")]
+    pub no_black_box: bool,
     /// Number of hunts per mutant. Each uses different seeds.
     #[arg(long, env = "PERJURY_CAMPAIGNS", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     pub campaigns: u32,

@@ -37,7 +37,12 @@ impl<R: Replica> Driver<R> {
         out: &mut Vec<Output<R>>,
     ) -> Self {
         let lie = cluster.traitors.get(&me);
-        let mut liar = lie.map(|lie| Box::new(Liar::new(*lie, &rng)));
+        let correct = cluster
+            .nodes
+            .iter()
+            .copied()
+            .filter(|node| !cluster.traitors.contains_key(node));
+        let mut liar = lie.map(|lie| Box::new(Liar::new(*lie, correct.collect(), &rng)));
         let mut context = Context::new(rng, durable.end);
         (context.now, context.wall) = clocks;
         let before = out.len();
@@ -112,6 +117,9 @@ impl<R: Replica> Driver<R> {
                 quorum: None,
             };
             out.push(Output::Reply { id: *id, response });
+        }
+        if let (Some(liar), Event::Message { from, message }) = (&mut self.liar, &event) {
+            liar.usurp(*from, message, out);
         }
         self.with_context(clocks, out, |replica, context| replica.step(event, context));
     }

@@ -64,7 +64,7 @@ impl Gossip {
         cx.arm(Timer::Ping, first);
         node.apply_roster(cx);
         if node.settings.detector == Detector::Swim && !empty {
-            node.set_incarnation(node.rules.restart_incarnation(node.swim.incarnation), cx);
+            node.set_incarnation(node.rules.restart_incarnation(node.swim.incarnation, cx.now), cx);
         }
         node
     }

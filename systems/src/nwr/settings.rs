@@ -57,6 +57,8 @@ settings! { "nwr":
     virtual_nodes: u16 = setting!("virtual-nodes", 32, parse_number(1, 1024), "The number of tokens per node on the ring.");
     token_bits: u32 = setting!("token-bits", 64, parse_number(4, 64),
         "The number of bits in a token; small values cause collisions.");
+    page_keys: usize = setting!("page-keys", 64, parse_number(1, 1_000_000),
+        "The number of keys in each page of the data transfer after a change of the ring.");
     snapshot_every: u64 = setting!("snapshot-every", 20_000, parse_number(0, 1_000_000_000),
         "The number of log records between snapshots; 0 for no snapshots.");
     register_disks: bool = setting!("identity", "register", words("register" = true, "trust" = false),

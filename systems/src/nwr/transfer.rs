@@ -13,9 +13,6 @@ use super::types::{Cell, Epoch, Message};
 use super::{Cx, Nwr};
 use crate::replica::NodeId;
 
-/// How many keys one part holds.
-const KEYS_PER_PART: usize = 64;
-
 /// Fetching what a view demands.
 #[derive(Clone, Debug)]
 pub(super) struct Pulls {
@@ -93,10 +90,10 @@ impl Nwr {
             .filter(|(_, held)| held.replicas.contains(&from));
         let cells: Vec<_> = wanted
             .by_ref()
-            .take(KEYS_PER_PART)
+            .take(self.settings.page_keys)
             .map(|(key, held)| (Arc::clone(key), held.cell.clone()))
             .collect();
-        let last = wanted.next().is_none();
+        let last = self.rules.is_last_page(wanted.next().is_some());
         let message = Message::Part {
             epoch,
             after,

@@ -7,9 +7,6 @@ use super::types::{Authenticated, Batch, Message, Record, Seq, Trace, View, Vote
 use super::{Cx, Pbft};
 use crate::replica::{Lsn, NodeId};
 
-/// Batches in flight at most; requests that arrive meanwhile share the next one.
-const PIPELINE: Seq = 4;
-
 /// A request that a replica has not executed yet.
 #[derive(Clone, Debug)]
 pub(super) struct PendingRequest {
@@ -81,7 +78,7 @@ impl Pbft {
         // The last interval of the window is left free for backups whose checkpoint becomes stable a moment later.
         let high = self.stable + self.settings.window() - self.settings.checkpoint_every;
         self.assigned = self.assigned.max(self.executed);
-        while self.assigned < high.min(self.executed + PIPELINE) {
+        while self.assigned < high.min(self.executed + self.settings.pipeline) {
             let mut requests = Vec::new();
             for pending in self
                 .pending
@@ -104,7 +101,12 @@ impl Pbft {
     }
 
     pub(super) fn on_pre_prepare(&mut self, from: NodeId, view: View, seq: Seq, batch: Batch, cx: &mut Cx) {
-        if !self.active || view != self.view || from != self.primary() || seq <= self.decision.end() {
+        let primary = self.primary();
+        if !self.active
+            || view != self.view
+            || !self.rules.may_propose(from == primary)
+            || seq <= self.decision.end()
+        {
             return;
         }
         let digest = batch.digest();
@@ -126,7 +128,7 @@ impl Pbft {
             // The commits may have overtaken the batch.
             self.execute(cx);
         }
-        self.on_prepare(from, vote, cx);
+        self.on_prepare(primary, vote, cx);
     }
 
     /// Logs a proposal of this view as pre-prepared.

@@ -17,6 +17,10 @@ settings! { "pbft":
         parse_milliseconds(4, 600_000, "at least four times heartbeat-ms"),
         "How long a request may wait before the primary is replaced. Doubles after every f + 1 consecutive view changes.");
     max_batch: usize = setting!("max-batch", 64, parse_number(1, 10_000), "The maximum number of requests in a batch.");
+    pipeline: Seq = setting!("max-inflight", 4, parse_number(1, 1024),
+        "The maximum number of batches in flight. Requests that arrive meanwhile share the next one.");
+    resend_batches: usize = setting!("resend-batches", 16, parse_number(1, 1024),
+        "The maximum number of batches whose messages are retransmitted per heartbeat.");
     checkpoint_every: Seq = setting!("snapshot-every", 32, parse_number(1, 1_000_000),
         "The number of batches between checkpoints. The log is discarded once a quorum has the same checkpoint.");
     chunk_bytes: usize = setting!("chunk-bytes", 65_536, parse_number(1, 16_777_216),

@@ -16,9 +16,6 @@ const SILENT_TICKS: u64 = 4;
 /// Ticks after which a request is dropped that its client no longer repeats: the primary may never have received it.
 const ABANDONED_TICKS: u64 = 2 * RESEND_TICKS;
 
-/// Sequence numbers for which votes or batches are sent again at once.
-const RESEND_SLOTS: usize = 16;
-
 /// A node's latest statements. Their number is bounded, however much a traitor sends.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Peer {
@@ -81,7 +78,11 @@ impl Pbft {
     }
 
     fn fetch_batches(&self, cx: &mut Cx) {
-        for (&seq, slot) in self.slots.range(self.executed + 1..).take(RESEND_SLOTS) {
+        for (&seq, slot) in self
+            .slots
+            .range(self.executed + 1..)
+            .take(self.settings.resend_batches)
+        {
             if let Some(digest) = slot.missing_digest() {
                 self.broadcast(&Message::FetchBatch { seq, digest }, cx);
             }
@@ -127,7 +128,7 @@ impl Pbft {
 
     fn resend_votes(&self, to: NodeId, first: Seq, cx: &mut Cx) {
         let view = self.view;
-        for (&seq, slot) in self.slots.range(first..).take(RESEND_SLOTS) {
+        for (&seq, slot) in self.slots.range(first..).take(self.settings.resend_batches) {
             let Some(vote) = slot.proposal(view).filter(|_| slot.accepted_at < self.ticks) else {
                 continue;
             };

@@ -111,7 +111,11 @@ impl Raft {
     /// A leader takes in a read, its own client's or a follower's.
     pub(super) fn lead_read(&mut self, node: NodeId, ticket: u64, cx: &mut Cx) {
         let may_take = self.rules.may_take_read_index(self.own_term_committed());
-        let by_lease = may_take && self.settings.reads == ReadMode::Lease && self.lease_holds(cx.now);
+        let (enabled, drift_ppm) = (
+            self.settings.reads == ReadMode::Lease,
+            self.settings.lease_drift_ppm,
+        );
+        let by_lease = may_take && self.rules.uses_lease(enabled, drift_ppm) && self.lease_holds(cx.now);
         let commit = self.commit;
         let State::Leader(leader) = &mut self.state else {
             return;

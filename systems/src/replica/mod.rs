@@ -257,6 +257,11 @@ pub trait Replica: Debug + Sized + 'static {
         None
     }
 
+    /// The position up to which the replica has asked for an fsync. With `None`, the simulator syncs every write unasked.
+    fn requested_sync(&self) -> Option<Lsn> {
+        None
+    }
+
     /// Handles one event.
     fn step(&mut self, event: Event<Self>, cx: &mut Context<Self>);
 

@@ -1,6 +1,7 @@
 //! A key-value store on OmniPaxos, for Perjury's simulator. Reads and writes both go through the log.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -32,6 +33,14 @@ pub struct Node {
     journal: Rc<RefCell<Vec<Write>>>,
     store: Store,
     applied: usize,
+    unsynced: VecDeque<Outputs>,
+}
+
+/// The outputs of one step. OmniPaxos takes a write for durable when the storage returns, so all of them wait for the sync.
+#[derive(Default)]
+struct Outputs {
+    messages: Vec<Message<Command>>,
+    responses: Vec<(RequestId, Response)>,
 }
 
 /// What traces show besides messages.
@@ -49,6 +58,7 @@ impl Protocol for Node {
 
     // OmniPaxos assumes session-based FIFO links.
     const FIFO: bool = true;
+    const EXPLICIT_SYNC: bool = true;
 
     fn recover(records: Vec<Vec<Write>>, cx: &mut Context<Self>) -> Self {
         let mut disk = Disk::default();
@@ -72,6 +82,7 @@ impl Protocol for Node {
             journal,
             store: Store::default(),
             applied: 0,
+            unsynced: VecDeque::new(),
         };
         cx.set_timer((), TICK);
         node.flush(cx);
@@ -100,6 +111,16 @@ impl Protocol for Node {
         self.flush(cx);
     }
 
+    fn on_sync(&mut self, _: u64, cx: &mut Context<Self>) {
+        let outputs = self.unsynced.pop_front().unwrap();
+        for message in outputs.messages {
+            cx.send(NodeId(message.get_receiver() as u16), message);
+        }
+        for (id, response) in outputs.responses {
+            cx.reply(id, response);
+        }
+    }
+
     fn on_reconnect(&mut self, peer: NodeId, cx: &mut Context<Self>) {
         self.paxos.reconnected(peer.0.into());
         self.flush(cx);
@@ -125,18 +146,17 @@ impl Node {
         if !writes.is_empty() {
             cx.persist(writes);
         }
-        let mut messages = Vec::new();
-        self.paxos.take_outgoing_messages(&mut messages);
-        for message in messages {
-            cx.send(NodeId(message.get_receiver() as u16), message);
-        }
+        let mut outputs = Outputs::default();
+        self.paxos.take_outgoing_messages(&mut outputs.messages);
         for entry in self.paxos.read_decided_suffix(self.applied).unwrap_or_default() {
             let LogEntry::Decided(Command { id, operation }) = entry else {
                 panic!("the decided suffix has {entry:?}");
             };
             self.applied += 1;
-            cx.reply(id, self.store.apply(&operation));
+            outputs.responses.push((id, self.store.apply(&operation)));
         }
+        self.unsynced.push_back(outputs);
+        cx.sync(0);
     }
 }
 

@@ -4,6 +4,7 @@
 //!
 //! - `reads=leader`: followers redirect reads instead of forwarding them.
 //! - `check-quorum=on`: enables `check_quorum` and `pre_vote`, which are off by default.
+//! - `wait-for-sync=off`: sends votes and acknowledgements before their records are durable.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,6 +29,8 @@ pub struct Node {
     reads: BTreeMap<String, Read>,
     /// The tick interval, and the term for which it was chosen.
     tick: (Duration, u64),
+    /// The messages and committed entries that wait for the records of each `Ready`.
+    unsynced: BTreeMap<u64, (Vec<eraftpb::Message>, Vec<Entry>)>,
 }
 
 struct Read {
@@ -106,11 +109,11 @@ impl Message {
     }
 }
 
-/// A record of the write-ahead log, encoded by raft-rs.
+/// A record of the write-ahead log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Record {
-    Entry(Vec<u8>),
-    HardState(Vec<u8>),
+    Entry { term: u64, index: u64, bytes: Vec<u8> },
+    HardState { term: u64, vote: u64, commit: u64 },
 }
 
 /// What traces show besides messages.
@@ -126,19 +129,24 @@ impl Protocol for Node {
     type Timer = ();
     type Trace = Trace;
 
+    const EXPLICIT_SYNC: bool = true;
+
     fn recover(records: Vec<Record>, cx: &mut Context<Self>) -> Self {
         // Applying the log from its start repeats the membership changes.
         let voters: Vec<u64> = cx.nodes().iter().map(|node| node.0.into()).collect();
         let storage = MemStorage::new_with_conf_state((voters, vec![]));
         for record in records {
             match record {
-                Record::Entry(bytes) => storage
+                Record::Entry { bytes, .. } => storage
                     .wl()
                     .append(&[Entry::parse_from_bytes(&bytes).unwrap()])
                     .unwrap(),
-                Record::HardState(bytes) => storage
-                    .wl()
-                    .set_hardstate(HardState::parse_from_bytes(&bytes).unwrap()),
+                Record::HardState { term, vote, commit } => storage.wl().set_hardstate(HardState {
+                    term,
+                    vote,
+                    commit,
+                    ..HardState::default()
+                }),
             }
         }
         let check_quorum = cx.setting("check-quorum") == Some("on");
@@ -160,6 +168,7 @@ impl Protocol for Node {
             applied: 0,
             reads: BTreeMap::new(),
             tick: (Duration::ZERO, u64::MAX),
+            unsynced: BTreeMap::new(),
         };
         node.schedule_tick(cx);
         node.process_ready(cx);
@@ -201,6 +210,15 @@ impl Protocol for Node {
     fn on_timer(&mut self, (): (), cx: &mut Context<Self>) {
         self.raft.tick();
         self.schedule_tick(cx);
+        self.process_ready(cx);
+    }
+
+    fn on_sync(&mut self, number: u64, cx: &mut Context<Self>) {
+        self.raft.on_persist_ready(number);
+        let (messages, committed) = self.unsynced.remove(&number).unwrap();
+        send(messages, cx);
+        self.apply(committed, cx);
+        self.raft.advance_apply_to(self.applied);
         self.process_ready(cx);
     }
 
@@ -249,6 +267,12 @@ impl Protocol for Node {
     }
 }
 
+fn send(messages: Vec<eraftpb::Message>, cx: &mut Context<Node>) {
+    for message in messages {
+        cx.send(NodeId(message.to as u16), Message::wrap(message));
+    }
+}
+
 impl Node {
     fn leader(&self) -> Option<NodeId> {
         Some(NodeId(self.raft.raft.leader_id as u16)).filter(|leader| leader.0 > 0)
@@ -261,17 +285,24 @@ impl Node {
         cx.set_timer((), self.tick.0);
     }
 
-    /// The context holds back messages and replies until earlier records are durable, so persisting first is enough.
     fn process_ready(&mut self, cx: &mut Context<Self>) {
         while self.raft.has_ready() {
             let mut ready = self.raft.ready();
             self.raft.store().wl().append(ready.entries()).unwrap();
             for entry in ready.entries() {
-                cx.persist(Record::Entry(entry.write_to_bytes().unwrap()));
+                cx.persist(Record::Entry {
+                    term: entry.term,
+                    index: entry.index,
+                    bytes: entry.write_to_bytes().unwrap(),
+                });
             }
             if let Some(state) = ready.hs() {
                 self.raft.store().wl().set_hardstate(state.clone());
-                cx.persist(Record::HardState(state.write_to_bytes().unwrap()));
+                cx.persist(Record::HardState {
+                    term: state.term,
+                    vote: state.vote,
+                    commit: state.commit,
+                });
             }
             if let Some(term) = ready.ss().and(self.leading_term()) {
                 cx.trace(Trace::BecameLeader { term });
@@ -290,20 +321,17 @@ impl Node {
                     });
                 }
             }
-            let mut messages = [ready.take_messages(), ready.take_persisted_messages()].concat();
-            self.apply(ready.take_committed_entries(), cx);
-            let mut light = self.raft.advance(ready);
-            if light.commit_index().is_some() {
-                cx.persist(Record::HardState(
-                    self.raft.raft.hard_state().write_to_bytes().unwrap(),
-                ));
+            send(ready.take_messages(), cx);
+            if cx.setting("wait-for-sync") == Some("off") {
+                send(ready.take_persisted_messages(), cx);
             }
-            messages.extend(light.take_messages());
-            self.apply(light.take_committed_entries(), cx);
-            self.raft.advance_apply();
-            for message in messages {
-                cx.send(NodeId(message.to as u16), Message::wrap(message));
-            }
+            // A membership change must not be applied before its commit index is durable.
+            self.unsynced.insert(
+                ready.number(),
+                (ready.take_persisted_messages(), ready.take_committed_entries()),
+            );
+            cx.sync(ready.number());
+            self.raft.advance_append_async(ready);
         }
         // raft-rs leaves it to the application to depose a leader that was removed.
         if let Some(term) = self.leading_term().filter(|_| !self.raft.raft.promotable()) {

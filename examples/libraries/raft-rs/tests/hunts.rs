@@ -25,6 +25,15 @@ fn a_duplicated_read_request_causes_a_stale_read() -> Result<()> {
 }
 
 #[test]
+fn an_acknowledgement_must_wait_for_its_sync() -> Result<()> {
+    let simulation = simulation(1_000).duplicates(false).set("wait-for-sync", "off");
+    let report = simulation.shrink(false).hunt()?;
+    println!("{} runs\n{report}", report.runs());
+    report.assert_invalid();
+    Ok(())
+}
+
+#[test]
 fn control_without_duplicates() -> Result<()> {
     simulation(100).duplicates(false).hunt()?.assert_valid();
     Ok(())

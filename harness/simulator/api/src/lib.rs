@@ -2,7 +2,8 @@
 //!
 //! Implement [`Protocol`] for a node that does no I/O. A [`Simulation`] runs a cluster of them in virtual time, with
 //! clients and faults, and checks the history for linearizability or, for transactions, strict serializability. A failure is
-//! shrunk, printed as a short trace, and stored with an HTML report.
+//! shrunk, printed as a short trace, and stored with an HTML report. For code that is written for Tokio, enable the feature
+//! `tokio` and implement `AsyncProtocol` instead.
 //!
 //! ```
 //! use perjury_sim::{Context, NodeId, Operation, Protocol, RequestId, Response, Simulation, Store};
@@ -38,13 +39,20 @@
 //! - `PERJURY_SEED`: makes [`Simulation::hunt`] run only this seed. A failed test prints the command.
 //! - `PERJURY_STORE`: the folder that runs are kept in, by default `target/perjury`.
 
+#[cfg(feature = "tokio")]
+mod asynchronous;
 mod operation;
+mod progress;
 mod protocol;
+mod regressions;
 mod report;
 mod simulation;
 #[doc(hidden)]
 pub mod stored;
+mod watchdog;
 
+#[cfg(feature = "tokio")]
+pub use asynchronous::{AsyncContext, AsyncProtocol, Tokio};
 pub use operation::{MembershipChange, Operation, RequestId, Response, Step, Store};
 pub use perjury_checker::Verdict;
 pub use perjury_systems::{NodeId, Value};

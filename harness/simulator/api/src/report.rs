@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use perjury_checker::Verdict;
 use perjury_checker::words::sanitize_lines;
 use perjury_results::RunFolder;
+use perjury_simulator::ReplayCase;
 
+use crate::regressions::Regressions;
 use crate::stored::PLAN;
 
 /// The result of a hunt, or of one run.
@@ -19,6 +21,8 @@ pub struct Report {
     pub(crate) counterexample: Vec<String>,
     pub(crate) folder: Option<RunFolder>,
     pub(crate) rerun: String,
+    /// A failure to save if the test does not expect it.
+    pub(crate) unsaved: Option<Box<(Regressions, ReplayCase)>>,
 }
 
 impl Report {
@@ -30,7 +34,8 @@ impl Report {
     /// Passes only if the verdict is valid.
     ///
     /// # Panics
-    /// Otherwise, with the counterexample, the path of the HTML report, and the command that repeats the failure.
+    /// Otherwise, with the counterexample, the path of the HTML report, and the command that repeats the failure. A hunt's
+    /// failure is then saved among its [`regressions`](crate::Simulation::regressions).
     #[track_caller]
     pub fn assert_valid(&self) {
         self.assert_verdict(Verdict::Valid);
@@ -47,11 +52,17 @@ impl Report {
 
     #[track_caller]
     fn assert_verdict(&self, expected: Verdict) {
-        assert!(
-            self.verdict == expected,
-            "the verdict is {}, not {expected}\n{self}",
-            self.verdict
-        );
+        if self.verdict != expected {
+            let saved = self
+                .unsaved
+                .as_deref()
+                .map(|(regressions, case)| format!("\n{}", regressions.save(case)));
+            panic!(
+                "the verdict is {}, not {expected}\n{self}{}",
+                self.verdict,
+                saved.unwrap_or_default()
+            );
+        }
     }
 
     /// The number of seeds that were run, up to the first failure.
@@ -99,7 +110,7 @@ impl fmt::Debug for Report {
     }
 }
 
-/// An option is invalid, the protocol is not deterministic, or a file cannot be read or written.
+/// An option is invalid, the protocol is not deterministic, a run blocks or exceeds a limit, or a file cannot be read or written.
 pub struct Error(String);
 
 /// A result with an [`Error`].

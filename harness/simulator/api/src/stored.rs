@@ -8,7 +8,7 @@ use perjury_results::{INVARIANTS, MutantSeen, TestRecord, TracedStep, ViolationR
 use perjury_simulator::counterexample::prove_violation;
 use perjury_simulator::run::RunFn;
 use perjury_simulator::{
-    Comparison, ExpectedOutcome, ReplayCase, RunOptions, Setup, TranscriptLine, Violation,
+    Comparison, ExpectedOutcome, Outcome, ReplayCase, RunOptions, Setup, TranscriptLine, Violation,
 };
 use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::observation::Observation;
@@ -28,16 +28,30 @@ pub type Observations = Vec<(u64, Node, Observation)>;
 /// If the setup cannot be run.
 pub fn simulate(
     run: &RunFn<'_>,
-    mut case: ReplayCase,
+    case: ReplayCase,
     context: &mut RunContext<'_>,
 ) -> Result<(ExecutedTest, Comparison, Observations)> {
-    let events = context.events;
-    let wanted = RunOptions {
+    let outcome = run(&case.setup, &run_options(&case)).map_err(Error::usage)?;
+    convert(outcome, Some(run), case, context)
+}
+
+/// The options of a run that is to be stored.
+pub(crate) fn run_options(case: &ReplayCase) -> RunOptions {
+    RunOptions {
         notices: true,
         messages: true,
         ..case.run_options()
-    };
-    let mut outcome = run(&case.setup, &wanted).map_err(Error::usage)?;
+    }
+}
+
+/// Converts an outcome. `run` is `None` if the run cannot be repeated.
+pub(crate) fn convert(
+    mut outcome: Outcome,
+    run: Option<&RunFn<'_>>,
+    mut case: ReplayCase,
+    context: &mut RunContext<'_>,
+) -> Result<(ExecutedTest, Comparison, Observations)> {
+    let (events, wanted) = (context.events, run_options(&case));
     // The history is judged with the budget that was asked for; failures are in what the test left behind.
     let ends_run =
         |violation: &&Violation| !matches!(violation, Violation::History(_) | Violation::System(_));
@@ -81,7 +95,8 @@ pub fn simulate(
             transcript: Some((from, outcome.events + 1)),
             ..wanted
         };
-        outcome = run(setup, &wanted).map_err(Error::usage)?;
+        // Past the violation a node may block, which must not hide it.
+        outcome = run.and_then(|run| run(setup, &wanted).ok()).unwrap_or(outcome);
         evidence.steps = proving_steps(&outcome.transcript, invariant_violation);
     }
     outcome.notices.iter().for_each(|notice| context.notice(notice));

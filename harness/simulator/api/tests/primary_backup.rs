@@ -20,8 +20,11 @@ enum Message {
 struct Node {
     store: Store,
     log: BTreeMap<usize, Operation>,
-    /// At the primary: the index that the backup has acknowledged, and the responses that wait for it.
+    /// The last durable index. `store` has the log up to here.
+    synced: usize,
+    /// At the primary: the index that the backup has acknowledged, and the requests and responses that wait for it.
     acked: usize,
+    requests: BTreeMap<usize, RequestId>,
     waiting: BTreeMap<usize, (RequestId, Response)>,
 }
 
@@ -30,10 +33,10 @@ impl Node {
         self.log.last_key_value().map_or(0, |(index, _)| *index)
     }
 
-    fn append(&mut self, index: usize, operation: Operation) -> Response {
-        let response = self.store.apply(&operation);
+    fn append(&mut self, index: usize, operation: Operation, cx: &mut Context<Self>) {
+        cx.persist((index, operation.clone()));
+        cx.sync(index as u64);
         self.log.insert(index, operation);
-        response
     }
 }
 
@@ -43,10 +46,14 @@ impl Protocol for Node {
     type Timer = ();
     type Trace = ();
 
+    const EXPLICIT_SYNC: bool = true;
+
     fn recover(records: Vec<Self::Record>, cx: &mut Context<Self>) -> Self {
         let mut node = Node::default();
         for (index, operation) in records {
-            node.append(index, operation);
+            node.store.apply(&operation);
+            node.log.insert(index, operation);
+            node.synced = index;
         }
         if cx.me() == PRIMARY {
             cx.set_timer((), RESEND);
@@ -62,10 +69,21 @@ impl Protocol for Node {
             cx.reply(id, self.store.apply(&operation));
         } else {
             let index = self.last() + 1;
-            cx.persist((index, operation.clone()));
-            let response = self.append(index, operation.clone());
+            self.requests.insert(index, id);
+            self.append(index, operation, cx);
+        }
+    }
+
+    fn on_sync(&mut self, token: u64, cx: &mut Context<Self>) {
+        let index = token as usize;
+        let operation = self.log[&index].clone();
+        let response = self.store.apply(&operation);
+        self.synced = index;
+        if let Some(id) = self.requests.remove(&index) {
             self.waiting.insert(index, (id, response));
             cx.send(BACKUP, Message::Replicate { index, operation });
+        } else {
+            cx.send(PRIMARY, Message::Ack { index });
         }
     }
 
@@ -77,10 +95,10 @@ impl Protocol for Node {
                     Some(_) => index == self.last() + 1,
                 };
                 if is_next {
-                    cx.persist((index, operation.clone()));
-                    self.append(index, operation);
+                    self.append(index, operation, cx);
+                } else {
+                    cx.send(from, Message::Ack { index: self.synced });
                 }
-                cx.send(from, Message::Ack { index: self.last() });
             }
             Message::Ack { index } => {
                 self.acked = self.acked.max(index);
@@ -93,7 +111,7 @@ impl Protocol for Node {
     }
 
     fn on_timer(&mut self, (): (), cx: &mut Context<Self>) {
-        for (&index, operation) in self.log.range(self.acked + 1..).take(20) {
+        for (&index, operation) in self.log.range(self.acked + 1..self.synced + 1).take(20) {
             let operation = operation.clone();
             cx.send(BACKUP, Message::Replicate { index, operation });
         }

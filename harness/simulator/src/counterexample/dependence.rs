@@ -62,7 +62,8 @@ fn kind(line: &TranscriptLine) -> Kind<'_> {
         Topic::Work => "timer",
         Topic::Step => "step",
         Topic::Started => "start",
-        Topic::Fault => "fault",
+        Topic::Fault | Topic::Discarded => "fault",
+        Topic::Durable => "record",
     };
     (topic, line.data.as_ref().map_or("", |data| data.kind()))
 }
@@ -197,11 +198,11 @@ impl<'a> Graph<'a> {
         let rank = |index: &usize| {
             let line = &self.lines[*index];
             match line.topic {
-                Topic::Duplicate(_) => (0, 0),
+                Topic::Duplicate(_) | Topic::Discarded => (0, 0),
                 Topic::Step | Topic::Fault => (1, self.kind_counts[&kind(line)]),
                 Topic::Response => (2, 0),
                 Topic::Received(_) | Topic::Request | Topic::Started => (3, 0),
-                Topic::Sent(_) | Topic::Lost(_) => (4, 0),
+                Topic::Sent(_) | Topic::Lost(_) | Topic::Durable => (4, 0),
                 Topic::Work | Topic::Synced => (5, 0),
             }
         };

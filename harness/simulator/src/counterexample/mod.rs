@@ -2,18 +2,19 @@
 
 mod dependence;
 mod proof;
+mod records;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use perjury_runner::{Notice, Phase};
+use perjury_runner::{Failure, Notice, Phase};
 use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::registry;
 use perjury_systems::replica::ConfigError;
 
 use crate::datum::{in_words, spell_out};
-use crate::run::{Outcome, RunFn, RunOptions, Violation, run};
+use crate::run::{Outcome, RunOptions, Violation, run};
 use crate::setup::Setup;
 use crate::world::{Topic, TranscriptLine};
 pub use proof::MAX_LOOKBACK;
@@ -61,26 +62,17 @@ impl From<&TranscriptLine> for Sentence {
 /// # Errors
 /// If the setup cannot be run.
 pub fn story(setup: &Setup, invariants: bool, most: usize) -> Result<Vec<Sentence>, ConfigError> {
-    story_with(&run, setup, invariants, most)
-}
-
-/// Like [`story`], for the system that `run` simulates.
-///
-/// # Errors
-/// If the setup cannot be run.
-pub fn story_with(
-    run: &RunFn<'_>,
-    setup: &Setup,
-    invariants: bool,
-    most: usize,
-) -> Result<Vec<Sentence>, ConfigError> {
     let options = RunOptions {
         invariants,
         notices: true,
         transcript: Some((0, u64::MAX)),
         ..RunOptions::default()
     };
-    let outcome = run(setup, &options)?;
+    Ok(describe_run(setup, &run(setup, &options)?, most))
+}
+
+/// Like [`story`], from the outcome of a run with notices and a transcript.
+pub fn describe_run(setup: &Setup, outcome: &Outcome, most: usize) -> Vec<Sentence> {
     let (lines, at_ns) = (&outcome.transcript, outcome.virtual_ns);
     let sentence = |text: String| Sentence { at_ns, text };
     let violations = outcome
@@ -102,11 +94,15 @@ pub fn story_with(
     let transaction =
         invariant_violation.and_then(|invariant_violation| invariant_violation.subject.as_deref());
     let mut causes = match (invariant_violation, witness) {
-        (Some(invariant_violation), _) if transaction.is_none() => {
-            proof::explain_violation(lines, &invariant_violation.what)
-        }
+        (Some(invariant_violation), _) => explain(lines, invariant_violation),
         (None, Some(witness)) => proof::explain_witness(lines, witness),
-        _ => Vec::new(),
+        _ => match outcome.violations.first() {
+            Some(Violation::System(Failure::NodeDied { reason, .. })) => {
+                let death = lines.iter().position(|line| line.text == *reason);
+                proof::explain_violation(&lines[..death.unwrap_or(0)], reason)
+            }
+            _ => Vec::new(),
+        },
     };
     // Shrinking removes most duplicates, so the last ones that remain are likely to matter.
     let is_scripted = setup.script.is_some();
@@ -118,13 +114,15 @@ pub fn story_with(
         causes.retain(|index| !duplicates.contains(index));
         causes.splice(causes.len().min(2)..causes.len().min(2), duplicates);
     }
+    records::promote_discarded(lines, &mut causes);
+    let records = records::of_failing_node(outcome, &causes);
     story.extend(main_causes(lines, &causes));
     let has_causes = story.len() > 1;
     story.extend(others);
 
     // A heading and the count of omitted steps take a line each.
-    let room = most.saturating_sub(story.len() + 2);
-    let mut events = faults_and_phases(&outcome);
+    let room = most.saturating_sub(story.len() + records.len() + 2);
+    let mut events = faults_and_phases(outcome);
     let whole = [true, false]
         .into_iter()
         .map(|detailed| select_whole(lines, is_scripted, detailed));
@@ -140,7 +138,9 @@ pub fn story_with(
         (Some(whole), _) => whole,
         (None, Some(transaction)) => {
             events.clear();
-            select_transaction(lines, transaction)
+            let mut chosen = select_transaction(lines, transaction);
+            chosen.extend(causes.into_iter().take(MAIN_CAUSES));
+            chosen
         }
         (None, None) => {
             let until = causes.iter().max().map_or(at_ns, |last| lines[*last].at_ns);
@@ -163,18 +163,43 @@ pub fn story_with(
     story.extend(has_causes.then(|| sentence(heading.to_owned())));
     story.extend(events);
     story.extend(count_omitted(lines, &chosen).map(sentence));
-    Ok(story)
+    story.extend(records);
+    story
 }
 
 /// Selects the steps that explain an invariant violation from the transcript up to it.
 pub fn prove_violation(lines: &[TranscriptLine], invariant_violation: &InvariantViolation) -> Vec<Sentence> {
-    match &invariant_violation.subject {
-        Some(transaction) => select_transaction(lines, transaction)
+    main_causes(lines, &explain(lines, invariant_violation))
+}
+
+/// The lines that explain an invariant violation, the most important first.
+fn explain(lines: &[TranscriptLine], violation: &InvariantViolation) -> Vec<usize> {
+    let Some(transaction) = &violation.subject else {
+        return proof::explain_violation(lines, &violation.what);
+    };
+    // An unfinished transaction is noticed long after its last step, among the events of others.
+    let steps = select_transaction(lines, transaction);
+    let end = steps.last().map_or(0, |last| last + 1);
+    let ranked = proof::explain_violation(&lines[..end], &violation.what);
+    let rank = |step: usize| {
+        ranked
             .iter()
-            .map(|index| Sentence::from(&lines[*index]))
-            .collect(),
-        None => main_causes(lines, &proof::explain_violation(lines, &invariant_violation.what)),
-    }
+            .position(|index| lines[*index].event == lines[step].event)
+    };
+    let mut causes = Vec::from_iter(steps);
+    causes.sort_by_key(|step| (rank(*step).unwrap_or(usize::MAX), Reverse(*step)));
+    let is_about_it = |line: &TranscriptLine| {
+        line.data
+            .iter()
+            .flat_map(|data| data.leaves())
+            .any(|(_, value)| value == transaction)
+    };
+    causes.extend(
+        ranked
+            .iter()
+            .filter(|index| lines[**index].topic != Topic::Step && is_about_it(&lines[**index])),
+    );
+    causes
 }
 
 /// The first of the ranked lines, in the order of time.
@@ -194,10 +219,10 @@ fn select_whole(lines: &[TranscriptLine], is_scripted: bool, detailed: bool) -> 
         }
         match line.topic {
             _ if first_start == Some(line.event) => detailed && line.topic == Topic::Step,
-            Topic::Step | Topic::Fault | Topic::Started => true,
+            Topic::Step | Topic::Fault | Topic::Started | Topic::Discarded => true,
             Topic::Received(_) | Topic::Duplicate(_) | Topic::Request | Topic::Response => is_scripted,
             Topic::Lost(_) | Topic::Work => is_scripted && detailed,
-            Topic::Sent(_) | Topic::Synced => false,
+            Topic::Sent(_) | Topic::Synced | Topic::Durable => false,
         }
     };
     (0..lines.len()).filter(is_shown).collect()

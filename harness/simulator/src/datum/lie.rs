@@ -54,6 +54,10 @@ impl<'a> MessageDifference<'a> {
 
 impl fmt::Display for MessageDifference<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.falsified.is_empty() && self.truth.is_empty() {
+            let (kind, fields) = (spell_out(self.kind), list_fields(&self.unchanged));
+            return write!(f, "sent {} another node's {kind} ({fields})", self.receiver);
+        }
         write!(f, "sent {} a falsified {}", self.receiver, spell_out(self.kind))?;
         if !self.unchanged.is_empty() {
             write!(f, " ({})", list_fields(&self.unchanged))?;

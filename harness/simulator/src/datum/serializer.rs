@@ -113,7 +113,7 @@ impl Serializer for ToDatum {
 
     fn serialize_u64(self, number: u64) -> Result {
         Ok(match number {
-            MIN_HASH.. if !self.keeps_hashes => fold_hash(number),
+            MIN_HASH.. if !self.keeps_hashes && number != u64::MAX => fold_hash(number),
             _ => Datum::Atom(number.to_string()),
         })
     }

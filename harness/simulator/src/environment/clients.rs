@@ -119,7 +119,10 @@ impl<R: Replica> Environment<R> {
                     // A probe; in a scripted run nobody probes.
                     asked.push((arrives, node, request.command.clone()));
                 }
-                if !self.is_lost(trip) {
+                if let Some(delay) = self.late_by(trip, timeout_ms * MILLISECOND) {
+                    self.world
+                        .set_alarm(arrives + delay, Alarm::LateRequest(Box::new((node, id, request))));
+                } else if !self.is_lost(trip) {
                     let next = (self.clients.pipelines && request.session.is_some())
                         .then(|| calls::pipelined_read(&request, &call.key, self.clients.seen[client]));
                     self.world.plan_request(arrives, node, id, request);

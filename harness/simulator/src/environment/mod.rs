@@ -48,6 +48,8 @@ pub(crate) enum Alarm {
         /// Larger than most of what is planned, and rarer: what is planned is kept small.
         Box<(u64, Answer)>,
     ),
+    /// A request reaches a node after its attempt has timed out.
+    LateRequest(Box<(Node, u64, Request)>),
     /// Some client may have waited long enough.
     TimeOut,
     /// A node whose disk stands still may have something to lose by now.
@@ -257,7 +259,7 @@ impl<R: Replica> Environment<R> {
                 let leader = self.world.leader();
                 let claimants = self.world.claimants().len();
                 self.leadership
-                    .observe(self.world.now(), leader.is_some(), claimants);
+                    .observe(self.world.now(), leader.map(|(_, term)| term), claimants);
                 self.inputs.push_back(Input::View(ClusterView { leader, up }));
             }
             let Some(input) = self.inputs.pop_front() else {
@@ -362,6 +364,12 @@ impl<R: Replica> Environment<R> {
                 if self.clients.close_attempt(attempt) {
                     self.inputs.push_back(Input::Answer { attempt, answer });
                 }
+            }
+            // A write after the heal would break the bounds on convergence.
+            Alarm::LateRequest(_) if self.calm => {}
+            Alarm::LateRequest(late) => {
+                let (node, attempt, request) = *late;
+                self.world.plan_request(self.world.now(), node, attempt, request);
             }
             Alarm::TimeOut => self.time_out(),
             Alarm::Crash { fault, node } => self.crash(fault, node),

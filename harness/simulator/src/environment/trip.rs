@@ -27,6 +27,13 @@ impl<R: Replica> Environment<R> {
         !self.calm && ppm > 0 && self.draw_for(trip, 0) % MILLION < ppm
     }
 
+    /// The delay of a request that is to arrive after its timeout, in nanoseconds.
+    pub(super) fn late_by(&self, trip: Trip, timeout_ns: u64) -> Option<u64> {
+        let ppm = u64::from(self.network_profile.late_request_ppm?);
+        let is_late = !self.calm && self.draw_for(trip, 2) % MILLION < ppm;
+        is_late.then(|| timeout_ns + self.draw_for(trip, 3) % (2 * timeout_ns + 1))
+    }
+
     /// How long a request or an answer takes, in nanoseconds.
     pub(super) fn travel_time(&self, trip: Trip) -> u64 {
         let drawn = self.draw_for(trip, 1);

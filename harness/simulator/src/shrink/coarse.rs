@@ -126,7 +126,8 @@ impl Shrinker<'_> {
     pub(super) fn simplify_profile(&mut self) {
         let fair = NetworkProfile::FAIR;
         self.try_change(|setup| setup.network_profile = fair);
-        let parts: [fn(&mut NetworkProfile, &NetworkProfile); 9] = [
+        let parts: [fn(&mut NetworkProfile, &NetworkProfile); 10] = [
+            |network_profile, fair| network_profile.late_request_ppm = fair.late_request_ppm,
             |network_profile, fair| {
                 (network_profile.latency_us, network_profile.jitter_us) = (fair.latency_us, fair.jitter_us)
             },

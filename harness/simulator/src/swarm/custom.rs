@@ -1,11 +1,13 @@
 //! Generates runs for a user's protocol, about which nothing is declared.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use perjury_nemesis::{Fault, Node, StepKind, stream};
 use rand_chacha::ChaCha8Rng;
 
+use super::covering::{Row, cover_pairs};
 use super::slowness;
 use crate::run::RunFn;
 use crate::setup::Setup;
@@ -20,6 +22,8 @@ pub struct CustomSystem {
     pub run: Arc<RunFn<'static>>,
     /// The workloads to choose from.
     pub workloads: Vec<String>,
+    /// The settings to choose.
+    pub variations: Variations,
     /// The messages and steps that it was seen to produce. Faults are triggered at these.
     pub actions: Vec<TriggerOn>,
     /// Whether it supports membership changes.
@@ -35,6 +39,43 @@ pub struct CustomSystem {
 impl fmt::Debug for CustomSystem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CustomSystem").finish_non_exhaustive()
+    }
+}
+
+/// The settings that differ between the runs of a user's protocol.
+#[derive(Clone, Debug)]
+pub struct Variations {
+    values: BTreeMap<String, Vec<String>>,
+    /// A covering array of the workload and the settings.
+    rows: Vec<Row>,
+}
+
+impl Variations {
+    /// Every setting needs at least one value.
+    pub fn new(workloads: usize, values: BTreeMap<String, Vec<String>>) -> Self {
+        let sizes = Vec::from_iter([workloads].into_iter().chain(values.values().map(Vec::len)));
+        let rows = cover_pairs(&sizes, &[vec![0; sizes.len()]], &|_| true);
+        Variations { values, rows }
+    }
+
+    /// Even seeds go through all pairs of values. Odd ones choose at random, and so reach larger combinations.
+    pub(super) fn apply(&self, setup: &mut Setup, workloads: &[String]) {
+        let seed = setup.options.seed;
+        let index = (seed / 2)
+            .checked_rem(self.rows.len() as u64)
+            .filter(|_| seed.is_multiple_of(2));
+        let row = index.map(|index| &self.rows[index as usize]);
+        if let Some(row) = row {
+            setup.workload.name.clone_from(&workloads[row[0]]);
+        }
+        let rng = &mut stream(seed, "variations");
+        for (factor, (name, values)) in (1..).zip(&self.values) {
+            let index = row.map_or_else(
+                || draw_below(rng, values.len() as u64) as usize,
+                |row| row[factor],
+            );
+            setup.settings.insert(name.clone(), values[index].clone());
+        }
     }
 }
 
@@ -75,6 +116,7 @@ impl CustomSystem {
         }
         setup.options.checks_writes = !setup.safety_only;
         setup.network_profile.transfer_every_ms = 0;
+        setup.network_profile.random_clock_start = true;
         if self.duplicates && draws.network_profile && draws.triggers && chance_percent(rng, 20) {
             add_replay(setup, rng);
         }

@@ -72,11 +72,16 @@ pub(crate) struct Moment {
     pub(crate) nodes: &'static [u16],
     /// It comes up only where elections follow each other quickly.
     pub(crate) hectic: bool,
+    /// The settings without which it does not occur.
+    pub(crate) settings: &'static [(&'static str, &'static str)],
+    /// The faults that bring it about, or that do not disturb it. `None` for any.
+    pub(crate) nemesis: Option<&'static str>,
 }
 
 /// A table of [`Moment`]s: the name and the timing, and then each event with its strike.
 macro_rules! moments {
-    ($($name:literal $pace:ident, heal $heal:tt, every $every:expr $(, nodes [$($nodes:literal),+])?;
+    ($($name:literal $pace:ident, heal $heal:tt, every $every:expr $(, nodes [$($nodes:literal),+])?
+        $(, with $setting:literal = $value:literal)? $(, under $nemesis:literal)?;
         $($event:ident($of:literal) => $strike:ident),+;
     )*) => {
         &[$(Moment {
@@ -86,6 +91,8 @@ macro_rules! moments {
             every_ms: &$every,
             nodes: &[$($($nodes),+)?],
             hectic: moments!(@$pace),
+            settings: &[$(($setting, $value))?],
+            nemesis: [$(Some($nemesis),)? None][0],
         }),*]
     };
     (@hectic) => { true };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use perjury_nemesis::stream;
 use perjury_systems::nwr::{self, Nwr, Settings};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
@@ -88,7 +89,7 @@ const MOMENTS: &[Moment] = moments! {
         Step("Wrote") => KillAfter, Message("Stored") => KillAfter, Message("Stored") => Pause,
         Message("Stored") => CutOff;
     // A change of the ring that reaches only some.
-    "view" calm, heal [50, 150, 400], every OFTEN;
+    "view" calm, heal [50, 150, 400], every OFTEN, under "membership,partition";
         Step("Adopted") => CutOff, Step("Adopted") => Pause, Step("CaughtUp") => KillAfter,
         Step("Adopted") => KillAfter;
     "wipe" calm, heal [5, 50, 300], every OFTEN;
@@ -152,5 +153,8 @@ fn draw_settings(setup: &Setup, _: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'sta
     if setup.workload.name == "delete" {
         some(60, "gc-grace-ms", &["1", "20", "200"]);
     }
+    // A stream of its own keeps the other choices of a seed.
+    let rng = &mut stream(setup.options.seed, "sizes");
+    drawn.insert("page-keys", pick(rng, &["1", "2", "5", "64"]).to_owned());
     drawn
 }

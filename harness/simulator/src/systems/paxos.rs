@@ -77,7 +77,7 @@ const MOMENTS: &[Moment] = moments! {
         Step("SnapshotTaken") => KillAfter, Step("SnapshotTaken") => CutOff,
         Step("SnapshotInstalled") => KillAfter, Step("Executed") => CutOff, Step("BecameLeader") => CutOff;
     // A change of the members that reaches only some of them.
-    "members" calm, heal [100, 300, 1_000], every [60, 150, 400];
+    "members" calm, heal [100, 300, 1_000], every [60, 150, 400], under "membership,partition";
         Step("ConfigExecuted") => CutOff, Step("ConfigExecuted") => KillAfter,
         Step("ConfigExecuted") => Pause, Step("BecameLeader") => CutOff;
     // A leader that is replaced, or a replica that is cut off, just when it answers reads.
@@ -85,10 +85,10 @@ const MOMENTS: &[Moment] = moments! {
         Step("ReadServed") => Pause, Step("ReadServed") => CutOff, Message("HeartbeatReply") => CutOff,
         Step("HandedOver") => CutOff;
     // A leader that is out of reach when another one asks for promises.
-    "lease" hectic, heal [60, 150, 300], every [60, 150, 400], nodes [3, 3, 5];
+    "lease" hectic, heal [60, 150, 300], every [60, 150, 400], nodes [3, 3, 5], with "reads" = "lease";
         Step("Prepared") => CutOffLeader, Message("Prepare") => CutOffLeader, Step("BecameLeader") => CutOff;
     // Acceptors that restart while the leader's lease rests on them, and another node campaigns.
-    "restart" calm, heal [600, 1_500], every [400, 1_000], nodes [3, 3, 5];
+    "restart" calm, heal [600, 1_500], every [400, 1_000], nodes [3, 3, 5], with "reads" = "lease", under "none";
         Message("HeartbeatReply") => CutFromLeader, Message("Prepare") => RestartPeers;
     "wipe" hectic, heal [5, 50, 300], every [60, 150, 400], nodes [3, 3, 5];
         Message("Accepted") => Wipe, Message("Accepted") => Wipe, Message("Promise") => Wipe,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use perjury_nemesis::stream;
 use perjury_systems::pbft::{self, Pbft, Timer};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
@@ -92,5 +93,9 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
     some(40, "chunk-bytes", &["256", "1024", "4096"]);
     some(20, "session-capacity", &["3", "100"]);
     some(25, "request-timeout-ms", &["300", "600"]);
+    // A stream of its own keeps the other choices of a seed.
+    let rng = &mut stream(setup.options.seed, "sizes");
+    drawn.insert("max-inflight", pick(rng, &["1", "4", "4", "32"]).to_owned());
+    drawn.insert("resend-batches", pick(rng, &["2", "16", "16"]).to_owned());
     drawn
 }

@@ -91,7 +91,7 @@ const MOMENTS: &[Moment] = moments! {
     "truncate" calm, heal [5, 50, 150], every OFTEN;
         Step("Truncated") => KillAfter, Step("Truncated") => KillBefore, Step("Committed") => CutOff;
     // A change of the members that reaches only some of them.
-    "members" calm, heal [100, 300, 1_000], every OFTEN, nodes [4, 4, 5, 6];
+    "members" calm, heal [100, 300, 1_000], every OFTEN, nodes [4, 4, 5, 6], under "membership,partition";
         Step("ConfigAppended") => CutOff, Step("ConfigAppended") => KillAfter,
         Step("ConfigAppended") => Pause, Step("ConfigRolledBack") => CutOff, Step("BecameLeader") => CutOff,
         Step("ConfigAppended") => CutOffLeader;
@@ -100,10 +100,10 @@ const MOMENTS: &[Moment] = moments! {
         Step("ReadServed") => Pause, Step("ReadServed") => CutOff, Message("ReadIndexReply") => Pause,
         Step("HandedOver") => CutOff;
     // A leader that is replaced while it counts on nobody having replaced it.
-    "lease" calm, heal [1_000, 2_000], every [1_500, 2_500], nodes [3, 3, 5];
+    "lease" calm, heal [1_000, 2_000], every [1_500, 2_500], nodes [3, 3, 5], with "reads" = "lease", under "none";
         Step("ReadServed") => CutOffLeader, Step("Committed") => CutOff, Step("HandedOver") => CutOff;
     // Followers that restart while the leader's lease rests on them, and another node campaigns.
-    "restart" calm, heal [600, 1_500], every [400, 1_000], nodes [3, 3, 5];
+    "restart" calm, heal [600, 1_500], every [400, 1_000], nodes [3, 3, 5], with "reads" = "lease", under "none";
         Message("AppendReply") => CutFromLeader, Message("PreVote") => RestartPeers;
     // A disk that is damaged where something was acknowledged, and leaders that are replaced by whoever is left.
     "rot" calm, heal [150, 400, 1_000], every OFTEN;
@@ -165,5 +165,8 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
     some(25, "apply-delay-us", &["300", "3000", "20000"]);
     some(20, "session-capacity", &["3", "100"]);
     some(25, "request-timeout-ms", &["150", "600"]);
+    if given("reads") == Some("lease") {
+        some(70, "lease-drift-ppm", &["20000", "300000"]);
+    }
     drawn
 }

@@ -39,10 +39,13 @@ impl Clock {
         }
     }
 
-    /// The process starts anew: its monotonic clock has another zero.
-    pub(crate) fn restart(&mut self, now: u64, incarnation: u32) {
+    /// Gives the monotonic clock another zero. With `random`, it shows anything from a millisecond to weeks.
+    pub(crate) fn restart(&mut self, now: u64, incarnation: u32, random: Option<u64>) {
         self.rebase(now);
-        self.monotonic = 1_000_000_000_000 * (u64::from(incarnation) + 1);
+        self.monotonic = match random {
+            Some(random) => random >> (13 + random % 32),
+            None => 1_000_000_000_000 * (u64::from(incarnation) + 1),
+        };
     }
 
     /// Bends it.

@@ -76,12 +76,24 @@ impl<R: Replica> Disk<R> {
         self.written.0 - self.durable.0
     }
 
-    /// Begins an fsync, if there is something to sync and none is under way.
-    pub(crate) fn begin_sync(&mut self) -> Option<Lsn> {
-        if self.syncing.is_some() || self.written == self.durable {
+    /// The position of the last durable write.
+    pub(crate) fn durable(&self) -> Lsn {
+        self.durable
+    }
+
+    /// The records that are not durable.
+    pub(crate) fn unsynced(&self) -> impl Iterator<Item = &(Lsn, R::Record)> {
+        self.records
+            .range(self.records.partition_point(|(lsn, _)| *lsn <= self.durable)..)
+    }
+
+    /// Begins an fsync up to `requested`, or of all writes, if there is something to sync and none is under way.
+    pub(crate) fn begin_sync(&mut self, requested: Option<Lsn>) -> Option<Lsn> {
+        let until = requested.unwrap_or(self.written);
+        if self.syncing.is_some() || until <= self.durable {
             return None;
         }
-        self.syncing = Some(self.written);
+        self.syncing = Some(until);
         self.syncing
     }
 

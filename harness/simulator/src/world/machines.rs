@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use perjury_nemesis::{ClockFault, Node};
 use perjury_systems::driver::Driver;
-use perjury_systems::replica::{NodeId, Replica};
+use perjury_systems::replica::{Lsn, NodeId, Replica};
 
 use super::chance::draw_below;
 use super::turns::LockstepEvent;
@@ -230,6 +230,14 @@ impl<R: Replica, A> World<R, A> {
                 .events
                 .push((self.now, LockstepEvent::Kill { node, keeps: kept }));
         }
+        let end = self.machines[place].disk.durable().0.saturating_add(kept);
+        self.describe_unsynced(place, |at| {
+            Some(if at.0 <= end {
+                Topic::Durable
+            } else {
+                Topic::Discarded
+            })
+        });
         let machine = &mut self.machines[place];
         let lost = machine.disk.crash(kept);
         for ticket in machine.stop() {
@@ -258,6 +266,19 @@ impl<R: Replica, A> World<R, A> {
             format!("is killed and loses {lost} writes")
         });
         self.notes.push(WorldNotice::Killed { node, lost });
+    }
+
+    /// Describes what becomes of a node's unsynced records. Bundled protocols record steps for that.
+    pub(super) fn describe_unsynced(&mut self, place: usize, topic: impl Fn(Lsn) -> Option<Topic>) {
+        if R::USER_DEFINED && self.taps.transcript.is_some() {
+            let records = self.machines[place].disk.unsynced();
+            let records: Vec<_> = records
+                .filter_map(|(at, record)| Some((topic(*at)?, record.clone())))
+                .collect();
+            for (topic, record) in records {
+                self.describe_data(place, topic, &record, None);
+            }
+        }
     }
 
     /// Kills a node in the middle of its next step: some of what the step wants done is done. Nothing that was not

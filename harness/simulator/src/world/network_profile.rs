@@ -53,6 +53,12 @@ pub struct NetworkProfile {
     pub drift_ppm: u32,
     /// The maximum offset of wall clocks in either direction, in milliseconds.
     pub offset_ms: u32,
+    /// Whether a monotonic clock starts anywhere after a restart. Otherwise it starts higher than before.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub random_clock_start: bool,
+    /// Client requests per million that arrive after their timeout, and so after the client's next ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub late_request_ppm: Option<u32>,
     /// The mean latency of a client request or response, in microseconds.
     pub client_us: u64,
     /// Lost client requests per million, and likewise lost responses.
@@ -88,6 +94,8 @@ impl NetworkProfile {
         stall_ms: 100,
         drift_ppm: 100,
         offset_ms: 50,
+        random_clock_start: false,
+        late_request_ppm: None,
         client_us: 100,
         client_loss_ppm: 0,
         transfer_every_ms: 0,

@@ -111,10 +111,11 @@ impl<R: Replica, A> World<R, A> {
             self.kill_at(place, CrashSurvival::Prefix);
             return EventResult::Nothing;
         }
-        machine.disk.end_sync(lsn);
         self.describe(place, Topic::Synced, |_| {
             format!("its log is durable up to {}", lsn.0)
         });
+        self.describe_unsynced(place, |at| (at <= lsn).then_some(Topic::Durable));
+        self.machines[place].disk.end_sync(lsn);
         self.log_turn(place, TurnKind::Durable { lsn });
         self.step(place, |driver, clocks, out| driver.on_durable(lsn, clocks, out))
     }
@@ -149,7 +150,10 @@ impl<R: Replica, A> World<R, A> {
         if machine.driver.is_some() || machine.dead || machine.barred || machine.incarnation != incarnation {
             return EventResult::Nothing;
         }
-        machine.clock.restart(now, incarnation);
+        let is_random = incarnation > 0 && self.network_profile.random_clock_start;
+        let random =
+            is_random.then(|| hash_uniform([self.seed, place as u64, u64::from(incarnation), u64::MAX - 1]));
+        machine.clock.restart(now, incarnation, random);
         machine.incarnation += 1;
         let me = NodeId(place as u16 + 1);
         let rng = stream(self.seed, &format!("node/{}/{incarnation}", place + 1));
@@ -496,7 +500,11 @@ impl<R: Replica, A> World<R, A> {
 
     pub(super) fn begin_sync(&mut self, place: usize) {
         let machine = &mut self.machines[place];
-        let Some(lsn) = machine.disk.begin_sync() else {
+        let requested = machine
+            .driver
+            .as_ref()
+            .and_then(|driver| driver.replica().requested_sync());
+        let Some(lsn) = machine.disk.begin_sync(requested) else {
             return;
         };
         if let Some(post) = &mut self.taps.messages {

@@ -59,6 +59,10 @@ pub enum Topic {
     Response,
     /// An fsync ended.
     Synced,
+    /// A record became durable.
+    Durable,
+    /// A crash discarded a record that was not durable.
+    Discarded,
     /// A timer fired, or a connection broke.
     Work,
     /// The protocol recorded a step.
@@ -102,6 +106,10 @@ impl TranscriptLine {
                 format!("{node} receives a duplicate from {from}: {data}")
             }
             (Topic::Request, Some(data), _) => format!("{node} receives a request: {data}"),
+            (Topic::Durable, Some(data), _) => format!("{node} has on disk: {data}"),
+            (Topic::Discarded, Some(data), _) => {
+                format!("{node} crashes and loses an unsynced record: {data}")
+            }
             (_, Some(step), _) => format!("{node}: {step}"),
         }
     }

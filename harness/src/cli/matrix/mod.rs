@@ -12,6 +12,12 @@ use super::{CommandError, Outcome, generals};
 
 /// Hunts every planted bug that was asked for. Exits 0 if each was found at least once, 2 if not.
 pub fn matrix_command(args: &MatrixArgs) -> Outcome {
+    let is_simulated =
+        matches!(args.env, EnvironmentArg::Sim) && generals::find_protocol(&args.system).is_none();
+    if (args.no_hints || args.no_black_box) && !is_simulated {
+        let problem = "--no-hints and --no-black-box need --env sim, and a system other than om and sm";
+        return Err(CommandError::Usage(problem.to_owned()));
+    }
     if let Some(protocol) = generals::find_protocol(&args.system) {
         args.part.refuse_option(&args.system)?;
         return generals::matrix_command(args, protocol);
@@ -65,6 +71,11 @@ fn create_writer(
         "interval": text(args.interval),
         "scheduler": args.scheduler,
     });
+    for (name, is_set) in [("no_hints", args.no_hints), ("no_black_box", args.no_black_box)] {
+        if is_set {
+            options[name] = true.into();
+        }
+    }
     if let Some(shared) = shared {
         options["test"] = shards::describe_test(shared);
     }

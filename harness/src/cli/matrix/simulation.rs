@@ -49,6 +49,8 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
             runs: args.runs.unwrap_or(u64::MAX),
             budget: args.budget,
             jobs: usize::from(args.jobs),
+            hints: !args.no_hints,
+            black_box: !args.no_black_box,
         };
         let mut printed = Ok(());
         let hunted = perjury_simulator::matrix(&matrix, &processor_time, &is_interrupted, &mut |row| {
@@ -169,7 +171,15 @@ fn row_cells(row: &MatrixRow) -> Vec<String> {
         .collect();
     let sum = |count: fn(&perjury_simulator::HuntResult) -> u64| -> u64 {
         let hunts = row.attempts.iter();
-        hunts.map(|attempt| count(&attempt.unwatched)).sum()
+        hunts
+            .map(|attempt| {
+                count(if has_black_box(row) {
+                    &attempt.unwatched
+                } else {
+                    &attempt.watched
+                })
+            })
+            .sum()
     };
     let runs = sum(|hunted| hunted.spent.runs);
     let mut cells = vec![
@@ -179,7 +189,10 @@ fn row_cells(row: &MatrixRow) -> Vec<String> {
         by.join(", "),
     ];
     cells.extend(cost_cells(&first));
-    cells.push(format!("{} of {campaigns}", history.len()));
+    cells.push(match has_black_box(row) {
+        true => format!("{} of {campaigns}", history.len()),
+        false => "–".to_owned(),
+    });
     cells.extend(cost_cells(&history));
     cells.push(format!("{} of {runs}", sum(|hunted| hunted.reached)));
     cells.push(format!("{} of {runs}", sum(|hunted| hunted.differed)));
@@ -198,6 +211,12 @@ fn row_cells(row: &MatrixRow) -> Vec<String> {
     });
     cells.push(schedules.collect::<Vec<_>>().join("; "));
     cells
+}
+
+fn has_black_box(row: &MatrixRow) -> bool {
+    row.attempts
+        .iter()
+        .any(|attempt| attempt.unwatched.spent.runs > 0)
 }
 
 /// Runs, simulated seconds and CPU seconds, as three cells.
@@ -247,18 +266,21 @@ fn describe_summary(rows: &[&MatrixRow]) -> Vec<String> {
                 &|attempt| attempt.unwatched.first_failure(ViolationKind::History).is_some(),
                 Some(ViolationKind::History),
             );
-            format!(
+            let detected = format!(
                 "{which}: of {}, random search detected {} in at least {} of {campaigns} campaigns, {} of them \
-                 within 10 CPU seconds, and {} from the history alone; with scripted schedules, \
-                 {} were detected, {} within 10 CPU seconds and {} from the history alone",
+                 within 10 CPU seconds",
                 plural(rows.len() as u64, "mutant"),
                 found.0,
                 (9 * campaigns).div_ceil(10),
                 soon.0,
-                convicted.0,
-                found.1,
-                soon.1,
-                convicted.1,
+            );
+            if !rows.iter().any(|row| has_black_box(row)) {
+                return detected;
+            }
+            format!(
+                "{detected}, and {} from the history alone; with scripted schedules, \
+                 {} were detected, {} within 10 CPU seconds and {} from the history alone",
+                convicted.0, found.1, soon.1, convicted.1,
             )
         })
         .collect()

@@ -21,6 +21,8 @@ const MAX_LOGGED_LIES: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct Liar<R: Replica> {
     lie: Lie,
+    /// The nodes that are not Byzantine.
+    correct: Vec<NodeId>,
     mutator: Mutator,
     /// The last message that was changed, encoded, and the result: all receivers of a broadcast hear the same lie.
     latest: Option<(Vec<u8>, Option<R::Message>)>,
@@ -30,12 +32,13 @@ pub(crate) struct Liar<R: Replica> {
 
 impl<R: Replica> Liar<R> {
     /// A traitor that draws from a stream of its own, beside the node's.
-    pub(crate) fn new(lie: Lie, node: &ChaCha8Rng) -> Self {
+    pub(crate) fn new(lie: Lie, correct: Vec<NodeId>, node: &ChaCha8Rng) -> Self {
         let mut rng = node.clone();
         rng.set_stream(1);
         let earlier = BTreeMap::new();
         Liar {
             lie,
+            correct,
             mutator: Mutator { rng, earlier },
             latest: None,
             earlier: Default::default(),
@@ -62,7 +65,9 @@ impl<R: Replica> Liar<R> {
         };
         let lie = match (strategy, deceived) {
             (Lie::Silent, _) | (Lie::SilentHalf, true) => return,
-            (Lie::Mixed, _) | (Lie::SilentHalf | Lie::AlterHalf | Lie::Equivocate, false) => None,
+            (Lie::Mixed | Lie::Usurp, _) | (Lie::SilentHalf | Lie::AlterHalf | Lie::Equivocate, false) => {
+                None
+            }
             (Lie::Alter | Lie::AlterHalf, _) => self.mutate(&truth, Mutator::alter),
             (Lie::Repeat, _) => self.mutate(&truth, Mutator::splice),
             (Lie::RepeatParts | Lie::ReuseParts, _) => self.recycle(&truth),
@@ -82,6 +87,28 @@ impl<R: Replica> Liar<R> {
             let message = truth.clone();
             out.insert(out.len() - usize::from(!deceived), Output::Send { to, message });
         }
+        self.record(to, said, truth);
+    }
+
+    /// Sends a received message on as this node's own. Those of Byzantine nodes are left out, since they would circle forever.
+    pub(crate) fn usurp(&mut self, from: NodeId, received: &R::Message, out: &mut Vec<Output<R>>) {
+        if self.lie != Lie::Usurp || !self.correct.contains(&from) || R::is_of_a_client(received) {
+            return;
+        }
+        let rng = &mut self.mutator.rng;
+        let to = self.correct[rng.random_range(0..self.correct.len())];
+        if to == from {
+            return;
+        }
+        let forged = R::FORGE
+            .filter(|_| rng.random_ratio(3, 4))
+            .and_then(|forge| forge(received));
+        let message = forged.unwrap_or_else(|| received.clone());
+        self.record(to, message.clone(), received.clone());
+        out.push(Output::Send { to, message });
+    }
+
+    fn record(&mut self, to: NodeId, said: R::Message, truth: R::Message) {
         if self.log.len() == MAX_LOGGED_LIES {
             self.log.pop_front();
         }
@@ -200,7 +227,7 @@ mod tests {
         ];
         let truth = Message::TimeoutNow { term: 3 };
         for (lie, expected) in cases {
-            let mut liar = Liar::<Raft>::new(lie, &ChaCha8Rng::seed_from_u64(7));
+            let mut liar = Liar::<Raft>::new(lie, Vec::new(), &ChaCha8Rng::seed_from_u64(7));
             let heard = [2, 3].map(|node| {
                 let mut out = Vec::new();
                 liar.send(NodeId(node), truth.clone(), &mut out);

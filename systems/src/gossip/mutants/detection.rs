@@ -35,7 +35,12 @@ crate::skeleton::rules::declare_mutants! { "gossip":
         source: "CASSANDRA-10969; Scylla #5164",
         test: "view" under "kill,pause" with "detector=swim", "node-timeout-ms=100", "ping-ms=30",
         finding: "a restarted node is still considered dead (G-I6, C-FD)",
-        mutation: RestartIncarnation(|_| 0);
+        mutation: RestartIncarnation(|_, _| 0);
+    G42 more Easy "incarnation-from-uptime": "takes its incarnation from the monotonic clock after a restart",
+        source: "clock_gettime(2): the starting point of CLOCK_MONOTONIC is unspecified",
+        test: "view" under "kill" with "detector=swim",
+        finding: "an incarnation decreases (G-I6)",
+        mutation: RestartIncarnation(|_, now| now.as_secs() as u32);
     G24 core Medium "no-refutation": "does not raise its incarnation when it is suspected",
         source: "memberlist #345; SWIM §4.2",
         test: "view" under "pause" with "detector=swim", "node-timeout-ms=100", "ping-ms=30",

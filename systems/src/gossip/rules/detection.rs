@@ -44,7 +44,9 @@ pub fn refutes(accused: u32, own: u32) -> bool {
     accused == own
 }
 
-/// The incarnation after a restart: above all that others may have declared dead.
-pub fn restart_incarnation(stored: u32) -> u32 {
+/// The incarnation after a restart: above all that others may have declared dead. The monotonic clock is no substitute for
+/// the stored one, since it may be lower than before.
+pub fn restart_incarnation(stored: u32, now: Duration) -> u32 {
+    let _ = now;
     stored + 1
 }

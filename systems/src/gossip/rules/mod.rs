@@ -40,5 +40,5 @@ rules! {
     detection::broadcasts_failure = BroadcastsFailure() -> bool;
     detection::names_suspects = NamesSuspects() -> bool;
     detection::refutes = Refutes(accused: u32, own: u32) -> bool;
-    detection::restart_incarnation = RestartIncarnation(stored: u32) -> u32;
+    detection::restart_incarnation = RestartIncarnation(stored: u32, now: Duration) -> u32;
 }

@@ -69,6 +69,12 @@ crate::skeleton::rules::declare_mutants! { "nwr":
             with "anti-entropy-ms=0", "read-repair=off", "handoff=off",
         finding: "a stale read after a change of the ring (H-I7)",
         mutation: MustPull(|joins| joins);
+    Q47 more Medium "transfer-sends-one-page": "ends a data transfer after its first page",
+        source: "a missing pagination loop",
+        test: "register" under "membership"
+            with "page-keys=1", "anti-entropy-ms=0", "read-repair=off", "handoff=off",
+        finding: "a stale read after a change of the ring (H-I7)",
+        mutation: IsLastPage(|_| true);
     Q42 more Medium "wish-ignored": "ignores the quorum size that the client requests",
         source: "Riak: r and w of a request",
         test: "register" under "partition",

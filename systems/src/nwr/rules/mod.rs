@@ -47,6 +47,7 @@ rules! {
     quorums::may_finish_change = MayFinishChange(all_synced: bool) -> bool;
     quorums::must_pull = MustPull(joins: bool) -> bool;
 
+    quorums::is_last_page = IsLastPage(has_more: bool) -> bool;
     versions::selects = Selects(newest: usize, answers: usize) -> usize;
     versions::applies = Applies(new: Tag, held: Tag) -> bool;
     versions::asks_before_writing = AsksBeforeWriting() -> bool;

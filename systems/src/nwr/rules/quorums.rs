@@ -118,6 +118,11 @@ pub fn may_finish_change(all_synced: bool) -> bool {
     all_synced
 }
 
+/// Whether a page ends a data transfer: only if no key follows it.
+pub fn is_last_page(has_more: bool) -> bool {
+    !has_more
+}
+
 /// Whether a member must fetch its keys for a new view. Existing members must too, because they take over keys from
 /// members that leave.
 pub fn must_pull(joins: bool) -> bool {

@@ -7,6 +7,12 @@ crate::skeleton::rules::declare_mutants! { "pbft":
         test: "register" under "traitors,packets",
         finding: "two batches prepared for one sequence number and view (B-I1)",
         mutation: AcceptsProposal(|_| true);
+    B38 more Medium "preprepare-from-backup":
+        "takes a proposal from any replica for the primary's",
+        source: "Castro and Liskov 2002, §4.3",
+        test: "register" under "traitors,partition",
+        finding: "two batches prepared for one sequence number and view (B-I1)",
+        mutation: MayPropose(|_| true);
     B24 more Easy "quorum-2f":
         "executes a batch after 2f commits instead of 2f + 1",
         source: "Castro and Liskov 2002, §4.3",

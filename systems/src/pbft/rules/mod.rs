@@ -10,6 +10,7 @@ pub mod ordering;
 pub mod views;
 
 rules! {
+    ordering::may_propose = MayPropose(is_primary: bool) -> bool;
     ordering::accepts_proposal = AcceptsProposal(has_another: bool) -> bool;
     ordering::prepare_quorum = PrepareQuorum(quorum: usize) -> usize;
     ordering::commit_quorum = CommitQuorum(quorum: usize) -> usize;

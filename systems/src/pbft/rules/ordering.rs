@@ -1,5 +1,10 @@
 //! The three phases (Castro and Liskov 2002, §4.3).
 
+/// Whether a proposal's sender may make it: only the view's primary.
+pub fn may_propose(is_primary: bool) -> bool {
+    is_primary
+}
+
 /// Whether a backup accepts a proposal: not if it has accepted another one for that view and sequence number.
 pub fn accepts_proposal(has_another: bool) -> bool {
     !has_another

@@ -8,6 +8,11 @@ crate::skeleton::rules::declare_mutants! { "raft":
         test: "counter" under "partition-leader,kill",
         finding: "a request takes effect twice (R-I13); increments are applied twice",
         mutation: WasApplied(|_, _| false);
+    R105 more Medium "dedup-only-last-request": "recognizes only a client's last request as a duplicate",
+        source: "thesis §6.3",
+        test: "counter" under "none",
+        finding: "a request takes effect twice (R-I13)",
+        mutation: WasApplied(|last, sequence| last == Some(sequence));
     R75 more Medium "session-expiry-by-local-clock": "expires sessions by each node's local clock",
         source: "thesis §6.3",
         test: "counter" under "clock,pause",

@@ -36,6 +36,12 @@ pub fn may_answer_read(applied: Index, read_index: Index) -> bool {
     applied >= read_index
 }
 
+/// Whether a leader uses a lease: only if leases are enabled, since voters respect none otherwise (thesis §6.4.1).
+pub fn uses_lease(enabled: bool, drift_ppm: u32) -> bool {
+    let _ = drift_ppm;
+    enabled
+}
+
 /// The length of the lease from a confirmed round: the minimum election timeout minus the possible drift between two
 /// clocks (thesis §6.4.1). A voter whose clock is fast by `drift_ppm` waits too briefly, and a leader whose clock is
 /// equally slow underestimates the elapsed time.

@@ -1,10 +1,7 @@
 //! Runs a [`Protocol`] as a [`Replica`], so that the simulator of the bundled systems runs it too.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::panic::{self, AssertUnwindSafe};
-use std::sync::Once;
 
 use perjury_simulator::run::USER_INVARIANT;
 use perjury_simulator::{Invariants, Simulated};
@@ -14,10 +11,15 @@ use perjury_systems::replica::{ConfigError, MutantCounts};
 use perjury_systems::{Cluster, Durable, Event, Lsn, NodeId, Replica, Role, Status};
 
 use crate::operation::{MembershipChange, Operation, RequestId};
+use crate::protocol::context::Syncs;
 use crate::protocol::{Context, Protocol};
+use crate::watchdog::{catch, guard};
 
 pub(crate) struct Adapter<P> {
-    node: P,
+    /// `None` only while it is dropped.
+    node: Option<P>,
+    syncs: Syncs,
+    led_term: Option<u64>,
     cluster: Cluster,
     me: NodeId,
 }
@@ -28,57 +30,42 @@ impl<P> fmt::Debug for Adapter<P> {
     }
 }
 
-thread_local! {
-    static IN_USER_CODE: Cell<bool> = const { Cell::new(false) };
-    static PANIC_LOCATION: Cell<Option<String>> = const { Cell::new(None) };
-}
-
-/// Runs the user's code, and returns a panic's message with its location. The panic is not printed, because shrinking repeats it
-/// hundreds of times.
-fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
-    static HOOK: Once = Once::new();
-    HOOK.call_once(|| {
-        let previous = panic::take_hook();
-        panic::set_hook(Box::new(move |info| match IN_USER_CODE.get() {
-            true => PANIC_LOCATION.set(info.location().map(|location| format!(" at {location}"))),
-            false => previous(info),
-        }));
-    });
-    IN_USER_CODE.set(true);
-    let result = panic::catch_unwind(AssertUnwindSafe(code));
-    IN_USER_CODE.set(false);
-    result.map_err(|payload| {
-        let message = payload.downcast_ref::<String>().map(String::as_str);
-        let message = message.or_else(|| payload.downcast_ref::<&str>().copied());
-        format!(
-            "{}{}",
-            message.unwrap_or("no message"),
-            PANIC_LOCATION.take().unwrap_or_default()
-        )
-    })
-}
-
-/// The simulator catches the panic again, and ends the node.
-fn guard<T>(code: impl FnOnce() -> T) -> T {
-    catch(code).unwrap_or_else(|message| panic::resume_unwind(Box::new(message)))
+/// A crash runs no destructors, so a panic in one is not a finding.
+impl<P> Drop for Adapter<P> {
+    fn drop(&mut self) {
+        let _ = catch(self.me, "drop", || self.node = None);
+    }
 }
 
 impl<P: Protocol> Adapter<P> {
     fn enter(
         &mut self,
+        handler: &'static str,
         inner: &mut perjury_systems::Context<Self>,
         code: impl FnOnce(&mut P, &mut Context<P>),
     ) {
-        let Adapter { node, cluster, me } = self;
-        guard(|| {
-            code(
-                node,
-                &mut Context {
-                    inner,
-                    cluster,
-                    me: *me,
-                },
-            )
+        let Adapter {
+            node: Some(node),
+            cluster,
+            me,
+            syncs,
+            led_term,
+        } = self
+        else {
+            return;
+        };
+        let cx = &mut Context {
+            inner,
+            cluster,
+            me: *me,
+            syncs,
+        };
+        guard(*me, handler, || {
+            code(node, cx);
+            while let Some(token) = cx.syncs.pop_completed() {
+                node.on_sync(token, cx);
+            }
+            *led_term = node.leading_term();
         });
     }
 }
@@ -104,19 +91,47 @@ impl<P: Protocol> Replica for Adapter<P> {
         inner: &mut perjury_systems::Context<Self>,
     ) -> Self {
         let records = durable.records.into_iter().map(|(_, record)| record).collect();
-        let node = guard(|| P::recover(records, &mut Context { inner, cluster, me }));
-        Adapter {
-            node,
+        let mut syncs = Syncs::new(durable.end);
+        let node = guard(me, "recover", || {
+            P::recover(
+                records,
+                &mut Context {
+                    inner,
+                    cluster,
+                    me,
+                    syncs: &mut syncs,
+                },
+            )
+        });
+        let mut adapter = Adapter {
+            node: Some(node),
             cluster: cluster.clone(),
             me,
-        }
+            syncs,
+            led_term: None,
+        };
+        adapter.enter("on_sync", inner, |_, _| {});
+        adapter
+    }
+
+    fn requested_sync(&self) -> Option<Lsn> {
+        P::EXPLICIT_SYNC.then(|| self.syncs.requested())
     }
 
     fn step(&mut self, event: Event<Self>, inner: &mut perjury_systems::Context<Self>) {
-        self.enter(inner, |node, cx| match event {
+        let handler = match &event {
+            Event::Message { .. } => "on_message",
+            Event::Timer(_) => "on_timer",
+            Event::Durable(_) => "on_sync",
+            Event::Request { request, .. } if matches!(request.command, Command::Reconfigure(_)) => {
+                "on_membership"
+            }
+            Event::Request { .. } => "on_request",
+        };
+        self.enter(handler, inner, |node, cx| match event {
             Event::Message { from, message } => node.on_message(from, message, cx),
             Event::Timer(timer) => node.on_timer(timer, cx),
-            Event::Durable(_) => {}
+            Event::Durable(lsn) => cx.syncs.durable = lsn,
             Event::Request { id, request } => {
                 let id = RequestId::new(cx.me(), id);
                 match request.command {
@@ -139,11 +154,11 @@ impl<P: Protocol> Replica for Adapter<P> {
     }
 
     fn on_disconnected(&mut self, peer: NodeId, inner: &mut perjury_systems::Context<Self>) {
-        self.enter(inner, |node, cx| node.on_reconnect(peer, cx));
+        self.enter("on_reconnect", inner, |node, cx| node.on_reconnect(peer, cx));
     }
 
     fn led_term(&self) -> Option<u64> {
-        self.node.leading_term()
+        self.led_term
     }
 
     fn status(&self) -> Status {
@@ -155,7 +170,8 @@ impl<P: Protocol> Replica for Adapter<P> {
             leader: term.map(|_| self.me),
             committed: 0,
             applied: 0,
-            voters: self.node.voters().unwrap_or_else(|| self.cluster.nodes.clone()),
+            voters: guard(self.me, "voters", || self.node.as_ref()?.voters())
+                .unwrap_or_else(|| self.cluster.nodes.clone()),
             learners: Vec::new(),
         }
     }
@@ -202,8 +218,11 @@ impl<P: Protocol> Invariants<Adapter<P>> for UserInvariants {
     }
 
     fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Adapter<P>>) -> Result<(), InvariantViolation> {
-        let nodes: Vec<_> = nodes.iter().map(|(id, adapter)| (*id, &adapter.node)).collect();
-        catch(|| P::check_invariants(&nodes))
+        let nodes: Vec<_> = nodes
+            .iter()
+            .filter_map(|(id, adapter)| Some((*id, adapter.node.as_ref()?)))
+            .collect();
+        catch(self.last, "check_invariants", || P::check_invariants(&nodes))
             .and_then(|result| result)
             .map_err(|what| InvariantViolation {
                 invariant: USER_INVARIANT.to_owned(),

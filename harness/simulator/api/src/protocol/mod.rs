@@ -1,8 +1,9 @@
 //! The trait that a user's protocol implements.
 
 mod adapter;
-mod context;
+pub(crate) mod context;
 
+use std::cell::Cell;
 use std::fmt::Debug;
 
 use perjury_systems::NodeId;
@@ -12,6 +13,11 @@ use serde::de::DeserializeOwned;
 use crate::operation::{MembershipChange, Operation, RequestId, Response};
 pub(crate) use adapter::Adapter;
 pub use context::Context;
+
+thread_local! {
+    /// The factor by which the durations of this thread's run are stretched.
+    pub(crate) static SLOWNESS: Cell<u32> = const { Cell::new(1) };
+}
 
 /// One node of a replicated key-value store, as a state machine without I/O.
 ///
@@ -31,6 +37,10 @@ pub trait Protocol: Sized + 'static {
     /// lost, reordered and duplicated.
     const FIFO: bool = false;
 
+    /// Whether records become durable only through [`Context::sync`], while messages and responses leave at once. Only then can a
+    /// hunt find a missing fsync.
+    const EXPLICIT_SYNC: bool = false;
+
     /// Starts the node from its durable records, of which there are none at first.
     fn recover(records: Vec<Self::Record>, cx: &mut Context<Self>) -> Self;
 
@@ -42,6 +52,11 @@ pub trait Protocol: Sized + 'static {
 
     /// Handles a timer. It fires once.
     fn on_timer(&mut self, timer: Self::Timer, cx: &mut Context<Self>);
+
+    /// The records before a call of [`Context::sync`] are durable.
+    fn on_sync(&mut self, token: u64, cx: &mut Context<Self>) {
+        let _ = (token, cx);
+    }
 
     /// The connection with `peer` broke, and messages in both directions may have been lost. Later messages use a new one.
     fn on_reconnect(&mut self, peer: NodeId, cx: &mut Context<Self>) {

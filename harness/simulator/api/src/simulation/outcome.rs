@@ -1,0 +1,233 @@
+//! From the outcome of a run to its report: shrinks, describes and stores it.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use perjury_checker::Verdict;
+use perjury_engine::{
+    Environment, ExecutedTest, Expectation, Profile, RunContext, TestSpec, UnsupportedFaults, cargo_test,
+    record,
+};
+use perjury_nemesis::Nemesis;
+use perjury_results::TestRecord;
+use perjury_runner::{Failure, exit};
+use perjury_simulator::counterexample::describe_run;
+use perjury_simulator::run::RunFn;
+use perjury_simulator::shrink::{Subject, shrink_with};
+use perjury_simulator::{
+    Outcome, ReplayCase, RunOptions, RunSize, Setup, ShrinkBudget, ShrunkRun, Violation,
+};
+use perjury_systems::replica::ConfigError;
+
+use super::session::{Session, nondeterminism_error, repeats, rerun_command, simulate, test_name};
+use crate::protocol::Protocol;
+use crate::report::{Error, Report, Result};
+use crate::stored;
+use crate::watchdog::Watchdog;
+
+const MAX_LINES: usize = 40;
+/// A trace is chosen from this many last events, which bounds its memory.
+const MAX_TRACED_EVENTS: u64 = 200_000;
+const DEFAULT_SHRINK_LIMIT: Duration = Duration::from_secs(60);
+/// How often nondeterministic code is run again for a trace of its failure.
+const TRACE_ATTEMPTS: usize = 5;
+
+impl<P: Protocol> Session<'_, P> {
+    /// Runs a setup, and stores it whatever its verdict.
+    pub(super) fn run(&self, setup: Setup, shrink: bool) -> Result<Report> {
+        let outcome = self.simulate(&setup, &RunOptions::default())?;
+        Ok(self.report(setup, outcome, shrink)?.0)
+    }
+
+    /// Stores a run, shrunk if it fails. Also returns it as a regression case.
+    pub(super) fn report(
+        &self,
+        mut setup: Setup,
+        mut outcome: Outcome,
+        shrink: bool,
+    ) -> Result<(Report, ReplayCase)> {
+        let (seed, is_clean, watchdog) = (setup.options.seed, outcome.is_clean(), self.watchdog);
+        let is_deterministic = repeats::<P>(watchdog, &setup, &outcome);
+        if is_clean && !is_deterministic && self.options.check_determinism {
+            return Err(nondeterminism_error::<P>(watchdog, &setup));
+        }
+        let mut summary = format!("seed {seed} fails");
+        let varied = setup
+            .settings
+            .iter()
+            .filter(|(name, _)| self.options.variations.contains_key(*name));
+        for (index, (name, value)) in varied.enumerate() {
+            summary += &format!("{} {name}={value}", if index == 0 { " with" } else { "," });
+        }
+        if !is_deterministic {
+            summary += "; not shrunk, because the protocol is not deterministic, and a rerun may pass";
+        } else if shrink && !is_clean {
+            let deadline = self
+                .deadline
+                .unwrap_or_else(|| Instant::now() + DEFAULT_SHRINK_LIMIT);
+            if let Some(shrunk) = self.shrink(&setup, &outcome, deadline) {
+                let (from, to) = (shrunk.before, shrunk.size);
+                summary += &format!(
+                    "; shrunk from {} operations and {} messages to {} and {}",
+                    from.operations, from.delivered, to.operations, to.delivered
+                );
+                (setup, outcome) = (shrunk.setup, shrunk.outcome);
+            }
+            if Instant::now() >= deadline {
+                summary += "; shrinking stopped at the time limit";
+            }
+        }
+
+        let mut case = stored::new_case(setup, true);
+        let outcome = self.with_details(&case, outcome);
+        if !is_clean {
+            case.story = describe_run(&case.setup, &outcome, MAX_LINES)
+                .iter()
+                .map(ToString::to_string)
+                .collect();
+        }
+        let is_safety = is_safety(&outcome);
+        let record = stored::from_setup(
+            &case.setup,
+            &record::short_name(&test_name()),
+            "sim",
+            rerun_command(seed),
+        );
+        let options = perjury_engine::RunOptions {
+            store: self.options.store.clone().unwrap_or_else(cargo_test::store),
+            check_limit: cargo_test::CHECK_LIMIT,
+            events: Default::default(),
+        };
+        let repeat: &RunFn = &|setup, wanted| simulate::<P>(watchdog, setup, wanted);
+        let mut finished = FinishedRun {
+            case: &case,
+            outcome: Some(outcome),
+            run: is_deterministic.then_some(repeat),
+        };
+        let run = perjury_engine::execute(&mut finished, &record, &options).map_err(Error::new)?;
+        let verdict = match run.summary.exit_code {
+            _ if !is_clean => Verdict::Invalid,
+            exit::VALID => Verdict::Valid,
+            exit::VIOLATION => Verdict::Invalid,
+            _ => Verdict::Unknown,
+        };
+        if is_clean {
+            summary = perjury_results::console::render_summary(&run.evidence, None, false)
+                .trim_end()
+                .to_owned();
+        }
+        let report = Report {
+            verdict,
+            summary,
+            runs: 1,
+            seed,
+            counterexample: case.story.clone(),
+            folder: Some(run.folder),
+            rerun: rerun_command(seed),
+            unsaved: None,
+        };
+        // Shrinking may have left too few nodes or too little time for the fixed protocol to recover.
+        case.setup.safety_only |= is_safety;
+        Ok((report, case))
+    }
+
+    fn shrink(&self, original: &Setup, outcome: &Outcome, deadline: Instant) -> Option<ShrunkRun> {
+        let watchdog = Watchdog {
+            deadline: Some(deadline),
+            ..self.watchdog
+        };
+        let (is_safety, is_stuck) = (is_safety(outcome), AtomicBool::new(false));
+        let min_nodes = self.options.nodes.unwrap_or(3);
+        let run = |setup: &Setup, wanted: &RunOptions| {
+            // Without its settings, or with less time or fewer nodes, a protocol can fail for reasons of its own.
+            let can_recover = setup.options.nodes >= min_nodes
+                && setup.options.recovery_limit_ms == original.options.recovery_limit_ms;
+            if setup.settings != original.settings || !(is_safety || can_recover) {
+                return Err(ConfigError("outside the simulation's options".to_owned()));
+            }
+            // Each blocked candidate leaves a thread behind, so the first one ends shrinking.
+            let began = Instant::now();
+            simulate::<P>(watchdog, setup, wanted).inspect_err(|_| {
+                is_stuck.fetch_or(began.elapsed() >= watchdog.handler_timeout, Ordering::Relaxed);
+            })
+        };
+        let mut show = |_, size: &RunSize| {
+            let (
+                seed,
+                RunSize {
+                    operations,
+                    delivered,
+                    ..
+                },
+            ) = (original.options.seed, size);
+            self.progress.set(format!(
+                "shrinking seed {seed}: {operations} operations and {delivered} messages"
+            ));
+        };
+        show(0, &RunSize::of(original, outcome));
+        let stop = || is_stuck.load(Ordering::Relaxed) || Instant::now() >= deadline;
+        let subject = Subject {
+            run: &run,
+            invariants: true,
+            may_script: !P::FIFO,
+        };
+        shrink_with(subject, original, ShrinkBudget::default(), &stop, &mut show).ok()?
+    }
+
+    /// The same outcome with its messages and, for a failure, a transcript. If it does not recur, it stays without them.
+    fn with_details(&self, case: &ReplayCase, outcome: Outcome) -> Outcome {
+        let traced = (outcome.events.saturating_sub(MAX_TRACED_EVENTS), u64::MAX);
+        let wanted = RunOptions {
+            transcript: (!outcome.is_clean()).then_some(traced),
+            ..stored::run_options(case)
+        };
+        let mut repeated = (0..TRACE_ATTEMPTS).map_while(|_| self.simulate(&case.setup, &wanted).ok());
+        repeated
+            .find(|again| outcome.is_clean() || again.failure_kind() == outcome.failure_kind())
+            .unwrap_or(outcome)
+    }
+}
+
+/// Whether a run fails whether or not the cluster recovers.
+fn is_safety(outcome: &Outcome) -> bool {
+    matches!(
+        outcome.violations.first(),
+        Some(Violation::History(_) | Violation::Invariant(_) | Violation::System(Failure::NodeDied { .. }))
+    )
+}
+
+/// Hands a run to the engine, which checks and stores it.
+struct FinishedRun<'a> {
+    case: &'a ReplayCase,
+    outcome: Option<Outcome>,
+    run: Option<&'a RunFn<'a>>,
+}
+
+impl Environment for FinishedRun<'_> {
+    fn describe(&self, _: &TestSpec, _: Expectation, _: &mut TestRecord) -> perjury_engine::Result<Profile> {
+        Err(perjury_engine::Error::harness(
+            "a simulated run is planned by its seed",
+        ))
+    }
+
+    fn unsupported_faults(&self, _: &TestRecord, _: &Nemesis) -> perjury_engine::Result<UnsupportedFaults> {
+        Ok(UnsupportedFaults::new())
+    }
+
+    fn validate(&self, _: &TestRecord) -> perjury_engine::Result<()> {
+        Ok(())
+    }
+
+    fn run(&mut self, _: &TestRecord, context: &mut RunContext<'_>) -> perjury_engine::Result<ExecutedTest> {
+        let outcome = self
+            .outcome
+            .take()
+            .ok_or_else(|| perjury_engine::Error::harness("the run is already stored"))?;
+        let (mut executed, ..) = stored::convert(outcome, self.run, self.case.clone(), context)?;
+        // The protocol may have no invariants, so the report must not say that they held.
+        executed
+            .environment_findings
+            .retain(|finding| finding.verdict != Verdict::Valid);
+        Ok(executed)
+    }
+}
