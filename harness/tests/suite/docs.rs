@@ -211,13 +211,22 @@ fn a_table_of_results_is_markdown_in_a_pipe_and_fits_a_terminal() {
 }
 
 #[test]
-fn the_code_in_the_simulation_guide_is_the_tested_code() {
-    let guide = include_str!("../../../docs/guides/your-protocol.md");
-    let blocks: Vec<&str> = guide
-        .split("```rust\n")
-        .skip(1)
-        .filter_map(|block| block.split("```").next())
-        .collect();
-    let source = include_str!("../../simulator/api/tests/primary_backup.rs");
-    assert_eq!(source.split_once("\n\n").expect("a header").1, blocks.join("\n"));
+fn the_code_in_the_simulation_guides_is_the_tested_code() {
+    for (guide, source) in [
+        (
+            include_str!("../../../docs/guides/your-protocol.md"),
+            include_str!("../../simulator/api/tests/primary_backup.rs"),
+        ),
+        (
+            include_str!("../../../docs/guides/tokio.md"),
+            include_str!("../../../examples/libraries/tokio/tests/guide.rs"),
+        ),
+    ] {
+        let blocks: Vec<&str> = guide
+            .split("```rust\n")
+            .skip(1)
+            .filter_map(|block| block.split("```").next())
+            .collect();
+        assert_eq!(source.split_once("\n\n").expect("a header").1, blocks.join("\n"));
+    }
 }

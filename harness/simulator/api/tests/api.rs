@@ -23,7 +23,8 @@ struct Node {
 }
 
 fn has(bug: &str, cx: &Context<Node>) -> bool {
-    cx.setting("bug") == Some(bug)
+    cx.setting("bug")
+        .is_some_and(|bugs| bugs.split(',').any(|one| one == bug))
 }
 
 impl Protocol for Node {
@@ -183,6 +184,17 @@ fn nondeterminism_is_an_error_with_the_first_event_that_differs() {
     ] {
         assert!(error.contains(part), "{error}");
     }
+}
+
+#[test]
+fn nondeterminism_hides_no_violation_and_can_be_accepted() {
+    assert!(failure("hash-order,volatile").to_string().contains("not shrunk"));
+    simulation("hash-order")
+        .check_determinism(false)
+        .runs(10)
+        .hunt()
+        .unwrap()
+        .assert_valid();
 }
 
 #[test]

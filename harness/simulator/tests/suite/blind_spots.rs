@@ -4,7 +4,9 @@
 
 use crate::campaigns;
 
-use perjury_simulator::{RunOptions, run};
+use perjury_simulator::{RunOptions, Setup, Swarm, run};
+use perjury_systems::registry;
+use perjury_systems::traitor::Lie;
 
 /// The parts of a table's cell that stand in backticks.
 fn quoted(cell: &str) -> Vec<&str> {
@@ -63,4 +65,36 @@ fn bugs_that_need_rare_conditions_are_found() {
         "raft/stale-record-replayed",
     ];
     campaigns::found(mutants, 400);
+}
+
+#[test]
+fn unhinted_hunts_find_these_mutants_only_through_one_feature_each() {
+    type Disable = fn(&mut Setup);
+    let cases: [(&str, Disable); 5] = [
+        ("gossip/incarnation-from-uptime", |setup| {
+            setup.network_profile.random_clock_start = false
+        }),
+        ("nwr/transfer-sends-one-page", |setup| {
+            drop(setup.settings.remove("page-keys"))
+        }),
+        ("raft/drift-setting-enables-lease", |setup| {
+            drop(setup.settings.remove("lease-drift-ppm"))
+        }),
+        ("raft/dedup-only-last-request", |setup| {
+            setup.network_profile.late_request_ppm = None
+        }),
+        ("pbft/preprepare-from-backup", |setup| {
+            setup.traitors.retain(|_, lie| *lie != Lie::Usurp)
+        }),
+    ];
+    for (name, disable) in campaigns::first(1, cases) {
+        let mut campaign = campaigns::campaign(name.split_once('/').expect(name).0, 1_000);
+        campaign.swarm = Swarm::without_hints(campaign.swarm.base, registry::find_mutant(name).expect(name));
+        let mut setup = campaigns::hunt(&campaign).found.pop().expect(name).setup;
+        disable(&mut setup);
+        assert!(
+            run(&setup, &RunOptions::default()).expect(name).is_clean(),
+            "{name}"
+        );
+    }
 }

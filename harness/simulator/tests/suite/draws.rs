@@ -48,3 +48,24 @@ fn clusters_are_large_enough_for_the_faults_that_were_asked_for() {
         assert!(setup.options.nodes >= 4, "{seed}");
     }
 }
+
+#[test]
+fn rare_settings_meet_each_workload_early_from_any_seed() {
+    let swarm = Swarm::new(Setup::new("raft", "cas", Options::default()));
+    for first_seed in [1, 7_000_003] {
+        let mut pairs = BTreeSet::new();
+        for seed in first_seed..first_seed + 200 {
+            let setup = swarm.draw_setup(seed).expect("a bundled system");
+            for (name, value) in [
+                ("session-capacity", "3"),
+                ("lease-drift-ppm", "20000"),
+                ("chunk-bytes", "64"),
+            ] {
+                if setup.settings.get(name).is_some_and(|drawn| drawn == value) {
+                    pairs.insert((name, setup.workload.name.clone()));
+                }
+            }
+        }
+        assert_eq!(pairs.len(), 3 * 9);
+    }
+}
