@@ -111,11 +111,8 @@ impl Raft {
     /// A leader takes in a read, its own client's or a follower's.
     pub(super) fn lead_read(&mut self, node: NodeId, ticket: u64, cx: &mut Cx) {
         let may_take = self.rules.may_take_read_index(self.own_term_committed());
-        let (enabled, drift_ppm) = (
-            self.settings.reads == ReadMode::Lease,
-            self.settings.lease_drift_ppm,
-        );
-        let by_lease = may_take && self.rules.uses_lease(enabled, drift_ppm) && self.lease_holds(cx.now);
+        let holds = || (self.settings.reads == ReadMode::Lease).then(|| self.lease_holds(cx.now));
+        let by_lease = may_take && self.rules.uses_lease(holds(), self.settings.lease_drift_ppm);
         let commit = self.commit;
         let State::Leader(leader) = &mut self.state else {
             return;

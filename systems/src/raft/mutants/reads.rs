@@ -38,11 +38,12 @@ crate::skeleton::rules::declare_mutants! { "raft":
             with "reads=lease", "lease-drift-ppm=300000", "check-quorum=off", "election-timeout-ms=1000", "heartbeat-ms=100",
         finding: "a stale read (R-I11)",
         mutation: LeaseLength(|election_timeout, _| election_timeout);
-    R106 more Medium "drift-setting-enables-lease": "uses a lease without reads=lease if the configured clock drift is low",
+    R106 more Medium "drift-setting-enables-lease":
+        "without reads=lease, assumes a lease that never ends if the configured drift is low",
         source: "a setting that has an effect outside its mode",
-        test: "register" under "partition-leader" at "lease" with "reads=readindex", "lease-drift-ppm=20000", "prevote=off",
+        test: "register" under "partition-leader" with "reads=readindex", "lease-drift-ppm=20000", "check-quorum=off",
         finding: "a stale read (R-I11)",
-        mutation: UsesLease(|enabled, drift_ppm| enabled || drift_ppm < 50_000);
+        mutation: UsesLease(|holds, drift_ppm| holds.unwrap_or(drift_ppm < 50_000));
     R70 more Medium "lease-from-reply-time": "starts its lease when a response arrives, not when the heartbeat was sent",
         source: "thesis §6.4.1",
         test: "register" under "packets,partition-leader" at "lease" with "reads=lease", "check-quorum=off",

@@ -86,7 +86,7 @@ rules! {
     reads::may_take_read_index = MayTakeReadIndex(own_term_committed: bool) -> bool;
     reads::confirmed_round = ConfirmedRound(answered: u64, latest: u64) -> u64;
     reads::may_answer_read = MayAnswerRead(applied: Index, read_index: Index) -> bool;
-    reads::uses_lease = UsesLease(enabled: bool, drift_ppm: u32) -> bool;
+    reads::uses_lease = UsesLease(holds: Option<bool>, drift_ppm: u32) -> bool;
     reads::lease_length = LeaseLength(election_timeout: Duration, drift_ppm: u32) -> Duration;
     reads::lease_start = LeaseStart(sent: Duration, answered: Duration) -> Duration;
     reads::lease_elapsed = LeaseElapsed(by_clock: Duration, by_ticks: Duration) -> Duration;

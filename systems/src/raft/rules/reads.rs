@@ -36,10 +36,10 @@ pub fn may_answer_read(applied: Index, read_index: Index) -> bool {
     applied >= read_index
 }
 
-/// Whether a leader uses a lease: only if leases are enabled, since voters respect none otherwise (thesis §6.4.1).
-pub fn uses_lease(enabled: bool, drift_ppm: u32) -> bool {
+/// Whether a lease confirms a read. `holds` is `None` if leases are off, and then no bound on the drift helps (thesis §6.4.1).
+pub fn uses_lease(holds: Option<bool>, drift_ppm: u32) -> bool {
     let _ = drift_ppm;
-    enabled
+    holds == Some(true)
 }
 
 /// The length of the lease from a confirmed round: the minimum election timeout minus the possible drift between two
