@@ -19,6 +19,8 @@ const RUNS_PER_COVERED: u64 = 10;
 pub struct HuntCoverage {
     workloads: BTreeMap<String, Group>,
     cluster_sizes: BTreeMap<u16, Group>,
+    /// Each value of each varied setting.
+    settings: BTreeMap<(String, String), Group>,
     /// The kinds of faults that were asked for and that no run has injected.
     missing_faults: BTreeSet<&'static str>,
     /// Whether any run tried to remove a member.
@@ -67,7 +69,12 @@ impl Group {
 
 impl HuntCoverage {
     /// The coverage of no runs. `membership` is whether the protocol supports membership changes.
-    pub fn new(workloads: &[String], nemesis: &Nemesis, membership: bool) -> Self {
+    pub fn new(
+        workloads: &[String],
+        variations: &BTreeMap<String, Vec<String>>,
+        nemesis: &Nemesis,
+        membership: bool,
+    ) -> Self {
         let is_required = |kind: &&str| match *kind {
             kinds::MEMBERSHIP => membership,
             _ => !nemesis.skips_unsupported(),
@@ -79,6 +86,14 @@ impl HuntCoverage {
                 .map(|name| (name.clone(), Group::default()))
                 .collect(),
             cluster_sizes: BTreeMap::new(),
+            settings: variations
+                .iter()
+                .flat_map(|(name, values)| {
+                    values
+                        .iter()
+                        .map(|value| ((name.clone(), value.clone()), Group::default()))
+                })
+                .collect(),
             missing_faults: faults.filter(is_required).collect(),
             has_tried_removal: false,
             elections: 0,
@@ -94,6 +109,11 @@ impl HuntCoverage {
         workload.count(seed, gap.as_ref());
         let size = self.cluster_sizes.entry(setup.options.nodes).or_default();
         size.count(seed, gap.as_ref());
+        for setting in setup.settings.clone() {
+            self.settings
+                .entry(setting)
+                .and_modify(|group| group.count(seed, gap.as_ref()));
+        }
         self.elections += outcome.elections;
         self.faults += outcome.struck.len() as u64;
         for fault in &outcome.finished.faults {
@@ -139,6 +159,10 @@ impl HuntCoverage {
             .filter_map(|(name, group)| group.gap(&format!("the workload {name}"), 1))
             .collect();
         if gaps.is_empty() {
+            let settings = self.settings.iter();
+            gaps.extend(
+                settings.filter_map(|((name, value), group)| group.gap(&format!("{name}={value}"), 1)),
+            );
             // Sizes are chosen at random, so one that had only a few runs says nothing.
             let sizes = self.cluster_sizes.iter();
             gaps.extend(sizes.filter_map(|(nodes, group)| group.gap(&format!("{nodes} nodes"), 0)));

@@ -58,16 +58,21 @@ impl Watchdog {
     /// Returns the result of `run`, or the limit that it exceeded.
     pub(crate) fn watch<T: Send + 'static>(
         &self,
+        seed: u64,
         run: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, String> {
         let state = Arc::new(Mutex::new(State::default()));
         let (shared, (sender, result)) = (Arc::clone(&state), mpsc::channel());
         let max_growth = MAX_GROWTH_MIB.0 + MAX_GROWTH_MIB.1 * self.jobs.saturating_sub(1) as u64;
         let max_resident = resident_mib().map(|before| before + max_growth);
-        let spawned = thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
-            STATE.with(|state| drop(state.set(shared)));
-            drop(sender.send(panic::catch_unwind(AssertUnwindSafe(run))));
-        });
+        // A stack overflow aborts the process, and prints only the thread's name.
+        let spawned = thread::Builder::new()
+            .name(format!("seed {seed}"))
+            .stack_size(STACK_BYTES)
+            .spawn(move || {
+                STATE.with(|state| drop(state.set(shared)));
+                drop(sender.send(panic::catch_unwind(AssertUnwindSafe(run))));
+            });
         spawned.map_err(|error| format!("cannot start a thread: {error}"))?;
         let (mut calls, mut waited) = (0, Duration::ZERO);
         loop {
@@ -94,7 +99,8 @@ impl Watchdog {
             state.stopped = match state.handler {
                 Some((node, handler)) if waited >= self.handler_timeout.max(POLL) => Some(format!(
                     "{node} has been blocked in {handler} for {waited:?} of real time\n\
-                     hint: look for an endless loop, a deadlock or a blocking call, or raise Simulation::handler_timeout"
+                     hint: look for an endless loop, a deadlock or a blocking call, also in any task of an async node, \
+                     or raise Simulation::handler_timeout"
                 )),
                 _ if resident_mib() > max_resident => Some(format!(
                     "the process grew by more than {max_growth} MiB of memory during the run"

@@ -66,7 +66,7 @@ impl Protocol for Node {
             self.writes += 1;
             assert!(!has("panics", cx) || self.writes < 3, "the \u{1b}[31mthird write");
             if has("two-panics", cx) && self.writes >= 3 {
-                assert!(cx.nodes().len() > 2, "a small cluster");
+                assert!(cx.nodes().len() > 3, "a small cluster");
                 panic!("a large cluster");
             }
             if !has("volatile", cx) {
@@ -98,7 +98,7 @@ impl Protocol for Node {
 
     fn check_invariants(nodes: &[(NodeId, &Self)]) -> Result<(), String> {
         match nodes.iter().find(|(_, node)| node.writes > node.limit) {
-            Some((_, node)) if node.nodes > 2 => Err("a large cluster has too many writes".to_owned()),
+            Some((_, node)) if node.nodes > 3 => Err("a large cluster has too many writes".to_owned()),
             Some((id, node)) => Err(format!("{id} has {} writes", node.writes)),
             None => Ok(()),
         }
@@ -138,6 +138,8 @@ fn a_failure_is_repeated_by_its_seed_and_by_its_file_whatever_the_threads() {
         report.seed()
     )));
     let plan = report.plan_path().unwrap();
+    let read = |name| std::fs::read_to_string(plan.with_file_name(name)).unwrap();
+    assert!(read("plan.json").contains("\"nodes\": 2") && read("trace.txt").contains("n1 responds"));
     for again in [
         simulation("volatile").jobs(1).hunt(),
         simulation("volatile").run(report.seed()),
@@ -218,6 +220,12 @@ fn every_workload_and_cluster_size_needs_coverage() {
             simulation("rejects-writes").workload("long-fork").runs(10),
             Verdict::Unknown,
         ),
+        (
+            simulation("none")
+                .vary("bug", ["none", "rejects-writes"])
+                .runs(16),
+            Verdict::Unknown,
+        ),
         (simulation("none").runs(1), Verdict::Unknown),
         (any_size("needs-five-nodes"), Verdict::Unknown),
     ] {
@@ -252,7 +260,9 @@ fn membership_needs_a_change_that_was_carried_out() {
 #[test]
 fn shrinking_does_not_turn_a_panic_or_an_invariant_into_another() {
     for bug in ["two-panics", "invariant"] {
-        let report = simulation(bug).nodes(5).hunt().unwrap();
+        // Membership changes need at least four nodes, and shrinking may go down to three.
+        let any_size = Simulation::<Node>::new().set("bug", bug).seed(1);
+        let report = any_size.membership(true).nemesis("membership").hunt().unwrap();
         assert!(report.counterexample()[0].contains("a large cluster"), "{report}");
     }
 }

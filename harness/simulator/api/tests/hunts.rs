@@ -150,8 +150,7 @@ fn shrinking_stops_at_the_time_limit() {
 
 #[test]
 fn a_violation_that_does_not_repeat_is_reported_unshrunk() {
-    let plan = simulation("none").run(1).unwrap().plan_path().unwrap();
-    let report = simulation("fails-once").replay(plan).unwrap();
+    let report = simulation("fails-once").runs(5).hunt().unwrap();
     report.assert_invalid();
     assert!(
         report.to_string().contains("not shrunk") && report.counterexample()[0].contains("only once"),
@@ -184,6 +183,7 @@ fn a_saved_failure_is_replayed_first_and_passes_after_the_fix() {
     let found = saving("never-syncs").hunt().unwrap();
     let again = saving("never-syncs").runs(0).hunt().unwrap();
     again.assert_invalid();
+    assert!(again.to_string().contains("the saved case"), "{again}");
     assert_eq!(again.counterexample(), found.counterexample());
     saving("none").runs(10).hunt().unwrap().assert_valid();
     saving("never-syncs")

@@ -160,8 +160,10 @@ pub fn describe_run(setup: &Setup, outcome: &Outcome, most: usize) -> Vec<Senten
     events.extend(chosen.iter().map(|index| Sentence::from(&lines[*index])));
     // Stable, so that a fault precedes its effects.
     events.sort_by_key(|sentence| sentence.at_ns);
-    story.extend(has_causes.then(|| sentence(heading.to_owned())));
-    story.extend(events);
+    if !events.iter().all(|event| story.contains(event)) {
+        story.extend(has_causes.then(|| sentence(heading.to_owned())));
+        story.extend(events);
+    }
     story.extend(count_omitted(lines, &chosen).map(sentence));
     story.extend(records);
     story
@@ -188,12 +190,8 @@ fn explain(lines: &[TranscriptLine], violation: &InvariantViolation) -> Vec<usiz
     };
     let mut causes = Vec::from_iter(steps);
     causes.sort_by_key(|step| (rank(*step).unwrap_or(usize::MAX), Reverse(*step)));
-    let is_about_it = |line: &TranscriptLine| {
-        line.data
-            .iter()
-            .flat_map(|data| data.leaves())
-            .any(|(_, value)| value == transaction)
-    };
+    let is_about_it =
+        |line: &TranscriptLine| line.data.as_ref().and_then(|data| data.field("tx")) == Some(transaction);
     causes.extend(
         ranked
             .iter()

@@ -32,14 +32,19 @@ struct Results {
 impl<P: Protocol> Session<'_, P> {
     pub(super) fn hunt(&self) -> Result<Report> {
         let options = self.options;
-        let (mut swarm, regressions) = (self.swarm()?, self.regressions());
+        let ((mut swarm, failed_probe), regressions) = (self.swarm()?, self.regressions());
         if let Some(report) = self.replay_regressions(&regressions, &swarm)? {
             return Ok(report);
         }
         let first_seed = options.seed.unwrap_or_else(repeat::draw_seed);
         let nemesis = options.nemesis.parse().map_err(Error::new)?;
         let results = Arc::new(Mutex::new(Results {
-            coverage: HuntCoverage::new(&options.workloads, &nemesis, options.membership),
+            coverage: HuntCoverage::new(
+                &options.workloads,
+                &options.variations,
+                &nemesis,
+                options.membership,
+            ),
             failures: BTreeMap::new(),
             errors: BTreeMap::new(),
             nondeterministic: BTreeMap::new(),
@@ -69,17 +74,23 @@ impl<P: Protocol> Session<'_, P> {
             }
             return Ok(report);
         }
+        if let Some((setup, outcome)) = failed_probe {
+            let (mut report, _) = self.report(setup, outcome, options.shrink)?;
+            report.summary += " (in a probe run before the hunt)";
+            report.rerun = format!("{}, with `.seed({first_seed})`", cargo_test::test_command());
+            return Ok(report);
+        }
         if let Some((_, (seed, error))) = results.errors.pop_first() {
             return Err(error_at(seed, error));
         }
         if let Some((_, setup)) = results.nondeterministic.pop_first() {
             return Err(nondeterminism_error::<P>(self.watchdog, &setup));
         }
-        Ok(summarize(
-            first_seed,
-            tally.map_err(Error::new)?,
-            &results.coverage,
-        ))
+        let mut report = summarize(first_seed, tally.map_err(Error::new)?, &results.coverage);
+        if report.runs < options.runs {
+            report.summary += "\nthe hunt stopped at its time limit";
+        }
+        Ok(report)
     }
 
     /// Simulates a seed and adds it to the results. A failure stays there, and ends the campaign as an error.

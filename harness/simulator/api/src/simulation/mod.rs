@@ -226,7 +226,7 @@ impl<P: Protocol> Simulation<P> {
     /// Replays the saved [`regressions`](Self::regressions), and then runs consecutive seeds until one fails. With `PERJURY_SEED`,
     /// it runs only that seed. Progress goes to standard error.
     ///
-    /// Without a violation, the verdict is valid only if every workload, every named fault and, if enabled, a membership change
+    /// Without a violation, the verdict is valid only if every workload, varied value and named fault and, if enabled, a membership change
     /// were exercised. Otherwise it is unknown.
     ///
     /// # Errors
@@ -246,7 +246,7 @@ impl<P: Protocol> Simulation<P> {
     pub fn run(&self, seed: u64) -> Result<Report> {
         let session = Session::start(self)?;
         session.run(
-            session.swarm()?.draw_setup(seed).map_err(Error::new)?,
+            session.swarm()?.0.draw_setup(seed).map_err(Error::new)?,
             self.shrink,
         )
     }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use perjury_checker::Verdict;
+use perjury_checker::words::sanitize_lines;
 use perjury_engine::{
     Environment, ExecutedTest, Expectation, Profile, RunContext, TestSpec, UnsupportedFaults, cargo_test,
     record,
@@ -126,7 +127,7 @@ impl<P: Protocol> Session<'_, P> {
             rerun: rerun_command(seed),
             unsaved: None,
         };
-        // Shrinking may have left too few nodes or too little time for the fixed protocol to recover.
+        // Shrinking may have left too little time for the fixed protocol to recover.
         case.setup.safety_only |= is_safety;
         Ok((report, case))
     }
@@ -139,10 +140,9 @@ impl<P: Protocol> Session<'_, P> {
         let (is_safety, is_stuck) = (is_safety(outcome), AtomicBool::new(false));
         let min_nodes = self.options.nodes.unwrap_or(3);
         let run = |setup: &Setup, wanted: &RunOptions| {
-            // Without its settings, or with less time or fewer nodes, a protocol can fail for reasons of its own.
-            let can_recover = setup.options.nodes >= min_nodes
-                && setup.options.recovery_limit_ms == original.options.recovery_limit_ms;
-            if setup.settings != original.settings || !(is_safety || can_recover) {
+            // With other settings, fewer nodes or less time to recover, even the fixed protocol might fail.
+            let has_time = is_safety || setup.options.recovery_limit_ms == original.options.recovery_limit_ms;
+            if setup.settings != original.settings || setup.options.nodes < min_nodes || !has_time {
                 return Err(ConfigError("outside the simulation's options".to_owned()));
             }
             // Each blocked candidate leaves a thread behind, so the first one ends shrinking.
@@ -223,7 +223,16 @@ impl Environment for FinishedRun<'_> {
             .outcome
             .take()
             .ok_or_else(|| perjury_engine::Error::harness("the run is already stored"))?;
+        let trace = String::from_iter(
+            outcome
+                .transcript
+                .iter()
+                .map(|line| sanitize_lines(&line.to_string()) + "\n"),
+        );
         let (mut executed, ..) = stored::convert(outcome, self.run, self.case.clone(), context)?;
+        executed
+            .files
+            .extend((!trace.is_empty()).then(|| ("trace.txt", trace.into_bytes())));
         // The protocol may have no invariants, so the report must not say that they held.
         executed
             .environment_findings

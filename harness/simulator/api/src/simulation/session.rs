@@ -17,6 +17,8 @@ use crate::protocol::{Adapter, Protocol, SLOWNESS};
 use crate::report::{Error, Result};
 use crate::watchdog::Watchdog;
 
+type FailedProbe = (Setup, Outcome);
+
 pub(super) struct Session<'a, P> {
     pub(super) options: &'a Simulation<P>,
     pub(super) watchdog: Watchdog,
@@ -48,8 +50,8 @@ impl<'a, P: Protocol> Session<'a, P> {
         simulate::<P>(self.watchdog, setup, wanted).map_err(|error| error_at(seed, error))
     }
 
-    /// The distribution of runs.
-    pub(super) fn swarm(&self) -> Result<Swarm> {
+    /// The distribution of runs, and the first failure among the probe runs that it was derived from.
+    pub(super) fn swarm(&self) -> Result<(Swarm, Option<FailedProbe>)> {
         let (options, watchdog) = (self.options, self.watchdog);
         options.validate()?;
         let limits = Options {
@@ -82,21 +84,22 @@ impl<'a, P: Protocol> Session<'a, P> {
                 .max(1) as u32,
         };
         swarm.custom = Some(custom.clone());
-        custom.actions = self.observe_actions(&swarm)?;
+        let failed;
+        (custom.actions, failed) = self.probe(&swarm)?;
         swarm.custom = Some(custom);
-        Ok(swarm)
+        Ok((swarm, failed))
     }
 
     /// The kinds of messages and trace events in a few runs.
-    fn observe_actions(&self, swarm: &Swarm) -> Result<Vec<TriggerOn>> {
+    fn probe(&self, swarm: &Swarm) -> Result<(Vec<TriggerOn>, Option<FailedProbe>)> {
         let options = RunOptions {
             recording: true,
-            checker: false,
             ..RunOptions::default()
         };
-        let mut actions = BTreeSet::new();
+        let (mut actions, mut failed) = (BTreeSet::new(), None);
         for seed in 0..4 {
-            let outcome = self.simulate(&swarm.draw_setup(seed).map_err(Error::new)?, &options)?;
+            let setup = swarm.draw_setup(seed).map_err(Error::new)?;
+            let outcome = self.simulate(&setup, &options)?;
             let messages = outcome
                 .recording
                 .iter()
@@ -110,11 +113,13 @@ impl<'a, P: Protocol> Session<'a, P> {
             );
             let steps = outcome
                 .marks
-                .into_keys()
+                .keys()
+                .copied()
                 .filter(|name| *name != perjury_simulator::run::TWO_LEADERS.name);
             actions.extend(steps.map(|name| TriggerOn::Step(name.to_owned())));
+            failed = failed.or((!outcome.is_clean()).then_some((setup, outcome)));
         }
-        Ok(actions.into_iter().collect())
+        Ok((actions.into_iter().collect(), failed))
     }
 }
 
@@ -135,12 +140,12 @@ pub(super) fn simulate<P: Protocol>(
     setup: &Setup,
     wanted: &RunOptions,
 ) -> std::result::Result<Outcome, ConfigError> {
-    let (setup, wanted) = (setup.clone(), *wanted);
+    let (seed, setup, wanted) = (setup.options.seed, setup.clone(), *wanted);
     let run = move || {
         SLOWNESS.set(setup.network_profile.slowness);
         run_as::<Adapter<P>>(&setup, &wanted)
     };
-    watchdog.watch(run).map_err(ConfigError)?
+    watchdog.watch(seed, run).map_err(ConfigError)?
 }
 
 /// Whether a second run is the same as the first.
