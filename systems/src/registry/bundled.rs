@@ -404,19 +404,19 @@ mod tests {
     fn no_mutant_got_lost() {
         let counts = SYSTEMS.iter().map(|system| (system.name, system.mutants.len()));
         let wanted = [
-            ("raft", 91),
+            ("raft", 93),
             ("basic-paxos", 22),
             ("paxos", 25),
             ("zab", 41),
-            ("nwr", 50),
+            ("nwr", 51),
             ("2pc", 13),
             ("3pc", 5),
             ("tcc", 8),
             ("saga", 8),
-            ("gossip", 27),
+            ("gossip", 28),
             ("outbox", 8),
             ("mq", 2),
-            ("pbft", 14),
+            ("pbft", 15),
         ];
         assert_eq!(counts.collect::<Vec<_>>(), wanted);
     }

@@ -247,7 +247,7 @@ impl RaftStateMachine<Types> for Storage {
     }
 
     async fn install_snapshot(&mut self, meta: &Meta, data: Box<Cursor<Vec<u8>>>) -> Result<()> {
-        let store = serde_json::from_slice(data.get_ref()).expect("a received snapshot is intact");
+        let store = serde_json::from_slice(data.get_ref()).expect("a received snapshot is corrupt");
         self.write(Record::Snapshot(meta.clone(), store));
         self.restore_snapshot();
         self.cx.sync().await;

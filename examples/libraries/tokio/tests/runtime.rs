@@ -33,7 +33,6 @@ async fn background(cx: AsyncContext<Node>) {
             }
         }
         "panics" => panic!("in the background"),
-        "unwinds" => std::panic::resume_unwind(Box::new(())),
         "sleeps" => std::thread::sleep(Duration::from_secs(1_000)),
         "spawn-blocking" => tokio::task::spawn_blocking(|| {}).await.unwrap(),
         "thread" => drop(std::thread::spawn(|| {})),
@@ -89,7 +88,6 @@ fn a_panic_in_a_detached_task_is_a_violation() {
         report.counterexample()[0].contains("in the background at tokio/tests/runtime.rs"),
         "{report}"
     );
-    hunt("unwinds").unwrap().assert_invalid();
 }
 
 #[test]

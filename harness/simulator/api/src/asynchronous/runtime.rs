@@ -2,7 +2,6 @@
 
 #![allow(unexpected_cfgs, reason = "users set `tokio_unstable` in their own build")]
 
-use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,9 +37,7 @@ impl PausedRuntime {
             "blocking".to_owned()
         });
         #[cfg(tokio_unstable)]
-        builder
-            .rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()))
-            .unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime);
+        builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
         let runtime = sources::with_clocks(clocks, || builder.build())
             .expect("a runtime without I/O needs no resources");
         PausedRuntime {
@@ -62,11 +59,9 @@ impl PausedRuntime {
             // A task that wakes just before the runtime parks keeps Tokio from jumping to its next timer.
             let _ = tokio::spawn(async move { idle.notified().await }).await;
         };
-        let result = panic::catch_unwind(AssertUnwindSafe(|| {
-            sources::with_clocks(clocks, || self.runtime.block_on(step))
-        }));
+        sources::with_clocks(clocks, || self.runtime.block_on(step));
+        // `UnhandledPanic::ShutdownRuntime` is no alternative: it aborts the process if dropped tasks wake others.
         watchdog::resume_caught_panic();
-        result.unwrap_or_else(|payload| panic::resume_unwind(payload));
     }
 
     /// Calls `code` with this runtime and its clocks, and runs no task.

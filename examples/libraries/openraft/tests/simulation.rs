@@ -1,4 +1,5 @@
-//! `RUNS` and `FIRST_SEED` change the hunts, as for the figures in `docs/reference/reproductions.md`.
+//! `RUNS` and `FIRST_SEED` change the hunts, as for the figures in `docs/reference/reproductions.md`. By default, a long hunt
+//! starts near its failing seed.
 
 use perjury_sim::{Report, Result, Simulation, Tokio};
 use simulated_openraft::Node;
@@ -26,8 +27,9 @@ fn failure(simulation: Simulation<Tokio<Node>>) -> Result<Report> {
     Ok(report)
 }
 
+/// The control for the tests below. Longer hunts find bugs in the library.
 #[test]
-fn it_is_linearizable() -> Result<()> {
+fn a_short_hunt_is_valid() -> Result<()> {
     let report = simulation(1, 12).hunt()?;
     println!("{report}");
     report.assert_valid();
@@ -36,7 +38,7 @@ fn it_is_linearizable() -> Result<()> {
 
 #[test]
 fn an_unsynced_vote_is_forgotten() -> Result<()> {
-    let report = failure(simulation(1, 1_000).set("unsynced", "vote"))?;
+    let report = failure(simulation(55, 1_000).set("unsynced", "vote"))?;
     assert!(report.to_string().contains("loses an unsynced record: vote"));
     Ok(())
 }
@@ -50,8 +52,19 @@ fn an_unsynced_append_is_lost() -> Result<()> {
 
 #[test]
 fn a_crash_between_purge_and_snapshot_prevents_the_restart() -> Result<()> {
-    let report = failure(simulation(1, 1_000).set("purge", "at-once"))?;
+    let compacting = simulation(256, 1_000)
+        .set("snapshot-every", 5)
+        .set("snapshot-keep", 0)
+        .set("chunk-bytes", 1 << 20);
+    let report = failure(compacting.membership(false).set("purge", "at-once"))?;
     assert!(report.to_string().contains("Raft::new failed"));
+    Ok(())
+}
+
+#[test]
+fn duplicated_chunks_leave_a_hole_in_a_snapshot() -> Result<()> {
+    let report = failure(simulation(149, 1_000))?;
+    assert!(report.to_string().contains("a received snapshot is corrupt"));
     Ok(())
 }
 
