@@ -103,7 +103,8 @@ impl AsyncProtocol for Node {
             MembershipChange::Remove(node) => ChangeMembers::RemoveVoters(BTreeSet::from([node.0.into()])),
             _ => return Some(Response::failed("unsupported change")),
         };
-        // A leader that has removed itself leads until its next tick, and another change would fail a debug assertion.
+        // A leader that has removed itself leads until its next tick, and another change then fails a debug assertion.
+        // This check makes that rare.
         let me = NodeId(self.raft.metrics().borrow().id as u16);
         if self.leading_term().is_none() || !self.voters()?.contains(&me) {
             return self.redirect().await;

@@ -15,7 +15,7 @@ fn simulation(first_seed: u64, runs: u64) -> Simulation<Node> {
 #[test]
 fn a_duplicated_read_request_causes_a_stale_read() -> Result<()> {
     // Without optimization, shrinking can take more than the default minute.
-    let report = simulation(195, 5_000)
+    let report = simulation(11_000_000, 5_000)
         .time_limit(Duration::from_secs(3_600))
         .hunt()?;
     println!("{} runs\n{report}", report.runs());

@@ -4,6 +4,7 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::panic::{self, AssertUnwindSafe};
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::thread;
@@ -32,6 +33,8 @@ pub(crate) struct Watchdog {
 struct State {
     /// The call into the user's code that is in progress.
     handler: Option<(NodeId, &'static str)>,
+    /// The thread's folder under `/proc`.
+    task: Option<PathBuf>,
     calls: u64,
     outputs: u64,
     /// Why the run was stopped.
@@ -70,11 +73,13 @@ impl Watchdog {
             .name(format!("seed {seed}"))
             .stack_size(STACK_BYTES)
             .spawn(move || {
+                let task = std::fs::read_link("/proc/thread-self").ok();
+                lock(&shared).task = task;
                 STATE.with(|state| drop(state.set(shared)));
                 drop(sender.send(panic::catch_unwind(AssertUnwindSafe(run))));
             });
         spawned.map_err(|error| format!("cannot start a thread: {error}"))?;
-        let (mut calls, mut waited) = (0, Duration::ZERO);
+        let (mut calls, mut waited, mut cpu) = (0, Duration::ZERO, Duration::ZERO);
         loop {
             let result = result.recv_timeout(POLL);
             let mut state = lock(&state);
@@ -89,16 +94,19 @@ impl Watchdog {
                 Err(RecvTimeoutError::Disconnected) => return Err("the run's thread ended".to_owned()),
                 Err(RecvTimeoutError::Timeout) => {}
             }
-            // Polls are counted instead of time, so that a suspended process does not look blocked.
+            // Polls are counted instead of time, so that a suspended process does not look blocked. Nor does a thread that waits for
+            // a processor.
+            let (is_runnable, used) = state.task.as_deref().and_then(task_status).unwrap_or_default();
+            let spent = used.saturating_sub(std::mem::replace(&mut cpu, used));
             waited = if state.calls == calls {
-                waited + POLL
+                waited + if is_runnable { spent } else { POLL }
             } else {
                 Duration::ZERO
             };
             calls = state.calls;
             state.stopped = match state.handler {
                 Some((node, handler)) if waited >= self.handler_timeout.max(POLL) => Some(format!(
-                    "{node} has been blocked in {handler} for {waited:?} of real time\n\
+                    "{node} has been blocked in {handler} for {waited:?}\n\
                      hint: look for an endless loop, a deadlock or a blocking call, also in any task of an async node, \
                      or raise Simulation::handler_timeout"
                 )),
@@ -112,6 +120,17 @@ impl Watchdog {
             };
         }
     }
+}
+
+/// Whether a thread is runnable, and its CPU time. See proc_pid_stat(5).
+fn task_status(task: &Path) -> Option<(bool, Duration)> {
+    let stat = std::fs::read_to_string(Path::new("/proc").join(task).join("stat")).ok()?;
+    let fields = Vec::from_iter(stat.rsplit_once(')')?.1.split_whitespace());
+    let ticks = |index: usize| fields.get(index)?.parse::<u64>().ok();
+    Some((
+        *fields.first()? == "R",
+        Duration::from_millis(10 * (ticks(11)? + ticks(12)?)),
+    ))
 }
 
 /// `None` on systems other than Linux.

@@ -22,6 +22,7 @@ struct Node {
 }
 
 static SETTINGS: Mutex<BTreeSet<[String; 4]>> = Mutex::new(BTreeSet::new());
+static IS_REPORTED: AtomicBool = AtomicBool::new(false);
 static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 
 impl Protocol for Node {
@@ -59,6 +60,11 @@ impl Protocol for Node {
         }
         match cx.setting("bug").unwrap() {
             "blocks" => std::thread::sleep(Duration::from_secs(1_000)),
+            "spins" => {
+                while !IS_REPORTED.load(Ordering::Relaxed) {
+                    std::hint::spin_loop()
+                }
+            }
             "floods" => loop {
                 cx.sync(0);
             },
@@ -119,6 +125,7 @@ fn a_clock_can_go_back_at_a_restart_and_the_trace_shows_the_durable_records() {
 #[test]
 fn a_handler_that_never_returns_is_an_error_with_its_seed() {
     for (bug, seconds, message) in [
+        ("spins", 1, "n1 has been blocked in on_request"),
         ("blocks", 1, "n1 has been blocked in on_request"),
         ("floods", 600, "outputs in one run"),
     ] {
@@ -127,6 +134,7 @@ fn a_handler_that_never_returns_is_an_error_with_its_seed() {
             .hunt()
             .unwrap_err()
             .to_string();
+        IS_REPORTED.store(true, Ordering::Relaxed);
         assert!(
             error.contains(message) && error.contains("PERJURY_SEED=0 "),
             "{error}"

@@ -198,7 +198,8 @@ impl<P: Protocol> Simulation<P> {
         self
     }
 
-    /// The real time after which one call of the protocol counts as blocked. The default is 10 s.
+    /// The real time after which one call of the protocol counts as blocked. The default is 10 s. On Linux, waiting for a
+    /// processor does not count.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
         self.handler_timeout = timeout;
         self
