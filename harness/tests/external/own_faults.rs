@@ -362,9 +362,16 @@ fn logs() -> Result<(), Failed> {
     )?;
     let (_, printed) = test(folder.path(), &["--nemesis", "log"])?;
     let seconds = |text: &str| text.trim().parse::<f64>().ok();
-    let injected = printed
+    // The fault is printed only when its command has ended, which can be after the match. It does not start before its planned time.
+    let record: serde_json::Value = serde_json::from_slice(&std::fs::read(
+        folder.path().join("results/runs/latest/test.json"),
+    )?)?;
+    let ready = printed
         .lines()
-        .find_map(|line| seconds(line.split_once(" s  log on n")?.0));
+        .find_map(|line| seconds(line.split_once(" s  cluster ready")?.0));
+    let injected = ready
+        .zip(record["plan"]["steps"][0]["at_ms"].as_f64())
+        .map(|(ready, ms)| ready + ms / 1e3);
     let matched = printed
         .split_once("\"panicked\" at about ")
         .and_then(|(_, rest)| seconds(rest.split_once(' ')?.0));
