@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-fn perjury(folder: &Path, arguments: &[&str]) -> Output {
+pub fn perjury(folder: &Path, arguments: &[&str]) -> Output {
     perjury_reading(folder, arguments, b"")
 }
 
@@ -24,7 +24,7 @@ fn perjury_reading(folder: &Path, arguments: &[&str], input: &[u8]) -> Output {
     child.wait_with_output().expect("perjury ends")
 }
 
-fn text(bytes: &[u8]) -> String {
+pub fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
@@ -108,25 +108,6 @@ fn help_shows_an_example_for_each_command() {
             "{command} --help shows no example"
         );
     }
-}
-
-#[test]
-fn a_matrix_without_hints_uses_neither_a_mutant_s_settings_nor_its_schedules() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let matrix = |more: &str| {
-        let command = format!("matrix --campaigns 1 --runs 2 --seed 1 --no-black-box --json --only {more}");
-        perjury(folder.path(), &Vec::from_iter(command.split(' ')))
-    };
-    for (flag, is_hinted) in [("", true), (" --no-hints", false)] {
-        let row = |name| -> serde_json::Value {
-            serde_json::from_slice(&matrix(&format!("{name}{flag}")).stdout).expect("a row")
-        };
-        let hunts = &row("drift-setting-enables-lease")["attempts"][0];
-        assert_eq!(hunts["watched"]["differed"] != 0, is_hinted, "{hunts}");
-        assert_eq!(hunts["unwatched"]["spent"]["runs"], 0);
-        assert_eq!(row("direct-switch")["directed"][0].is_object(), is_hinted);
-    }
-    assert!(text(&matrix("no-dedup --env process").stderr).contains("need --env sim"));
 }
 
 #[test]

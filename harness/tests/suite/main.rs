@@ -11,6 +11,7 @@ mod house;
 mod init;
 mod lockstep;
 mod maelstrom;
+mod matrix;
 mod options;
 mod orphans;
 mod probe;
