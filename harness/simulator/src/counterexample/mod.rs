@@ -179,7 +179,7 @@ fn explain(lines: &[TranscriptLine], violation: &InvariantViolation) -> Vec<usiz
     let Some(transaction) = &violation.subject else {
         return proof::explain_violation(lines, &violation.what);
     };
-    // An unfinished transaction is noticed long after its last step, among the events of others.
+    // An unfinished transaction is detected long after its last step, when the newest events belong to other transactions.
     let steps = select_transaction(lines, transaction);
     let end = steps.last().map_or(0, |last| last + 1);
     let ranked = proof::explain_violation(&lines[..end], &violation.what);

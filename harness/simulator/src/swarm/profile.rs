@@ -5,7 +5,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::world::{NetworkProfile, chance_percent, pick};
 
-/// Whether nodes answer whatever they are told, late copies too: those that bring services to one outcome.
+/// Whether nodes respond to every message, including late duplicates, as in the commit protocols.
 pub(super) fn answers_everything(system: &str) -> bool {
     registry::find_system(system)
         .is_some_and(|system| system.workloads.contains(&"commit") || system.workloads.contains(&"orders"))
@@ -54,7 +54,7 @@ pub(super) fn draw_profile(rng: &mut ChaCha8Rng) -> NetworkProfile {
         network_profile.stall_ms = pick(rng, &[50, 300]);
     }
     if chance_percent(rng, 40) {
-        // As much as the system bears, at most.
+        // The caller caps this at the drift that the system tolerates.
         network_profile.drift_ppm = pick(rng, &[500, 10_000, u32::MAX, u32::MAX]);
         network_profile.offset_ms = pick(rng, &[0, 1_000]);
     }

@@ -1,4 +1,4 @@
-//! A Tokio runtime that runs only when the simulator tells it to, and whose clock follows the node's.
+//! A Tokio runtime that the simulator runs step by step, and whose clock follows the node's.
 
 #![allow(unexpected_cfgs, reason = "users set `tokio_unstable` in their own build")]
 
