@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use perjury_systems::NodeId;
 
-/// The messages, records, syncs and trace events of one run. A correct protocol needs about a hundredth of this.
+/// The messages, records, syncs and trace events of one run.
 const MAX_OUTPUTS: u64 = 5_000_000;
 /// By how much the process may grow during one run, and for each further run at the same time.
 const MAX_GROWTH_MIB: (u64, u64) = (2_048, 256);
