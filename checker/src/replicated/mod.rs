@@ -47,16 +47,12 @@ pub fn classify_eventual_counter(history: &History, convergence: Duration, budge
         crate::counter::classify(&allow_stale_reads(history, &ids.collect::<Vec<_>>()), 0, budget)
     };
     let mut finding = last(false);
-    let unread = history
-        .operations
-        .iter()
-        .find(|operation| is_acknowledged_write(operation) && !keys.contains_key(&operation.key.as_ref()));
     let undecided = match finding.verdict {
         Verdict::Invalid => {
             finding = last(true);
             (finding.verdict != Verdict::Invalid).then(|| NOT_AWAITED.to_owned())
         }
-        _ => unread.map(|write| describe_unread(write.key.as_ref())),
+        _ => describe_first_unread(history, &keys),
     };
     if let Some(reason) = undecided {
         finding.verdict = Verdict::Unknown;
@@ -70,6 +66,13 @@ const NOT_AWAITED: &str = "the history ended while a replica was behind and stil
 fn describe_unread(key: Option<&Key>) -> String {
     let of = key.map(|key| format!(" of {key}")).unwrap_or_default();
     format!("no final read{of} succeeded")
+}
+
+/// Names the first key that has an acknowledged write and no final read.
+fn describe_first_unread(history: &History, keys: &BTreeMap<Option<&Key>, LastReads<'_>>) -> Option<String> {
+    let writes = history.operations.iter().filter(|one| is_acknowledged_write(one));
+    let mut written = writes.map(|write| write.key.as_ref());
+    written.find(|key| !keys.contains_key(key)).map(describe_unread)
 }
 
 fn is_acknowledged_write(operation: &Operation) -> bool {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::set::MAX_WITNESSES;
-use super::{LastRead, NOT_AWAITED, final_reads};
+use super::{LastRead, NOT_AWAITED, describe_first_unread, final_reads};
 use crate::history::{History, Operation};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
@@ -11,19 +11,17 @@ use crate::words;
 /// Returns a finding unless the last reads of all nodes agree. Any write may win, since a store may order writes by skewed clocks.
 #[doc(hidden)]
 pub fn check_register_convergence(history: &History, convergence: Duration) -> Option<Finding> {
-    let mut keys = final_reads(history, convergence);
-    keys.retain(|_, reads| disagreement(reads.values()).is_some());
+    let keys = final_reads(history, convergence);
     let diverged: Vec<_> = keys
         .values()
         .filter_map(|reads| disagreement(reads.values().filter(|last| last.awaited)))
         .collect();
-    let (verdict, sentence) = if keys.is_empty() {
-        return None;
-    } else if diverged.is_empty() {
-        (
-            Verdict::Unknown,
-            words::describe_undecided(&[NOT_AWAITED.to_owned()]),
-        )
+    let (verdict, sentence) = if diverged.is_empty() {
+        let reason = match keys.values().any(|reads| disagreement(reads.values()).is_some()) {
+            true => NOT_AWAITED.to_owned(),
+            false => describe_first_unread(history, &keys)?,
+        };
+        (Verdict::Unknown, words::describe_undecided(&[reason]))
     } else {
         let sentence = format!(
             "Replicas did not converge: after {}, the nodes return different values for {}.",

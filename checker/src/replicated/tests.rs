@@ -138,6 +138,25 @@ fn an_eventual_counter_may_lag_but_must_catch_up() {
 }
 
 #[test]
+fn registers_agree_only_with_evidence() {
+    let read = |second, node, value: i64| (second, node, "read", Outcome::Ok, Value::Int(value));
+    let timeout = |node| (2, node, "read", Outcome::Info, Value::Nil);
+    let differ = |second| vec![read(second, "n1", 2), read(second, "n2", 1)];
+    for (reads, expected) in [
+        (vec![read(1, "n1", 1), read(1, "n2", 1)], None),
+        (vec![read(1, "n1", 2)], None),
+        ([differ(1), differ(11)].concat(), Some(Verdict::Invalid)),
+        ([differ(1), differ(9)].concat(), Some(Verdict::Unknown)),
+        (vec![timeout("n1"), timeout("n2")], Some(Verdict::Unknown)),
+        (vec![], Some(Verdict::Unknown)),
+    ] {
+        let writes = [1, 2].map(|value| (0, "n1", "write", Outcome::Ok, Value::Int(value)));
+        let finding = check_register_convergence(&history([&writes[..], &reads].concat()), CONVERGENCE);
+        assert_eq!(finding.map(|finding| finding.verdict), expected, "{reads:?}");
+    }
+}
+
+#[test]
 fn a_committed_append_that_no_replica_gets_back_is_lost_at_every_level() {
     let txn = |second, f: &str, value: Value| -> Step {
         let step = Value::from(vec![f.into(), "k".into(), value]);

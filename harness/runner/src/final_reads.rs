@@ -74,9 +74,11 @@ impl FinalReads {
                 waiting.extend(alive.iter().map(|node| (*node, call.clone())));
             }
         }
-        let has_no_effect = |(_, call): &&(Node, Call)| matches!(call.f, Function::Read | Function::Txn);
+        let may_repeat = |(_, call): &&(Node, Call)| {
+            external.is_some() && matches!(call.f, Function::Read | Function::Txn)
+        };
         FinalReads {
-            planned: waiting.iter().filter(has_no_effect).cloned().collect(),
+            planned: waiting.iter().filter(may_repeat).cloned().collect(),
             waiting,
             convergence_ns: external.map_or(0, |external| external.convergence_ms.saturating_mul(MS)),
             ..FinalReads::default()

@@ -309,9 +309,11 @@ impl State {
         let first_ms = self.first_operation_ms.unwrap_or(0);
         if self.case.has(Habit::Resync) && is_follower_read {
             let end_ms = first_ms + self.case.time_limit_ms;
-            let copying_ms = command.at_ms.checked_sub(end_ms + 4 * LAG_MS);
-            let applied_ms = copying_ms.map_or(end_ms - LAG_MS, |ms| first_ms + ms / BACKLOG_SLOWDOWN);
-            entries.retain(|it| it.at_ms <= applied_ms);
+            match command.at_ms.checked_sub(end_ms + 4 * LAG_MS) {
+                Some(copying_ms) => entries.retain(|it| it.at_ms <= first_ms + copying_ms / BACKLOG_SLOWDOWN),
+                // Every key lacks a write, so the test cannot end before the resync.
+                None => entries.truncate(entries.len().saturating_sub(1)),
+            }
         } else if self.case.has(Habit::Backlog) && is_follower_read {
             let applied_ms = command.at_ms.saturating_sub(first_ms) / BACKLOG_SLOWDOWN;
             entries.retain(|it| {
