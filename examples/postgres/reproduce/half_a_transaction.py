@@ -122,3 +122,5 @@ with tempfile.TemporaryDirectory() as folder, ExitStack() as cleanup:
     cleanup.callback(kill, start())
     balances = subprocess.check_output([*PSQL, "-c", "SELECT balance FROM accounts ORDER BY id"], text=True)
 print("balances:", *balances.split())
+if sum(map(int, balances.split())) != 200:
+    sys.exit("BUG: only half of the transfer committed")

@@ -4,6 +4,7 @@ Needs `weed`. Run it as root under `unshare --mount --net --pid --kill-child`. P
 """
 
 import subprocess
+import sys
 import tempfile
 import time
 from contextlib import ExitStack, closing, suppress
@@ -47,3 +48,5 @@ with tempfile.TemporaryDirectory() as data, ExitStack() as cleanup:
     (metadata / "filler").unlink()
     lost = sum(request("GET", f"/bucket/{key}") == 404 for key in acknowledged)
 print(f"{len(acknowledged)} of 50 PUTs were acknowledged, and {lost} of these objects are missing")
+if lost:
+    sys.exit("BUG: acknowledged objects are missing")
