@@ -68,13 +68,14 @@ impl VerdictRecord {
             .any(|anomaly| anomaly.kind == AnomalyKind::Divergence && describe(anomaly) == kind)
     }
 
-    /// The first finding whose verdict is unknown. Unreadable responses come first, since they explain the others.
+    /// The first finding whose verdict is unknown. Unreadable responses and overload come first, since they explain the others.
     pub fn open_check(&self) -> Option<&Finding> {
         let unknown = self
             .findings
             .iter()
             .filter(|finding| finding.verdict == Verdict::Unknown);
-        unknown.min_by_key(|finding| finding.property != crate::PROTOCOL)
+        unknown
+            .min_by_key(|finding| [crate::PROTOCOL, crate::LIVENESS].map(|cause| finding.property != cause))
     }
 
     /// The kind of the first reason why the run would be unknown if it had no failure.

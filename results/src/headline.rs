@@ -13,6 +13,9 @@ use crate::words;
 /// The name of the property that checks whether responses follow the protocol.
 pub const PROTOCOL: &str = "protocol";
 
+/// The name of the property whose verdict is unknown if an overloaded machine may have caused a timeout.
+pub const LIVENESS: &str = "liveness";
+
 /// The maximum length of the text that a headline and its details are taken from.
 pub(crate) const MAX_HEADLINE_CHARS: usize = 1_000;
 

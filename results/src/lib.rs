@@ -54,7 +54,7 @@ pub use error::StoreError;
 pub use evidence::{Evidence, NodeLog};
 pub use folder::{RunFolder, RunState};
 pub use gossip::{BeliefRecord, GossipRecord, SpreadRecord};
-pub use headline::PROTOCOL;
+pub use headline::{LIVENESS, PROTOCOL};
 pub use history::{ReadHistory, read_history};
 pub use invariant_violation::{INVARIANTS, TracedStep, ViolationRecord};
 pub use jiff::Timestamp;

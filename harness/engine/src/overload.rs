@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use nix::time::{ClockId, clock_gettime};
 use perjury_checker::{Finding, Verdict};
+use perjury_results::LIVENESS;
 use perjury_runner::{Failure, FinishedTest, Phase};
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);
@@ -142,7 +143,7 @@ pub fn excuse_timeouts(overload: &str, finished: &mut FinishedTest, findings: &m
         let sentence = excuse(overload, &timeouts.join("; "));
         findings.insert(
             0,
-            Finding::new("liveness", Verdict::Unknown, sentence, String::new()),
+            Finding::new(LIVENESS, Verdict::Unknown, sentence, String::new()),
         );
     }
 }

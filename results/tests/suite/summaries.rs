@@ -1,7 +1,8 @@
 //! The terminal, JUnit and the job summary all say what happened around a violation.
 
+use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::Node;
-use perjury_results::{Evidence, console, github, junit};
+use perjury_results::{Evidence, LIVENESS, RunOutcome, console, github, junit};
 use perjury_runner::{Availability, MissedFailover, ObservedFailover, Outage};
 
 use crate::samples::{Sample, run};
@@ -75,4 +76,19 @@ fn the_longest_outage_and_missed_failovers_are_stated() {
             "{output}"
         );
     }
+}
+
+#[test]
+fn an_overload_is_the_headline_and_not_the_empty_history_that_it_caused() {
+    let unknown =
+        |property, text: &str| Finding::new(property, Verdict::Unknown, text.to_owned(), String::new());
+    let mut evidence = run(&Sample::default());
+    let verdict = evidence.verdict.as_mut().unwrap();
+    verdict.outcome = RunOutcome::Unknown;
+    verdict.findings = vec![
+        unknown("set", "Not checked: no operation succeeded."),
+        unknown(LIVENESS, "The control node was overloaded."),
+    ];
+    assert_eq!(verdict.doubt().as_deref(), Some("liveness is unknown"));
+    assert_eq!(evidence.headline(), "The control node was overloaded.");
 }
