@@ -268,6 +268,7 @@ impl TestRecord {
             (Subject::Updates, Promise::Linearizable | Promise::Regular) => {
                 "reads see every acknowledged write"
             }
+            (Subject::Updates, Promise::Eventual) => "replicas converge, and keep every acknowledged write",
             (Subject::Updates, _) => "every replica receives every acknowledged write",
             (Subject::Lists, _) => "lists are linearizable",
             _ if !has_registers => return None,

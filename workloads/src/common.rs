@@ -1,9 +1,12 @@
 //! Helpers that the workloads share.
 
+use std::time::Duration;
+
+use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::{Online, Watch};
 use perjury_checker::models::Cell;
 use perjury_checker::quorum::Promise;
-use perjury_checker::{Function, History, Key, Value};
+use perjury_checker::{Function, History, Key, Value, Verdict, replicated};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -44,6 +47,19 @@ impl ValueGenerator {
         let highest = self.limit.map_or(self.last, i64::from);
         *value == Value::Nil || matches!(value, Value::Int(number) if (1..=highest).contains(number))
     }
+}
+
+/// Adds a finding if replicas differ only in indeterminate writes. Other differences are already among `findings`.
+pub(crate) fn with_agreement(
+    mut findings: Vec<Classified>,
+    history: &History,
+    time: Option<Duration>,
+    state_of: fn(&Value) -> Value,
+) -> Vec<Classified> {
+    let time = time.filter(|_| findings.iter().all(|finding| finding.verdict == Verdict::Valid));
+    let divergence = time.and_then(|time| replicated::check_agreement(history, time, state_of));
+    findings.extend(divergence.map(Classified::from));
+    findings
 }
 
 /// Returns true with a probability of `share` percent.

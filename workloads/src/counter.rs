@@ -30,6 +30,8 @@ pub struct CounterWorkload {
     keys: RotatingKeys,
     /// The time that replicas have to converge, if reads may be stale.
     convergence: Option<Duration>,
+    agreement_time: Option<Duration>,
+    increments: i64,
     /// The least that final reads have to return; kept only if reads may be stale.
     expected: BTreeMap<Option<Key>, Expected>,
 }
@@ -40,8 +42,8 @@ struct Expected {
     highest_read: i64,
 }
 
-fn sum_of(read: &Operation) -> i64 {
-    match read.completion.value {
+fn sum_of(result: &Value) -> i64 {
+    match *result {
         Value::Int(sum) => sum,
         _ => 0,
     }
@@ -59,6 +61,8 @@ impl CounterWorkload {
             convergence: options
                 .convergence
                 .filter(|_| matches!(options.promise, Promise::Sequential | Promise::Eventual)),
+            agreement_time: options.agreement_time(),
+            increments: 0,
             expected: BTreeMap::new(),
         }
     }
@@ -74,6 +78,7 @@ impl Workload for CounterWorkload {
         if chance_percent(rng, READS_PERCENT) {
             return common::read(key);
         }
+        self.increments += 1;
         Call {
             f: Function::Increment,
             key,
@@ -85,10 +90,18 @@ impl Workload for CounterWorkload {
         if self.convergence.is_some() && operation.completion.outcome == Outcome::Ok {
             let expected = self.expected.entry(operation.key.clone()).or_default();
             match operation.f {
-                Function::Read => expected.highest_read = expected.highest_read.max(sum_of(operation)),
+                Function::Read => {
+                    expected.highest_read = expected.highest_read.max(sum_of(&operation.completion.value))
+                }
                 _ => expected.acknowledged += 1,
             }
         }
+    }
+
+    fn replica_state(&self, read: &Operation) -> Option<Value> {
+        let sum = self.agreement_time.map(|_| sum_of(&read.completion.value));
+        sum.filter(|sum| (0..=self.increments).contains(sum))
+            .map(Value::Int)
     }
 
     fn lag_of(&self, read: &Operation) -> u64 {
@@ -96,7 +109,7 @@ impl Workload for CounterWorkload {
             .expected
             .get(&read.key)
             .map_or(0, |one| one.acknowledged.max(one.highest_read));
-        u64::try_from(least.saturating_sub(sum_of(read))).unwrap_or(0)
+        u64::try_from(least.saturating_sub(sum_of(&read.completion.value))).unwrap_or(0)
     }
 
     /// Reads every key: only a read without concurrent increments has an exact expected value.
@@ -109,10 +122,13 @@ impl Workload for CounterWorkload {
     }
 
     fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
-        vec![match self.convergence {
+        let finding = match self.convergence {
             Some(convergence) => replicated::classify_eventual_counter(history, convergence, &options.budget),
             None => perjury_checker::counter::classify(history, 0, &options.budget),
-        }]
+        };
+        common::with_agreement(vec![finding], history, self.agreement_time, |result| {
+            Value::Int(sum_of(result))
+        })
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

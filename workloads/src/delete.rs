@@ -45,7 +45,7 @@ impl DeleteWorkload {
                 .with_cold_keys(options.load.cold_keys),
             values: ValueGenerator::new(options.values),
             promise: options.promise,
-            convergence: options.register_convergence(),
+            convergence: options.agreement_time(),
         }
     }
 }
@@ -77,8 +77,9 @@ impl Workload for DeleteWorkload {
         common::read_calls(self.keys.used_keys(limit))
     }
 
-    fn awaits_agreement(&self, read: &Operation) -> bool {
-        self.convergence.is_some() && self.values.is_possible(&read.completion.value)
+    fn replica_state(&self, read: &Operation) -> Option<Value> {
+        let state = self.convergence.map(|_| read.completion.value.clone());
+        state.filter(|state| self.values.is_possible(state))
     }
 
     fn retries_unknown(&self) -> bool {

@@ -39,8 +39,8 @@ pub struct Options {
 }
 
 impl Options {
-    /// The time that replicas have to agree on a register, if the guarantee says that they do.
-    pub(crate) fn register_convergence(&self) -> Option<Duration> {
+    /// The time that replicas have to agree with each other, if the guarantee says that they do.
+    pub(crate) fn agreement_time(&self) -> Option<Duration> {
         self.convergence.filter(|_| self.promise == Promise::Eventual)
     }
 }

@@ -45,7 +45,7 @@ impl RegisterWorkload {
                 .with_cold_keys(options.load.cold_keys),
             values: ValueGenerator::new(options.values),
             promise: options.promise,
-            convergence: options.register_convergence(),
+            convergence: options.agreement_time(),
         }
     }
 }
@@ -72,8 +72,9 @@ impl Workload for RegisterWorkload {
         common::read_calls(self.keys.used_keys(limit))
     }
 
-    fn awaits_agreement(&self, read: &Operation) -> bool {
-        self.convergence.is_some() && self.values.is_possible(&read.completion.value)
+    fn replica_state(&self, read: &Operation) -> Option<Value> {
+        let state = self.convergence.map(|_| read.completion.value.clone());
+        state.filter(|state| self.values.is_possible(state))
     }
 
     fn retries_unknown(&self) -> bool {
@@ -101,7 +102,7 @@ pub(crate) fn check_registers(
     options: &perjury_checker::Options,
 ) -> Vec<Classified> {
     let mut findings = quorum::classify(history, promise, options);
-    let divergence = convergence.and_then(|time| replicated::check_register_convergence(history, time));
+    let divergence = convergence.and_then(|time| replicated::check_agreement(history, time, Value::clone));
     findings.extend(divergence.map(Classified::from));
     findings
 }

@@ -32,8 +32,14 @@ pub struct SetWorkload {
     elements: ValueGenerator,
     promise: Promise,
     convergence: Option<Duration>,
+    agreement_time: Option<Duration>,
     /// The elements that final reads have to return; kept only if they may be repeated.
     expected: BTreeMap<Option<Key>, BTreeSet<Value>>,
+}
+
+fn state_of(result: &Value) -> Value {
+    let elements = BTreeSet::from_iter(common::elements_of(result));
+    Vec::from_iter(elements.into_iter().cloned()).into()
 }
 
 impl SetWorkload {
@@ -50,6 +56,7 @@ impl SetWorkload {
             elements: ValueGenerator::new(None),
             promise: options.promise,
             convergence: options.convergence,
+            agreement_time: options.agreement_time(),
             expected: BTreeMap::new(),
         }
     }
@@ -84,6 +91,15 @@ impl Workload for SetWorkload {
         }
     }
 
+    fn replica_state(&self, read: &Operation) -> Option<Value> {
+        let state = self.agreement_time.map(|_| state_of(&read.completion.value));
+        state.filter(|state| {
+            common::elements_of(state)
+                .iter()
+                .all(|one| self.elements.is_possible(one))
+        })
+    }
+
     fn lag_of(&self, read: &Operation) -> u64 {
         let shown: BTreeSet<&Value> = common::elements_of(&read.completion.value).iter().collect();
         let expected = self.expected.get(&read.key).into_iter().flatten();
@@ -100,12 +116,13 @@ impl Workload for SetWorkload {
     }
 
     fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
-        match self.convergence {
+        let findings = match self.convergence {
             Some(convergence) => {
                 replicated::classify_set(history, self.promise, convergence, &options.budget)
             }
             None => vec![sets::classify(history, Complete::EveryRead, &options.budget)],
-        }
+        };
+        common::with_agreement(findings, history, self.agreement_time, state_of)
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -84,9 +84,10 @@ pub trait Workload: Send {
     /// The reads to run after all faults are healed. Each is retried until it succeeds or the time limit expires.
     fn final_calls(&mut self) -> Vec<Call>;
 
-    /// Whether all nodes must come to agree on the result of this successful final read. They are read until they do.
-    fn awaits_agreement(&self, _read: &Operation) -> bool {
-        false
+    /// The state that a successful final read shows, if all nodes must come to agree on it. They are read until they do.
+    /// An impossible result has none, or a node that keeps inventing values would be read forever.
+    fn replica_state(&self, _read: &Operation) -> Option<Value> {
+        None
     }
 
     /// How many writes a successful final read lacks, if the replica may still receive them. Such a read is repeated.

@@ -11,8 +11,8 @@
 //!
 //! If the history ends before the convergence time has passed, it cannot prove a loss, and the verdict is `unknown`.
 
+mod agreement;
 mod lists;
-mod register;
 mod set;
 #[cfg(test)]
 mod tests;
@@ -25,8 +25,8 @@ use crate::budget::Budget;
 use crate::history::{Function, History, Key, Operation, Outcome};
 use crate::verdict::{Finding, Verdict};
 
+pub use agreement::check_agreement;
 pub use lists::check_durable_appends;
-pub use register::check_register_convergence;
 pub use set::{check_set, classify_set};
 
 /// Checks counters whose reads may be stale: no read counts more than was added, and the last final reads count every

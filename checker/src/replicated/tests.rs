@@ -151,7 +151,11 @@ fn registers_agree_only_with_evidence() {
         (vec![], Some(Verdict::Unknown)),
     ] {
         let writes = [1, 2].map(|value| (0, "n1", "write", Outcome::Ok, Value::Int(value)));
-        let finding = check_register_convergence(&history([&writes[..], &reads].concat()), CONVERGENCE);
+        let finding = check_agreement(
+            &history([&writes[..], &reads].concat()),
+            CONVERGENCE,
+            Value::clone,
+        );
         assert_eq!(finding.map(|finding| finding.verdict), expected, "{reads:?}");
     }
 }

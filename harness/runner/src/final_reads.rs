@@ -44,8 +44,8 @@ pub(crate) struct FinalReads {
     /// Reads of replicas that are behind, each with the time when it is due.
     repeats: VecDeque<(u64, Node, Call)>,
     lags: BTreeMap<(Node, Key, Value), Lag>,
-    /// The latest value of each register at each node, and how often a node has changed to each value.
-    registers: BTreeMap<Key, BTreeMap<Node, Value>>,
+    /// The latest state of each key at each node, and how often a node has changed to each state.
+    states: BTreeMap<Key, BTreeMap<Node, Value>>,
     changes: BTreeMap<(Node, Key, Value), usize>,
     planned: Vec<(Node, Call)>,
     /// When each node got its planned reads again.
@@ -98,7 +98,15 @@ impl FinalReads {
         self.last_success_ns = now_ns;
         self.update_lag(read, lag, now_ns);
         // Another node may have responded in place of the one that is behind.
-        self.repeat_if_behind(read, &[read.node, read.first_node], now_ns, timers);
+        let mut nodes = vec![read.node, read.first_node];
+        // While the nodes disagree, all are read again, since any may have the winning state.
+        nodes.extend(
+            self.states
+                .get(&read.call.key)
+                .into_iter()
+                .flat_map(BTreeMap::keys),
+        );
+        self.repeat_if_behind(read, &nodes, now_ns, timers);
     }
 
     fn update_lag(&mut self, read: &OpenOperation, lag: u64, now_ns: u64) {
@@ -121,32 +129,30 @@ impl FinalReads {
         known.latest = lag;
     }
 
-    /// Handles a successful read of a register. While the nodes disagree, all are read again, since any may have the winning write.
-    pub(crate) fn on_register(
-        &mut self,
-        read: &OpenOperation,
-        value: &Value,
-        now_ns: u64,
-        timers: &mut Timers,
-    ) {
-        self.last_success_ns = now_ns;
-        let values = self.registers.entry(read.call.key.clone()).or_default();
-        if values.insert(read.node, value.clone()).as_ref() != Some(value) {
-            let change = (read.node, read.call.key.clone(), value.clone());
-            let earlier = self.changes.entry(change).or_default();
+    /// Records the state that a read showed, before [`Self::on_success`].
+    pub(crate) fn update_state(&mut self, read: &OpenOperation, state: Value, now_ns: u64) {
+        let states = self.states.entry(read.call.key.clone()).or_default();
+        if states.insert(read.node, state.clone()).as_ref() != Some(&state) {
+            // A set has too many subsets to allow each of them.
+            let summary = match state {
+                Value::List(elements) => Value::Int(elements.len() as i64),
+                other => other,
+            };
+            let earlier = self
+                .changes
+                .entry((read.node, read.call.key.clone(), summary))
+                .or_default();
             if *earlier <= MAX_RESYNCS {
                 (*earlier, self.progress_ns) = (*earlier + 1, now_ns);
             }
         }
-        let nodes = Vec::from_iter(values.keys().copied());
-        self.repeat_if_behind(read, &nodes, now_ns, timers);
     }
 
     fn is_behind(&self, node: Node, call: &Call) -> bool {
         let disagree = |values: &BTreeMap<Node, Value>| values.values().min() != values.values().max();
         self.lags
             .contains_key(&(node, call.key.clone(), call.value.clone()))
-            || self.registers.get(&call.key).is_some_and(disagree)
+            || self.states.get(&call.key).is_some_and(disagree)
     }
 
     fn repeat_if_behind(&mut self, read: &OpenOperation, nodes: &[Node], now_ns: u64, timers: &mut Timers) {

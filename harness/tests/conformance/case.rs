@@ -105,6 +105,8 @@ pub enum Bug {
     LostWrite,
     LostOnRestart,
     NoReplication,
+    /// The first node loses its data just as the others catch up. Only `convergence` has cases with it.
+    LossDuringCatchUp,
     PhantomValue,
     FailedWriteApplied,
     CasIgnoresPrecondition,
@@ -219,6 +221,7 @@ impl Bug {
         use Workload::*;
         match self {
             Self::StaleRead | Self::NoReplication => &[Register, Cas, Append, Set, Counter, TxnAppend],
+            Self::LossDuringCatchUp => &[Set, Counter],
             Self::LostWrite => &[
                 Register, Cas, Append, Set, Counter, TxnAppend, Queue, Queue, Queue, Kafka, Watch, Rows,
             ],

@@ -16,6 +16,12 @@ pub fn replace(case: &Case) -> Option<Case> {
         ..case.clone()
     };
     Some(match case.seed % 50 {
+        38 => Case {
+            workload: [Workload::Set, Workload::Counter][variant],
+            habits: [Habit::EventualLag].into(),
+            bug: Some(Bug::LossDuringCatchUp),
+            ..base
+        },
         39 => Case {
             habits: [Habit::EventualLag].into(),
             bug: Some(Bug::NoReplication),

@@ -335,6 +335,13 @@ impl State {
             let hides = entries.iter().any(|entry| entry.is_lost);
             self.records.extend(hides.then_some(Record::Triggered));
         }
+        if self.case.is(Bug::LossDuringCatchUp) && !command.request.is_probe() {
+            let has_caught_up = command.at_ms > first_ms + self.case.time_limit_ms + 4 * LAG_MS;
+            if has_caught_up != is_follower_read {
+                entries.iter_mut().for_each(|entry| entry.is_lost = true);
+                self.records.push(Record::Triggered);
+            }
+        }
         let (hidden, visible) = entries.into_iter().partition(|entry| entry.is_lost);
         View { visible, hidden }
     }

@@ -132,10 +132,10 @@ impl Runner {
         let operation = self.recorder.complete(self.now_ns, open.operation, end, out);
         self.counter.on_completed(operation);
         self.workload.on_completed(operation);
-        if is_final && outcome == Outcome::Ok && self.workload.awaits_agreement(operation) {
-            self.final_reads
-                .on_register(&open, &operation.completion.value, self.now_ns, &mut self.timers);
-        } else if is_final && (outcome == Outcome::Ok || self.workload.accepts_final_failure(operation)) {
+        if is_final && (outcome == Outcome::Ok || self.workload.accepts_final_failure(operation)) {
+            if let Some(state) = self.workload.replica_state(operation) {
+                self.final_reads.update_state(&open, state, self.now_ns);
+            }
             let (lag, next) = (
                 self.workload.lag_of(operation),
                 self.workload.next_final_call(operation),

@@ -15,8 +15,11 @@ const CONVERGENCE_MS: u64 = 20_000;
 const ALL: u64 = u64::MAX;
 const WORKLOADS: [&str; 4] = ["set", "counter", "register", "delete"];
 
-fn read(workload: &str, writes: Vec<Value>) -> Value {
+/// The second node represents the same state differently.
+fn read(workload: &str, node: Node, writes: Vec<Value>) -> Value {
     match workload {
+        _ if node == Node(2) && writes.is_empty() => Value::Nil,
+        "set" if node == Node(2) => Vec::from_iter(writes.into_iter().rev()).into(),
         "set" => writes.into(),
         "counter" => Value::Int(
             writes
@@ -36,6 +39,16 @@ fn read(workload: &str, writes: Vec<Value>) -> Value {
 
 /// The verdict on a test of ten seconds. `applied` gets the node, the second and the log's length.
 fn verdict(workload: &str, interrupt_s: Option<u64>, applied: impl Fn(u16, u64, u64) -> u64) -> Verdict {
+    verdict_with_timeouts(workload, interrupt_s, ALL, applied)
+}
+
+/// Writes after the first `acknowledged` take effect without a response.
+fn verdict_with_timeouts(
+    workload: &str,
+    interrupt_s: Option<u64>,
+    acknowledged: u64,
+    applied: impl Fn(u16, u64, u64) -> u64,
+) -> Verdict {
     let options = Options {
         nodes: 2,
         rate: 20.0,
@@ -81,9 +94,16 @@ fn verdict(workload: &str, interrupt_s: Option<u64>, applied: impl Fn(u16, u64, 
                         let length = applied(attempt.node.0, now_ns / SECOND, log.len() as u64);
                         let prefix = log.iter().take(length as usize);
                         let writes = prefix.filter(|write| write.key == attempt.call.key);
-                        read(workload, writes.map(|write| write.value.clone()).collect())
+                        read(
+                            workload,
+                            attempt.node,
+                            writes.map(|write| write.value.clone()).collect(),
+                        )
                     } else {
                         log.push(attempt.call);
+                        if log.len() as u64 > acknowledged {
+                            continue;
+                        }
                         Value::Nil
                     };
                     let answer = Answer::Ok {
@@ -146,4 +166,32 @@ fn a_replica_that_starts_again_from_nothing_has_not_diverged() {
         let verdicts = WORKLOADS.map(|workload| verdict(workload, None, applied));
         assert_eq!(verdicts, [Verdict::Valid; 4], "{backlog}, {restarts:?}");
     }
+}
+
+#[test]
+fn replicas_must_agree_on_indeterminate_writes() {
+    // One node gets them just before the final reads. At second 25, both nodes may move to another prefix.
+    for (settled, interrupt_s, expected) in [
+        (Some(ALL), None, Verdict::Valid),
+        (Some(60), None, Verdict::Valid),
+        (None, None, Verdict::Invalid),
+        (None, Some(20), Verdict::Unknown),
+    ] {
+        for ahead in [1, 2] {
+            let applied = |node, second, _| match settled {
+                Some(length) if second >= 25 => length,
+                _ if node == ahead && second >= 10 => ALL,
+                _ => 60,
+            };
+            let verdicts = WORKLOADS.map(|name| verdict_with_timeouts(name, interrupt_s, 60, applied));
+            assert_eq!(verdicts, [expected; 4], "n{ahead}, {settled:?}, {interrupt_s:?}");
+        }
+    }
+}
+
+#[test]
+fn a_replica_that_loses_its_writes_while_another_catches_up_has_diverged() {
+    let applied = |node, second, _| if (node == 1) == (second < 15) { ALL } else { 10 };
+    let verdicts = WORKLOADS.map(|workload| verdict(workload, None, applied));
+    assert_eq!(verdicts, [Verdict::Invalid; 4]);
 }
