@@ -1,6 +1,7 @@
 """SeaweedFS 4.09 acknowledges PUTs whose metadata it cannot write because the disk is full.
 
 Needs `weed`. Run it as root under `unshare --mount --net --pid --kill-child`. Prints how many objects are missing.
+No other SeaweedFS may run on the machine, since their sockets in /tmp would have the same names.
 """
 
 import subprocess
