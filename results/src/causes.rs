@@ -1,6 +1,6 @@
 //! Names the faults that may explain a violation, for the outputs that have no timeline.
 
-use perjury_runner::FaultRecord;
+use perjury_verdict::FaultRecord;
 
 use crate::evidence::Evidence;
 use crate::witness::{distance_from_cause, time_span, violation_of};

@@ -9,8 +9,8 @@ use crate::evidence::Evidence;
 use crate::folder::RunFolder;
 use crate::headline::{self, Badge, Headline};
 use crate::record::TestRecord;
-use crate::verdict::{RunOutcome, VerdictRecord};
 use crate::{availability, causes, counterexample, words};
+use perjury_verdict::{RunOutcome, VerdictRecord};
 
 /// Options of [`render_summary_with`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

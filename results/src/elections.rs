@@ -1,18 +1,7 @@
 //! Election times from the nodes' traces. The control node polls for the leader, so it may notice a new leader only after
 //! that leader's first acknowledgement.
 
-use perjury_nemesis::Node;
-use perjury_runner::Notice;
-use serde::{Deserialize, Serialize};
-
-/// A node became leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Election {
-    /// Nanoseconds since the start.
-    pub at: u64,
-    /// The node, and its term.
-    pub leader: (Node, u64),
-}
+use perjury_verdict::{Election, Notice};
 
 /// Moves the start of each leadership that the control node observed back to the leader's election.
 pub(crate) fn backdate_leaders(notices: &mut Vec<Notice>, elections: &[Election]) {
@@ -48,9 +37,19 @@ pub(crate) fn backdate_leaders(notices: &mut Vec<Notice>, elections: &[Election]
     }
 }
 
+/// Earlier versions numbered the leaders of external systems, and stored the numbers as terms.
+pub(crate) fn forget_terms(notices: &mut [Notice]) {
+    for notice in notices {
+        if let Notice::View { view, .. } = notice {
+            view.leader = view.leader.map(|(node, _)| (node, 0));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use perjury_runner::ClusterView;
+    use perjury_nemesis::Node;
+    use perjury_verdict::ClusterView;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_nemesis::faults::failpoint::is_file_point;
 use perjury_nemesis::{ExternalFault, ResolvedFault};
-use perjury_runner::FaultRecord;
+use perjury_verdict::FaultRecord;
 use perjury_workloads::FailpointCounts;
 
 use crate::words::{count, plural, sanitize};

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use perjury_nemesis::Node;
-use perjury_runner::{FaultRecord, Notice};
+use perjury_verdict::{FaultRecord, Notice};
 
 use crate::agreement::AgreementRecord;
 use crate::error::StoreError;
@@ -19,7 +19,7 @@ use crate::layout::{
 };
 use crate::likelihood::LikelihoodRecord;
 use crate::record::{SCHEMA, TestRecord};
-use crate::verdict::{RunOutcome, VerdictRecord};
+use perjury_verdict::{RunOutcome, VerdictRecord};
 
 /// How many bytes at the end of each node's log a report reads.
 const LOG_TAIL_BYTES: u64 = 256 * 1024;
@@ -106,9 +106,7 @@ impl RunFolder {
     /// # Errors
     /// If the file is corrupt or has a newer schema.
     pub fn verdict(&self) -> Result<Option<VerdictRecord>, StoreError> {
-        Ok(self
-            .read_optional(VERDICT)?
-            .map(crate::migration::migrate_verdict))
+        Ok(self.read_optional(VERDICT)?.map(perjury_verdict::migrate_verdict))
     }
 
     fn read_gossip(&self) -> Result<Option<GossipRecord>, StoreError> {
@@ -172,7 +170,7 @@ impl RunFolder {
             crate::elections::backdate_leaders(&mut notices, &verdict.elections);
         }
         if test.system_file.is_some() {
-            crate::migration::forget_terms(&mut notices);
+            crate::elections::forget_terms(&mut notices);
         }
         let faults = match read_json(&self.path.join(FAULTS)) {
             Ok(faults) => faults,

@@ -6,15 +6,9 @@ use perjury_workloads::kafka;
 
 use crate::evidence::Evidence;
 use crate::loss::Loss;
-use crate::verdict::{RunOutcome, SystemFailure, VerdictRecord};
 use crate::witness::{culprit, violation_of};
 use crate::words;
-
-/// The name of the property that checks whether responses follow the protocol.
-pub const PROTOCOL: &str = "protocol";
-
-/// The name of the property whose verdict is unknown if an overloaded machine may have caused a timeout.
-pub const LIVENESS: &str = "liveness";
+use perjury_verdict::{RunOutcome, SystemFailure, VerdictRecord};
 
 /// The maximum length of the text that a headline and its details are taken from.
 pub(crate) const MAX_HEADLINE_CHARS: usize = 1_000;

@@ -13,9 +13,9 @@ use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, Te
 use crate::evidence::Evidence;
 use crate::headline::Headline;
 use crate::record::TestRecord;
-use crate::verdict::{RunOutcome, VerdictRecord};
 use crate::{availability, causes};
 use crate::{counterexample, headline, words};
+use perjury_verdict::{RunOutcome, VerdictRecord};
 
 /// The maximum length of a description.
 const MAX_DESCRIPTION_CHARS: usize = 8_000;

@@ -18,7 +18,6 @@ mod elections;
 mod error;
 mod evidence;
 pub mod failpoints;
-mod failure_kinds;
 mod files;
 mod folder;
 pub mod github;
@@ -33,7 +32,6 @@ mod likelihood;
 mod loss;
 mod lost_writes;
 mod messages;
-mod migration;
 mod names;
 mod outputs;
 mod prune;
@@ -44,27 +42,27 @@ mod scratch;
 mod store;
 mod times;
 pub mod trace;
-mod verdict;
 mod witness;
 mod words;
 
 pub use agreement::{AgreementRecord, TriedRecord};
-pub use elections::Election;
 pub use error::StoreError;
 pub use evidence::{Evidence, NodeLog};
 pub use folder::{RunFolder, RunState};
 pub use gossip::{BeliefRecord, GossipRecord, SpreadRecord};
-pub use headline::{LIVENESS, PROTOCOL};
 pub use history::{ReadHistory, read_history};
-pub use invariant_violation::{INVARIANTS, TracedStep, ViolationRecord};
+pub use invariant_violation::invariant_finding;
 pub use jiff::Timestamp;
 pub use layout::NODE_DATA;
 pub use likelihood::{DecisiveRecord, LikelihoodRecord, MomentRecord};
 pub use messages::StoredMessages;
+pub use perjury_verdict::{
+    Election, INVARIANTS, LIVENESS, MutantSeen, PROTOCOL, RecoveryRecord, RunOutcome, SystemFailure,
+    SystemFailureKind, TracedStep, VerdictRecord, ViolationRecord,
+};
 pub use prune::{PrunePolicy, PrunedRun};
 pub use record::{MachineRecord, SCHEMA, SystemFileRecord, TestRecord, implied_promise, run_id};
 pub use run::RunWriter;
 pub use scratch::Scratch;
 pub use store::{LATEST, ListedRun, RunStore};
-pub use verdict::{MutantSeen, RecoveryRecord, RunOutcome, SystemFailure, SystemFailureKind, VerdictRecord};
 pub use words::{describe_leader, plural};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use perjury_runner::exit;
+use perjury_verdict::exit;
 
 use crate::error::StoreError;
 use crate::folder::{RunFolder, RunState};

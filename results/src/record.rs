@@ -7,12 +7,9 @@ use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::{IsolationLevel, Order};
 use perjury_nemesis::paced::Wait;
 use perjury_nemesis::{Node, Plan};
+pub use perjury_verdict::SCHEMA;
 use perjury_workloads::{Load, Subject, guarantees_of};
 use serde::{Deserialize, Serialize};
-
-/// The schema version that this program writes, and the newest that it reads. Adding a field with a default does not need a
-/// new version; changing the meaning of a field does.
-pub const SCHEMA: u32 = 1;
 
 /// `test.json`: everything that is needed to repeat a test.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

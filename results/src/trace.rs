@@ -8,7 +8,7 @@ use std::io::{self, BufWriter, Write};
 
 use perjury_checker::Outcome;
 use perjury_nemesis::Node;
-use perjury_runner::{ClusterView, Fate};
+use perjury_verdict::{ClusterView, Fate};
 use serde_json::{Value, json};
 
 use crate::evidence::{Evidence, hit_nodes};

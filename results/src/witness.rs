@@ -3,8 +3,8 @@
 use perjury_checker::verdict::Order;
 use perjury_checker::{Moment, Operation, Witness};
 
-use crate::invariant_violation::ViolationRecord;
-use crate::verdict::VerdictRecord;
+use perjury_verdict::VerdictRecord;
+use perjury_verdict::ViolationRecord;
 
 /// The offending operation, if the witness names one.
 pub(crate) fn culprit(witness: &Witness) -> Option<&Operation> {

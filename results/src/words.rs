@@ -5,7 +5,9 @@ pub(crate) use perjury_checker::words::{
     truncate,
 };
 use perjury_checker::{Function, Operation, Outcome, Value};
-use perjury_runner::FaultRecord;
+use perjury_verdict::FaultRecord;
+pub use perjury_verdict::words::plural;
+pub(crate) use perjury_verdict::words::{count, first_line};
 use perjury_workloads::operations::{self, Kind};
 
 /// The most lines of a quoted log that are shown.
@@ -14,33 +16,6 @@ const MAX_QUOTED_LINES: usize = 200;
 /// A time since the start, to the millisecond: `4.299 s`.
 pub(crate) fn format_moment(nanoseconds: u64) -> String {
     format!("{:.3} s", nanoseconds as f64 / 1e9)
-}
-
-/// A number with thousands separators: `12,431`.
-pub(crate) fn count(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::with_capacity(digits.len() + digits.len() / 3);
-    for (position, digit) in digits.chars().enumerate() {
-        if position > 0 && (digits.len() - position).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-/// `1 fault`, `3 faults`, `2 branches`.
-pub fn plural(number: u64, one: &str) -> String {
-    let end = if one.ends_with('s') || one.ends_with("ch") {
-        "es"
-    } else {
-        "s"
-    };
-    if number == 1 {
-        format!("1 {one}")
-    } else {
-        format!("{} {one}{end}", count(number))
-    }
 }
 
 /// A message that may quote a log, on one line and sanitised. A long one loses its middle: a traceback ends with the cause.
@@ -63,11 +38,6 @@ pub(crate) fn join_lines(text: &str, limit: usize) -> String {
 pub(crate) fn quoted_lines(text: &str) -> impl Iterator<Item = String> {
     let lines = text.lines().skip(1).take(MAX_QUOTED_LINES);
     lines.map(|line| sanitize(&line.replace('\t', "    "), 1_000))
-}
-
-/// The first line of a message, sanitised.
-pub(crate) fn first_line(text: &str) -> String {
-    sanitize(text.lines().next().unwrap_or_default(), 1_000)
 }
 
 /// A short description of a fault with its kind: `partition {n1} | {n2,n3}`, `kill n3`. A long one is truncated between
@@ -175,7 +145,7 @@ pub(crate) fn failovers(coverage: &perjury_workloads::Coverage) -> Option<String
 }
 
 /// `kill n2 at 3.120 s`.
-pub(crate) fn describe_timed_fault(fault: &perjury_runner::FaultRecord, max_chars: usize) -> String {
+pub(crate) fn describe_timed_fault(fault: &perjury_verdict::FaultRecord, max_chars: usize) -> String {
     let at = format_moment(fault.injected_at.unwrap_or_default());
     format!("{} at {at}", describe_fault(fault, max_chars))
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Something that a valid verdict needs evidence of, and that the run did not show.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
     /// What is missing.
     pub kind: GapKind,

@@ -1,11 +1,9 @@
 //! The result of running a test, in the same form for every environment.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 
 use perjury_checker::Finding;
 use perjury_checker::quorum::Visibility;
-use perjury_nemesis::Node;
 use perjury_results::{Election, GossipRecord, MutantSeen, ViolationRecord};
 use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind, Messages, Runner};
 use perjury_workloads::Anomaly;
@@ -29,8 +27,10 @@ pub struct ExecutedTest {
     pub environment_findings: Vec<Finding>,
     /// The anomaly kinds of the invalid environment findings.
     pub anomalies: Vec<Anomaly>,
-    /// The signatures of each node's crashes in order, where the environment knows more than the failure quotes.
-    pub crash_signatures: BTreeMap<Node, VecDeque<Option<String>>>,
+    /// The nodes' own output.
+    pub output: perjury_verdict::output::NodeOutput,
+    /// The checks of their data.
+    pub data: perjury_verdict::data::DataChecks,
     /// The trace that led to an invariant violation.
     pub invariant_violation: Option<ViolationRecord>,
     /// Elections as the nodes recorded them.
@@ -58,7 +58,8 @@ impl ExecutedTest {
             finished,
             environment_findings: Vec::new(),
             anomalies: Vec::new(),
-            crash_signatures: BTreeMap::new(),
+            output: Default::default(),
+            data: Default::default(),
             invariant_violation: None,
             elections: Vec::new(),
             mutant: None,

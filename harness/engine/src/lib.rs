@@ -36,7 +36,6 @@ pub use executed::{ExecutedTest, NodeData};
 pub use expect::{Expectation, validate_isolation};
 pub use guarantee::Guarantee;
 pub use header::check_by_header;
-pub use overload::REPLICA_STATE;
 pub use plan::plan;
 pub use profile::Profile;
 pub use run::{RunOptions, StoredRun, execute, run, store_history};

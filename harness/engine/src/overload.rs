@@ -8,6 +8,7 @@ use nix::time::{ClockId, clock_gettime};
 use perjury_checker::{Finding, Verdict};
 use perjury_results::LIVENESS;
 use perjury_runner::{Failure, FinishedTest, Phase};
+pub use perjury_verdict::data::REPLICA_STATE;
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 
@@ -19,9 +20,6 @@ const MAX_SLOWDOWN: f64 = 3.0;
 
 /// It is also overloaded if the control node did not run at all for this share of the time.
 const MAX_STALLED_SHARE: f64 = 0.2;
-
-/// The property that replicas end up with the same data.
-pub const REPLICA_STATE: &str = "replica state";
 
 /// The properties that rest on a deadline.
 const TIMED_PROPERTIES: [&str; 3] = ["convergence", REPLICA_STATE, "failure detection"];

@@ -112,10 +112,16 @@ pub fn execute(
             .any(|finding| finding.property == invariant_violation.property)
     });
     verdict.set_anomalies(&[anomalies, ran.anomalies].concat());
+    verdict.details = [ran.output.check().details, ran.data.check().details].concat();
+    (verdict.assertions, verdict.log_reports) = (ran.output.assertions(), ran.output.reports());
+    let mut signatures = std::collections::BTreeMap::new();
     for failure in &mut verdict.system_failures {
-        let known = failure
-            .node
-            .and_then(|node| ran.crash_signatures.get_mut(&node)?.pop_front()?);
+        let known = failure.node.and_then(|node| {
+            signatures
+                .entry(node)
+                .or_insert_with(|| ran.output.crash_signatures(node).into_iter())
+                .next()?
+        });
         failure.signature = known.or(failure.signature.take());
     }
     verdict.availability = ran.finished.availability.clone();
@@ -177,6 +183,11 @@ fn run_cluster(
     let ran = environment.run(planned, &mut context);
     events.send(Event::Stopped);
     let mut ran = ran?;
+    let mut checked = ran.output.check();
+    checked.extend(ran.data.check());
+    ran.environment_findings.splice(..0, checked.findings);
+    ran.anomalies.extend(checked.anomalies);
+    ran.finished.coverage.add_gaps(checked.gaps);
     ran.finished.measure_outage();
     if let Some(monitor) = monitor {
         record.overload = monitor.finish(overload::first_deadline(&ran.finished, context.deadlines_since));

@@ -141,6 +141,10 @@ pub fn record_findings(
         mutant: None,
         predicted_visibility: Vec::new(),
         invariant_violation: None,
+        details: Vec::new(),
+        excused: Vec::new(),
+        assertions: Default::default(),
+        log_reports: Vec::new(),
         elections: Vec::new(),
     };
     verdict.set_anomalies(&[]);

@@ -19,12 +19,9 @@
 mod availability;
 mod clients;
 mod coverage;
-pub mod exit;
 mod failover;
 mod faults;
 mod final_reads;
-mod harness_error;
-mod messages;
 pub mod options;
 mod probes;
 mod rate_limiter;
@@ -34,9 +31,8 @@ pub mod step;
 pub mod summary;
 mod timers;
 
-pub use harness_error::{HarnessError, HarnessErrorKind};
-pub use messages::{Fate, Message, Messages};
 pub use options::{External, Failover, Lull, Options, OptionsError};
+pub use perjury_verdict::{Fate, HarnessError, HarnessErrorKind, Message, Messages, exit};
 pub use probes::PROBE_KEY;
 pub use runner::{Runner, ScriptedOperation};
 pub use step::{

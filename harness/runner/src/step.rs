@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use perjury_checker::{Event, Quorum, Value};
-use perjury_nemesis::faults::failpoint::describe_points;
+use perjury_checker::{Quorum, Value};
 use perjury_nemesis::{Node, ResolvedFault};
+use perjury_verdict::HarnessError;
+pub use perjury_verdict::{ClusterView, FaultEffect, FaultRecord, Notice, Phase};
 use perjury_workloads::{Call, Gap};
-use serde::{Deserialize, Serialize};
-
-use crate::harness_error::HarnessError;
 
 /// The error of a request that a driver did not report on. Either the node or the driver may hang.
 pub const DRIVER_TIMEOUT: &str = "driver-timeout";
@@ -69,42 +67,6 @@ pub enum Answer {
         /// A short, stable error code, such as `timeout`, `connection-reset` or `gave-up`.
         error: Arc<str>,
     },
-}
-
-/// The state of the cluster as the environment observes it. It is sent whenever it changes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClusterView {
-    /// The node that claims leadership in the highest term, with that term. The term is 0 if it is unknown.
-    pub leader: Option<(Node, u64)>,
-    /// The nodes whose processes are running.
-    pub up: Vec<Node>,
-}
-
-/// Evidence of whether a fault took effect.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FaultEffect {
-    /// Whether the fault took effect.
-    #[serde(rename = "bit")]
-    pub took_effect: bool,
-    /// For partitions and packet faults: the number of affected packets on each directed link.
-    pub links: Vec<(perjury_nemesis::Link, u64)>,
-    /// A human-readable summary, such as `dropped 312 packets on 6 links` or `lost 14 records`.
-    pub evidence: String,
-    /// The failpoints at which it took effect.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub points: Vec<String>,
-}
-
-impl FaultEffect {
-    /// An effect that names no links.
-    pub fn new(took_effect: bool, evidence: String) -> Self {
-        FaultEffect {
-            took_effect,
-            points: Vec::new(),
-            links: Vec::new(),
-            evidence,
-        }
-    }
 }
 
 /// An input of the runner.
@@ -192,104 +154,4 @@ pub enum Action {
     Notice(Notice),
     /// The test is over: stop the cluster. The last action.
     Finish,
-}
-
-/// An event for listeners such as the terminal, the history file and the report.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", tag = "notice")]
-#[allow(missing_docs, reason = "most fields are explained by their names")]
-pub enum Notice {
-    /// A phase begins.
-    Phase {
-        phase: Phase,
-        /// When, in nanoseconds since the start.
-        at: u64,
-    },
-    /// The next event of the history.
-    Event(Event),
-    /// A fault's record changed.
-    Fault(FaultRecord),
-    /// The state of the cluster changed.
-    View {
-        /// When, in nanoseconds since the start.
-        at: u64,
-        view: ClusterView,
-    },
-    /// A node is available again after healing.
-    Recovered {
-        node: Node,
-        /// The time since all faults were healed, in nanoseconds.
-        after: u64,
-    },
-    /// A node's process exited unexpectedly.
-    NodeDied {
-        /// When, in nanoseconds since the start.
-        at: u64,
-        node: Node,
-        reason: String,
-    },
-    /// A harness error.
-    #[serde(rename = "trouble")]
-    HarnessError {
-        /// When, in nanoseconds since the start.
-        at: u64,
-        problem: String,
-    },
-}
-
-/// The phases of a test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Phase {
-    /// Waiting for the cluster to become available.
-    Start,
-    /// Clients run operations while the nemesis injects faults.
-    Main,
-    /// All faults are being healed.
-    Heal,
-    /// Waiting for every node to recover.
-    Recover,
-    /// Final reads.
-    Final,
-    /// The test has ended.
-    Done,
-}
-
-/// The record of a fault.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FaultRecord {
-    /// The id in the plan.
-    pub id: u32,
-    /// The kind under which coverage counts it: `partition`, `kill`, `pause`, `clock`, `packets`, `disk`, `membership`,
-    /// `corruption`, `upgrade`, `lost-response`, or the name of a fault that the system file defines.
-    pub kind: String,
-    /// A human-readable description, such as `{n1,n2} | {n3,n4,n5}` or `kill n3 (leader)`.
-    pub description: String,
-    /// The fault with its targets.
-    pub fault: ResolvedFault,
-    /// When it was injected, in nanoseconds since the start.
-    pub injected_at: Option<u64>,
-    /// When it was healed.
-    pub healed_at: Option<u64>,
-    /// The known effect of the fault.
-    #[serde(rename = "bite")]
-    pub effect: FaultEffect,
-    /// Why it could not be injected or healed.
-    pub error: Option<String>,
-}
-
-impl FaultRecord {
-    /// The description with the failpoints, which are known only after the history has recorded the fault.
-    pub fn label(&self) -> String {
-        self.description.clone() + &describe_points(&self.effect.points)
-    }
-
-    /// The description with the kind of fault, such as `partition {n1,n2} | {n3,n4,n5}` or `kill n3 (leader)`.
-    pub fn in_words(&self) -> String {
-        match self.fault {
-            ResolvedFault::Cut { .. } => format!("{} {}", self.kind, self.description),
-            // The other descriptions already name the kind.
-            _ => self.label(),
-        }
-    }
 }

@@ -4,158 +4,17 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
-use perjury_checker::words::duration;
 use perjury_checker::{Finding, History, Verdict};
 use perjury_nemesis::{Node, Plan};
+pub use perjury_verdict::{
+    Availability, Failure, MissedFailover, ObservedFailover, Outage, Recovery, RecoveryEvidence,
+};
 use perjury_workloads::{Coverage, Workload};
 use serde::{Deserialize, Serialize};
 
 use crate::exit;
-use crate::harness_error::HarnessError;
 use crate::step::{FaultRecord, Phase};
-
-/// A failure of the system under test that is detected without checking the history.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", tag = "failure")]
-pub enum Failure {
-    /// A node's process exited unexpectedly.
-    NodeDied {
-        /// The node.
-        node: Node,
-        /// When, in nanoseconds since the start.
-        at: u64,
-        /// How it exited, followed by the last lines of its log.
-        reason: String,
-    },
-    /// The cluster never became available, although every unavailable node responded with an error of its own.
-    NeverServed {
-        /// The unavailable nodes, each with its last error.
-        nodes: Vec<(Node, String)>,
-        /// The start limit, in milliseconds.
-        limit_ms: u64,
-    },
-    /// Nodes did not recover in time after all faults were healed.
-    DidNotRecover {
-        /// The nodes, each with its last error.
-        nodes: Vec<(Node, String)>,
-        /// The limit, in milliseconds.
-        limit_ms: u64,
-    },
-    /// Removed nodes could not rejoin in time.
-    DidNotRejoin {
-        /// The nodes.
-        nodes: Vec<Node>,
-        /// The limit, in milliseconds.
-        limit_ms: u64,
-    },
-    /// Final reads did not succeed in time, although all faults were healed.
-    FinalReadsFailed {
-        /// The number of reads.
-        reads: u64,
-        /// The limit, in milliseconds.
-        limit_ms: u64,
-        /// The error of the last one.
-        error: String,
-    },
-    /// No write succeeded in time after the final reads.
-    NoWriteAccepted {
-        /// The limit, in milliseconds.
-        limit_ms: u64,
-        /// The error of the last one.
-        error: String,
-    },
-    /// Writes failed for longer than the system guarantees.
-    Outage {
-        /// The longest outage.
-        outage: Outage,
-        /// The guarantee, in milliseconds.
-        limit_ms: u64,
-    },
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Failure::NodeDied { node, at, reason } => {
-                write!(
-                    f,
-                    "{node} crashed unexpectedly after {:.1} s: {reason}",
-                    *at as f64 / 1e9
-                )
-            }
-            Failure::NeverServed { nodes, limit_ms } => write!(
-                f,
-                "the cluster did not become available within {limit_ms} ms, although no fault was injected: {}",
-                list_obstacles(nodes)
-            ),
-            Failure::DidNotRecover { nodes, limit_ms } => write!(
-                f,
-                "the cluster did not recover within {limit_ms} ms after all faults were healed: {}",
-                list_obstacles(nodes)
-            ),
-            Failure::DidNotRejoin { nodes, limit_ms } => {
-                let nodes: Vec<String> = nodes.iter().map(Node::to_string).collect();
-                write!(
-                    f,
-                    "could not rejoin the cluster within {limit_ms} ms: {}",
-                    nodes.join(", ")
-                )
-            }
-            Failure::FinalReadsFailed {
-                reads,
-                limit_ms,
-                error,
-            } => {
-                let noun = if *reads == 1 { "read" } else { "reads" };
-                write!(
-                    f,
-                    "{reads} final {noun} did not succeed within {limit_ms} ms, although no fault was active: {error}"
-                )
-            }
-            Failure::NoWriteAccepted { limit_ms, error } => write!(
-                f,
-                "the cluster served reads, but accepted no write within {limit_ms} ms, although no fault was active: {error}"
-            ),
-            Failure::Outage { outage, limit_ms } => write!(
-                f,
-                "no write succeeded for {} from {} on, although a majority was connected; `max_outage` is {}",
-                duration(outage.lasted_ns),
-                duration(outage.at),
-                duration(limit_ms.saturating_mul(1_000_000))
-            ),
-        }
-    }
-}
-
-/// Lists nodes, each with the reason why it is unavailable.
-fn list_obstacles(nodes: &[(Node, String)]) -> String {
-    let nodes = nodes.iter().map(|(node, why)| format!("{node} ({why})"));
-    nodes.collect::<Vec<_>>().join(", ")
-}
-
-/// The time that a node took to recover.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Recovery {
-    /// The node.
-    pub node: Node,
-    /// The time since all faults were healed, in nanoseconds; `None` if the node did not recover within the limit.
-    pub after: Option<u64>,
-    /// The evidence that it recovered.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub evidence: Option<RecoveryEvidence>,
-}
-
-/// How a node that was ready responded to its probe.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum RecoveryEvidence {
-    /// It served the request.
-    Served,
-    /// Another node served it: the leader that it named, or a node of the clients' role.
-    Delegated,
-    /// It rejected the request as a healthy follower does, and another node served one.
-    Rejected,
-}
+use perjury_verdict::HarnessError;
 
 /// Everything that a test recorded, before the history is checked.
 pub struct FinishedTest {
@@ -303,49 +162,6 @@ impl Summary {
             Verdict::Valid => exit::VALID,
         }
     }
-}
-
-/// The availability of the cluster during a run. Times are nanoseconds since the start.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Availability {
-    /// The longest time in which a majority was connected, writes were attempted, and none succeeded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub longest_outage: Option<Outage>,
-    /// The leader changes of an external system.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failovers: Vec<ObservedFailover>,
-    /// The faults that outlasted its failover time without the other nodes taking over.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub missed_failovers: Vec<MissedFailover>,
-}
-
-/// A time without a successful write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outage {
-    /// When it began.
-    pub at: u64,
-    /// How long it lasted.
-    pub lasted_ns: u64,
-}
-
-/// A change of the leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ObservedFailover {
-    /// When it was seen.
-    pub at: u64,
-    /// The previous leader.
-    pub from: Node,
-    /// The new leader.
-    pub to: Node,
-}
-
-/// A fault that left a majority, which did not take over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MissedFailover {
-    /// The fault's id.
-    pub fault: u32,
-    /// How long it lasted.
-    pub waited_ns: u64,
 }
 
 /// What the measurement of outages needs to know of the cluster.

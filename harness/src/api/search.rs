@@ -151,7 +151,7 @@ impl Test {
             .verdict
             .iter()
             .flat_map(|verdict| verdict.failures())
-            .map(|(kind, _)| kind);
+            .map(|failure| failure.kind);
         let mut settings = base.settings.clone();
         settings.retain(|(name, _)| {
             system_file

@@ -11,23 +11,33 @@ fn root() -> PathBuf {
 }
 
 /// Each crate's folder, and the other crates that it may depend on.
-const STANDS_ON: [(&str, &str); 16] = [
+const STANDS_ON: [(&str, &str); 17] = [
     ("checker", ""),
     ("nemesis", ""),
     ("nemesis/inject", "nemesis"),
     ("workloads", "checker"),
-    ("harness/runner", "checker nemesis workloads"),
-    ("results", "checker nemesis runner workloads"),
-    ("harness/engine", "checker nemesis results runner workloads"),
+    ("verdict", "checker nemesis workloads"),
+    ("harness/runner", "checker nemesis verdict workloads"),
+    ("results", "checker nemesis verdict workloads"),
+    (
+        "harness/engine",
+        "checker nemesis results runner verdict workloads",
+    ),
     (
         "harness/external",
-        "checker engine inject nemesis results runner workloads",
+        "checker engine inject nemesis results runner verdict workloads",
     ),
-    ("harness/search", "checker engine external nemesis results runner"),
+    (
+        "harness/search",
+        "checker engine external nemesis results runner verdict",
+    ),
     ("systems", ""),
     ("systems/generals", "nemesis systems"),
     ("systems/mining", ""),
-    ("harness/simulator", "checker nemesis runner systems workloads"),
+    (
+        "harness/simulator",
+        "checker nemesis runner systems verdict workloads",
+    ),
     (
         "harness/simulator/api",
         "checker engine nemesis results runner simulator systems",
@@ -38,12 +48,13 @@ const STANDS_ON: [(&str, &str); 16] = [
     ),
     (
         "harness",
-        "checker engine external generals inject mining nemesis node results runner search simulator systems workloads",
+        "checker engine external generals inject mining nemesis node results runner search simulator systems verdict workloads",
     ),
 ];
 
 /// Crates that do no I/O: these may not depend on anything that does.
-const WITHOUT_IO: [&str; 8] = [
+const WITHOUT_IO: [&str; 9] = [
+    "verdict",
     "checker",
     "systems",
     "nemesis",

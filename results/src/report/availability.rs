@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::{Operation, Outcome, Verdict};
 use perjury_nemesis::{Link, Node, ResolvedFault};
-use perjury_runner::FaultRecord;
+use perjury_verdict::FaultRecord;
 
 use super::charts::quantile;
 use super::tables::Table;

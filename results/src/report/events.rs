@@ -9,10 +9,10 @@ use perjury_nemesis::Node;
 
 use super::logs::Logs;
 use crate::evidence::Evidence;
-use crate::invariant_violation::TracedStep;
 use crate::times::{TimeFormat, operation_times};
 use crate::witness::{distance_from_cause, time_span, violation_of};
 use crate::{names, words};
+use perjury_verdict::TracedStep;
 
 /// The most faults and leader changes that are listed; the rest are counted.
 const MAX_CONTEXT_SENTENCES: usize = 12;
@@ -268,7 +268,7 @@ fn context_sentences(
         ));
     }
     for notice in &evidence.notices {
-        if let perjury_runner::Notice::NodeDied { at, node, reason } = notice
+        if let perjury_verdict::Notice::NodeDied { at, node, reason } = notice
             && (from..=to).contains(at)
         {
             let name = match logs.last_words(&node.to_string(), *at) {

@@ -1,7 +1,7 @@
 //! The nodes' logs, merged into one table on the control node's clock.
 
 use perjury_nemesis::{ClockFault, ResolvedFault};
-use perjury_runner::Notice;
+use perjury_verdict::Notice;
 
 use crate::evidence::Evidence;
 use crate::words;

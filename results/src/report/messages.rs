@@ -1,6 +1,6 @@
 //! Messages between nodes: the data for the space-time diagram, and the table of counts.
 
-use perjury_runner::Fate;
+use perjury_verdict::Fate;
 use serde::Serialize;
 
 use super::tables::Table;

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use perjury_checker::Outcome;
 use perjury_nemesis::Node;
-use perjury_runner::FaultRecord;
+use perjury_verdict::FaultRecord;
 
 use super::charts::{LEFT, ScatterCells, TOP, x_of};
 use super::picture::px;

@@ -12,8 +12,8 @@ use crate::folder::RunState;
 use crate::headline::Badge;
 use crate::hunt::HuntFolder;
 use crate::store::{ListedRun, RunStore};
-use crate::verdict::{RunOutcome, VerdictRecord};
 use crate::{StoreError, headline, words};
+use perjury_verdict::{RunOutcome, VerdictRecord};
 
 const SCRIPT: &str = include_str!("../../assets/store.js");
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use perjury_checker::{Operation, Outcome};
-use perjury_runner::Phase;
+use perjury_verdict::Phase;
 use serde::Serialize;
 
 use super::charts::outcome_index;

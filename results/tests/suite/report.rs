@@ -9,7 +9,7 @@ use perjury_results::{
     DecisiveRecord, Evidence, INVARIANTS, LikelihoodRecord, MomentRecord, RunOutcome, SCHEMA, StoredMessages,
     report,
 };
-use perjury_runner::{Fate, FaultRecord, Message};
+use perjury_verdict::{Fate, FaultRecord, Message};
 
 use crate::samples::{self, SECOND, Sample, run};
 use crate::size::size;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use perjury_nemesis::Node;
 use perjury_results::{Election, MutantSeen, SystemFailure};
-use perjury_runner::{HarnessErrorKind, RecoveryEvidence};
+use perjury_verdict::{HarnessErrorKind, RecoveryEvidence};
 use perjury_workloads::{Anomaly, AnomalyKind, Gap, GapKind};
 use samples::{Sample, run};
 use serde_json::Value;

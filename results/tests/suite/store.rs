@@ -9,7 +9,7 @@ use perjury_checker::History;
 use perjury_results::{
     Evidence, NODE_DATA, PrunePolicy, RunOutcome, RunState, RunStore, TestRecord, Timestamp, read_history,
 };
-use perjury_runner::Notice;
+use perjury_verdict::Notice;
 use samples::{Sample, run};
 
 pub fn store() -> (tempfile::TempDir, RunStore) {

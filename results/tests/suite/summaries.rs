@@ -3,7 +3,7 @@
 use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::Node;
 use perjury_results::{Evidence, LIVENESS, RunOutcome, console, github, junit};
-use perjury_runner::{Availability, MissedFailover, ObservedFailover, Outage};
+use perjury_verdict::{Availability, MissedFailover, ObservedFailover, Outage};
 
 use crate::samples::{Sample, run};
 

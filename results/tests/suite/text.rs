@@ -5,7 +5,7 @@ mod presentation;
 
 use perjury_nemesis::{Crash, Node, ResolvedFault};
 use perjury_results::{MutantSeen, RunOutcome, SystemFailure, console, github, junit, trace};
-use perjury_runner::FaultRecord;
+use perjury_verdict::FaultRecord;
 
 use crate::samples::{self, Sample, run};
 

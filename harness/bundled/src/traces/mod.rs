@@ -114,7 +114,11 @@ fn check_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
         at: entries[..end].last().map_or(0, |(_, entry)| entry.at),
         steps: proving_steps(&Vec::from_iter(lines), &invariant_violation),
     };
-    trace_verdict.finding = Some(record.to_finding(&invariant_violation, method(end)));
+    trace_verdict.finding = Some(perjury_results::invariant_finding(
+        &record,
+        &invariant_violation,
+        method(end),
+    ));
     trace_verdict.invariant_violation = Some((invariant_violation, record));
     Ok(trace_verdict)
 }

@@ -11,11 +11,12 @@ use std::time::{Duration, Instant};
 use minijinja::context;
 use perjury_checker::words::sanitize;
 use perjury_checker::{Event, Finding, History, Verdict, Witness};
+use perjury_engine::RunContext;
 use perjury_inject::host::command::{Commands, Output};
 use perjury_inject::host::guard::Guard;
 use perjury_inject::host::spawn;
-use perjury_runner::exit;
-use perjury_workloads::{Anomaly, AnomalyKind, signature_of};
+use perjury_runner::{FinishedTest, exit};
+use perjury_workloads::{Anomaly, AnomalyKind, Gap, GapKind, signature_of};
 
 use super::protocol::secrets::Secrets;
 use super::protocol::without_colours;
@@ -55,6 +56,26 @@ pub fn validate(system_file: &SystemFile, workload: &str) -> Result<(), String> 
             )
             .to_string()),
     }
+}
+
+/// Runs the file's checker, unless the history lacks the final reads that it relies on.
+pub(super) fn run_own_checker(
+    system_file: &SystemFile,
+    workload: &str,
+    finished: &mut FinishedTest,
+    context: &RunContext<'_>,
+) -> Option<Finding> {
+    let table = system_file
+        .workloads
+        .iter()
+        .find(|table| table.name == workload)?;
+    let needs_final_reads = !table.finals.is_empty() || system_file.own_workload(workload).is_none();
+    if needs_final_reads && !finished.has_final_reads {
+        let message = "the file's checker was not run, because the final reads are incomplete";
+        finished.coverage.add_gaps([Gap::new(GapKind::CutShort, message)]);
+        return None;
+    }
+    check(system_file, workload, &finished.history, context.check_limit)
 }
 
 /// The finding of the workload's checker, if it has one.

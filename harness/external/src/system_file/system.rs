@@ -19,9 +19,9 @@ use perjury_nemesis::faults::{lost_response, upgrade};
 use perjury_nemesis::paced::Until;
 use perjury_nemesis::{Nemesis, TargetClass, kinds, list_nodes};
 use perjury_results::{SystemFileRecord, TestRecord, failpoints};
-use perjury_runner::{External, Failover, FinishedTest, Runner};
+use perjury_runner::{External, Failover, Runner};
 use perjury_workloads::defined::DefinedWorkload;
-use perjury_workloads::{Gap, GapKind, Workload, guarantees_of};
+use perjury_workloads::{Workload, guarantees_of};
 
 use super::driver::EmbeddedDriver;
 use super::environment::{ExternalCluster, ExternalConfig};
@@ -211,22 +211,16 @@ impl Environment for ExternalSystem {
         finished.coverage.failpoints = failpoints::counts(&inspection.failpoints);
         let listing = serde_json::to_vec_pretty(&inspection.failpoints).map_err(Error::harness)?;
         let files = Vec::from_iter(finished.coverage.failpoints.map(|_| (failpoints::FILE, listing)));
-        finished.coverage.add_gaps(inspection.gaps);
-        inspection
-            .unreadable
-            .add_gaps(&mut finished.failures, &mut finished.coverage);
         load::excuse_size_limits(record.load, &mut finished.failures, &mut finished.coverage);
-        let own = run_own_checker(&system_file, &record.workload, &mut finished, context.check_limit);
+        let own = checker::run_own_checker(&system_file, &record.workload, &mut finished, context);
         let own_anomaly = own.as_ref().and_then(checker::anomaly);
         Ok(ExecutedTest {
-            environment_findings: inspection
-                .findings
-                .into_iter()
-                .chain(own)
-                .map(|finding| credentials::redact_finding(finding, &system_file))
-                .collect(),
-            anomalies: inspection.anomalies.into_iter().chain(own_anomaly).collect(),
-            crash_signatures: inspection.crash_signatures,
+            environment_findings: Vec::from_iter(
+                own.map(|finding| credentials::redact_finding(finding, &system_file)),
+            ),
+            anomalies: Vec::from_iter(own_anomaly),
+            output: inspection.output,
+            data: inspection.data,
             system_version,
             files,
             node_data,
@@ -274,26 +268,6 @@ impl Environment for ExternalSystem {
     fn redact(&self, record: &TestRecord) -> TestRecord {
         credentials::redact(record)
     }
-}
-
-/// Runs the file's checker, unless the history lacks the final reads that it relies on.
-fn run_own_checker(
-    system_file: &SystemFile,
-    workload: &str,
-    finished: &mut FinishedTest,
-    limit: Duration,
-) -> Option<Finding> {
-    let table = system_file
-        .workloads
-        .iter()
-        .find(|table| table.name == workload)?;
-    let needs_final_reads = !table.finals.is_empty() || system_file.own_workload(workload).is_none();
-    if needs_final_reads && !finished.has_final_reads {
-        let message = "the file's checker was not run, because the final reads are incomplete";
-        finished.coverage.add_gaps([Gap::new(GapKind::CutShort, message)]);
-        return None;
-    }
-    checker::check(system_file, workload, &finished.history, limit)
 }
 
 fn parse_stored(record: &TestRecord) -> Result<SystemFile> {

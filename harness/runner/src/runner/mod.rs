@@ -1,5 +1,6 @@
 //! The runner's state machine: it receives inputs with their times, and returns actions.
 
+mod final_marks;
 mod operations;
 mod pacing;
 mod phase;
@@ -17,7 +18,6 @@ use crate::coverage::CoverageCounter;
 use crate::failover::FailoverWatch;
 use crate::faults::{FaultContext, FaultSchedule, HealResult};
 use crate::final_reads::FinalReads;
-use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::options::{MS, Options, OptionsError};
 use crate::probes::Probes;
 use crate::rate_limiter::RateLimiter;
@@ -26,6 +26,7 @@ use crate::step::{Action, Answer, ClusterView, Input, Notice, Phase};
 use crate::summary::{ClusterFacts, Failure, FinishedTest, Recovery};
 use crate::timers::{Timer, Timers};
 use pacing::Pacing;
+use perjury_verdict::{HarnessError, HarnessErrorKind};
 use recovery::WriteCheck;
 pub use script::ScriptedOperation;
 

@@ -13,12 +13,12 @@ use perjury_workloads::GapKind;
 
 use super::recovery::WriteCheck;
 use crate::clients::Purpose;
-use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::options::MS;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Notice, Phase};
 use crate::summary::Failure;
 use crate::timers::Timer;
+use perjury_verdict::{HarnessError, HarnessErrorKind};
 
 /// The pause before an unavailable node is probed again, in thousandths of the request timeout (taken as at least a
 /// second).
@@ -263,7 +263,6 @@ impl Runner {
 
     fn read_finally(&mut self, out: &mut Vec<Action>) {
         if self.interrupted || !self.harness_errors.is_empty() {
-            self.abandon_repeats(out);
             self.finish_test(out);
             return;
         }
@@ -301,23 +300,10 @@ impl Runner {
         }
     }
 
-    /// Records the reads that were still to be repeated as unanswered, so that no checker takes the previous ones for the last.
-    fn abandon_repeats(&mut self, out: &mut Vec<Action>) {
-        let mut actions = Vec::new();
-        for (node, call) in self.final_reads.take_repeats() {
-            self.end_all("unanswered", &mut actions);
-            if let Some(client) = self.idle.pop_front() {
-                self.invoke_at(client, call, node, Purpose::FinalRead, &mut actions);
-            }
-        }
-        out.extend(
-            actions
-                .into_iter()
-                .filter(|action| !matches!(action, Action::Send(_))),
-        );
-    }
-
     pub(crate) fn finish_test(&mut self, out: &mut Vec<Action>) {
+        if self.phase == Phase::Final {
+            self.end_final_reads(out);
+        }
         self.end_all("unanswered", out);
         self.enter_phase(Phase::Done, out);
         out.push(Action::Finish);

@@ -153,6 +153,7 @@ impl Runner {
             return self.finish_test(out);
         }
         self.enter_phase(Phase::Final, out);
+        self.begin_final_reads(out);
         self.final_reads = FinalReads::plan(&mut *self.workload, &nodes, self.options.external.as_ref());
         let rests_ms = self.workload.rests_ms();
         if rests_ms > 0 {

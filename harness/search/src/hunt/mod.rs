@@ -224,7 +224,9 @@ impl Hunt<'_> {
         listener: &mut dyn FnMut(Event<'_>),
     ) -> Result<()> {
         let (test, verdict) = (&scratch.run.test, &scratch.run.verdict);
-        let failure = |(kind, description)| Failure {
+        let failure = |perjury_verdict::NamedFailure {
+                           kind, description, ..
+                       }| Failure {
             is_known: self.baseline.contains(&kind) || self.choices.system_file.hunt.is_known(&kind),
             kind,
             description,

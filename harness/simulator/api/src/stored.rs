@@ -105,7 +105,7 @@ pub(crate) fn convert(
         .map(|violation| violation.to_anomaly(property_of(violation)));
     let method = "after every step";
     let more = vec![match evidence.as_ref().zip(violation) {
-        Some((evidence, violation)) => evidence.to_finding(&violation, method),
+        Some((evidence, violation)) => perjury_results::invariant_finding(&evidence, &violation, method),
         None => {
             let sentence = describe_unbroken(outcome.events, "events", outcome.measurements.as_deref());
             Finding::new(INVARIANTS, Verdict::Valid, sentence, method)
@@ -124,7 +124,8 @@ pub(crate) fn convert(
     });
     let executed = ExecutedTest {
         anomalies: Vec::from_iter(anomaly),
-        crash_signatures: Default::default(),
+        output: Default::default(),
+        data: Default::default(),
         node_data: None,
         system_version: None,
         finished: outcome.finished,

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::path::Path;
 
 use askama::Template;
-use perjury_runner::exit;
+use perjury_verdict::exit;
 
 use super::page::{policy_of, render_page};
 use crate::error::StoreError;

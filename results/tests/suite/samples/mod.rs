@@ -13,7 +13,7 @@ use perjury_results::{
     Evidence, INVARIANTS, MachineRecord, NodeLog, RecoveryRecord, RunOutcome, SCHEMA, TestRecord, TracedStep,
     VerdictRecord, ViolationRecord, run_id,
 };
-use perjury_runner::{ClusterView, FaultEffect, FaultRecord, Notice, Phase};
+use perjury_verdict::{ClusterView, FaultEffect, FaultRecord, Notice, Phase};
 use perjury_workloads::{Coverage, FaultCounts, OutcomeCounts};
 
 pub const SECOND: u64 = 1_000_000_000;
@@ -483,6 +483,10 @@ pub fn run(sample: &Sample) -> Evidence {
     };
     let verdict = VerdictRecord {
         invariant_violation: None,
+        details: Vec::new(),
+        excused: Vec::new(),
+        assertions: Default::default(),
+        log_reports: Vec::new(),
         elections: Vec::new(),
         schema: SCHEMA,
         id: test.id.clone(),
@@ -576,9 +580,11 @@ pub fn invariant_broken() -> Evidence {
         steps: steps.map(step).into(),
     };
     let violation = "election safety is broken at n4: n2 leads in term 4 as well";
-    verdict
-        .findings
-        .push(invariant_violation.to_finding(&violation, "traces (1240 steps)"));
+    verdict.findings.push(perjury_results::invariant_finding(
+        &invariant_violation,
+        &violation,
+        "traces (1240 steps)",
+    ));
     verdict.invariant_violation = Some(invariant_violation);
     evidence
 }

@@ -147,7 +147,7 @@ fn the_times_of_a_trace_show_its_order() {
         at: 2_000_300_000,
         steps: vec![step(2_000_100_000), step(2_000_300_000)],
     };
-    let finding = invariant_violation.to_finding(&"it voted twice", "");
+    let finding = perjury_results::invariant_finding(&invariant_violation, &"it voted twice", "");
     assert_eq!(
         finding.witnesses[0].story[..2],
         ["2.0001 s  n1: voted", "2.0003 s  n1: voted"]

@@ -2,7 +2,8 @@
 
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Value};
-use perjury_runner::{Answer, PROBE_KEY};
+use perjury_engine::event_loop::Inbox;
+use perjury_runner::{Answer, FinishedTest, Input, PROBE_KEY};
 use perjury_workloads::Call;
 use perjury_workloads::kafka::{COMPACTED, LOG_TXN, WATCH, WATCH_MS};
 use serde_json::Value as Json;
@@ -32,6 +33,13 @@ pub(super) struct ResponseState {
 }
 
 impl ResponseState {
+    /// Adds the responses that could not be interpreted to a run's results.
+    pub fn finish(&mut self, finished: &mut FinishedTest) {
+        self.unreadable
+            .finish()
+            .add_gaps(&mut finished.failures, &mut finished.coverage);
+    }
+
     /// The result of a named workload's operation, as the history has it.
     fn result(&mut self, workload: &str, call: &Call, returned: &Json) -> Result<Json, Unreadable> {
         let (f, argument) = (key_of(workload, &call.f), to_json(&call.value));
@@ -169,6 +177,25 @@ impl ExternalCluster {
             }
         }
         request
+    }
+
+    /// Passes the response to a client's attempt on to the runner.
+    pub(super) fn on_response(&mut self, response: Response, inbox: &mut Inbox) {
+        let attempt = response.id;
+        let rerouted = self.rerouted.remove(&attempt);
+        if let Some(call) = inbox.take_pending(attempt) {
+            let responder = response.node.as_deref().and_then(|node| node.parse().ok());
+            let answer = self.conclude(&call, response);
+            let answer = self.secrets.mask_answer(&call, answer);
+            inbox.push(match responder.or(rerouted) {
+                Some(node) => Input::Redirected {
+                    attempt,
+                    node,
+                    answer,
+                },
+                None => Input::Answer { attempt, answer },
+            });
+        }
     }
 
     /// Classifies a driver's response for the runner.

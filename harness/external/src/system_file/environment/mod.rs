@@ -4,6 +4,8 @@
 
 mod calls;
 mod directories;
+mod drivers;
+mod exits;
 mod failpoints;
 mod faults;
 mod inspection;
@@ -21,7 +23,7 @@ mod setup;
 mod shared_disk;
 mod start;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -39,8 +41,8 @@ use super::load::Deliveries;
 use super::protocol::secrets::Secrets;
 use super::schema::{SystemFile, required_keys, split_command};
 use directories::Modes;
+use drivers::start_driver;
 use faults::ActiveFaults;
-pub use inspection::Inspection;
 use leader::Leaders;
 use logs::Log;
 use perjury_engine::event_loop::Interrupter;
@@ -165,15 +167,13 @@ pub struct ExternalCluster {
     /// The pending attempts that went to another node than the runner chose, because of its role.
     rerouted: HashMap<u64, Node>,
     held: responses::HeldResponses,
-    crash_signatures: BTreeMap<Node, VecDeque<Option<String>>>,
+    output: inspection::OutputState,
     restart_crashed: bool,
     data_checks: procedures::DataChecks,
     leaders: Leaders,
     readiness: readiness::Readiness,
     /// The programs for which a `waiting:` message was printed.
     announced_waits: BTreeSet<usize>,
-    /// When the length of the nodes' output is next recorded.
-    next_sample_ns: u64,
     responses: calls::ResponseState,
     /// Kills what is left and removes the data, so it is dropped last.
     guard: Option<Guard>,
@@ -310,6 +310,7 @@ impl ExternalCluster {
         )
         .map_err(|error| error.reword(|why| secrets.redact(&format!("the built-in driver: {why}"))))?;
         let embedded = client.map(|client| client.start(&hello, Arc::new(on_output("the client"))));
+        let mut output = inspection::OutputState::default();
         let clients = match system_file.clients.driver.as_ref().filter(|_| embedded.is_none()) {
             Some(text) => {
                 let context = client_layout.client_context(
@@ -321,6 +322,9 @@ impl ExternalCluster {
                     split_command(&system_file.render(text, &context).map_err(failed)?).map_err(failed)?;
                 let mut command = Command::new(&words[0]);
                 command.args(&words[1..]).current_dir(&system_file.folder);
+                output
+                    .prepare_driver(&mut command, &system_file, &data)
+                    .map_err(|error| cannot("cannot start the driver", error))?;
                 let driver = start_driver(&mut *net, command, &hello, &mut logs[1], on_output("the driver"));
                 let driver = driver
                     .map_err(|error| error.reword(|why| secrets.redact(&format!("the driver: {why}"))))?;
@@ -352,13 +356,12 @@ impl ExternalCluster {
             next_query: 0,
             faults: ActiveFaults::default(),
             held: Default::default(),
-            crash_signatures: BTreeMap::new(),
+            output,
             restart_crashed,
             data_checks: procedures::DataChecks::new(recovery_limit),
             leaders: Leaders::default(),
             readiness: Default::default(),
             announced_waits: BTreeSet::new(),
-            next_sample_ns: 0,
             responses: Default::default(),
             guard: Some(guard),
         })
@@ -435,24 +438,6 @@ fn start_relay(
         }
     }
     Ok(relay)
-}
-
-/// Starts a driver. If it does not come up, the error has the end of its log.
-fn start_driver(
-    net: &mut dyn Net,
-    mut command: Command,
-    hello: &Hello,
-    log: &mut Log,
-    on_output: impl Fn(DriverOutput) + Send + 'static,
-) -> Result<Driver, StartError> {
-    command.stderr(
-        log.open()
-            .map_err(|error| StartError::new(format!("cannot open its log: {error}")))?,
-    );
-    Driver::start(net, command, hello, on_output).map_err(|error| match log.last_lines() {
-        last if last.is_empty() => error,
-        last => error.reword(|why| format!("{why}\nits last output:\n{last}")),
-    })
 }
 
 fn addresses(

@@ -11,15 +11,21 @@ use perjury_runner::{
 };
 
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
-use super::{ExternalCluster, Inspection, LoopEvent, calls};
-use crate::system_file::driver::message::{Request, Response};
+use super::{ExternalCluster, LoopEvent, calls};
+use crate::system_file::driver::message::Request;
 
 /// How long a driver may take to report an operation beyond its timeout.
 const GRACE: Duration = Duration::from_millis(500);
 
-/// A program stays down once it has crashed this often in a row, each time within [`MIN_UPTIME`].
-const MAX_FAILED_STARTS: u32 = 5;
-const MIN_UPTIME: Duration = Duration::from_secs(1);
+/// What the cluster observed besides the history.
+pub struct Inspection {
+    /// The failpoints that the nodes passed.
+    pub failpoints: perjury_results::failpoints::Hits,
+    /// The nodes' own output.
+    pub output: perjury_verdict::output::NodeOutput,
+    /// The checks of their data.
+    pub data: perjury_verdict::data::DataChecks,
+}
 
 impl ExternalCluster {
     /// Runs a test to its end: passes inputs to `step`, performs its actions, and reports notices to `listener`.
@@ -30,17 +36,17 @@ impl ExternalCluster {
 
     /// Completes the checks of the nodes' data, and stops the cluster. Returns what that data and the nodes' own output show.
     pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
-        let checks = self.finish_data_checks(finished);
-        let mut inspection = Inspection {
-            unreadable: self.responses.unreadable.finish(),
-            failpoints: self.programs.failpoints.hits(),
-            ..self.inspect()
-        };
-        for (finding, anomaly) in checks {
-            inspection.findings.push(finding);
-            inspection.anomalies.extend(anomaly);
+        let mut data = perjury_verdict::data::DataChecks::default();
+        for (finding, anomaly) in self.finish_data_checks(finished) {
+            data.checked.findings.push(finding);
+            data.checked.anomalies.extend(anomaly);
         }
-        inspection
+        self.responses.finish(finished);
+        Inspection {
+            data,
+            failpoints: self.programs.failpoints.hits(),
+            output: self.inspect(),
+        }
     }
 
     /// Handles anything but the response to a client's attempt.
@@ -90,67 +96,6 @@ impl ExternalCluster {
             }
         }
         None
-    }
-
-    fn on_response(&mut self, response: Response, inbox: &mut Inbox) {
-        let attempt = response.id;
-        let rerouted = self.rerouted.remove(&attempt);
-        if let Some(call) = inbox.take_pending(attempt) {
-            let responder = response.node.as_deref().and_then(|node| node.parse().ok());
-            let answer = self.conclude(&call, response);
-            let answer = self.secrets.mask_answer(&call, answer);
-            inbox.push(match responder.or(rerouted) {
-                Some(node) => Input::Redirected {
-                    attempt,
-                    node,
-                    answer,
-                },
-                None => Input::Answer { attempt, answer },
-            });
-        }
-    }
-
-    fn on_exit(&mut self, index: usize, report: &Report) -> Option<Input> {
-        let reason = self.programs.describe_exit(index, report);
-        // A power failure that is under way needs the program to stay down.
-        let may_restart = self.restart_crashed && !self.faults.awaits_program(index);
-        self.on_listens(index);
-        self.kill_program(index);
-        let program = self.programs.get_mut(index);
-        program.exit = Some(reason.clone());
-        let (name, node) = (&program.process.name, program.process.node);
-        if program.may_exit > 0 {
-            return None;
-        }
-        if program.is_damaged {
-            let how = reason.lines().next().unwrap_or_default();
-            self.progress.note(format_args!(
-                "{name} stays down, which is no failure, since its data was damaged: {how}"
-            ));
-            return Some(Input::NodeRetired(node));
-        }
-        let signature = program.crash_signature(report);
-        self.crash_signatures
-            .entry(node)
-            .or_default()
-            .push_back(signature);
-        let reason = if *name == node.to_string() {
-            reason
-        } else {
-            format!("{name}: {reason}")
-        };
-        let has_run = program.started.elapsed() >= MIN_UPTIME;
-        program.failed_starts = if has_run { 0 } else { program.failed_starts + 1 };
-        if may_restart
-            && program.failed_starts < MAX_FAILED_STARTS
-            && self
-                .programs
-                .start(index, &mut *self.net, &self.event_sender)
-                .is_ok()
-        {
-            return Some(Input::NodeRestarted { node, reason });
-        }
-        Some(Input::NodeDied { node, reason })
     }
 }
 

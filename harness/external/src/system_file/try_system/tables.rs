@@ -288,7 +288,7 @@ impl<'a> Trial<'a, '_> {
             Ok(None) => {}
             Err(problem) => self.report.mistake(&problem)?,
         }
-        for finding in self.cluster.inspect().findings {
+        for finding in self.cluster.inspect().check().findings {
             match finding.verdict {
                 Verdict::Valid => self.report.ok(&finding.sentence)?,
                 Verdict::Invalid => self.report.mistake(&finding.sentence)?,

@@ -16,6 +16,8 @@ use perjury_checker::words::join_with_and;
 use perjury_checker::{Finding, Verdict, Witness};
 use perjury_engine::event_loop::Inbox;
 use perjury_nemesis::Node;
+use perjury_verdict::Checked;
+use perjury_verdict::output::NodeOutput;
 use perjury_workloads::{Anomaly, AnomalyKind, Gap};
 
 use super::ExternalCluster;
@@ -29,21 +31,35 @@ const MAX_LINE_CHARS: usize = 300;
 const MAX_WITNESSES: usize = 10;
 const SAMPLE_INTERVAL_NS: u64 = 100_000_000;
 
+/// What is recorded about the output of the whole cluster during a run.
+#[derive(Debug, Default)]
+pub(super) struct OutputState {
+    pub crash_signatures: BTreeMap<Node, VecDeque<Option<String>>>,
+    /// When the length of the nodes' output is next recorded.
+    next_sample_ns: u64,
+}
+
+impl OutputState {
+    /// Sets the environment of the user's driver. `_data` is the root of the nodes' data.
+    pub fn prepare_driver(
+        &mut self,
+        _command: &mut std::process::Command,
+        _system_file: &crate::system_file::schema::SystemFile,
+        _data: &Path,
+    ) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// What the nodes' own output shows.
 #[derive(Debug, Default)]
 pub struct Inspection {
-    /// The failpoints that the nodes passed.
-    pub failpoints: perjury_results::failpoints::Hits,
     /// One finding for the logs and one for the assertions, if the system file asks for them.
     pub findings: Vec<Finding>,
     /// Coverage gaps: assertions that should have been reached.
     pub gaps: Vec<Gap>,
     /// The kinds of the invalid findings.
     pub anomalies: Vec<Anomaly>,
-    /// For each unexpected crash of a node, the signature of the reason that it logged.
-    pub crash_signatures: BTreeMap<Node, VecDeque<Option<String>>>,
-    /// The responses that could not be interpreted.
-    pub(crate) unreadable: crate::system_file::unreadable::UnreadableResponses,
 }
 
 impl Inspection {
@@ -136,18 +152,18 @@ impl ExternalCluster {
             .iter()
             .find(|group| group.assertions || !group.fail_on_log.is_empty())?;
         let at_ns = inbox.now_ns();
-        if at_ns >= self.next_sample_ns {
-            self.next_sample_ns = at_ns + SAMPLE_INTERVAL_NS;
+        if at_ns >= self.output.next_sample_ns {
+            self.output.next_sample_ns = at_ns + SAMPLE_INTERVAL_NS;
             for index in 0..self.layout.processes.len() {
                 let program = self.programs.get_mut(index);
                 program.evidence.sample(at_ns, program.log.length());
             }
         }
-        Some(inbox.instant_at(self.next_sample_ns))
+        Some(inbox.instant_at(self.output.next_sample_ns))
     }
 
     /// Stops all programs and checks their output.
-    pub fn inspect(&mut self) -> Inspection {
+    pub fn inspect(&mut self) -> NodeOutput {
         // Nodes log errors when their peers disappear or they shut down, so all are paused and then killed.
         for index in 0..self.layout.processes.len() {
             let _ = self.programs.pause(index);
@@ -180,7 +196,14 @@ impl ExternalCluster {
         if !with_assertions.is_empty() {
             assertions::check(&with_assertions, &self.secrets, &mut inspection);
         }
-        inspection.crash_signatures = std::mem::take(&mut self.crash_signatures);
-        inspection
+        NodeOutput {
+            checked: Checked {
+                findings: inspection.findings,
+                anomalies: inspection.anomalies,
+                details: Vec::new(),
+                gaps: inspection.gaps,
+            },
+            crash_signatures: std::mem::take(&mut self.output.crash_signatures),
+        }
     }
 }

@@ -8,8 +8,9 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use perjury_checker::{Finding, Verdict, Witness};
-use perjury_engine::{REPLICA_STATE, StartError};
+use perjury_engine::StartError;
 use perjury_runner::{Failure, FinishedTest, Input, Phase};
+use perjury_verdict::data::REPLICA_STATE;
 use perjury_workloads::{Anomaly, AnomalyKind};
 
 use super::Steps;

@@ -3,7 +3,19 @@
 use perjury_checker::{Finding, Verdict};
 use perjury_workloads::{Anomaly, AnomalyKind};
 
-use crate::verdict::{SystemFailure, SystemFailureKind, VerdictRecord};
+use crate::record::{Excused, SystemFailure, SystemFailureKind, VerdictRecord};
+use crate::words::first_line;
+
+/// One failure of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedFailure {
+    /// Its most specific kind.
+    pub kind: String,
+    /// One line about it.
+    pub description: String,
+    /// The kind that earlier versions gave it, if that differs.
+    pub former_kind: Option<String>,
+}
 
 impl VerdictRecord {
     fn violations(&self) -> impl Iterator<Item = &Finding> {
@@ -13,52 +25,54 @@ impl VerdictRecord {
     }
 
     /// The anomalies of a finding, beginning with that of its first counterexample.
-    pub(crate) fn anomalies_of<'a>(&'a self, finding: &'a Finding) -> impl Iterator<Item = &'a Anomaly> {
+    pub fn anomalies_of<'a>(&'a self, finding: &'a Finding) -> impl Iterator<Item = &'a Anomaly> {
         self.anomalies
             .iter()
             .filter(|anomaly| anomaly.property == finding.property)
     }
 
-    /// Gives each invalid finding the anomalies of its property, or else the kind that the property implies.
-    pub fn set_anomalies(&mut self, known: &[Anomaly]) {
-        let mut anomalies = Vec::new();
-        for finding in self.violations() {
-            let implied = Anomaly {
-                property: finding.property.clone(),
-                kind: AnomalyKind::of_property(&finding.property),
-                signature: None,
-            };
-            let mut own = known
-                .iter()
-                .filter(|one| one.property == finding.property)
-                .peekable();
-            let implied = own.peek().is_none().then_some(&implied);
-            for anomaly in own.chain(implied) {
-                if !anomalies.contains(anomaly) {
-                    anomalies.push(anomaly.clone());
-                }
-            }
-        }
-        self.anomalies = anomalies;
-    }
-
     /// Each distinct failure by its most specific kind, with a line that describes it. The headline's is first.
-    pub fn failures(&self) -> Vec<(String, String)> {
+    pub fn failures(&self) -> Vec<NamedFailure> {
         let anomalies = self.violations().flat_map(|finding| {
-            let kinds = self.anomalies_of(finding).map(describe);
-            kinds.map(|kind| (kind, crate::words::first_line(&finding.sentence)))
+            self.anomalies_of(finding)
+                .map(|anomaly| self.name_anomaly(finding, anomaly))
         });
-        let others = self.system_failures.iter().filter_map(|failure| {
-            Some((
-                describe_failure(failure).next()?,
-                crate::headline::describe_failure_briefly(failure),
-            ))
-        });
+        let others = self.system_failures.iter().filter_map(name_failure);
         let mut seen = std::collections::BTreeSet::new();
         anomalies
             .chain(others)
-            .filter(|(kind, _)| seen.insert(kind.clone()))
+            .filter(|one| seen.insert(one.kind.clone()))
             .collect()
+    }
+
+    /// The failures that were excused, each with its excuse.
+    pub fn excused_failures(&self) -> Vec<(NamedFailure, &Excused)> {
+        let mut failures = Vec::new();
+        for excused in &self.excused {
+            let anomalies = excused.anomalies.iter();
+            let anomalies =
+                anomalies.filter_map(|one| Some(self.name_anomaly(excused.finding.as_ref()?, one)));
+            let named = anomalies.chain(excused.failure.as_ref().and_then(name_failure));
+            failures.extend(named.map(|failure| (failure, excused)));
+        }
+        failures
+    }
+
+    fn name_anomaly(&self, finding: &Finding, anomaly: &Anomaly) -> NamedFailure {
+        let detail = self.details.iter().find(|detail| detail.anomaly == *anomaly);
+        let former = |signature| {
+            describe(&Anomaly {
+                signature: Some(signature),
+                ..anomaly.clone()
+            })
+        };
+        NamedFailure {
+            kind: describe(anomaly),
+            description: first_line(detail.map_or(&finding.sentence, |detail| &detail.description)),
+            former_kind: detail
+                .and_then(|detail| detail.former_signature.clone())
+                .map(former),
+        }
     }
 
     /// Whether this kind of its failures is a lasting difference between replicas.
@@ -113,6 +127,14 @@ impl VerdictRecord {
     }
 }
 
+fn name_failure(failure: &SystemFailure) -> Option<NamedFailure> {
+    Some(NamedFailure {
+        kind: describe_failure(failure).next()?,
+        description: first_line(&failure.reason),
+        former_kind: None,
+    })
+}
+
 /// The most specific kind first, and then the one that earlier versions recorded.
 fn describe_failure(failure: &SystemFailure) -> impl Iterator<Item = String> {
     let (general, detail) = match (failure.node, failure.kind) {
@@ -133,46 +155,5 @@ fn describe(anomaly: &Anomaly) -> String {
         (Some(name), Some(signature)) => format!("{property}: {name} ({signature})"),
         (Some(detail), None) | (None, Some(detail)) => format!("{property}: {detail}"),
         (None, None) => property.clone(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-    use crate::RunFolder;
-
-    /// The verdict of a run that was stored without anomalies.
-    fn released(story: &str) -> VerdictRecord {
-        let stories = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stories");
-        RunFolder::at(stories.join(story)).verdict().unwrap().unwrap()
-    }
-
-    #[test]
-    fn a_released_run_has_the_kind_of_a_new_run_whatever_its_wording() {
-        let old = released("stale-read-of-a-deposed-leader");
-        assert_eq!(old.anomalies[0].kind, AnomalyKind::StaleRead);
-        let mut new = old.clone();
-        new.findings[0].sentence = "Lost write: reworded.".to_owned();
-        new.set_anomalies(&old.anomalies);
-        assert_eq!(new.failure_kinds(), old.failure_kinds());
-    }
-
-    #[test]
-    fn signatures_separate_failures_but_not_from_a_run_that_has_none() {
-        let kinds = |signature: Option<&str>| {
-            let mut verdict = released("stale-read-of-a-deposed-leader");
-            verdict.findings[0].property = "logs".to_owned();
-            verdict.set_anomalies(&[Anomaly {
-                property: "logs".to_owned(),
-                kind: AnomalyKind::LogMatch,
-                signature: signature.map(str::to_owned),
-            }]);
-            verdict.failure_kinds()
-        };
-        let panic = kinds(Some("index out of bounds"));
-        assert!(!panic.contains(&kinds(Some("division by zero"))[0]));
-        assert!(panic.contains(&kinds(None)[0]));
     }
 }

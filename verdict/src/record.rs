@@ -5,12 +5,23 @@ use std::collections::BTreeMap;
 use perjury_checker::quorum::Visibility;
 use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::Node;
-use perjury_runner::{Availability, HarnessErrorKind, RecoveryEvidence};
-use perjury_workloads::{Anomaly, Coverage};
+use perjury_workloads::{Anomaly, AnomalyKind, Coverage};
 use serde::{Deserialize, Serialize};
 
-use crate::elections::Election;
-use crate::invariant_violation::ViolationRecord;
+use crate::availability::{Availability, RecoveryEvidence};
+use crate::checked::Detail;
+use crate::harness_error::HarnessErrorKind;
+use crate::traces::{Election, MutantSeen, ViolationRecord};
+
+/// The schema version that this program writes, and the newest that it reads. Adding a field with a default does not need a
+/// new version; changing the meaning of a field does.
+pub const SCHEMA: u32 = 1;
+
+/// The name of the property that checks whether responses follow the protocol.
+pub const PROTOCOL: &str = "protocol";
+
+/// The name of the property whose verdict is unknown if an overloaded machine may have caused a timeout.
+pub const LIVENESS: &str = "liveness";
 
 /// The overall outcome of a run. [`VerdictRecord`] has separate results for the history, coverage and the harness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -44,7 +55,7 @@ impl RunOutcome {
 /// The verdict of a run: `verdict.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VerdictRecord {
-    /// The schema version: [`SCHEMA`](crate::SCHEMA).
+    /// The schema version: [`SCHEMA`].
     pub schema: u32,
     /// The run's id.
     pub id: String,
@@ -76,6 +87,18 @@ pub struct VerdictRecord {
     /// The kinds of the violations in the findings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<Anomaly>,
+    /// A description of each anomaly that its finding's sentence may not cover.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<Detail>,
+    /// The failures that something other than the system may have caused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excused: Vec<Excused>,
+    /// For each assertion that has to be reached or to hold at least once: whether it did.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub assertions: BTreeMap<String, bool>,
+    /// The panics and sanitizer reports in the logs, whether or not they fail the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub log_reports: Vec<String>,
     /// How often the mutant was exercised, if there was one.
     pub mutant: Option<MutantSeen>,
     /// For a simulated quorum store: how soon writes become visible according to the WARS model, given the network's delays.
@@ -97,7 +120,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl VerdictRecord {
     /// Whether only a history was checked: nothing ran, so nothing is known of coverage, system and harness.
-    pub(crate) fn is_check_only(&self) -> bool {
+    pub fn is_check_only(&self) -> bool {
         self.ran_ns == 0
             && !self.findings.is_empty()
             && self.coverage == Coverage::default()
@@ -112,6 +135,29 @@ impl VerdictRecord {
             .map(|finding| finding.verdict)
             .max()
             .unwrap_or(Verdict::Unknown)
+    }
+
+    /// Gives each invalid finding the anomalies of its property, or else the kind that the property implies.
+    pub fn set_anomalies(&mut self, known: &[Anomaly]) {
+        let mut anomalies = Vec::new();
+        for finding in self.findings.iter().filter(|one| one.verdict == Verdict::Invalid) {
+            let implied = Anomaly {
+                property: finding.property.clone(),
+                kind: AnomalyKind::of_property(&finding.property),
+                signature: None,
+            };
+            let mut own = known
+                .iter()
+                .filter(|one| one.property == finding.property)
+                .peekable();
+            let implied = own.peek().is_none().then_some(&implied);
+            for anomaly in own.chain(implied) {
+                if !anomalies.contains(anomaly) {
+                    anomalies.push(anomaly.clone());
+                }
+            }
+        }
+        self.anomalies = anomalies;
     }
 
     /// The first finding that is invalid.
@@ -196,11 +242,33 @@ pub enum SystemFailureKind {
     Other,
 }
 
-/// How often a mutant was exercised.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MutantSeen {
-    /// How often the mutated code was reached.
-    pub reached: u64,
-    /// How often it behaved differently from the correct code.
-    pub differed: u64,
+/// A failure that does not count, because something other than the system may have caused it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Excused {
+    /// The rule that excuses it.
+    pub excuse: ExcuseKind,
+    /// The same for the user, with a remedy.
+    pub reason: String,
+    /// The failure, if it is a crash or a missed deadline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<SystemFailure>,
+    /// The failure with its counterexamples, if a check found it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finding: Option<Finding>,
+    /// The kinds of that finding's violations.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub anomalies: Vec<Anomaly>,
+}
+
+/// The name of a rule that excuses failures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[allow(missing_docs, reason = "the table of rules explains them")]
+pub enum ExcuseKind {
+    Overload,
+    LargeValues,
+    FaultNotUndone,
+    /// A kind that a later version wrote.
+    #[serde(other)]
+    Other,
 }

@@ -5,11 +5,11 @@ use perjury_checker::transactions::Phenomenon;
 use perjury_workloads::AnomalyKind::{self, *};
 use perjury_workloads::{Anomaly, kafka};
 
-use crate::invariant_violation::{TracedStep, ViolationRecord};
-use crate::verdict::VerdictRecord;
+use crate::record::VerdictRecord;
+use crate::traces::{TracedStep, ViolationRecord};
 
 /// Adds what earlier versions stored only as sentences.
-pub(crate) fn migrate_verdict(verdict: VerdictRecord) -> VerdictRecord {
+pub fn migrate_verdict(verdict: VerdictRecord) -> VerdictRecord {
     let mut verdict = add_violation(verdict);
     if verdict.anomalies.is_empty() {
         let anomalies: Vec<Anomaly> = verdict.findings.iter().filter_map(parse_anomaly).collect();
@@ -155,15 +155,6 @@ fn parse_seconds(text: &str) -> Option<u64> {
     (0.0..3.2e7)
         .contains(&seconds)
         .then_some((seconds * 1e9).round() as u64)
-}
-
-/// Earlier versions numbered the leaders of external systems, and stored the numbers as terms.
-pub(crate) fn forget_terms(notices: &mut [perjury_runner::Notice]) {
-    for notice in notices {
-        if let perjury_runner::Notice::View { view, .. } = notice {
-            view.leader = view.leader.map(|(node, _)| (node, 0));
-        }
-    }
 }
 
 #[cfg(test)]
