@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, ResolvedFault, list_nodes};
-use perjury_runner::{FaultEffect, Input};
+use perjury_runner::{FaultEffect, HarnessError, HarnessErrorKind, Input};
 
 use super::ExternalCluster;
 use super::queries::QueryPurpose;
@@ -448,7 +448,7 @@ impl ExternalCluster {
         }
         for index in asked {
             let purpose = QueryPurpose::Listens { index };
-            if self.open_queries.values().any(|asked| *asked == purpose) {
+            if self.queries.is_open(purpose) {
                 continue;
             }
             let process = &self.programs.get(index).process;
@@ -457,7 +457,7 @@ impl ExternalCluster {
                 .map(str::to_owned);
             match port {
                 Some(port) => {
-                    self.probe_port(index, &port, purpose);
+                    self.querier().probe_port(index, &port, purpose);
                 }
                 None => self.on_listens(index),
             }
@@ -488,5 +488,21 @@ impl ExternalCluster {
         for id in done {
             self.continue_restart(id);
         }
+    }
+
+    pub(super) fn hits_shared_disk(&self, fault: &ResolvedFault) -> bool {
+        self.system_file.shared_disk && fault.properties().uses_disk
+    }
+
+    /// Kills the nodes before they fail for lack of their files.
+    pub(super) fn on_shared_disk_lost(&mut self, why: &str) {
+        for index in 0..self.layout.processes.len() {
+            self.kill_program(index);
+        }
+        let error = HarnessError::new(
+            HarnessErrorKind::SupervisorFailed,
+            format!("the shared disk: {why}"),
+        );
+        self.faults.done.push(Input::HarnessError(error));
     }
 }

@@ -1,19 +1,19 @@
 //! Finds the leader by querying the nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use minijinja::Value;
 use perjury_nemesis::Node;
 use perjury_runner::ClusterView;
 
-use super::ExternalCluster;
-use super::queries::{QueryPurpose, run_exchange};
+use super::programs::Programs;
+use super::queries::{Querier, QueryPurpose, run_exchange};
 use crate::system_file::driver::meaning::answer_context;
 use crate::system_file::driver::message::Response;
+use crate::system_file::layout::Layout;
 use crate::system_file::protocol::Exchange;
-use crate::system_file::schema::{is_true, text_of};
+use crate::system_file::schema::{SystemFile, is_true, text_of};
 
 /// How often each node is queried.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -61,39 +61,43 @@ impl Leaders {
     pub fn next(&self) -> Option<Instant> {
         self.next
     }
-}
 
-impl ExternalCluster {
     /// Queries all nodes for the leader, if a poll is due.
-    pub(super) fn poll_leader(&mut self, now: Instant) {
-        if !self.system_file.reports_leader() || self.leaders.next.is_some_and(|next| next > now) {
+    pub fn poll(&mut self, querier: &mut Querier<'_>, now: Instant) {
+        let (system_file, programs) = (querier.system_file, querier.programs);
+        if !system_file.reports_leader() || self.next.is_some_and(|next| next > now) {
             return;
         }
-        self.leaders.next = Some(now + POLL_INTERVAL);
-        let system_file = Arc::clone(&self.system_file);
+        self.next = Some(now + POLL_INTERVAL);
         for (group, kind) in system_file.groups.iter().enumerate() {
             let Some(leader) = &kind.leader else { continue };
-            for index in self.programs.indexes_of_group(group) {
+            for index in programs.indexes_of_group(group) {
                 let purpose = QueryPurpose::Leader { index };
-                if !self.programs.is_active(index) {
-                    self.leaders.votes.remove(&index);
-                } else if !self.open_queries.values().any(|asked| *asked == purpose) {
+                if !programs.is_active(index) {
+                    self.votes.remove(&index);
+                } else if !querier.queries.is_open(purpose) {
                     // The query was validated at startup, so an error only skips this poll.
-                    let _ = self.send_check(index, leader, POLL_INTERVAL * 5, purpose);
+                    let _ = querier.send_check(index, leader, POLL_INTERVAL * 5, purpose);
                 }
             }
         }
     }
 
     /// Records a program's response to the leader query.
-    pub(super) fn record_leader_answer(&mut self, index: usize, response: &Response) {
-        let process = &self.programs.get(index).process;
+    pub fn record_response(
+        &mut self,
+        system_file: &SystemFile,
+        layout: &Layout,
+        index: usize,
+        response: &Response,
+    ) {
+        let process = &layout.processes[index];
         let (node, group) = (process.node, process.group);
         let Exchange::Answered(reply) = run_exchange(response) else {
-            self.leaders.votes.remove(&index);
+            self.votes.remove(&index);
             return;
         };
-        let meaning = self.system_file.groups[group]
+        let meaning = system_file.groups[group]
             .leader
             .as_ref()
             .and_then(|leader| leader.meaning.as_ref());
@@ -105,34 +109,34 @@ impl ExternalCluster {
             None => Value::from(reply.text.trim()),
         };
         let leads_itself = is_true(&value) && matches!(&*text_of(&value), "true" | "True" | "yes" | "1");
-        let named = self.node_named(&text_of(&value)).or(leads_itself.then_some(node));
-        self.leaders.record(index, node, named);
-    }
-
-    /// The node with this name or address.
-    fn node_named(&self, word: &str) -> Option<Node> {
-        let means = |address: &perjury_inject::net::Address| {
-            [address.listen, address.announced, address.direct]
-                .iter()
-                .any(|one| word == one.to_string() || word.ends_with(&format!("//{one}")))
-        };
-        self.layout
-            .processes
-            .iter()
-            .find(|process| process.name == word || process.ports.values().any(means))
-            .map(|process| process.node)
+        let named = node_named(layout, &text_of(&value)).or(leads_itself.then_some(node));
+        self.record(index, node, named);
     }
 
     /// The running nodes and the leader, for the runner.
-    pub(super) fn view(&self) -> ClusterView {
-        let up = self.programs.running_nodes();
+    pub fn view(&self, programs: &Programs) -> ClusterView {
+        let up = programs.running_nodes();
         // Other nodes may still report a leader that was killed. An external system's terms are not visible.
-        let leader = self.leaders.current().filter(|node| up.contains(node));
+        let leader = self.current().filter(|node| up.contains(node));
         ClusterView {
             leader: leader.map(|node| (node, 0)),
             up,
         }
     }
+}
+
+/// The node with this name or address.
+fn node_named(layout: &Layout, word: &str) -> Option<Node> {
+    let means = |address: &perjury_inject::net::Address| {
+        [address.listen, address.announced, address.direct]
+            .iter()
+            .any(|one| word == one.to_string() || word.ends_with(&format!("//{one}")))
+    };
+    layout
+        .processes
+        .iter()
+        .find(|process| process.name == word || process.ports.values().any(means))
+        .map(|process| process.node)
 }
 
 #[cfg(test)]

@@ -47,7 +47,7 @@ impl ExternalCluster {
     ) -> Result<Response, StartError> {
         let [value, old, new] = arguments;
         let request = Request {
-            id: self.register_query(QueryPurpose::Waited),
+            id: self.queries.register(QueryPurpose::Waited),
             client: FIRST_MANUAL_CLIENT + usize::from(node.0),
             node: self.layout.client_node(&self.system_file, node).to_string(),
             leader: self.known_leader().map(|leader| leader.to_string()),
@@ -183,7 +183,7 @@ impl ExternalCluster {
 
     /// How many requests were sent outside a test; it makes keys unique.
     pub fn queries_sent(&self) -> u64 {
-        self.next_query
+        self.queries.sent()
     }
 
     /// Kills a node.
@@ -241,6 +241,7 @@ impl ExternalCluster {
             return Ok(true);
         };
         let id = self
+            .querier()
             .send_check(index, ready, Duration::from_secs(2), QueryPurpose::Waited)
             .map_err(StartError::new)?;
         Ok(is_affirmative(Some(ready), &self.wait_for(id)?).is_ok())
@@ -271,10 +272,12 @@ impl ExternalCluster {
             let Some(leader) = &kind.leader else { continue };
             for index in self.programs.indexes_of_group(group) {
                 let id = self
+                    .querier()
                     .send_check(index, leader, Duration::from_secs(2), QueryPurpose::Waited)
                     .map_err(StartError::new)?;
                 let response = self.wait_for(id)?;
-                self.record_leader_answer(index, &response);
+                self.leaders
+                    .record_response(&self.system_file, &self.layout, index, &response);
             }
         }
         Ok(self.leaders.claims())
@@ -292,10 +295,14 @@ impl ExternalCluster {
             let Some((query, index)) = kind.version.as_ref().zip(index) else {
                 continue;
             };
-            let text = match self.send_check(index, query, Duration::from_secs(5), QueryPurpose::Waited) {
-                Ok(id) => text_of_answer(query, &self.wait_for(id)?),
-                Err(problem) => Err(problem),
-            };
+            let text =
+                match self
+                    .querier()
+                    .send_check(index, query, Duration::from_secs(5), QueryPurpose::Waited)
+                {
+                    Ok(id) => text_of_answer(query, &self.wait_for(id)?),
+                    Err(problem) => Err(problem),
+                };
             match text.map(|text| sanitize(&self.secrets.redact(&text), MAX_VERSION_CHARS)) {
                 Ok(text) => versions.push(text),
                 Err(problem) => return Ok(Err(self.secrets.redact(&format!("`version` failed: {problem}")))),

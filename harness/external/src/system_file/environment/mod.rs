@@ -23,7 +23,7 @@ mod setup;
 mod shared_disk;
 mod start;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -47,7 +47,6 @@ use leader::Leaders;
 use logs::Log;
 use perjury_engine::event_loop::Interrupter;
 use perjury_engine::{Events, StartError};
-use perjury_inject::host::command::Commands;
 use perjury_inject::host::failpoints::Instrumentation;
 use perjury_inject::host::guard::Guard;
 use perjury_inject::host::supervisor::Report;
@@ -55,7 +54,8 @@ use perjury_inject::net::relay::Relay;
 use perjury_inject::net::{Address, Net};
 use perjury_inject::subprocess;
 use programs::Programs;
-use queries::QueryPurpose;
+use queries::{Querier, Queries};
+use readiness::Readiness;
 
 /// The configuration of an external cluster.
 #[derive(Debug)]
@@ -156,12 +156,10 @@ pub struct ExternalCluster {
     driver_logs: [Log; 2],
     secrets: Arc<Secrets>,
     programs: Programs,
-    commands: Commands,
+    queries: Queries,
     net: Box<dyn Net>,
     events: Receiver<LoopEvent>,
     event_sender: Sender<LoopEvent>,
-    open_queries: HashMap<u64, QueryPurpose>,
-    next_query: u64,
     faults: ActiveFaults,
     procedures: procedures::Procedures,
     /// The pending attempts that went to another node than the runner chose, because of its role.
@@ -171,9 +169,7 @@ pub struct ExternalCluster {
     restart_crashed: bool,
     data_checks: procedures::DataChecks,
     leaders: Leaders,
-    readiness: readiness::Readiness,
-    /// The programs for which a `waiting:` message was printed.
-    announced_waits: BTreeSet<usize>,
+    readiness: Readiness,
     responses: calls::ResponseState,
     /// Kills what is left and removes the data, so it is dropped last.
     guard: Option<Guard>,
@@ -348,12 +344,10 @@ impl ExternalCluster {
             driver_logs: logs,
             secrets,
             programs,
-            commands: Commands::new(program),
+            queries: Queries::new(program),
             net,
             events,
             event_sender: sender,
-            open_queries: HashMap::new(),
-            next_query: 0,
             faults: ActiveFaults::default(),
             held: Default::default(),
             output,
@@ -361,7 +355,6 @@ impl ExternalCluster {
             data_checks: procedures::DataChecks::new(recovery_limit),
             leaders: Leaders::default(),
             readiness: Default::default(),
-            announced_waits: BTreeSet::new(),
             responses: Default::default(),
             guard: Some(guard),
         })
@@ -405,7 +398,26 @@ impl ExternalCluster {
 
     /// The node that is currently known to lead.
     fn known_leader(&self) -> Option<Node> {
-        self.view().leader.map(|(node, _)| node)
+        self.leaders.view(&self.programs).leader.map(|(node, _)| node)
+    }
+
+    fn querier(&mut self) -> Querier<'_> {
+        self.pollers().0
+    }
+
+    /// The parts that poll the nodes, borrowed together with their means to do so.
+    fn pollers(&mut self) -> (Querier<'_>, &mut Leaders, &mut Readiness) {
+        let querier = Querier {
+            queries: &mut self.queries,
+            driver: &mut self.built_in_driver,
+            net: &mut *self.net,
+            event_sender: &self.event_sender,
+            system_file: &self.system_file,
+            layout: &self.layout,
+            programs: &self.programs,
+            secrets: &self.secrets,
+        };
+        (querier, &mut self.leaders, &mut self.readiness)
     }
 }
 

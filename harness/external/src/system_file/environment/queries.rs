@@ -1,16 +1,23 @@
 //! Queries to the nodes outside the history: whether they are listening, ready, or the leader.
 
-use std::sync::mpsc::RecvTimeoutError;
-use std::time::{Duration, Instant};
+use std::collections::{BTreeMap, HashMap};
+use std::path::PathBuf;
+use std::sync::mpsc::Sender;
+use std::time::Duration;
 
-use super::{ExternalCluster, LoopEvent};
+use perjury_inject::host::command::{Commands, MOUNTS_OF, Output, Running};
+use perjury_inject::net::Net;
+
+use super::LoopEvent;
+use super::programs::Programs;
+use crate::system_file::driver::Driver;
 use crate::system_file::driver::meaning::answer_context;
 use crate::system_file::driver::message::{RawExchange, Request, Response};
+use crate::system_file::layout::Layout;
+use crate::system_file::protocol::secrets::Secrets;
 use crate::system_file::protocol::{Exchange, Reply};
-use crate::system_file::schema::{RequestTemplate, is_true, split_command, text_of, unprotect};
+use crate::system_file::schema::{RequestTemplate, SystemFile, is_true, split_command, text_of, unprotect};
 use crate::system_file::syntax::{ACCEPTS, ASK, is_http};
-use perjury_engine::StartError;
-use perjury_inject::host::command::{MOUNTS_OF, Output};
 
 /// Query ids are above those of client attempts.
 pub(super) const FIRST_QUERY_ID: u64 = 1 << 63;
@@ -46,13 +53,110 @@ impl QueryPurpose {
     }
 }
 
-impl ExternalCluster {
+/// The queries that await a response. Dropping it kills their commands.
+#[derive(Debug, Default)]
+pub(super) struct Queries {
+    open: HashMap<u64, QueryPurpose>,
+    sent: u64,
+    /// By query, the thread that waits for its response.
+    waiting: BTreeMap<u64, Sender<Response>>,
+    /// The clients of the built-in driver that such threads use, each with its query.
+    clients: BTreeMap<usize, u64>,
+    /// The local commands that such threads wait for, by query.
+    running: BTreeMap<u64, Running>,
+    commands: Commands,
+}
+
+impl Queries {
+    /// `program` supervises the commands.
+    pub fn new(program: Option<PathBuf>) -> Self {
+        Queries {
+            commands: Commands::new(program),
+            ..Queries::default()
+        }
+    }
+
+    /// How many there have been.
+    pub fn sent(&self) -> u64 {
+        self.sent
+    }
+
+    /// Returns the id of a new query.
+    pub fn register(&mut self, purpose: QueryPurpose) -> u64 {
+        self.sent += 1;
+        let id = FIRST_QUERY_ID + self.sent;
+        self.open.insert(id, purpose);
+        id
+    }
+
+    pub fn is_open(&self, purpose: QueryPurpose) -> bool {
+        self.open.values().any(|open| *open == purpose)
+    }
+
+    /// Returns its purpose, if it was open. A later response is ignored.
+    pub fn close(&mut self, id: u64) -> Option<QueryPurpose> {
+        self.open.remove(&id)
+    }
+
+    pub fn close_all(&mut self, which: impl Fn(QueryPurpose) -> bool) {
+        self.open.retain(|_, purpose| !which(*purpose));
+    }
+
+    /// Makes [`Queries::deliver`] pass a query's response to a thread.
+    pub fn forward(&mut self, id: u64, to: Sender<Response>) {
+        self.waiting.insert(id, to);
+    }
+
+    pub fn deliver(&mut self, response: Response) {
+        self.clients.retain(|_, query| *query != response.id);
+        self.running.remove(&response.id);
+        if let Some(waiting) = self.waiting.remove(&response.id) {
+            // Its thread waits for nothing else.
+            let _ = waiting.send(response);
+        }
+    }
+
+    /// Kills a query's command, whose end is then delivered, or stops waiting for its request.
+    pub fn abandon(&mut self, id: u64) {
+        if let Some(command) = self.running.get(&id) {
+            command.kill();
+        } else if let Some(waiting) = self.waiting.remove(&id) {
+            let _ = waiting.send(Response {
+                fail: Some("interrupted".to_owned()),
+                ..Response::default()
+            });
+        }
+    }
+
+    /// Reserves a client for a query until its response is delivered.
+    fn free_client(&mut self, id: u64) -> usize {
+        let client = (0..)
+            .find(|client| !self.clients.contains_key(client))
+            .unwrap_or_default();
+        self.clients.insert(client, id);
+        client
+    }
+}
+
+/// The parts of the cluster that sending a query needs.
+pub(super) struct Querier<'a> {
+    pub queries: &'a mut Queries,
+    pub driver: &'a mut Driver,
+    pub net: &'a mut dyn Net,
+    pub event_sender: &'a Sender<LoopEvent>,
+    pub system_file: &'a SystemFile,
+    pub layout: &'a Layout,
+    pub programs: &'a Programs,
+    pub secrets: &'a Secrets,
+}
+
+impl Querier<'_> {
     /// Sends a query and returns its id. The response arrives as [`LoopEvent::Answered`].
-    pub(super) fn send_query(&mut self, index: usize, purpose: QueryPurpose, request: Request) -> u64 {
-        let id = self.register_query(purpose);
+    pub fn send_query(&mut self, index: usize, purpose: QueryPurpose, request: Request) -> u64 {
+        let id = self.queries.register(purpose);
         // A client handles one request at a time, and a fault's request may hang.
         let client = match purpose {
-            _ if purpose.has_thread() => FIRST_PROCEDURE_CLIENT + self.procedures.free_client(id),
+            _ if purpose.has_thread() => FIRST_PROCEDURE_CLIENT + self.queries.free_client(id),
             _ => FIRST_QUERY_CLIENT + index,
         };
         let request = Request {
@@ -61,16 +165,9 @@ impl ExternalCluster {
             setup: self.layout.from_setup.clone(),
             ..request
         };
-        if let Err(error) = self.built_in_driver.send(&request) {
+        if let Err(error) = self.driver.send(&request) {
             self.answered_here(id, Exchange::NotDone(error.to_string()));
         }
-        id
-    }
-
-    pub(super) fn register_query(&mut self, purpose: QueryPurpose) -> u64 {
-        self.next_query += 1;
-        let id = FIRST_QUERY_ID + self.next_query;
-        self.open_queries.insert(id, purpose);
         id
     }
 
@@ -82,7 +179,7 @@ impl ExternalCluster {
     }
 
     /// Queries whether a program's port accepts connections.
-    pub(super) fn probe_port(&mut self, index: usize, port: &str, purpose: QueryPurpose) -> u64 {
+    pub fn probe_port(&mut self, index: usize, port: &str, purpose: QueryPurpose) -> u64 {
         let address = self.programs.get(index).process.ports.get(port);
         let request = Request {
             f: ACCEPTS.to_owned(),
@@ -94,7 +191,7 @@ impl ExternalCluster {
     }
 
     /// Runs a rendered line of the system file for a program: an HTTP request or a command.
-    pub(super) fn send_line(
+    pub fn send_line(
         &mut self,
         index: usize,
         line: &str,
@@ -131,7 +228,7 @@ impl ExternalCluster {
         purpose: QueryPurpose,
     ) -> Result<u64, String> {
         let words = split_command(line)?;
-        let id = self.register_query(purpose);
+        let id = self.queries.register(purpose);
         let (sender, line) = (self.event_sender.clone(), unprotect(line));
         let on_exit = Box::new(
             move |Output {
@@ -171,24 +268,25 @@ impl ExternalCluster {
                     command.envs(disk.map(|id| (MOUNTS_OF, id.to_string())));
                     self.net.spawn(node, command)
                 };
-                self.commands
+                self.queries
+                    .commands
                     .start(&words, folder, limit, spawn, on_exit)
                     .map(|running| {
                         if purpose.has_thread() {
-                            self.procedures.commands.insert(id, running);
+                            self.queries.running.insert(id, running);
                         }
                     })
             }
         };
         if let Err(error) = started {
-            self.open_queries.remove(&id);
+            self.queries.close(id);
             return Err(format!("{}: {error}", words[0]));
         }
         Ok(id)
     }
 
     /// Renders a request template in a program's context, and runs it.
-    pub(super) fn send_check(
+    pub fn send_check(
         &mut self,
         index: usize,
         action: &RequestTemplate,
@@ -198,48 +296,6 @@ impl ExternalCluster {
         let context = self.programs.get(index).context.clone();
         let line = action.text.template.fill(&context)?;
         self.send_line(index, line.trim(), limit, purpose)
-    }
-
-    /// Waits for the response to a query. Fails if a program exits unexpectedly meanwhile.
-    pub(super) fn wait_for(&mut self, id: u64) -> Result<Response, StartError> {
-        Ok(self.wait_at_most(id, Duration::MAX)?.unwrap_or_default())
-    }
-
-    /// The same, but returns `None` after the limit.
-    pub(super) fn wait_at_most(&mut self, id: u64, limit: Duration) -> Result<Option<Response>, StartError> {
-        let began = Instant::now();
-        loop {
-            match self.events.recv_timeout(limit.saturating_sub(began.elapsed())) {
-                Ok(LoopEvent::Answered(response)) if response.id == id => {
-                    self.open_queries.remove(&id);
-                    return Ok(Some(response));
-                }
-                Err(RecvTimeoutError::Timeout) => {
-                    self.open_queries.remove(&id);
-                    return Ok(None);
-                }
-                Ok(LoopEvent::Answered(_)) => {}
-                Ok(LoopEvent::Call(call)) => call(self),
-                Ok(LoopEvent::Reported { index, start, report }) => {
-                    if self.programs.is_current(index, start) && self.programs.get(index).is_damaged {
-                        self.programs.kill(index);
-                    } else if self.programs.is_current(index, start) {
-                        let name = &self.programs.get(index).process.name;
-                        let how = self.programs.describe_exit(index, &report);
-                        return Err(StartError::new(format!("{name} failed: {how}")));
-                    }
-                }
-                Ok(LoopEvent::Silent { what, why, .. }) => {
-                    return Err(StartError::new(format!("{what}: {why}")));
-                }
-                Ok(LoopEvent::Interrupted) => return Err(StartError::new("interrupted".to_owned())),
-                Err(RecvTimeoutError::Disconnected) => {
-                    return Err(StartError::new(
-                        "lost contact with the nodes and the driver".to_owned(),
-                    ));
-                }
-            }
-        }
     }
 }
 

@@ -1,17 +1,15 @@
 //! Checks that each program is ready again after a heal, and before the final reads. A node can accept connections long before it
 //! has rejoined its cluster, and one that clients never contact would otherwise not be checked at all.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use perjury_engine::event_loop::Inbox;
 use perjury_runner::Input;
 
-use super::ExternalCluster;
-use super::queries::{QueryPurpose, is_affirmative};
+use super::queries::{Querier, QueryPurpose, is_affirmative};
 use crate::system_file::driver::message::Response;
-use crate::system_file::schema::RequestTemplate;
+use crate::system_file::layout::Layout;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -21,96 +19,81 @@ pub(super) struct Readiness {
     /// The programs that have not been ready since the last reset, each with the reason.
     pending: BTreeMap<usize, String>,
     /// When they are checked again.
-    pub next: Option<Instant>,
+    next: Option<Instant>,
+    /// The programs for which a `waiting:` message was printed.
+    announced_waits: BTreeSet<usize>,
 }
 
-impl ExternalCluster {
+impl Readiness {
+    /// When [`Readiness::poll`] is next due.
+    pub fn next(&self) -> Option<Instant> {
+        self.next
+    }
+
+    /// Notes that a program is slow to start, and returns whether that is new.
+    pub fn is_first_long_wait(&mut self, index: usize) -> bool {
+        self.announced_waits.insert(index)
+    }
+
     /// Forgets which programs were ready, and checks them all after `delay`.
-    pub(super) fn reset_readiness(&mut self, delay: Duration, inbox: &mut Inbox) {
-        self.open_queries
-            .retain(|_, purpose| !matches!(purpose, QueryPurpose::Ready { .. }));
-        let indexes = 0..self.layout.processes.len();
-        self.readiness.pending = indexes
+    pub fn reset(&mut self, querier: &mut Querier<'_>, delay: Duration, inbox: &mut Inbox) {
+        querier
+            .queries
+            .close_all(|purpose| matches!(purpose, QueryPurpose::Ready { .. }));
+        let indexes = 0..querier.layout.processes.len();
+        self.pending = indexes
             .map(|index| (index, "no response to the readiness check".to_owned()))
             .collect();
-        self.readiness.next = Some(Instant::now() + delay);
-        inbox.push(self.unready_nodes());
+        self.next = Some(Instant::now() + delay);
+        inbox.push(self.unready_nodes(querier.layout));
     }
 
     /// The same after a heal, which takes a moment to reach a node.
-    pub(super) fn reset_readiness_after_heal(&mut self, inbox: &mut Inbox) {
-        self.reset_readiness(POLL_INTERVAL, inbox);
+    pub fn reset_after_heal(&mut self, querier: &mut Querier<'_>, inbox: &mut Inbox) {
+        self.reset(querier, POLL_INTERVAL, inbox);
     }
 
-    fn ready_check(&self, index: usize) -> Option<&RequestTemplate> {
-        self.system_file.groups[self.programs.get(index).process.group]
-            .ready
-            .as_ref()
-    }
-
-    pub(super) fn poll_readiness(&mut self, now: Instant, inbox: &mut Inbox) {
-        if self.readiness.next.is_none_or(|next| next > now) {
+    pub fn poll(&mut self, querier: &mut Querier<'_>, now: Instant, inbox: &mut Inbox) {
+        if self.next.is_none_or(|next| next > now) {
             return;
         }
-        self.readiness.next = Some(now + POLL_INTERVAL);
-        for index in Vec::from_iter(self.readiness.pending.keys().copied()) {
-            if let Some(input) = self
-                .check_readiness(index)
-                .and_then(|result| self.set_readiness(index, result))
+        self.next = Some(now + POLL_INTERVAL);
+        for index in Vec::from_iter(self.pending.keys().copied()) {
+            if let Some(input) =
+                start_check(querier, index).and_then(|result| self.set(querier.layout, index, result))
             {
                 inbox.push(input);
             }
         }
     }
 
-    /// Starts a program's check, or returns its result if that is known at once.
-    fn check_readiness(&mut self, index: usize) -> Option<Result<(), String>> {
-        let purpose = QueryPurpose::Ready { index };
-        if !self.programs.is_active(index) {
-            return Some(Err("it is not running".to_owned()));
-        }
-        if self.open_queries.values().any(|open| *open == purpose) {
-            return None;
-        }
-        let (system_file, process) = (Arc::clone(&self.system_file), &self.programs.get(index).process);
-        if let Some(ready) = &system_file.groups[process.group].ready {
-            return self.send_check(index, ready, TIMEOUT, purpose).err().map(Err);
-        }
-        // As at the start, one open port is enough.
-        let ports = Vec::from_iter(process.ports.keys().cloned());
-        for port in &ports {
-            self.probe_port(index, port, purpose);
-        }
-        ports.is_empty().then_some(Ok(()))
-    }
-
-    pub(super) fn record_readiness(&mut self, index: usize, response: &Response) -> Option<Input> {
-        let result = match self.ready_check(index) {
+    pub fn record(&mut self, querier: &Querier<'_>, index: usize, response: &Response) -> Option<Input> {
+        let result = match &querier.system_file.groups[querier.layout.processes[index].group].ready {
             Some(ready) => is_affirmative(Some(ready), response)
-                .map_err(|why| format!("`ready` failed: {}", self.secrets.redact(&why))),
+                .map_err(|why| format!("`ready` failed: {}", querier.secrets.redact(&why))),
             None if response.ok => Ok(()),
             None => Err("it is not listening".to_owned()),
         };
-        self.set_readiness(index, result)
+        self.set(querier.layout, index, result)
     }
 
     /// Returns the input for the runner if anything has changed.
-    fn set_readiness(&mut self, index: usize, result: Result<(), String>) -> Option<Input> {
-        let known = self.readiness.pending.get_mut(&index)?;
+    fn set(&mut self, layout: &Layout, index: usize, result: Result<(), String>) -> Option<Input> {
+        let known = self.pending.get_mut(&index)?;
         match result {
             Err(why) if why == *known => return None,
             Err(why) => *known = why,
-            Ok(()) => drop(self.readiness.pending.remove(&index)),
+            Ok(()) => drop(self.pending.remove(&index)),
         }
-        if self.readiness.pending.is_empty() {
-            self.readiness.next = None;
+        if self.pending.is_empty() {
+            self.next = None;
         }
-        Some(self.unready_nodes())
+        Some(self.unready_nodes(layout))
     }
 
-    fn unready_nodes(&self) -> Input {
-        let nodes = self.readiness.pending.iter().map(|(index, why)| {
-            let process = &self.programs.get(*index).process;
+    fn unready_nodes(&self, layout: &Layout) -> Input {
+        let nodes = self.pending.iter().map(|(index, why)| {
+            let process = &layout.processes[*index];
             match process.name == process.node.to_string() {
                 true => (process.node, why.clone()),
                 false => (process.node, format!("{}: {why}", process.name)),
@@ -118,4 +101,25 @@ impl ExternalCluster {
         });
         Input::Unready(nodes.collect())
     }
+}
+
+/// Starts a program's check, or returns its result if that is known at once.
+fn start_check(querier: &mut Querier<'_>, index: usize) -> Option<Result<(), String>> {
+    let purpose = QueryPurpose::Ready { index };
+    if !querier.programs.is_active(index) {
+        return Some(Err("it is not running".to_owned()));
+    }
+    if querier.queries.is_open(purpose) {
+        return None;
+    }
+    let (system_file, process) = (querier.system_file, &querier.programs.get(index).process);
+    if let Some(ready) = &system_file.groups[process.group].ready {
+        return querier.send_check(index, ready, TIMEOUT, purpose).err().map(Err);
+    }
+    // As at the start, one open port is enough.
+    let ports = Vec::from_iter(process.ports.keys().cloned());
+    for port in &ports {
+        querier.probe_port(index, port, purpose);
+    }
+    ports.is_empty().then_some(Ok(()))
 }

@@ -52,11 +52,17 @@ impl ExternalCluster {
     /// Handles anything but the response to a client's attempt.
     pub(super) fn on_event(&mut self, event: LoopEvent) -> Option<Input> {
         match event {
-            LoopEvent::Answered(response) => match self.open_queries.remove(&response.id)? {
-                QueryPurpose::Leader { index } => self.record_leader_answer(index, &response),
-                QueryPurpose::Ready { index } => return self.record_readiness(index, &response),
+            LoopEvent::Answered(response) => match self.queries.close(response.id)? {
+                QueryPurpose::Leader { index } => {
+                    self.leaders
+                        .record_response(&self.system_file, &self.layout, index, &response)
+                }
+                QueryPurpose::Ready { index } => {
+                    let (querier, _, readiness) = self.pollers();
+                    return readiness.record(&querier, index, &response);
+                }
                 QueryPurpose::Listens { index } if response.ok => self.on_listens(index),
-                QueryPurpose::Procedure | QueryPurpose::DataCheck => self.procedures.deliver(response),
+                QueryPurpose::Procedure | QueryPurpose::DataCheck => self.queries.deliver(response),
                 QueryPurpose::Listens { .. } | QueryPurpose::Waited => {}
             },
             LoopEvent::Silent { what, kind, why } => {
@@ -137,15 +143,18 @@ impl Cluster for ExternalCluster {
 
     fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant> {
         let now = Instant::now();
-        self.poll_leader(now);
+        let (mut querier, leaders, _) = self.pollers();
+        leaders.poll(&mut querier, now);
         self.poll_restarted(now);
-        self.poll_readiness(now, inbox);
+        let (mut querier, _, readiness) = self.pollers();
+        readiness.poll(&mut querier, now, inbox);
         while let Some(response) = self.held.release(now, &self.programs.kills) {
             self.on_response(response, inbox);
         }
         for input in self.faults.take_finished().collect::<Vec<_>>() {
             if matches!(input, Input::Healed { .. }) {
-                self.reset_readiness_after_heal(inbox);
+                let (mut querier, _, readiness) = self.pollers();
+                readiness.reset_after_heal(&mut querier, inbox);
             }
             inbox.push(input);
         }
@@ -153,7 +162,7 @@ impl Cluster for ExternalCluster {
             self.sample_output(inbox),
             self.leaders.next(),
             self.faults.next(),
-            self.readiness.next,
+            self.readiness.next(),
             self.held.next(),
         ]
         .into_iter()
@@ -183,14 +192,15 @@ impl Cluster for ExternalCluster {
     }
 
     fn current_view(&mut self) -> ClusterView {
-        self.view()
+        self.leaders.view(&self.programs)
     }
 
     fn begin_phase(&mut self, phase: Phase, inbox: &mut Inbox) {
         self.procedures.is_ending = phase > Phase::Main;
         self.start_data_checks(phase);
         if phase == Phase::Recover {
-            self.reset_readiness(Duration::ZERO, inbox);
+            let (mut querier, _, readiness) = self.pollers();
+            readiness.reset(&mut querier, Duration::ZERO, inbox);
         }
     }
 

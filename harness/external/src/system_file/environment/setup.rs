@@ -128,7 +128,7 @@ impl ExternalCluster {
             timeout_ms: REQUEST_LIMIT.as_millis() as u64,
             ..Request::default()
         };
-        let id = self.send_query(0, QueryPurpose::Waited, request);
+        let id = self.querier().send_query(0, QueryPurpose::Waited, request);
         let response = self.wait_for(id)?;
         if response.ok {
             self.take_setup_values(&response);

@@ -13,11 +13,10 @@ use perjury_inject::host::Supervised as _;
 use perjury_inject::host::failpoints::Instrumentation;
 use perjury_inject::host::supervisor::{self, Report, SupervisorCommand, SupervisorHandle, Tail};
 use perjury_inject::net::Net;
-use perjury_nemesis::{Node, ResolvedFault};
-use perjury_runner::{HarnessError, HarnessErrorKind, Input};
+use perjury_nemesis::Node;
 
+use super::LoopEvent;
 use super::failpoints::Failpoints;
-use super::{ExternalCluster, LoopEvent};
 
 /// The program under whose index the disk's failpoints are armed and reported.
 pub(super) const FIRST_PROGRAM: usize = 0;
@@ -103,23 +102,5 @@ impl SharedDisk {
             Report::NotDone(why) => Report::Failed(why),
             report => report,
         })
-    }
-}
-
-impl ExternalCluster {
-    pub(super) fn hits_shared_disk(&self, fault: &ResolvedFault) -> bool {
-        self.system_file.shared_disk && fault.properties().uses_disk
-    }
-
-    /// Kills the nodes before they fail for lack of their files.
-    fn on_shared_disk_lost(&mut self, why: &str) {
-        for index in 0..self.layout.processes.len() {
-            self.kill_program(index);
-        }
-        let error = HarnessError::new(
-            HarnessErrorKind::SupervisorFailed,
-            format!("the shared disk: {why}"),
-        );
-        self.faults.done.push(Input::HarnessError(error));
     }
 }

@@ -1,11 +1,12 @@
 //! Starts a cluster: writes files, starts programs, runs `setup`, and waits until the nodes are ready.
 
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
-use super::ExternalCluster;
 use super::directories::{self, Modes};
 use super::queries::{QueryPurpose, is_affirmative};
+use super::{ExternalCluster, LoopEvent};
 use crate::system_file::driver::message::Response;
 use crate::system_file::schema::{DEFAULT_START_TIMEOUT, LocatedTemplate, unprotect};
 use crate::system_file::syntax::is_http;
@@ -65,6 +66,7 @@ impl ExternalCluster {
                 let Some(ready) = &kind.ready else { continue };
                 loop {
                     let id = self
+                        .querier()
                         .send_check(*index, ready, Duration::from_secs(2), QueryPurpose::Waited)
                         .map_err(|why| self.error_at(ready.text.line, &format!("`ready`: {why}")))?;
                     let response = self.wait_for(id)?;
@@ -188,7 +190,7 @@ impl ExternalCluster {
         }
         loop {
             for port in &ports {
-                let id = self.probe_port(index, port, QueryPurpose::Waited);
+                let id = self.querier().probe_port(index, port, QueryPurpose::Waited);
                 if self.wait_for(id)?.ok {
                     return Ok(());
                 }
@@ -235,7 +237,7 @@ impl ExternalCluster {
                 timeout.as_secs()
             )));
         }
-        if left + QUIET_PERIOD < timeout && self.announced_waits.insert(index) {
+        if left + QUIET_PERIOD < timeout && self.readiness.is_first_long_wait(index) {
             self.progress.note(format_args!(
                 "waiting: {} {}",
                 self.programs.get(index).process.name,
@@ -259,9 +261,52 @@ impl ExternalCluster {
             self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
         };
         let id = self
+            .querier()
             .send_line(index, line, limit, QueryPurpose::Waited)
             .map_err(|why| StartError::new(format!("`{key}`: {why}")))?;
         let response = self.wait_for(id)?;
         Ok(is_affirmative(None, &response).map(|()| response))
+    }
+
+    /// Waits for the response to a query. Fails if a program exits unexpectedly meanwhile.
+    pub(super) fn wait_for(&mut self, id: u64) -> Result<Response, StartError> {
+        Ok(self.wait_at_most(id, Duration::MAX)?.unwrap_or_default())
+    }
+
+    /// The same, but returns `None` after the limit.
+    pub(super) fn wait_at_most(&mut self, id: u64, limit: Duration) -> Result<Option<Response>, StartError> {
+        let began = Instant::now();
+        loop {
+            match self.events.recv_timeout(limit.saturating_sub(began.elapsed())) {
+                Ok(LoopEvent::Answered(response)) if response.id == id => {
+                    self.queries.close(id);
+                    return Ok(Some(response));
+                }
+                Err(RecvTimeoutError::Timeout) => {
+                    self.queries.close(id);
+                    return Ok(None);
+                }
+                Ok(LoopEvent::Answered(_)) => {}
+                Ok(LoopEvent::Call(call)) => call(self),
+                Ok(LoopEvent::Reported { index, start, report }) => {
+                    if self.programs.is_current(index, start) && self.programs.get(index).is_damaged {
+                        self.programs.kill(index);
+                    } else if self.programs.is_current(index, start) {
+                        let name = &self.programs.get(index).process.name;
+                        let how = self.programs.describe_exit(index, &report);
+                        return Err(StartError::new(format!("{name} failed: {how}")));
+                    }
+                }
+                Ok(LoopEvent::Silent { what, why, .. }) => {
+                    return Err(StartError::new(format!("{what}: {why}")));
+                }
+                Ok(LoopEvent::Interrupted) => return Err(StartError::new("interrupted".to_owned())),
+                Err(RecvTimeoutError::Disconnected) => {
+                    return Err(StartError::new(
+                        "lost contact with the nodes and the driver".to_owned(),
+                    ));
+                }
+            }
+        }
     }
 }

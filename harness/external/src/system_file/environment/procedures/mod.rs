@@ -14,12 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Sender};
 
-use perjury_inject::host::command::Running;
 use perjury_nemesis::{DiskFault, ExternalFault, Node, ResolvedFault};
 use perjury_runner::{FaultEffect, Input};
 
 use super::ExternalCluster;
-use crate::system_file::driver::message::Response;
 pub(super) use data_checks::DataChecks;
 use steps::Steps;
 
@@ -37,12 +35,6 @@ trait Procedure: Send {
 #[derive(Debug, Default)]
 pub(super) struct Procedures {
     active: BTreeMap<u32, Active>,
-    /// By query, who waits for its response.
-    waiting: BTreeMap<u64, Sender<Response>>,
-    /// The clients of the built-in driver that are busy, each with its query.
-    clients: BTreeMap<usize, u64>,
-    /// The local commands that are running, by query.
-    pub commands: BTreeMap<u64, Running>,
     /// Whether the user has pressed Ctrl-C.
     pub is_interrupted: bool,
     /// Whether the main phase is over.
@@ -72,39 +64,6 @@ impl Procedures {
             active.is_healing = true;
             active.heal.send(()).is_ok()
         })
-    }
-
-    /// Reserves a client for a query until its response is delivered.
-    pub fn free_client(&mut self, query: u64) -> usize {
-        let client = (0..)
-            .find(|client| !self.clients.contains_key(client))
-            .unwrap_or_default();
-        self.clients.insert(client, query);
-        client
-    }
-
-    /// After Ctrl-C, kills a query's command, whose end is then delivered, or stops waiting for its request.
-    fn abandon_if_interrupted(&mut self, query: u64) {
-        if !self.is_interrupted {
-            return;
-        }
-        if let Some(command) = self.commands.get(&query) {
-            command.kill();
-        } else if let Some(waiting) = self.waiting.remove(&query) {
-            let _ = waiting.send(Response {
-                fail: Some("interrupted".to_owned()),
-                ..Response::default()
-            });
-        }
-    }
-
-    pub fn deliver(&mut self, response: Response) {
-        self.clients.retain(|_, query| *query != response.id);
-        self.commands.remove(&response.id);
-        if let Some(waiting) = self.waiting.remove(&response.id) {
-            // Its thread waits for nothing else.
-            let _ = waiting.send(response);
-        }
     }
 }
 

@@ -296,7 +296,11 @@ impl Steps {
                 }
                 let port = port.clone();
                 if self
-                    .query(move |cluster| Ok(cluster.probe_port(index, &port, QueryPurpose::Procedure)))?
+                    .query(move |cluster| {
+                        Ok(cluster
+                            .querier()
+                            .probe_port(index, &port, QueryPurpose::Procedure))
+                    })?
                     .ok
                 {
                     break;
@@ -320,7 +324,9 @@ impl Steps {
         };
         let check = ready.clone();
         let response = self.query(move |cluster| {
-            cluster.send_check(index, &check, Duration::from_secs(5), QueryPurpose::Procedure)
+            cluster
+                .querier()
+                .send_check(index, &check, Duration::from_secs(5), QueryPurpose::Procedure)
         })?;
         Ok(is_affirmative(Some(&ready), &response).is_ok())
     }
@@ -330,16 +336,17 @@ impl Steps {
         send: impl FnOnce(&mut ExternalCluster) -> Result<u64, String> + Send + 'static,
     ) -> Result<Response, String> {
         let (sender, response) = mpsc::channel();
-        let query = self.call(move |cluster| {
-            send(cluster).inspect(|query| drop(cluster.procedures.waiting.insert(*query, sender)))
-        })??;
+        let query = self
+            .call(move |cluster| send(cluster).inspect(|query| cluster.queries.forward(*query, sender)))??;
         loop {
             match response.recv_timeout(INTERRUPT_GRACE) {
                 Ok(response) => return Ok(response),
                 Err(RecvTimeoutError::Disconnected) => return Err(GONE.to_owned()),
-                Err(RecvTimeoutError::Timeout) if self.may_abandon => {
-                    self.call(move |cluster| cluster.procedures.abandon_if_interrupted(query))?
-                }
+                Err(RecvTimeoutError::Timeout) if self.may_abandon => self.call(move |cluster| {
+                    if cluster.procedures.is_interrupted {
+                        cluster.queries.abandon(query);
+                    }
+                })?,
                 Err(RecvTimeoutError::Timeout) => {}
             }
         }
@@ -416,9 +423,9 @@ impl Steps {
                     timeout_ms: limit.as_millis() as u64,
                     ..Request::default()
                 };
-                Ok(cluster.send_query(index, purpose, request))
+                Ok(cluster.querier().send_query(index, purpose, request))
             }
-            None => cluster.send_line(index, &line, limit, purpose),
+            None => cluster.querier().send_line(index, &line, limit, purpose),
         })
     }
 
