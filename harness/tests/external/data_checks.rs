@@ -11,14 +11,12 @@ const EXIT_CODE: &str = r#"integrity = ["sh check.sh {{ name }}", "status == 0"]
 /// The key, its script, and the expected result. `hit` holds on n2 after a fault has restarted it.
 #[rustfmt::skip]
 const CASES: &[(&str, &str, &str, i32, &str)] = &[
-    ("order does not matter", STATE, "hit && echo '[1, 2]' || echo '[2, 1]'", 0, "hold the same 2 items"),
     ("a replica may catch up", STATE, "hit && mkdir once && echo old || echo new", 0, "hold the same"),
     ("a lasting difference", STATE, "echo a; hit || echo b", 1, "of which 1 not on n2; b"),
     ("a replica that still changes", STATE, "hit && echo $$ || echo 0", 2, "had not settled"),
     ("a state that cannot be read", STATE, "echo a; ! hit", 2, "failed on n2"),
     ("bytes that cannot be compared", STATE, r"hit && printf '\376' || printf '\377'", 2, "not UTF-8"),
     ("one damage after another", INTEGRITY, "hit && echo bad page || { [ -e n2 ] && echo $1 bad index || echo ok; }", 1, "bad index"),
-    ("empty states", STATE, "echo []", 2, "empty on every node"),
     ("a state with the node's name", STATE, "echo $1", 255, "differs before any fault"),
     ("intact data", INTEGRITY, "echo ok", 0, "integrity check passed"),
     ("damage that is repaired later", INTEGRITY, "hit && mkdir once && echo bad page || echo ok", 1, "bad page"),
@@ -31,11 +29,42 @@ const PLAN: &str = r#"{"steps": [{"at_ms": 300, "id": 1, "inject": {"kind": "ext
     "action": {"defined": {"name": "mark", "stopped": true}}}}, {"at_ms": 400, "id": 1, "heal": true}]}"#;
 
 pub fn trials() -> impl Iterator<Item = Trial> {
-    CASES.iter().map(|&(name, key, script, code, words)| {
+    let cases = CASES.iter().map(|&(name, key, script, code, words)| {
         Trial::test(format!("data checks: {name}"), move || {
             run(key, script, code, words)
         })
-    })
+    });
+    cases.chain([Trial::test(
+        "data checks: a crashed node recovers first",
+        a_crashed_node_recovers_first,
+    )])
+}
+
+/// Crashes once it is marked, and repairs its data before it listens again.
+const SLOW_RECOVERY: &str = r#"node=$1; shift
+[ -e $node.torn ] && sleep 1 && rm $node.torn && exec "$@"
+"$@" &
+until [ -e $node ]; do sleep 0.1; done
+touch $node.torn; exit 1"#;
+
+fn a_crashed_node_recovers_first() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let folder = folder.path();
+    let file = described("none")?
+        .replace("start  = \"", "start = \"sh start.sh {{ name }} ")
+        .replace(
+            "ready  = \"GET /health\"",
+            "integrity = ['test ! -e {{ name }}.torn', 'status == 0']",
+        );
+    write(folder, &(file + "\n[fault.mark]\ndo = 'touch {{ name }}'"))?;
+    std::fs::write(folder.join("start.sh"), SLOW_RECOVERY)?;
+    std::fs::write(folder.join("plan.json"), PLAN.replace(r#", "stopped": true"#, ""))?;
+    let line = "test --system ./mykv.toml -w register --rate 100 --seed 7 -t 1500ms --restart-crashed --plan plan.json";
+    expect(
+        perjury(folder, &Vec::from_iter(line.split(' ')))?,
+        1,
+        &["integrity check passed"],
+    )
 }
 
 fn run(key: &str, script: &str, code: i32, words: &str) -> Result<(), Failed> {

@@ -137,10 +137,15 @@ impl Layout {
 
     /// The node that has this address, in any of its forms.
     pub fn node_at(&self, address: &str) -> Option<Node> {
+        self.process_at(address).map(|process| process.node)
+    }
+
+    /// The process that has it.
+    pub fn process_at(&self, address: &str) -> Option<&Process> {
         let address: SocketAddrV4 = address.replace("localhost:", "127.0.0.1:").parse().ok()?;
         let find = |form: fn(&Address) -> SocketAddrV4| {
             let has = |process: &&Process| process.ports.values().any(|port| form(port) == address);
-            self.processes.iter().find(has).map(|process| process.node)
+            self.processes.iter().find(has)
         };
         find(|port| port.direct)
             .or_else(|| find(|port| port.announced))

@@ -6,6 +6,9 @@ pub const ACCEPTS: &str = "accepts";
 /// A request to the built-in driver: send the HTTP request in `key` to the address in `node`.
 pub const ASK: &str = "ask";
 
+/// A request to the built-in driver: send `key` through the clients' protocol, and return all that it reads.
+pub const READ_ALL: &str = "read all";
+
 /// The methods that make a line a request.
 pub const METHODS: [&str; 6] = ["GET", "PUT", "POST", "DELETE", "PATCH", "HEAD"];
 
@@ -13,6 +16,12 @@ pub const METHODS: [&str; 6] = ["GET", "PUT", "POST", "DELETE", "PATCH", "HEAD"]
 pub fn is_http(line: &str) -> bool {
     let method = line.split_whitespace().next();
     method.is_some_and(|method| METHODS.contains(&method))
+}
+
+/// The URL of an HTTP request that names its own server.
+pub fn absolute_url(line: &str) -> Option<&str> {
+    let target = line.split_whitespace().nth(1);
+    target.filter(|target| is_http(line) && target.contains("://"))
 }
 
 /// Splits a string at a separator that is neither quoted nor escaped as in a shell.

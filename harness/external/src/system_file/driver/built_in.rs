@@ -13,9 +13,9 @@ use super::message::{DriverConfig, Hello, RawExchange, Request, Response, SETUP,
 use super::routes::{Route, Routes};
 use crate::system_file::layout::Layout;
 use crate::system_file::protocol::secrets::Secrets;
-use crate::system_file::protocol::{self, Connection, Destination, Settings};
+use crate::system_file::protocol::{self, Connection, Destination, Exchange, Responder, Settings};
 use crate::system_file::schema::SystemFile;
-use crate::system_file::syntax::{ACCEPTS, ASK};
+use crate::system_file::syntax::{ACCEPTS, ASK, READ_ALL, absolute_url};
 
 /// State that all clients share.
 struct DriverState {
@@ -145,15 +145,7 @@ fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>) {
                     url: request.node.clone(),
                     ..route.map(|route| route.to.clone()).unwrap_or_default()
                 };
-                let limit = Duration::from_millis(request.timeout_ms);
-                Response {
-                    ok: true,
-                    raw: vec![RawExchange {
-                        got: http.exchange(&to, &request.key, limit),
-                        sent: request.key.clone(),
-                    }],
-                    ..Response::default()
-                }
+                read_all(&shared.layout, &request, &to, http)
             }),
             _ => with_connection(&mut connection, shared.protocol, &shared.settings, |connection| {
                 let Route { to, context } = match shared.routes.find(&request.node, request.leader.as_deref())
@@ -163,6 +155,9 @@ fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>) {
                 };
                 if request.f == SETUP {
                     return set_up(&shared.system_file, &request, to, connection);
+                }
+                if request.f == READ_ALL {
+                    return read_all(&shared.layout, &request, to, connection);
                 }
                 let asker = TemplateClient {
                     system_file: &shared.system_file,
@@ -211,6 +206,32 @@ fn with_connection(
     }
 }
 
+/// Sends a request outside the history. Returns the whole response, unclassified, and who gave it.
+fn read_all(
+    layout: &Layout,
+    request: &Request,
+    to: &Destination,
+    connection: &mut dyn Connection,
+) -> Response {
+    let mut got = connection.read_all(to, &request.key, Duration::from_millis(request.timeout_ms));
+    if let Exchange::Answered(reply) = &mut got {
+        let first = absolute_url(&request.key).map_or(to.address(), protocol::address_of);
+        let last = connection.last_server().unwrap_or(first);
+        let process = layout.process_at(last);
+        reply.responder = Some(Box::new(Responder {
+            name: process.map_or(last, |process| &process.name).to_owned(),
+            // A URL may leave out the port.
+            is_redirected: last != first && !last.starts_with(&format!("{first}:")),
+        }));
+    }
+    let sent = request.key.clone();
+    Response {
+        ok: true,
+        raw: vec![RawExchange { sent, got }],
+        ..Response::default()
+    }
+}
+
 /// Runs one line of the client `setup`.
 fn set_up(
     system_file: &SystemFile,
@@ -245,5 +266,48 @@ fn is_listening(request: &Request) -> Response {
             ..Response::default()
         },
         Err(why) => not_sent(why),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Gets every response from this address.
+    struct EndsAt(&'static str);
+
+    impl Connection for EndsAt {
+        fn exchange(&mut self, _: &Destination, _: &str, _: Duration) -> Exchange {
+            Exchange::Answered(Default::default())
+        }
+
+        fn last_server(&self) -> Option<&str> {
+            Some(self.0)
+        }
+    }
+
+    #[test]
+    fn the_response_to_a_query_names_its_server() {
+        let to = Destination {
+            url: "http://a:1".to_owned(),
+            ..Destination::default()
+        };
+        for (line, server, is_redirected) in [
+            ("GET /dump", "a:1", false),
+            ("GET /dump", "a:12", true),
+            ("GET http://b/dump", "b:80", false),
+            ("GET http://b/dump", "a:1", true),
+        ] {
+            let request = Request {
+                key: line.to_owned(),
+                ..Request::default()
+            };
+            let response = read_all(&Layout::default(), &request, &to, &mut EndsAt(server));
+            let expected = Some(Box::new(Responder {
+                name: server.to_owned(),
+                is_redirected,
+            }));
+            assert!(matches!(&response.raw[0].got, Exchange::Answered(reply) if reply.responder == expected));
+        }
     }
 }

@@ -36,11 +36,7 @@ impl ExternalCluster {
 
     /// Completes the checks of the nodes' data, and stops the cluster. Returns what that data and the nodes' own output show.
     pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
-        let mut data = perjury_verdict::data::DataChecks::default();
-        for (finding, anomaly) in self.finish_data_checks(finished) {
-            data.checked.findings.push(finding);
-            data.checked.anomalies.extend(anomaly);
-        }
+        let data = self.finish_data_checks(finished);
         self.responses.finish(finished);
         Inspection {
             data,
@@ -197,7 +193,7 @@ impl Cluster for ExternalCluster {
 
     fn begin_phase(&mut self, phase: Phase, inbox: &mut Inbox) {
         self.procedures.is_ending = phase > Phase::Main;
-        self.start_data_checks(phase);
+        self.start_data_checks(phase, inbox.instant_at(0));
         if phase == Phase::Recover {
             let (mut querier, _, readiness) = self.pollers();
             readiness.reset(&mut querier, Duration::ZERO, inbox);

@@ -26,6 +26,15 @@ pub fn is_truncated(text: &str) -> bool {
             .is_some_and(|first| first.is_err_and(|error| error.is_eof()))
 }
 
+/// A value as text: a string without its quotes, and nothing for null.
+pub fn text_of(value: &Json) -> String {
+    match value {
+        Json::Null => String::new(),
+        Json::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
 fn protect_integers(text: &str) -> Cow<'_, str> {
     // Strings, fractions and exponents are matched too, so that the digits in them are skipped.
     static TOKEN: LazyLock<Regex> =

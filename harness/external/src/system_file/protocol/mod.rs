@@ -54,7 +54,7 @@ impl Destination {
 }
 
 /// The `HOST:PORT` of a URL.
-fn address_of(url: &str) -> &str {
+pub(crate) fn address_of(url: &str) -> &str {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let authority = rest.split(['/', '?']).next().unwrap_or(rest);
     authority.rsplit('@').next().unwrap_or(authority)
@@ -96,6 +96,41 @@ pub struct Reply {
     /// What a final Redis `WAIT` returned; `json` is the response to the command before it.
     #[serde(skip)]
     pub waited: Option<serde_json::Value>,
+    /// From [`Connection::read_all`], where `json` has only a part of the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete: Option<Box<Complete>>,
+    /// Who responded to a request outside the history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub responder: Option<Box<Responder>>,
+}
+
+/// The rows of an SQL result.
+pub type Table = Vec<Vec<serde_json::Value>>;
+
+/// The first value of the first row; null if there is none.
+pub(crate) fn first_value(rows: &[Vec<serde_json::Value>]) -> serde_json::Value {
+    rows.first()
+        .and_then(|row| row.first())
+        .cloned()
+        .unwrap_or_default()
+}
+
+/// All that a request read.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Complete {
+    /// One for each SQL statement that returns rows.
+    Tables(Vec<Table>),
+    /// One for each command that reads. The elements of a list keep their meaning in any order.
+    Values(Vec<serde_json::Value>),
+}
+
+/// The server that a response came from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Responder {
+    /// The name of its process, or else its address.
+    pub name: String,
+    /// Whether the request was first sent to another address.
+    pub is_redirected: bool,
 }
 
 /// One value for each SQL statement that returns rows.
@@ -115,6 +150,28 @@ impl Reply {
             code: code.into(),
             error: Some(text),
             ..Reply::default()
+        }
+    }
+
+    /// A successful response with one value for each SQL statement.
+    pub(crate) fn of_values(values: &[serde_json::Value]) -> Self {
+        let json = match values {
+            [] => serde_json::Value::Null,
+            [one] => one.clone(),
+            _ => values.into(),
+        };
+        Reply {
+            text: json::text_of(&json),
+            json,
+            ..Reply::default()
+        }
+    }
+
+    /// Its JSON, or else its text.
+    pub(crate) fn value(&self) -> serde_json::Value {
+        match self.json.is_null() && self.text.trim() != "null" {
+            true => self.text.as_str().into(),
+            false => self.json.clone(),
         }
     }
 
@@ -175,6 +232,11 @@ pub trait Connection: Send {
 
     /// Like [`Connection::exchange`], for a response that may be a stream without an end: returns what arrives within `listen`.
     fn listen(&mut self, to: &Destination, request: &str, _listen: Duration, limit: Duration) -> Exchange {
+        self.exchange(to, request, limit)
+    }
+
+    /// Like [`Connection::exchange`], for a check of a node's data: also fills [`Reply::complete`].
+    fn read_all(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
         self.exchange(to, request, limit)
     }
 

@@ -18,7 +18,7 @@ use perjury_nemesis::{DiskFault, ExternalFault, Node, ResolvedFault};
 use perjury_runner::{FaultEffect, Input};
 
 use super::ExternalCluster;
-pub(super) use data_checks::DataChecks;
+pub(super) use data_checks::RunningChecks;
 use steps::Steps;
 
 type Outcome = Result<FaultEffect, String>;

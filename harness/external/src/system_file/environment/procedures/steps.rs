@@ -18,7 +18,7 @@ use crate::system_file::protocol::{Exchange, Reply, abbreviate};
 use crate::system_file::schema::{
     CLIENT_PREFIX, DEFAULT_START_TIMEOUT, LocatedTemplate, SystemFile, unprotect_request,
 };
-use crate::system_file::syntax::is_http;
+use crate::system_file::syntax::{READ_ALL, is_http};
 
 const GONE: &str = "the run has ended";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -294,21 +294,24 @@ impl Steps {
                 if gives_up() {
                     return Ok(());
                 }
-                let port = port.clone();
-                if self
-                    .query(move |cluster| {
-                        Ok(cluster
-                            .querier()
-                            .probe_port(index, &port, QueryPurpose::Procedure))
-                    })?
-                    .ok
-                {
+                if self.listens(index, &port)? {
                     break;
                 }
                 std::thread::sleep(POLL_INTERVAL);
             }
         }
         Ok(())
+    }
+
+    /// Whether a program's port accepts connections.
+    pub fn listens(&self, index: usize, port: &str) -> Result<bool, String> {
+        let port = port.to_owned();
+        let response = self.query(move |cluster| {
+            Ok(cluster
+                .querier()
+                .probe_port(index, &port, QueryPurpose::Procedure))
+        })?;
+        Ok(response.ok)
     }
 
     /// Whether a program runs and passes its `ready` check, if it has one.
@@ -415,10 +418,14 @@ impl Steps {
                     .as_ref()
                     .and_then(|url| url.template.fill(&context).ok());
                 let scheme = url.as_deref().and_then(|url| url.split("://").next());
+                let f = match purpose {
+                    QueryPurpose::DataCheck => READ_ALL,
+                    _ => SETUP,
+                };
                 let request = Request {
                     node: node.to_string(),
                     leader: cluster.known_leader().map(|leader| leader.to_string()),
-                    f: SETUP.to_owned(),
+                    f: f.to_owned(),
                     key: unprotect_request(&statement, scheme.unwrap_or_default()),
                     timeout_ms: limit.as_millis() as u64,
                     ..Request::default()

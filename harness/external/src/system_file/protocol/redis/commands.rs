@@ -1,5 +1,7 @@
 //! Redis commands as a system file writes them: one per line, quoted as in a shell.
 
+use serde_json::{Value as Json, json};
+
 use crate::system_file::syntax::split_unquoted;
 
 /// Options that may begin the second line of a long command.
@@ -48,6 +50,31 @@ impl Command {
 
     pub fn may_write(&self) -> bool {
         !PREPARATIONS.iter().any(|name| self.is(name))
+    }
+
+    /// Groups the list that it returned into entries that keep their meaning in any order, such as a field with its value.
+    pub fn entries(&self, list: &[Json]) -> Result<Json, String> {
+        let is_any = |names: &[&str]| names.iter().any(|name| self.is(name));
+        let has = |option: &str| self.0.iter().any(|word| word.eq_ignore_ascii_case(option));
+        let list = match list {
+            _ if !is_any(&["SCAN", "SSCAN", "HSCAN", "ZSCAN"]) => list,
+            [cursor, Json::Array(page)] if cursor == "0" => page,
+            _ => {
+                return Err(format!(
+                    "{} returned only a part of the data; raise its COUNT",
+                    self.0[0]
+                ));
+            }
+        };
+        let has_pairs = is_any(&["HGETALL", "HSCAN", "ZSCAN"]) && !has("NOVALUES") || has("WITHSCORES");
+        Ok(if has_pairs && !list.iter().any(Json::is_array) {
+            list.chunks(2).collect()
+        } else if is_any(&["MGET", "HMGET", "ZMSCORE", "SMISMEMBER", "LRANGE"]) {
+            let present = list.iter().enumerate().filter(|(_, value)| !value.is_null());
+            present.map(|entry| json!(entry)).collect()
+        } else {
+            list.into()
+        })
     }
 
     /// The numbers of acknowledgements that `WAIT` or `WAITAOF` asks for; none for other commands.

@@ -16,7 +16,7 @@ use redis::{ConnectionLike as _, ErrorKind, ServerError, Value};
 use reqwest::Url;
 use serde_json::json;
 
-use super::{Connection, Destination, Exchange, Reply, Settings, address_of};
+use super::{Complete, Connection, Destination, Exchange, Reply, Settings, address_of};
 use commands::Command;
 
 const SENTINEL: &str = "redis+sentinel://";
@@ -95,6 +95,20 @@ impl Connection for Redis {
             }
         }
         Exchange::NotDone("redirected in circles".to_owned())
+    }
+
+    fn read_all(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
+        let mut exchange = self.exchange(to, request, limit);
+        if let Exchange::Answered(reply) = &mut exchange
+            && let Some(list) = reply.json.as_array()
+            && let Some(command) = commands::parse(request).and_then(|mut commands| commands.pop())
+        {
+            match command.entries(list) {
+                Ok(entries) => reply.complete = Some(Box::new(Complete::Values(vec![entries]))),
+                Err(why) => return Exchange::Unknown(why),
+            }
+        }
+        exchange
     }
 
     fn last_server(&self) -> Option<&str> {

@@ -220,3 +220,21 @@ fn no_command_is_sent_to_a_replica_that_a_sentinel_reports_as_master() {
     assert!(matches!(outcome, Exchange::NotDone(_)), "{outcome:?}");
     assert_eq!(questions.try_iter().collect::<Vec<_>>(), ["ROLE"]);
 }
+
+#[test]
+fn the_entries_of_a_list_keep_their_meaning_in_any_order() {
+    for (name, list, entries) in [
+        (
+            "HGETALL",
+            json!(["a", 1, "b", 2]),
+            Some(json!([["a", 1], ["b", 2]])),
+        ),
+        ("MGET", json!([null, "x"]), Some(json!([[1, "x"]]))),
+        ("SMEMBERS", json!(["a", "b"]), Some(json!(["a", "b"]))),
+        ("HSCAN", json!(["0", ["a", 1]]), Some(json!([["a", 1]]))),
+        ("SCAN", json!(["17", ["a"]]), None),
+    ] {
+        let found = Command::of(&[name]).entries(list.as_array().expect("a list"));
+        assert_eq!(found.ok(), entries, "{name}");
+    }
+}

@@ -1,7 +1,7 @@
 //! SQL, whichever protocol carries it.
 //!
 //! A request is one or more statements, which are sent one at a time. Each statement that returns rows contributes the first
-//! value of its first row; the response is that value, or a list if there are several.
+//! value of its first row; the response is that value, or a list if there are several. Checks of a node's data get all rows too.
 //!
 //! A request definitely failed only if nothing that could commit was sent, or if the server rejected the first such statement.
 
@@ -15,7 +15,7 @@ use serde_json::Value as Json;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::{Connection, Destination, Exchange, Reply};
+use super::{Complete, Connection, Destination, Exchange, Reply, Table, first_value};
 use statements::{Dialect, Kind};
 
 /// How long the cancellation of a statement may take.
@@ -28,15 +28,31 @@ struct SqlError {
     text: String,
 }
 
+/// How much of each result is needed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    FirstValue,
+    All,
+}
+
+impl Extent {
+    /// The number of rows, and of columns.
+    fn limit(self) -> usize {
+        match self {
+            Extent::FirstValue => 1,
+            Extent::All => usize::MAX,
+        }
+    }
+}
+
 /// A connection to a server.
 trait Session: Sized + Send + 'static {
     const DIALECT: Dialect;
 
     async fn connect(url: &str) -> Result<Self, String>;
 
-    /// Runs a statement, and returns the first value of its first row: null for an empty result set, and `None` if the statement
-    /// has no result set.
-    async fn run(&mut self, statement: &str) -> Result<Option<Json>, SqlError>;
+    /// Runs a statement, and returns its rows, or `None` if it has no result set.
+    async fn run(&mut self, statement: &str, extent: Extent) -> Result<Option<Table>, SqlError>;
 
     /// Whether this error to a commit, or to a statement in autocommit mode, means that it had no effect.
     fn is_undone(code: &str) -> bool;
@@ -75,6 +91,16 @@ impl<S: Session> Connection for SqlClient<S> {
     }
 
     fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
+        self.send(to, request, Extent::FirstValue, limit)
+    }
+
+    fn read_all(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
+        self.send(to, request, Extent::All, limit)
+    }
+}
+
+impl<S: Session> SqlClient<S> {
+    fn send(&mut self, to: &Destination, request: &str, extent: Extent, limit: Duration) -> Exchange {
         let deadline = Instant::now() + limit;
         let known = self
             .open
@@ -94,7 +120,8 @@ impl<S: Session> Connection for SqlClient<S> {
                 }
             }
         };
-        let (exchange, next) = runtime.block_on(carry_out(&mut session, request, self.pause, deadline));
+        let (exchange, next) =
+            runtime.block_on(carry_out(&mut session, request, extent, self.pause, deadline));
         match next {
             Next::Reuse => self.open = Some((url, session, runtime)),
             Next::Close => {}
@@ -125,6 +152,7 @@ enum Next {
 async fn carry_out<S: Session>(
     session: &mut S,
     request: &str,
+    extent: Extent,
     pause: Duration,
     deadline: Instant,
 ) -> (Exchange, Next) {
@@ -147,7 +175,7 @@ async fn carry_out<S: Session>(
             Kind::ManualCommit | Kind::Rollback | Kind::Session => false,
         };
         let harmless = !committed && !may_commit;
-        let SqlError { code, text } = match timeout_at(deadline, session.run(statement.text)).await {
+        let SqlError { code, text } = match timeout_at(deadline, session.run(statement.text, extent)).await {
             Ok(Ok(result)) => {
                 results.extend(result);
                 committed |= may_commit;
@@ -189,10 +217,18 @@ async fn carry_out<S: Session>(
             return (lost(text), Next::Close);
         };
         let text = format!("{code} {text}");
-        if open && !matches!(timeout_at(deadline, session.run("ROLLBACK")).await, Ok(Ok(_))) {
+        if open
+            && !matches!(
+                timeout_at(deadline, session.run("ROLLBACK", extent)).await,
+                Ok(Ok(_))
+            )
+        {
             next = Next::Close;
         }
-        let exchange = if committed {
+        let exchange = if extent == Extent::All && !S::is_undone(&code) {
+            // The error of any statement may be the damage that a check looks for.
+            Exchange::Answered(Reply::of_error(code, text))
+        } else if committed {
             // Not `Answered`, which the file's `fail` rule could turn into a definite failure.
             Exchange::Unknown(text)
         } else if harmless || kind != Kind::Other && S::is_undone(&code) {
@@ -214,27 +250,22 @@ async fn carry_out<S: Session>(
         };
         return (lost("the transaction ends without COMMIT".to_owned()), next);
     }
-    (Exchange::Answered(build_reply(results, results_at_commit)), next)
+    (
+        Exchange::Answered(build_reply(results, results_at_commit, extent)),
+        next,
+    )
 }
 
-fn build_reply(results: Vec<Json>, results_at_commit: Option<usize>) -> Reply {
-    let json = match &results[..] {
-        [] => Json::Null,
-        [one] => one.clone(),
-        _ => Json::Array(results.clone()),
-    };
+fn build_reply(tables: Vec<Table>, results_at_commit: Option<usize>, extent: Extent) -> Reply {
+    let values: Vec<Json> = tables.iter().map(|table| first_value(table)).collect();
+    let reply = Reply::of_values(&values);
     Reply {
-        text: match &json {
-            Json::Null => String::new(),
-            Json::String(text) => text.clone(),
-            other => other.to_string(),
-        },
-        json,
         rows: Some(super::Rows {
-            before_commit: results_at_commit.unwrap_or(results.len()),
-            values: results,
+            before_commit: results_at_commit.unwrap_or(values.len()),
+            values,
         }),
-        ..Reply::default()
+        complete: (extent == Extent::All).then(|| Box::new(Complete::Tables(tables))),
+        ..reply
     }
 }
 
@@ -257,7 +288,7 @@ mod tests {
             Ok(Scripted)
         }
 
-        async fn run(&mut self, statement: &str) -> Result<Option<Json>, SqlError> {
+        async fn run(&mut self, statement: &str, _: Extent) -> Result<Option<Table>, SqlError> {
             let code = match statement
                 .split_once("/*")
                 .map(|(_, comment)| comment.trim_end_matches("*/"))
@@ -283,13 +314,28 @@ mod tests {
     }
 
     #[test]
+    fn a_check_gets_the_error_of_any_statement() {
+        for request in [
+            "BEGIN; SELECT 1 /*XX002*/; COMMIT",
+            "SELECT 1; SELECT 2 /*XX002*/",
+        ] {
+            let mut client = SqlClient::<Scripted>::new();
+            let exchange = client.read_all(&Destination::default(), request, Duration::from_secs(60));
+            assert!(matches!(exchange, Exchange::Answered(reply) if reply.code == "XX002"));
+        }
+    }
+
+    #[test]
     fn a_pause_keeps_the_transaction_open() {
         let (began, pause) = (Instant::now(), Duration::from_millis(40));
         let (request, deadline) = ("BEGIN; SELECT 1; INSERT; COMMIT", began + Duration::from_secs(60));
-        let (exchange, _) =
-            new_runtime()
-                .expect("a runtime")
-                .block_on(carry_out(&mut Scripted, request, pause, deadline));
+        let (exchange, _) = new_runtime().expect("a runtime").block_on(carry_out(
+            &mut Scripted,
+            request,
+            Extent::FirstValue,
+            pause,
+            deadline,
+        ));
         assert!(matches!(exchange, Exchange::Answered(_)) && began.elapsed() >= pause);
     }
 
@@ -329,8 +375,13 @@ mod tests {
             ("BEGIN; SELECT 1; ROLLBACK", "ok", Reuse),
         ] {
             let deadline = Instant::now() + Duration::from_millis(5);
-            let (exchange, found) =
-                runtime.block_on(carry_out(&mut Scripted, request, Duration::ZERO, deadline));
+            let (exchange, found) = runtime.block_on(carry_out(
+                &mut Scripted,
+                request,
+                Extent::FirstValue,
+                Duration::ZERO,
+                deadline,
+            ));
             let class = match exchange {
                 Exchange::Answered(Reply { error: None, .. }) => "ok",
                 Exchange::Answered(_) => "error",

@@ -6,8 +6,8 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Opts, OptsBuilder, Row, Value};
 use serde_json::Value as Json;
 
-use super::{Dialect, Session, SqlClient, SqlError, parse_value};
-use crate::system_file::protocol::{Connection, Settings};
+use super::{Dialect, Extent, Session, SqlClient, SqlError, parse_value};
+use crate::system_file::protocol::{Connection, Settings, Table};
 
 /// Creates a client that connects on its first request.
 ///
@@ -36,6 +36,16 @@ fn to_sql_error(error: Error) -> SqlError {
     }
 }
 
+fn values_of(mut row: Row, extent: Extent) -> Vec<Json> {
+    let columns = 0..row.len().min(extent.limit());
+    let values = columns.map(|column| match row.take::<Value, _>(column) {
+        Some(Value::Bytes(text)) => parse_value(&String::from_utf8_lossy(&text)),
+        Some(Value::Int(number)) => Json::from(number),
+        _ => Json::Null,
+    });
+    values.collect()
+}
+
 impl Session for Conn {
     const DIALECT: Dialect = Dialect::MySql;
 
@@ -61,17 +71,20 @@ impl Session for Conn {
         }
     }
 
-    async fn run(&mut self, statement: &str) -> Result<Option<Json>, SqlError> {
+    async fn run(&mut self, statement: &str, extent: Extent) -> Result<Option<Table>, SqlError> {
         let mut result = self.query_iter(statement).await.map_err(to_sql_error)?;
         let returns = !result.columns_ref().is_empty();
-        let first: Option<Row> = result.next().await.map_err(to_sql_error)?;
+        let mut rows = Table::new();
+        // A procedure may return several result sets.
+        while !result.is_empty() && rows.len() < extent.limit() {
+            match result.next().await.map_err(to_sql_error)? {
+                Some(row) => rows.push(values_of(row, extent)),
+                None if extent == Extent::FirstValue => break,
+                None => {}
+            }
+        }
         result.drop_result().await.map_err(to_sql_error)?;
-        let value = match first.and_then(|mut row| row.take::<Value, _>(0)) {
-            Some(Value::Bytes(text)) => parse_value(&String::from_utf8_lossy(&text)),
-            Some(Value::Int(number)) => Json::from(number),
-            _ => Json::Null,
-        };
-        Ok(returns.then_some(value))
+        Ok(returns.then_some(rows))
     }
 
     /// A deadlock, a lock wait timeout, a record that changed since it was read, a duplicate key, or a read-only server or

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde_json::Value as Json;
 use tokio_postgres::{AsyncMessage, Client, Error, NoTls, SimpleQueryMessage};
 
-use super::{Dialect, Session, SqlClient, SqlError, parse_value};
-use crate::system_file::protocol::{Connection, Settings};
+use super::{Dialect, Extent, Session, SqlClient, SqlError, parse_value};
+use crate::system_file::protocol::{Connection, Settings, Table};
 
 /// A connection to a server.
 struct Postgres {
@@ -66,7 +66,7 @@ impl Session for Postgres {
         Ok(Postgres { client, unreplicated })
     }
 
-    async fn run(&mut self, statement: &str) -> Result<Option<Json>, SqlError> {
+    async fn run(&mut self, statement: &str, extent: Extent) -> Result<Option<Table>, SqlError> {
         let messages = self.client.simple_query(statement).await;
         if self.unreplicated.load(Ordering::Relaxed) {
             return Err(SqlError {
@@ -76,14 +76,18 @@ impl Session for Postgres {
         }
         let messages = messages.map_err(|error| to_sql_error(&error))?;
         let returns = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::RowDescription(_));
-        let first = messages.iter().find_map(|message| match message {
-            SimpleQueryMessage::Row(row) => Some(row.try_get(0).ok().flatten()),
+        let rows = messages.iter().filter_map(|message| match message {
+            SimpleQueryMessage::Row(row) => {
+                let value =
+                    |column: usize| row.try_get(column).ok().flatten().map_or(Json::Null, parse_value);
+                Some((0..row.len().min(extent.limit())).map(value).collect())
+            }
             _ => None,
         });
         Ok(messages
             .iter()
             .any(returns)
-            .then(|| first.flatten().map_or(Json::Null, parse_value)))
+            .then(|| rows.take(extent.limit()).collect()))
     }
 
     fn is_closed(&self) -> bool {

@@ -2,52 +2,72 @@
 
 use std::time::{Duration, Instant};
 
-use perjury_results::plural;
 use perjury_runner::Phase;
-use perjury_workloads::{AnomalyKind, signature_of};
+use perjury_verdict::data::{CheckOutput, Integrity, IntegrityCheck, IntegrityResult, Occasion, Query};
 
-use super::{MAX_QUOTED_CHARS, Outcome, POLL_INTERVAL, Steps, Subject, is_error};
-use crate::system_file::driver::meaning::answer_context;
-use crate::system_file::protocol::abbreviate;
-use crate::system_file::schema::is_true;
-
-/// The variables with which an expression interprets errors.
-const ERROR_NAMES: [&str; 3] = ["status", "code", "error"];
+use super::{POLL_INTERVAL, Steps, Subject, meaning};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Returns the response if it reports damage. An error means that the check did not run, unless the expression says otherwise.
-fn find_damage(steps: &Steps, subject: &Subject, limit: Duration) -> Result<Option<String>, String> {
-    let reply = subject.query(steps, limit)?;
+/// The error is the reason why the check did not run.
+type Attempt = Result<(IntegrityResult, CheckOutput), String>;
+
+fn run(steps: &Steps, subject: &Subject, query: &mut Query, limit: Duration) -> Attempt {
     let expression = subject
         .request
         .meaning
         .as_ref()
         .ok_or("`integrity` has no expression")?;
-    let reads_errors = expression
-        .names()
-        .iter()
-        .any(|name| ERROR_NAMES.contains(&name.as_str()));
-    if (reads_errors || !is_error(&reply)) && !is_true(&expression.evaluate(&answer_context(&reply))?) {
-        let output = format!("{} {}", reply.error.unwrap_or_default(), reply.text);
-        return Ok(Some(abbreviate(output.trim(), MAX_QUOTED_CHARS)));
+    meaning::integrity(expression, &subject.send(steps, query, limit)?)
+}
+
+fn check(steps: &Steps, subject: &Subject, occasion: Occasion, limit: Duration) -> IntegrityCheck {
+    let mut query = subject.new_query();
+    let attempt = match occasion {
+        Occasion::BeforeFaults => run(steps, subject, &mut query, limit),
+        Occasion::Restart | Occasion::End => run_if_quiet(steps, subject, &mut query, limit),
+    };
+    let (result, mut output) = match attempt {
+        Ok((IntegrityResult::Intact, _)) if occasion != Occasion::BeforeFaults => {
+            (IntegrityResult::Intact, CheckOutput::default())
+        }
+        Ok(found) => found,
+        Err(error) => (
+            IntegrityResult::NotRun,
+            CheckOutput {
+                error,
+                ..CheckOutput::default()
+            },
+        ),
+    };
+    for text in output
+        .rows
+        .iter_mut()
+        .chain([&mut output.error, &mut output.text])
+    {
+        *text = subject.secrets.redact(text);
     }
-    match is_error(&reply) {
-        true => Err(reply.summary_line(MAX_QUOTED_CHARS)),
-        false => Ok(None),
+    IntegrityCheck {
+        query,
+        occasion,
+        result,
+        output,
     }
 }
 
-pub(super) fn validate(steps: &Steps, subjects: &[Subject]) -> Result<(), String> {
-    subjects.iter().try_for_each(
-        |subject| match find_damage(steps, subject, steps.start_timeout()) {
-            Ok(None) => Ok(()),
-            Ok(Some(why)) | Err(why) => Err(format!(
-                "`integrity` does not pass on {} before any fault: {why}",
-                subject.name
+pub(super) fn validate(steps: &Steps, subjects: &[Subject]) -> Result<Vec<IntegrityCheck>, String> {
+    let checks = subjects.iter().map(|subject| {
+        let check = check(steps, subject, Occasion::BeforeFaults, steps.start_timeout());
+        match check.result {
+            IntegrityResult::Intact => Ok(check),
+            _ => Err(format!(
+                "`integrity` does not pass on {} before any fault: {}",
+                subject.name,
+                check.output.summary()
             )),
-        },
-    )
+        }
+    });
+    checks.collect()
 }
 
 /// A period in which a program runs and no fault is active. A result counts only if its check began and ended in the same one.
@@ -68,86 +88,76 @@ fn quiet_period(steps: &Steps, index: usize) -> Result<Option<QuietPeriod>, Stri
     })
 }
 
-fn check(steps: &Steps, subject: &Subject, limit: Duration) -> Result<Option<String>, String> {
-    let period = quiet_period(steps, subject.index)?.ok_or("it is down, or a fault is active")?;
-    if !steps.is_ready(subject.index)? {
+/// Without `ready`, only the port for requests counts, since one for metrics or peers may open before the program has recovered.
+fn is_listening(steps: &Steps, subject: &Subject) -> bool {
+    let (group, url) = (
+        &steps.system_file.groups[subject.group],
+        &steps.system_file.clients.url,
+    );
+    let mut ports = group.ports.iter().map(String::as_str);
+    let for_clients = ports
+        .clone()
+        .find(|port| url.as_ref().is_some_and(|url| url.template.uses(port)));
+    let listens = |port: &str| steps.listens(subject.index, port) == Ok(true);
+    match for_clients
+        .or(group.main_port())
+        .filter(|_| group.ready.is_none())
+    {
+        Some(port) => listens(port),
+        None => group.ports.is_empty() || ports.any(listens),
+    }
+}
+
+fn run_if_quiet(steps: &Steps, subject: &Subject, query: &mut Query, limit: Duration) -> Attempt {
+    let index = subject.index;
+    let period = quiet_period(steps, index)?.ok_or("it is down, or a fault is active")?;
+    if period.start > 1 && !is_listening(steps, subject) || !steps.is_ready(index)? {
         return Err("it is not ready".to_owned());
     }
-    let damage = find_damage(steps, subject, limit)?;
-    match quiet_period(steps, subject.index)? == Some(period) {
-        true => Ok(damage),
+    let found = run(steps, subject, query, limit)?;
+    match quiet_period(steps, index)? == Some(period) {
+        true => Ok(found),
         false => Err("it was interrupted".to_owned()),
     }
 }
 
-/// Checks programs that have restarted until the test ends, and then all of them.
-pub(super) fn watch(steps: &Steps, subjects: &[Subject], limit: Duration) -> Result<Outcome, String> {
-    let (mut checked_starts, mut passes) = (vec![1; subjects.len()], 0);
-    // It goes on after a failure, because that one may be known.
-    let (mut lines, mut signatures) = (Vec::new(), Vec::new());
-    let mut record = |subject: &Subject, when: &str, damage: Option<String>| {
-        let Some(output) = damage else {
-            passes += 1;
-            return;
-        };
-        let signature = Some(signature_of(&output)).filter(|signature| !signature.is_empty());
-        if !signatures.contains(&signature) {
-            signatures.push(signature);
-            lines.push(format!(
-                "The integrity check failed on {} {when}: {output}",
-                subject.name
-            ));
-        }
+/// Checks programs that have restarted until the test ends, and then all of them. It goes on after damage, which may be known.
+pub(super) fn watch(
+    steps: &Steps,
+    subjects: &[Subject],
+    limit: Duration,
+    mut checks: Vec<IntegrityCheck>,
+) -> Integrity {
+    let mut concludes = |subject: &Subject, occasion| {
+        checks.push(check(steps, subject, occasion, limit));
+        checks.last().is_some_and(IntegrityCheck::is_conclusive)
     };
-    while steps.call(|cluster| cluster.data_checks.phase)? != Phase::Done {
+    let mut checked_starts = vec![1; subjects.len()];
+    while steps.call(|cluster| cluster.data_checks.phase != Phase::Done) == Ok(true) {
         for (subject, checked) in subjects.iter().zip(&mut checked_starts) {
-            let Some(period) = quiet_period(steps, subject.index)?.filter(|period| period.start > *checked)
-            else {
-                continue;
-            };
-            match check(steps, subject, limit) {
-                Ok(damage) => {
-                    *checked = period.start;
-                    record(subject, "after a restart", damage);
+            if let Ok(Some(period)) = quiet_period(steps, subject.index)
+                && period.start > *checked
+            {
+                match concludes(subject, Occasion::Restart) {
+                    true => *checked = period.start,
+                    false => std::thread::sleep(RETRY_PAUSE),
                 }
-                Err(_) => std::thread::sleep(RETRY_PAUSE),
             }
         }
         std::thread::sleep(POLL_INTERVAL);
     }
-    let (deadline, mut doubt) = (Instant::now() + limit, None);
+    let (deadline, mut nodes) = (Instant::now() + limit, Vec::new());
     for subject in subjects {
         let index = subject.index;
-        while !steps.call(move |cluster| cluster.programs.get(index).is_damaged)? {
-            let may_retry = steps.call(move |cluster| {
-                !cluster.data_checks.is_cancelled && cluster.programs.is_running(index)
-            })?;
-            match check(steps, subject, limit) {
-                Ok(damage) => record(subject, "at the end", damage),
-                Err(_) if may_retry && Instant::now() < deadline => {
-                    std::thread::sleep(RETRY_PAUSE);
-                    continue;
-                }
-                Err(why) => {
-                    doubt = Some(format!(
-                        "The integrity check could not run on {} at the end: {why}",
-                        subject.name
-                    ))
-                }
+        while steps.call(move |cluster| cluster.programs.get(index).is_damaged) != Ok(true) {
+            let may_retry = steps
+                .call(move |cluster| !cluster.data_checks.is_cancelled && cluster.programs.is_running(index));
+            if concludes(subject, Occasion::End) || may_retry != Ok(true) || Instant::now() >= deadline {
+                nodes.push(subject.name.clone());
+                break;
             }
-            break;
+            std::thread::sleep(RETRY_PAUSE);
         }
     }
-    Ok(match doubt {
-        _ if !lines.is_empty() => Outcome::Failed {
-            lines,
-            kind: AnomalyKind::OwnCheck,
-            signatures,
-        },
-        Some(doubt) => Outcome::Unknown(doubt),
-        None if passes == 0 => {
-            Outcome::Unknown("Not checked: faults damaged the data of every node.".to_owned())
-        }
-        None => Outcome::Passed(format!("The integrity check passed {}.", plural(passes, "time"))),
-    })
+    Integrity { nodes, checks }
 }

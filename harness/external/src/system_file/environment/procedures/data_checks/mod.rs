@@ -1,87 +1,58 @@
 //! Checks the nodes' data beyond what clients see: `integrity` and `replica_state`. Like faults, they run on threads of their own.
+//!
+//! They only record what the nodes return. The findings come from [`DataChecks::check`].
 
 mod integrity;
+mod meaning;
 mod replicas;
+mod subject;
 
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use perjury_checker::{Finding, Verdict, Witness};
 use perjury_engine::StartError;
 use perjury_runner::{Failure, FinishedTest, Input, Phase};
-use perjury_verdict::data::REPLICA_STATE;
-use perjury_workloads::{Anomaly, AnomalyKind};
+use perjury_verdict::data::{DataChecks, Integrity, IntegrityCheck, ReplicaSet};
 
 use super::Steps;
-use crate::system_file::driver::meaning::reports_error;
 use crate::system_file::environment::ExternalCluster;
-use crate::system_file::environment::queries::{QueryPurpose, run_exchange};
-use crate::system_file::protocol::{Exchange, Reply};
 use crate::system_file::schema::RequestTemplate;
+use subject::Subject;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const MAX_QUOTED_CHARS: usize = 200;
-
-/// The result of a check.
-#[derive(Debug)]
-enum Outcome {
-    Passed(String),
-    Failed {
-        lines: Vec<String>,
-        kind: AnomalyKind,
-        /// One for each distinct failure.
-        signatures: Vec<Option<String>>,
-    },
-    Unknown(String),
-}
 
 /// The checks that are under way.
 #[derive(Debug)]
-pub struct DataChecks {
+pub struct RunningChecks {
     limit: Duration,
     phase: Phase,
+    /// The start of the run, once it has started.
+    origin: Option<Instant>,
     /// Whether the run ended without a healed cluster, so that they return what they have.
     is_cancelled: bool,
-    threads: Vec<(&'static str, JoinHandle<Result<Outcome, String>>)>,
+    before_faults: Vec<IntegrityCheck>,
+    integrity: Option<JoinHandle<Integrity>>,
+    replicas: Option<JoinHandle<Vec<ReplicaSet>>>,
 }
 
-impl DataChecks {
+impl RunningChecks {
     pub fn new(limit: Duration) -> Self {
-        DataChecks {
+        RunningChecks {
             limit,
             phase: Phase::Start,
+            origin: None,
             is_cancelled: false,
-            threads: Vec::new(),
+            before_faults: Vec::new(),
+            integrity: None,
+            replicas: None,
         }
     }
-}
 
-/// A program, and the request that checks it.
-struct Subject {
-    index: usize,
-    name: String,
-    request: RequestTemplate,
-}
-
-impl Subject {
-    /// The response, which may be an error.
-    fn query(&self, steps: &Steps, limit: Duration) -> Result<Reply, String> {
-        let index = self.index;
-        let context = steps.call(move |cluster| cluster.programs.get(index).context.clone())?;
-        let line = steps.system_file.render(&self.request.text, &context)?;
-        let response = steps.exchange(index, line.trim().to_owned(), limit, QueryPurpose::DataCheck)?;
-        match run_exchange(&response) {
-            Exchange::Answered(reply) => Ok(reply.clone()),
-            Exchange::NotDone(why) | Exchange::Unknown(why) => {
-                Err(response.fail.clone().unwrap_or_else(|| why.clone()))
-            }
-        }
+    fn are_finished(&self) -> bool {
+        self.integrity.as_ref().is_none_or(JoinHandle::is_finished)
+            && self.replicas.as_ref().is_none_or(JoinHandle::is_finished)
     }
-}
-
-fn is_error(reply: &Reply) -> bool {
-    reply.error.is_some() || reports_error(&reply.json)
 }
 
 impl ExternalCluster {
@@ -97,6 +68,9 @@ impl ExternalCluster {
                 index,
                 name: program.process.name.clone(),
                 request: request?.clone(),
+                group,
+                origin: self.data_checks.origin,
+                secrets: Arc::clone(&self.secrets),
             })
         };
         self.programs
@@ -131,8 +105,8 @@ impl ExternalCluster {
         let thread = thread::spawn(move || {
             let deadline = Instant::now() + steps.start_timeout();
             loop {
-                let result =
-                    integrity::validate(&steps, &subjects).and_then(|()| replicas::validate(&steps, &sets));
+                let result = integrity::validate(&steps, &subjects)
+                    .and_then(|checks| replicas::validate(&steps, &sets).map(|()| checks));
                 if result.is_ok() || Instant::now() >= deadline {
                     return result;
                 }
@@ -152,42 +126,43 @@ impl ExternalCluster {
                 },
             ));
         }
-        join(thread).map_err(|why| StartError::new(self.secrets.redact(&why)))
+        self.data_checks.before_faults = join(thread).map_err(StartError::new)?;
+        Ok(())
     }
 
     /// Starts the checks that begin with a phase.
-    pub(in super::super) fn start_data_checks(&mut self, phase: Phase) {
+    pub(in super::super) fn start_data_checks(&mut self, phase: Phase, origin: Instant) {
+        self.data_checks.origin = Some(origin);
         self.data_checks.phase = phase;
         let (steps, limit) = (self.check_steps(), self.data_checks.limit);
         let (subjects, sets) = (self.integrity_subjects(), self.replica_sets());
-        self.data_checks.threads.push(match phase {
-            Phase::Main if !subjects.is_empty() => (
-                "integrity",
-                thread::spawn(move || integrity::watch(&steps, &subjects, limit)),
-            ),
+        match phase {
+            Phase::Main if !subjects.is_empty() => {
+                let checks = std::mem::take(&mut self.data_checks.before_faults);
+                let watch = move || integrity::watch(&steps, &subjects, limit, checks);
+                self.data_checks.integrity = Some(thread::spawn(watch));
+            }
             // The final reads may wait for the same replica.
-            Phase::Final if !sets.is_empty() => (
-                REPLICA_STATE,
-                thread::spawn(move || replicas::compare(&steps, &sets, limit)),
-            ),
-            _ => return,
-        });
+            Phase::Final if !sets.is_empty() => {
+                let watch = move || {
+                    sets.iter()
+                        .map(|set| replicas::watch(&steps, set, limit))
+                        .collect()
+                };
+                self.data_checks.replicas = Some(thread::spawn(watch));
+            }
+            _ => {}
+        }
     }
 
     /// Waits for the checks, and adds to `finished` what happens meanwhile.
-    pub(in super::super) fn finish_data_checks(
-        &mut self,
-        finished: &mut FinishedTest,
-    ) -> Vec<(Finding, Vec<Anomaly>)> {
-        let (threads, at) = (
-            std::mem::take(&mut self.data_checks.threads),
-            finished.phases.last().map_or(0, |(_, at)| *at),
-        );
+    pub(in super::super) fn finish_data_checks(&mut self, finished: &mut FinishedTest) -> DataChecks {
+        let at = finished.phases.last().map_or(0, |(_, at)| *at);
         self.data_checks.phase = Phase::Done;
-        if threads.iter().any(|(_, thread)| !thread.is_finished()) {
+        if !self.data_checks.are_finished() {
             self.progress.note("checking the nodes' data");
         }
-        while !threads.iter().all(|(_, thread)| thread.is_finished()) {
+        while !self.data_checks.are_finished() {
             self.data_checks.is_cancelled =
                 finished.interrupted || !finished.harness_errors.is_empty() || !finished.has_final_reads;
             // A driver or a host that is gone never responds.
@@ -202,43 +177,9 @@ impl ExternalCluster {
                 _ => {}
             }
         }
-        let outcomes = threads.into_iter().map(|(property, thread)| {
-            match join(thread).unwrap_or_else(Outcome::Unknown) {
-                Outcome::Failed { lines, .. } if property == REPLICA_STATE && !finished.is_healed() => (
-                    property,
-                    Outcome::Unknown(format!("A fault may still be active. {}", lines[0])),
-                ),
-                outcome => (property, outcome),
-            }
-        });
-        outcomes
-            .map(|(property, outcome)| self.finding_of(property, outcome))
-            .collect()
-    }
-
-    fn finding_of(&self, property: &str, outcome: Outcome) -> (Finding, Vec<Anomaly>) {
-        let redact = |text: &String| self.secrets.redact(text);
-        let finding =
-            |verdict, sentence| Finding::new(property, verdict, redact(sentence), "the nodes' data");
-        match &outcome {
-            Outcome::Passed(sentence) => (finding(Verdict::Valid, sentence), Vec::new()),
-            Outcome::Unknown(sentence) => (finding(Verdict::Unknown, sentence), Vec::new()),
-            Outcome::Failed {
-                lines,
-                kind,
-                signatures,
-            } => {
-                let witness = Witness::from_story(lines.iter().map(redact).collect::<Vec<_>>());
-                let anomaly = |signature: &Option<String>| Anomaly {
-                    property: property.to_owned(),
-                    kind: *kind,
-                    signature: signature.as_ref().map(redact),
-                };
-                (
-                    finding(Verdict::Invalid, &lines[0]).with_evidence(0, vec![witness]),
-                    signatures.iter().map(anomaly).collect(),
-                )
-            }
+        DataChecks {
+            integrity: self.data_checks.integrity.take().map(join),
+            replica_sets: self.data_checks.replicas.take().map(join).unwrap_or_default(),
         }
     }
 }
