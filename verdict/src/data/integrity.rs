@@ -94,8 +94,8 @@ impl IntegrityCheck {
             }
             (_, Err(why)) => format!("The integrity check {place} returned {output}, but {why}"),
             (_, Ok(())) => format!(
-                "The integrity check {place} either found damage or did not run: {output}\n\
-                 hint: to decide such a response, use `json.error` or `status` in the expression"
+                "The integrity check {place} either found damage or did not run: {output}; \
+                 to decide such a response, use `json.error` or `status` in the expression"
             ),
         }
     }
