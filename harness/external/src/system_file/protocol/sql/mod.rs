@@ -95,7 +95,8 @@ impl<S: Session> Connection for SqlClient<S> {
     }
 
     fn read_all(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
-        self.send(to, request, Extent::All, limit)
+        // An older session may still hold the error with which a killed server ended it.
+        Self::new().send(to, request, Extent::All, limit)
     }
 }
 
@@ -322,6 +323,7 @@ mod tests {
             let mut client = SqlClient::<Scripted>::new();
             let exchange = client.read_all(&Destination::default(), request, Duration::from_secs(60));
             assert!(matches!(exchange, Exchange::Answered(reply) if reply.code == "XX002"));
+            assert!(client.open.is_none(), "each check has a session of its own");
         }
     }
 
