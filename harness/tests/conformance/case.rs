@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use rand::{Rng, SeedableRng};
-use rand_chacha::ChaCha8Rng;
-
+use crate::dialect::{self, Dialect};
+use crate::habit::{BROKEN_TOOLS, FOLLOWER_HABITS, HABITS, Habit, LAG_HABITS};
+use crate::known::{self, Known};
 use crate::load::{self, Load};
+use crate::random::{Random, Stream};
+use crate::{convergence, failover};
 
 /// The default length of the main phase.
 const TIME_LIMIT_MS: u64 = 3_000;
@@ -27,75 +29,6 @@ pub enum Workload {
     UniqueIds,
     /// The system file's own workload, with its own checker.
     Rows,
-}
-
-/// Legal behaviour of the store, its driver or its system file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Habit {
-    /// A body is the result itself, so a missing key is the document `null`.
-    BareBodies,
-    MissingIs404,
-    MissingIs400,
-    MissingIsEmptyObject,
-    EmptyIs204,
-    NumbersAsStrings,
-    /// IDs, offsets, revisions and tokens do not fit into a double.
-    LargeNumbers,
-    OffsetGaps,
-    /// Polls return messages without their offsets.
-    BareMessages,
-    /// The file has an `ok` rule that names the statuses.
-    OkRule,
-    /// Some responses are `200 {"error": …}`, before or after the operation took effect.
-    ErrorBodies,
-    /// The same with `failure`, which needs an `ok` rule.
-    FailureBodies,
-    ErrorsAfterEffect,
-    CutOffResponses,
-    /// Bodies have no length and arrive in pieces, so the end of the process truncates them.
-    UnframedResponses,
-    RejectingFollowers,
-    /// Followers return 503, which no rule classifies.
-    UnavailableFollowers,
-    RedirectingFollowers,
-    /// The node that was restarted becomes the leader.
-    LeaderMoves,
-    /// A restarted follower's rejections contain the word "timeout".
-    RejectionsMentionTimeout,
-    /// Followers lag, and the file declares `eventual`.
-    EventualLag,
-    /// The same with `sequential`.
-    SequentialLag,
-    /// Lagging followers take longer than the recovery limit for the first key, and only then apply the others.
-    Backlog,
-    /// Lagging followers drop their data during the final reads, and copy it again for longer than the recovery limit.
-    Resync,
-    DeclaresRegular,
-    LateRedelivery,
-    /// Redelivery takes 20 s, which the recovery limit allows.
-    VeryLateRedelivery,
-    /// There is one queue, whatever the key.
-    IgnoresKey,
-    Compaction,
-    FencingTokens,
-    SlowStart,
-    UnreadyAtFirst,
-    ReadOnlyAfterRestart,
-    NoReadyCheck,
-    /// The file or driver has `read` and `write` besides the operations of the workload.
-    ExtraOperations,
-    /// `--nodes` overrides `count = 1`.
-    CountOverridden,
-    /// n1 is a storage node that clients never use.
-    StorageRole,
-    SlowDriver,
-    DriverHangs,
-    DriverExits,
-    /// The driver reports some requests that it never sent as both `ok` and `info`.
-    DriverContradictsItself,
-    CheckerCrashes,
-    /// The file has `replica_state` and `integrity`. At first, a restarted node lags and its check is busy.
-    DataChecks,
 }
 
 /// Behaviour that the declared guarantee forbids.
@@ -125,6 +58,14 @@ pub enum Bug {
     SilentDivergence,
     /// A restarted node has a damaged page that clients never read.
     SilentCorruption,
+    /// A leader that is cut off from its peers keeps serving reads. Only `failover` has cases with it.
+    DeposedLeaderReads,
+    /// A restarted follower is ready, but responds to no operation. Only `dialect` has cases with it.
+    HungFollower,
+    /// A background thread panics. Only `known` has cases with this and the next two.
+    SurvivedPanic,
+    FatalPanic,
+    FatalSignal,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,6 +85,11 @@ pub enum Fault {
     UndoFails,
     /// An own fault that crashes the node.
     Failpoint,
+    Partition,
+    /// Partitions from Perjury's own plan.
+    GeneratedPartitions,
+    /// A kill, a pause and a partition, each of the next leader.
+    ThreeFailovers,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,6 +101,8 @@ pub enum Ending {
     },
     /// `perjury hunt --for`, which cuts the last run short.
     Hunt,
+    /// `perjury hunt --runs 1`. The store has this failure besides any bug, and the file lists it as known.
+    HuntWithKnown(Known),
 }
 
 #[derive(Clone, Debug)]
@@ -177,6 +125,7 @@ pub struct Case {
     pub heal_at_ms: u64,
     pub time_limit_ms: u64,
     pub uses_driver: bool,
+    pub dialect: Dialect,
     pub ending: Ending,
 }
 
@@ -217,11 +166,13 @@ impl Bug {
     ];
 
     /// The workloads in which the store can name a witness of this bug.
-    fn workloads(self) -> &'static [Workload] {
+    pub fn workloads(self) -> &'static [Workload] {
         use Workload::*;
         match self {
             Self::StaleRead | Self::NoReplication => &[Register, Cas, Append, Set, Counter, TxnAppend],
             Self::LossDuringCatchUp => &[Set, Counter],
+            Self::DeposedLeaderReads | Self::HungFollower => &[Register, Cas, Append, Set, Counter],
+            Self::SurvivedPanic | Self::FatalPanic | Self::FatalSignal => &[Register],
             Self::LostWrite => &[
                 Register, Cas, Append, Set, Counter, TxnAppend, Queue, Queue, Queue, Kafka, Watch, Rows,
             ],
@@ -281,83 +232,9 @@ impl Bug {
     }
 }
 
-/// Each habit, with its probability in percent where it applies.
-pub const HABITS: &[(Habit, u64)] = &[
-    (Habit::VeryLateRedelivery, 25),
-    (Habit::BareBodies, 35),
-    (Habit::MissingIs404, 25),
-    (Habit::MissingIs400, 12),
-    (Habit::MissingIsEmptyObject, 20),
-    (Habit::EmptyIs204, 35),
-    (Habit::NumbersAsStrings, 25),
-    (Habit::LargeNumbers, 35),
-    (Habit::OffsetGaps, 40),
-    (Habit::BareMessages, 40),
-    (Habit::OkRule, 35),
-    (Habit::ErrorBodies, 25),
-    (Habit::FailureBodies, 10),
-    (Habit::ErrorsAfterEffect, 15),
-    (Habit::CutOffResponses, 15),
-    (Habit::UnframedResponses, 20),
-    (Habit::StorageRole, 15),
-    (Habit::EventualLag, 30),
-    (Habit::SequentialLag, 25),
-    (Habit::DeclaresRegular, 25),
-    (Habit::RejectingFollowers, 15),
-    (Habit::UnavailableFollowers, 4),
-    (Habit::RedirectingFollowers, 15),
-    (Habit::LeaderMoves, 40),
-    (Habit::RejectionsMentionTimeout, 60),
-    (Habit::LateRedelivery, 40),
-    (Habit::IgnoresKey, 25),
-    (Habit::Compaction, 30),
-    (Habit::FencingTokens, 50),
-    (Habit::SlowStart, 15),
-    (Habit::UnreadyAtFirst, 15),
-    (Habit::ReadOnlyAfterRestart, 35),
-    (Habit::NoReadyCheck, 20),
-    (Habit::ExtraOperations, 40),
-    (Habit::CountOverridden, 8),
-    (Habit::SlowDriver, 25),
-    (Habit::DriverHangs, 12),
-    (Habit::DriverExits, 6),
-    (Habit::DriverContradictsItself, 12),
-    (Habit::CheckerCrashes, 15),
-    (Habit::DataChecks, 30),
-];
-
-const FOLLOWER_HABITS: &[Habit] = &[
-    Habit::RejectingFollowers,
-    Habit::UnavailableFollowers,
-    Habit::RedirectingFollowers,
-];
-const LAG_HABITS: &[Habit] = &[Habit::EventualLag, Habit::SequentialLag];
-const BROKEN_TOOLS: &[Habit] = &[
-    Habit::DriverHangs,
-    Habit::DriverExits,
-    Habit::DriverContradictsItself,
-    Habit::CheckerCrashes,
-];
-
-struct Random(ChaCha8Rng);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0.next_u64() % bound
-    }
-
-    fn percent(&mut self, percent: u64) -> bool {
-        self.below(100) < percent
-    }
-
-    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        choices[self.below(choices.len() as u64) as usize]
-    }
-}
-
 impl Case {
     pub fn generate(seed: u64) -> Self {
-        let mut random = Random(ChaCha8Rng::seed_from_u64(seed));
+        let mut random = Random::new(seed, Stream::Case);
         // Every workload can lose a write, so that bug gets more cases.
         let bugs = [Bug::ALL, &[Bug::LostWrite; 4]].concat();
         let bug = random.percent(42).then(|| random.pick(&bugs));
@@ -401,6 +278,7 @@ impl Case {
             heal_at_ms: fault_at_ms + 750,
             time_limit_ms: TIME_LIMIT_MS,
             uses_driver: random.percent(35),
+            dialect: Dialect::generate(seed),
             ending,
         };
         if seed % 50 == 49 {
@@ -410,7 +288,13 @@ impl Case {
             (case.fault, case.fault_at_ms, case.heal_at_ms) = (Fault::Pause, 100, 1_300);
             (case.bug_onset_ms, case.bug_period, case.time_limit_ms) = (3_900, 25, 5_500);
         }
-        if let Some(case) = crate::convergence::replace(&case) {
+        let families = [
+            failover::replace,
+            dialect::replace,
+            known::replace,
+            convergence::replace,
+        ];
+        if let Some(case) = families.iter().find_map(|replace| replace(&case)) {
             return case;
         }
         if case.is(Bug::Duplicate) && case.workload == Workload::Lock {
@@ -464,7 +348,15 @@ impl Case {
             StorageRole => matches!(self.fault, Fault::Kill | Fault::Pause),
             EventualLag => is(&[Register, Set, Counter, Kafka]) && is_legal,
             SequentialLag => is(&[Register, Set, Counter]) && is_legal && !self.has(EventualLag),
-            Backlog | Resync => false,
+            Backlog
+            | Resync
+            | Elections
+            | ShortTerms
+            | HandoverInRecovery
+            | HandoverInFinalReads
+            | FollowersServeExistingKeys
+            | ReportsLeader
+            | BlockingDequeues => false,
             DeclaresRegular => is(&[Register, Set]) && !self.lags(),
             RejectingFollowers | UnavailableFollowers | RedirectingFollowers => {
                 !self.has_leader() && !self.lags() && !self.has(StorageRole) && !self.is(Bug::NoReplication)
@@ -508,6 +400,13 @@ impl Case {
         self.bug == Some(bug)
     }
 
+    pub fn known(&self) -> Option<Known> {
+        match self.ending {
+            Ending::HuntWithKnown(known) => Some(known),
+            _ => None,
+        }
+    }
+
     pub fn lags(&self) -> bool {
         self.has_any(LAG_HABITS)
     }
@@ -530,7 +429,7 @@ impl Case {
     /// Short where the run is expected to use it up, and otherwise long enough for a busy machine.
     pub fn recovery_limit_ms(&self) -> u64 {
         let never_recovers = matches!(self.fault, Fault::HalfDone | Fault::UndoFails)
-            || self.has_any(&[Habit::DriverHangs, Habit::DriverExits]);
+            || self.has_any(&[Habit::DriverHangs, Habit::DriverExits, Habit::BlockingDequeues]);
         match self.bug {
             _ if self.has(Habit::VeryLateRedelivery) => 30_000,
             None if !never_recovers => 10_000,
@@ -541,10 +440,17 @@ impl Case {
     /// Whether an unknown result has a good reason.
     pub fn is_disturbed(&self) -> bool {
         use Fault::*;
-        self.ending != Ending::TimeLimit
+        // Without `responded`, an unfamiliar error may be a rejection or a timeout.
+        let has_unfamiliar_errors =
+            self.is(Bug::HungFollower) || self.has_any(&[Habit::RejectionsMentionTimeout, Habit::Elections]);
+        matches!(self.ending, Ending::Interrupt { .. } | Ending::Hunt)
+// A known anomaly may keep the checker from reaching the rest of its key.
+|| self.known() == Some(Known::StaleRead)
+|| (self.uses_driver && !self.dialect.has_responded_field && has_unfamiliar_errors)
+|| self.has(Habit::BlockingDequeues)
             || matches!(
                 self.fault,
-                KillAll | Generated | LostResponse | HalfDone | UndoFails
+                KillAll | Generated | GeneratedPartitions | LostResponse | HalfDone | UndoFails
             )
             || self.has_any(BROKEN_TOOLS)
             || self.is(Bug::EndlessCompaction)
@@ -555,7 +461,11 @@ impl Case {
 
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let client = if self.uses_driver { "driver" } else { "HTTP" };
+        let client = if self.uses_driver {
+            &format!("driver ({})", self.dialect)
+        } else {
+            "HTTP"
+        };
         write!(f, "{:?} by {client}, ", self.workload)?;
         match self.bug {
             Some(bug) => write!(f, "bug {bug:?}")?,

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::case::{Case, Habit, Workload};
+use crate::case::{Case, Workload};
+use crate::dialect::Timeouts;
+use crate::habit::Habit;
 use crate::replica::random;
 use crate::truth::History;
 
@@ -49,7 +51,9 @@ pub fn main(case: &Case) -> io::Result<()> {
         std::thread::spawn(move || {
             let mut response = match case.has(Habit::DriverContradictsItself) && random().is_multiple_of(15) {
                 true => json!({"ok": true, "info": "the request was not sent"}),
-                false => perform(&case, &address, &request).unwrap_or(json!({"info": "bad response"})),
+                false => {
+                    perform(&case, &address, &request).unwrap_or_else(|| case.dialect.broken_connection())
+                }
             };
             if case.has(Habit::SlowDriver) {
                 sleep(Duration::from_millis(random() % 120));
@@ -61,7 +65,7 @@ pub fn main(case: &Case) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns `None` if the outcome is indeterminate.
+/// Returns `None` if the connection broke.
 fn perform(case: &Case, address: &str, request: &Value) -> Option<Value> {
     let f = match request["f"].as_str()? {
         "read" if matches!(case.workload, Workload::Append | Workload::Set) => "members",
@@ -77,8 +81,15 @@ fn perform(case: &Case, address: &str, request: &Value) -> Option<Value> {
         _ => (format!("/{f}/{key}/{}", request["value"]), String::new()),
     };
     let Ok(mut stream) = TcpStream::connect(address) else {
-        return Some(json!({"fail": "connection refused"}));
+        return Some(case.dialect.refused());
     };
+    if case.dialect.timeouts != Timeouts::Unreported {
+        // The report has to arrive before Perjury's own timeout.
+        let timeout_ms = (request["timeout_ms"].as_u64()? * 3 / 4).max(1);
+        stream
+            .set_read_timeout(Some(Duration::from_millis(timeout_ms)))
+            .ok()?;
+    }
     let message = format!(
         "POST {path} HTTP/1.1\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
@@ -87,7 +98,12 @@ fn perform(case: &Case, address: &str, request: &Value) -> Option<Value> {
     // Every body is one JSON object, which also shows where the response ends.
     let (mut received, mut buffer) = (String::new(), [0; 4096]);
     let (head, body) = loop {
-        let length = stream.read(&mut buffer).ok().filter(|length| *length > 0)?;
+        let length = match stream.read(&mut buffer) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                return Some(case.dialect.timed_out(request["f"] == "read"));
+            }
+            result => result.ok().filter(|length| *length > 0)?,
+        };
         received += str::from_utf8(&buffer[..length]).ok()?;
         if let Some((head, body)) = received.split_once("\r\n\r\n")
             && let Ok(body) = serde_json::from_str::<Value>(body)
@@ -98,10 +114,10 @@ fn perform(case: &Case, address: &str, request: &Value) -> Option<Value> {
     Some(match head.split(' ').nth(1)? {
         "200" if body.get("error").is_none() => json!({"ok": true, "value": body["value"]}),
         "307" => perform(case, head.split_once("http://")?.1.split('/').next()?, request)?,
-        "410" => json!({"fail": "compacted"}),
-        "412" => json!({"fail": "precondition"}),
-        "421" => json!({"fail": body["error"]}),
-        _ => json!({"info": body["error"]}),
+        "410" => case.dialect.error("fail", "compacted", true),
+        "412" => case.dialect.error("fail", "precondition", true),
+        "421" => case.dialect.rejected("fail", body["error"].as_str()?),
+        _ => case.dialect.rejected("info", body["error"].as_str()?),
     })
 }
 

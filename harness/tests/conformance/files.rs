@@ -5,7 +5,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::case::{Bug, Case, Ending, Fault, Habit, Workload};
+use crate::case::{Bug, Case, Ending, Fault, Workload};
+use crate::habit::Habit;
+use crate::known;
 use crate::load::Load;
 
 pub const NODES: usize = 3;
@@ -26,14 +28,18 @@ pub fn write(case: &Case, folder: &Path) -> io::Result<Vec<String>> {
 
     let (workload, seed, limit_ms) = (case.workload.definition().0, case.seed, case.recovery_limit_ms());
     let mut line = format!("--system ./store.toml --store {RUNS} --workload {workload} --seed {seed}");
-    if case.ending == Ending::Hunt {
+    if matches!(case.ending, Ending::Hunt | Ending::HuntWithKnown(_)) {
         std::fs::write(
             folder.join("perjury.toml"),
             format!("[test]\nrecovery-limit = \"{limit_ms}ms\"\n"),
         )?;
-        // A hunt deletes the histories that confirm a witness, so with a bug its only run is cut short and cannot be valid.
-        let time_limit = if case.bug.is_some() { "60s" } else { "2s" };
-        line = format!("hunt {line} --nemesis kill,pause --nodes {NODES} --jobs 1 --for 4s -t {time_limit}");
+        line = format!("hunt {line} --nodes {NODES} --jobs 1");
+        line += match case.bug {
+            _ if case.known().is_some() => " --nemesis none --runs 1 -t 3s",
+            // A hunt deletes the histories that confirm a witness, so with a bug its only run is cut short and cannot be valid.
+            Some(_) => " --nemesis kill,pause --for 4s -t 60s",
+            None => " --nemesis kill,pause --for 4s -t 2s",
+        };
     } else {
         let time_limit_ms = case.time_limit_ms;
         line = format!("test {line} -t {time_limit_ms}ms --recovery-limit {limit_ms}ms --rate 60 -c 6");
@@ -52,6 +58,11 @@ pub fn write(case: &Case, folder: &Path) -> io::Result<Vec<String>> {
             Fault::LostResponse => " --nemesis lost-response --interval 700ms",
             // Requests have to time out during the pause.
             Fault::Pause => " --plan plan.json --request-timeout 500ms",
+            // Proxies need neither root nor namespaces.
+            Fault::GeneratedPartitions => " --network proxies --nemesis partition --interval 1500ms",
+            Fault::Partition | Fault::ThreeFailovers => {
+                " --network proxies --plan plan.json --request-timeout 500ms"
+            }
             _ => " --plan plan.json",
         };
         if let Some(plan) = plan(case) {
@@ -62,20 +73,37 @@ pub fn write(case: &Case, folder: &Path) -> io::Result<Vec<String>> {
 }
 
 fn plan(case: &Case) -> Option<Value> {
-    let target = json!({"nodes": [format!("n{}", case.target)]});
-    let fault = match case.fault {
-        Fault::None | Fault::Generated | Fault::LostResponse => return None,
+    let faults = match case.fault {
+        Fault::ThreeFailovers => vec![(Fault::Kill, 1), (Fault::Pause, 2), (Fault::Partition, 3)],
+        fault => vec![(fault, case.target)],
+    };
+    let mut steps = Vec::new();
+    for (id, (fault, node)) in (1..).zip(faults) {
+        let offset_ms = (id - 1) * case.heal_at_ms;
+        steps.push(
+            json!({"at_ms": offset_ms + case.fault_at_ms, "id": id, "inject": injection(fault, node)?}),
+        );
+        steps.push(json!({"at_ms": offset_ms + case.heal_at_ms, "id": id, "heal": true}));
+    }
+    Some(json!({ "steps": steps }))
+}
+
+fn injection(fault: Fault, node: usize) -> Option<Value> {
+    let target = json!({"nodes": [format!("n{node}")]});
+    Some(match fault {
+        Fault::None
+        | Fault::Generated
+        | Fault::GeneratedPartitions
+        | Fault::LostResponse
+        | Fault::ThreeFailovers => return None,
+        Fault::Partition => json!({"kind": "partition", "shape": {"alone": target}}),
         Fault::Kill => json!({"kind": "kill", "target": target, "crash": "kill"}),
         Fault::KillAll => json!({"kind": "kill", "target": {"nodes": ["n1", "n2", "n3"]}, "crash": "kill"}),
         Fault::Pause => json!({"kind": "pause", "target": target}),
         Fault::Maintenance | Fault::HalfDone | Fault::UndoFails | Fault::Failpoint => {
             json!({"kind": "external", "target": target, "action": {"defined": {"name": "own"}}})
         }
-    };
-    Some(json!({"steps": [
-        {"at_ms": case.fault_at_ms, "id": 1, "inject": fault},
-        {"at_ms": case.heal_at_ms, "id": 1, "heal": true},
-    ]}))
+    })
 }
 
 /// A line of TOML. A JSON string is also a TOML string.
@@ -94,7 +122,18 @@ fn node_tables(case: &Case, program: &str) -> String {
             + &ready.unwrap_or_default()
             + if case.has(Habit::DataChecks) { checks } else { "" }
     };
-    let common = "[node]\nfailover = \"never\"\n";
+    let failover = if case.has(Habit::Elections) {
+        "500ms"
+    } else {
+        "never"
+    };
+    let mut common = "[node]\n".to_owned() + &entry("failover", failover);
+    if case.has(Habit::ReportsLeader) {
+        common += "leader = ['GET /leader', 'json.leads']\n";
+    }
+    if case.known().is_some() {
+        common += &entry("fail_on_log", known::BACKGROUND_PANIC);
+    }
     if case.has(Habit::StorageRole) {
         let (storage, gateway) = (process("rpc", "-"), process("http", "-"));
         return format!("{common}[role.storage]\ncount = 1\n{storage}[role.gateway]\ncount = 2\n{gateway}");
@@ -125,6 +164,9 @@ fn own_tables(case: &Case, crash: &str, checker: &str) -> String {
     if case.workload == Workload::Rows {
         tables += "[workload.rows]\noperations = [\"insert\"]\nfinal = [\"scan\"]\n";
         tables += &entry("check", &format!("{checker} {{{{ history }}}}"));
+    }
+    if let Some(known) = case.known() {
+        tables += &format!("[hunt]\nknown = [{:?}]\n", known.entry());
     }
     tables
 }

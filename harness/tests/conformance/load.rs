@@ -8,7 +8,8 @@ use regex::{Captures, Regex};
 use serde_json::Value;
 
 use crate::campaign;
-use crate::case::{Bug, Case, Ending, Fault, Habit, Workload};
+use crate::case::{Bug, Case, Ending, Fault, Workload};
+use crate::habit::Habit;
 use crate::run::{Truth, Verdict};
 
 /// From this seed on, and again every 50 seeds, each option has a case with its bug.

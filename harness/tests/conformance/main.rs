@@ -7,11 +7,18 @@
 mod campaign;
 mod case;
 mod convergence;
+mod dialect;
 mod driver;
+mod election;
+mod failover;
 mod files;
+mod habit;
+mod known;
 mod load;
 mod node;
+mod random;
 mod replica;
+mod request;
 mod run;
 mod state;
 mod truth;
@@ -22,7 +29,8 @@ use std::process::ExitCode;
 use libtest_mimic::{Arguments, Failed, Trial};
 use serde_json::json;
 
-use case::{Bug, Case, HABITS, Habit, Workload};
+use case::{Bug, Case, Workload};
+use habit::{HABITS, Habit};
 use truth::{History, Step, Witness};
 
 // The first argument of each role. The second is the seed.
@@ -33,6 +41,9 @@ const CRASH: &str = "as-failpoint";
 
 /// The number of cases in `cargo test`.
 const QUICK_CASES: usize = 12;
+
+/// Among them are a moving leader, a deposed leader and a hunt with a known failure. The rest are the first seeds.
+const QUICK_SEEDS: [u64; 3] = [26, 31, 35];
 
 /// Runs mostly wait, so there are more of them than cores.
 const DEFAULT_JOBS: u64 = 6;
@@ -80,7 +91,12 @@ fn full_campaign() -> Result<(), Failed> {
         setting("CONFORMANCE_COUNT", 0)?,
     );
     let jobs = setting("CONFORMANCE_JOBS", DEFAULT_JOBS)?.max(1) as usize;
-    let cases = (first..first + count).map(Case::generate).collect();
+    let pattern = regex::Regex::new(&std::env::var("CONFORMANCE_MATCH").unwrap_or_default())?;
+    let cases = (first..first + count).map(Case::generate);
+    let cases: Vec<_> = cases.filter(|case| pattern.is_match(&case.to_string())).collect();
+    if cases.is_empty() {
+        return Err("no case is selected".into());
+    }
     let outcomes = campaign::run(cases, jobs, campaign::print_outcome)?;
     let shares = campaign::check_shares(&outcomes);
     campaign::check_verdicts(&outcomes).and(shares)
@@ -88,14 +104,14 @@ fn full_campaign() -> Result<(), Failed> {
 
 /// A busy machine makes results unknown, so this does not check their share.
 fn quick_slice() -> Result<(), Failed> {
-    let cases = (1..).map(Case::generate);
+    let cases = QUICK_SEEDS.into_iter().chain(1..).map(Case::generate);
     let quick = cases.filter(|case| !case.has(Habit::VeryLateRedelivery));
     campaign::check_verdicts(&campaign::run(quick.take(QUICK_CASES).collect(), 6, |_| {})?)
 }
 
 fn covers_everything() -> Result<(), Failed> {
     let cases: Vec<_> = (1..=500).map(Case::generate).collect();
-    for (habit, _) in HABITS {
+    for (habit, _) in HABITS.iter().chain(failover::HABITS) {
         assert!(cases.iter().any(|case| case.has(*habit)), "{habit:?}");
     }
     for bug in Bug::ALL {

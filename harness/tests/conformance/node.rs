@@ -11,14 +11,18 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::case::{Bug, Case, Habit};
+use crate::case::{Bug, Case};
+use crate::election::{Election, Role};
+use crate::habit::Habit;
+use crate::known::Failures;
 use crate::load::{self, Load};
 use crate::replica::{Replica, random};
-use crate::state::{RESTART, Reply, Request};
+use crate::request::{RESTART, Reply, Request};
 use crate::truth::{self, Record, Witness};
 
 const START_DELAY: Duration = Duration::from_millis(600);
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A habit that spoils responses affects one in this many.
 const ERROR_PERIOD: u64 = 20;
@@ -31,6 +35,8 @@ struct Node {
     peers: Vec<String>,
     /// This file exists once the leader has moved.
     moved: PathBuf,
+    election: Option<Election>,
+    failures: Option<Mutex<Failures>>,
     shared: PathBuf,
     /// Whether a client has closed a connection that it used for the workload.
     has_closed_session: AtomicBool,
@@ -61,7 +67,7 @@ pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
         })?;
         if case
             .bug
-            .is_some_and(|bug| bug.breaks_one_node() || bug.is_silent())
+            .is_some_and(|bug| bug.breaks_one_node() || bug.is_silent() || bug == Bug::HungFollower)
         {
             truth::record(folder, &Record::Triggered);
             truth::record(folder, &Record::Witness(Witness::BrokenNode));
@@ -83,6 +89,10 @@ pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
         std::fs::write(&moved, "")?;
     }
     let node = &Node {
+        election: case
+            .has(Habit::Elections)
+            .then(|| Election::new(&case, index, folder)),
+        failures: Failures::start(&case, index, folder).map(Mutex::new),
         case,
         index,
         peers: peers.split(',').map(str::to_owned).collect(),
@@ -95,6 +105,11 @@ pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
         replica: Mutex::new(replica),
     };
     std::thread::scope(|scope| {
+        if let Some(election) = &node.election {
+            for (peer, address) in (1..).zip(&node.peers).filter(|(peer, _)| *peer != index) {
+                scope.spawn(move || election.watch(peer, address));
+            }
+        }
         for stream in listener.incoming().flatten() {
             scope.spawn(move || {
                 let mut reader = BufReader::new(&stream);
@@ -168,14 +183,18 @@ impl Node {
     /// Handles one request. Returns `None` to close the connection.
     fn serve(&self, reader: &mut BufReader<&TcpStream>, operations: &mut u64) -> Option<()> {
         let (path, body) = read_request(reader)?;
+        let mut stream = *reader.get_ref();
+        if let Some(election) = self.election.as_ref().filter(|_| path == "/heartbeat") {
+            return stream.write_all(&election.term().to_be_bytes()).ok();
+        }
         let request = self.receive(&path, &body, *operations == 0);
         let is_operation = !matches!(
             &*request.f,
-            "health" | "enter" | "leave" | "fail" | "crash" | "state" | "integrity"
+            "health" | "enter" | "leave" | "fail" | "crash" | "state" | "integrity" | "leader"
         );
         *operations += u64::from(is_operation && !request.is_probe());
         let (status, body) = match is_operation {
-            true => self.operate(request),
+            true => self.operate_or_wait(&request, stream)?,
             false => self.administer(&request),
         };
         let body = if status == 204 {
@@ -187,7 +206,6 @@ impl Node {
         if status == 307 {
             head += &format!("location: http://{}{path}\r\n", self.peers[self.leader() - 1]);
         }
-        let mut stream = *reader.get_ref();
         stream.set_nodelay(true).ok()?;
         let (first, rest) = body.split_at(body.len() / 2);
         let is_cut_off = is_operation && self.sometimes(Habit::CutOffResponses);
@@ -232,7 +250,19 @@ impl Node {
     }
 
     fn leader(&self) -> usize {
-        if self.moved.exists() { self.case.target } else { 1 }
+        match &self.election {
+            Some(election) => election.leader(),
+            None if self.moved.exists() => self.case.target,
+            None => 1,
+        }
+    }
+
+    fn role(&self) -> Role {
+        match &self.election {
+            Some(election) => election.role(),
+            None if self.index == self.leader() => Role::Leader,
+            None => Role::Follower,
+        }
     }
 
     fn sometimes(&self, habit: Habit) -> bool {
@@ -256,6 +286,7 @@ impl Node {
                 );
             }
             "integrity" if !is_behind => return (200, json!({"intact": !has_bug(Bug::SilentCorruption)})),
+            "leader" => return (200, json!({"leads": self.role() == Role::Leader})),
             "health" => {
                 let is_broken = self.is_restarted && self.case.bug.is_some_and(Bug::breaks_one_node);
                 !is_broken && !self.is_starting()
@@ -278,7 +309,68 @@ impl Node {
         }
     }
 
-    fn operate(&self, request: Request) -> (u16, Value) {
+    /// Returns `None` if the client gives up first.
+    fn operate_or_wait(&self, request: &Request, stream: &TcpStream) -> Option<(u16, Value)> {
+        let hangs = self.is_restarted && self.case.is(Bug::HungFollower);
+        let blocks = request.f == "dequeue" && !request.is_probe() && self.case.has(Habit::BlockingDequeues);
+        loop {
+            if !hangs {
+                let (status, body) = self.operate(request.clone());
+                if !blocks || body != json!({"value": null}) {
+                    return Some((status, body));
+                }
+            }
+            stream.set_read_timeout(Some(POLL_INTERVAL)).ok()?;
+            stream
+                .peek(&mut [0])
+                .err()
+                .filter(|error| error.kind() == io::ErrorKind::WouldBlock)?;
+            stream.set_read_timeout(None).ok()?;
+        }
+    }
+
+    fn execute(&self, request: Request) -> Reply {
+        let reply = self.replica.lock().expect("no panic").execute(request);
+        reply.expect("the log is usable")
+    }
+
+    fn has_key(&self, key: &str) -> bool {
+        let read = Request {
+            f: "read".to_owned(),
+            key: key.to_owned(),
+            avoids_bug: true,
+            ..Request::default()
+        };
+        !matches!(self.execute(read), Reply::Missing)
+    }
+
+    /// The response of a node that does not lead.
+    fn reject(&self, role: Role) -> (u16, Value) {
+        let has = |habit| self.case.has(habit);
+        let status = match has(Habit::RedirectingFollowers) && role == Role::Follower {
+            true => 307,
+            false if has(Habit::RejectingFollowers) => 421,
+            false => 503,
+        };
+        let message = if role != Role::Follower {
+            "no leader is known"
+        } else if has(Habit::Elections) {
+            let leader = self.leader();
+            &self
+                .case
+                .dialect
+                .not_leader
+                .replace("{name}", &format!("n{leader}"))
+                .replace("{address}", &self.peers[leader - 1])
+        } else if self.is_restarted && has(Habit::RejectionsMentionTimeout) {
+            "not the leader: became a follower after the election timeout"
+        } else {
+            "not the leader"
+        };
+        error(status, message)
+    }
+
+    fn operate(&self, mut request: Request) -> (u16, Value) {
         let case = &self.case;
         if self.is_restarted && case.is(Bug::ErrorsAfterRestart) {
             return error(500, "the log is corrupt");
@@ -289,19 +381,21 @@ impl Node {
         if !self.modes.lock().expect("no panic").is_empty() {
             return error(503, "maintenance");
         }
-        if case.has_leader() && self.index != self.leader() {
-            let status = match case.has(Habit::RedirectingFollowers) {
-                true => 307,
-                false if case.has(Habit::RejectingFollowers) => 421,
-                false => 503,
-            };
-            return match self.is_restarted && case.has(Habit::RejectionsMentionTimeout) {
-                true => error(
-                    status,
-                    "not the leader: became a follower after the election timeout",
-                ),
-                false => error(status, "not the leader"),
-            };
+        if let Some(failures) = &self.failures {
+            failures.lock().expect("no panic").on_request(&request);
+        }
+        let role = self.role();
+        if let Some(election) = &self.election {
+            election.on_request(&request);
+        }
+        match role {
+            Role::Leader => {}
+            Role::Follower if !case.has_leader() => {}
+            Role::Follower if case.has(Habit::FollowersServeExistingKeys) && self.has_key(&request.key) => {}
+            Role::Deposed { silence } if case.is(Bug::DeposedLeaderReads) && request.is_read() => {
+                request.staleness_ms = Some(silence.as_millis() as u64);
+            }
+            _ => return self.reject(role),
         }
         let spoiled = if self.sometimes(Habit::ErrorBodies) {
             Some(error(200, "no leader"))
@@ -315,8 +409,7 @@ impl Node {
             return response;
         }
         let f = request.f.clone();
-        let reply = self.replica.lock().expect("no panic").execute(request);
-        let response = self.encode(&f, reply.expect("the log is usable"));
+        let response = self.encode(&f, self.execute(request));
         if self.sometimes(Habit::ErrorsAfterEffect) {
             return error(500, "replication timed out");
         }

@@ -10,7 +10,8 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::time::{ClockId, clock_gettime};
 
 use crate::case::Case;
-use crate::state::{Command, Reply, Request, State};
+use crate::request::{Command, Reply, Request};
+use crate::state::State;
 use crate::truth;
 
 pub fn random() -> u64 {

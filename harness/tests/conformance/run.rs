@@ -46,6 +46,11 @@ pub enum Mistake {
     MissingNodes,
     /// A usage error, a panic, a signal, no end, or a cluster that never started.
     NoVerdict,
+    /// `perjury check` of a run without its `verdict.json` has another exit code than the run.
+    RecheckDiffers {
+        run: Option<i32>,
+        check: Option<i32>,
+    },
 }
 
 pub struct Outcome {
@@ -70,15 +75,22 @@ pub fn run(case: Case) -> io::Result<Outcome> {
     let prefix = format!("perjury-conformance-{}-", case.seed);
     let temporary = tempfile::Builder::new().prefix(&prefix).tempdir()?;
     let (folder, began) = (temporary.path(), Instant::now());
-    let exit_code = wait(&case, folder, start(&case, folder)?)?;
+    let child = command(folder)?.args(files::write(&case, folder)?).spawn()?;
+    let exit_code = wait(case.ending, folder, child)?;
 
-    let latest = folder.join(RUNS).join("latest");
+    let runs = stored_runs(folder);
+    let latest = match &runs[..] {
+        [only] => only.clone(),
+        _ => folder.join(RUNS).join("latest"),
+    };
     let read = |name| std::fs::read_to_string(latest.join(name)).unwrap_or_default();
     let (journal, history) = (Journal::read(folder), History::parse(&read("history.jsonl")));
+    // A hunt deletes a run in which it saw no failure at all, not even the known one.
+    let saw_nothing = case.known().is_some() && exit_code == Some(0) && runs.is_empty();
     let witness = journal
         .witnesses
         .into_iter()
-        .find(|witness| history.contains(witness));
+        .find(|witness| saw_nothing || history.contains(witness));
     let truth = match witness {
         Some(_) => Truth::Violated,
         None if journal.is_triggered => Truth::Unproven,
@@ -86,7 +98,9 @@ pub fn run(case: Case) -> io::Result<Outcome> {
     };
     // An interrupted command exits with 130, and still stores a verdict.
     let stored: Value = serde_json::from_str(&read("verdict.json")).unwrap_or_default();
-    let verdict = match (exit_code, stored["outcome"].as_str()) {
+    // A known failure makes its run invalid, but not the hunt.
+    let outcome = stored["outcome"].as_str().filter(|_| case.known().is_none());
+    let verdict = match (exit_code, outcome) {
         (Some(1), _) | (_, Some("invalid")) => Verdict::Invalid,
         (Some(0), _) | (_, Some("valid")) => Verdict::Valid,
         _ => Verdict::Unknown,
@@ -99,7 +113,7 @@ pub fn run(case: Case) -> io::Result<Outcome> {
         (Truth::Violated, Verdict::Valid) => Some(Mistake::MissedViolation),
         (Truth::Unproven, Verdict::Valid) if is_cut_short => Some(Mistake::MissedViolation),
         (_, Verdict::Valid) if journal.started.len() != NODES => Some(Mistake::MissingNodes),
-        _ => None,
+        _ => recheck(&case, folder, &runs, exit_code)?,
     };
     let keeps = mistake.is_some() || std::env::var_os("CONFORMANCE_KEEP").is_some();
     Ok(Outcome {
@@ -114,7 +128,48 @@ pub fn run(case: Case) -> io::Result<Outcome> {
     })
 }
 
-fn start(case: &Case, folder: &Path) -> io::Result<Child> {
+/// The folders `TEST/TIME-ID` in the store.
+fn stored_runs(folder: &Path) -> Vec<PathBuf> {
+    let children = |parent: PathBuf| {
+        let entries = parent.read_dir().into_iter().flatten().flatten();
+        entries
+            .map(|entry| entry.path())
+            .filter(|path| !path.is_symlink())
+    };
+    let runs = children(folder.join(RUNS)).flat_map(children);
+    runs.filter(|run| run.join("test.json").exists()).collect()
+}
+
+/// Checks that each run's observations are enough to reach its verdict again.
+fn recheck(
+    case: &Case,
+    folder: &Path,
+    runs: &[PathBuf],
+    exit_code: Option<i32>,
+) -> io::Result<Option<Mistake>> {
+    for path in runs.iter().filter(|run| run.join("observations.json").exists()) {
+        let verdict = path.join("verdict.json");
+        let Ok(text) = std::fs::read_to_string(&verdict) else {
+            return Ok(Some(Mistake::NoVerdict));
+        };
+        let stored: Value = serde_json::from_str(&text)?;
+        // A hunt has an exit code of its own, and Ctrl-C may come after the verdict.
+        let run = match case.ending {
+            Ending::TimeLimit => exit_code,
+            _ => stored["exit_code"].as_i64().map(|code| code as i32),
+        };
+        std::fs::remove_file(&verdict)?;
+        let child = command(folder)?.arg("check").arg(path).spawn()?;
+        let check = wait(Ending::TimeLimit, folder, child)?;
+        std::fs::write(verdict, text)?;
+        if check != run {
+            return Ok(Some(Mistake::RecheckDiffers { run, check }));
+        }
+    }
+    Ok(None)
+}
+
+fn command(folder: &Path) -> io::Result<Command> {
     let mut command = Command::new(perjury());
     // These would change the options, or report the bugs to the CI job.
     for (name, _) in std::env::vars_os() {
@@ -123,20 +178,22 @@ fn start(case: &Case, folder: &Path) -> io::Result<Child> {
             command.env_remove(&name);
         }
     }
-    let output = File::create(folder.join(OUTPUT))?;
+    let output = File::options()
+        .create(true)
+        .append(true)
+        .open(folder.join(OUTPUT))?;
     command
-        .args(files::write(case, folder)?)
         .current_dir(folder)
         .stdin(Stdio::null())
         .stdout(output.try_clone()?)
-        .stderr(output)
-        .spawn()
+        .stderr(output);
+    Ok(command)
 }
 
-/// Ends the run as the case says. Returns `None` if there is no exit code.
-fn wait(case: &Case, folder: &Path, mut child: Child) -> io::Result<Option<i32>> {
+/// Waits for the program, and interrupts it if the ending says so. Returns `None` if there is no exit code.
+fn wait(ending: Ending, folder: &Path, mut child: Child) -> io::Result<Option<i32>> {
     let began = Instant::now();
-    let mut delay = match case.ending {
+    let mut delay = match ending {
         Ending::Interrupt { after_ms } => Some(Duration::from_millis(after_ms)),
         _ => None,
     };

@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::case::{Bug, Case, Habit, Workload};
+use crate::case::{Bug, Case, Workload};
+use crate::habit::Habit;
+use crate::known::{self, Known};
 use crate::load::Load;
+use crate::request::{Command, RESTART, Reply, Request};
 use crate::truth::{Record, Step, Witness};
-
-/// The function of the command that a node logs when it starts again.
-pub const RESTART: &str = "restart";
 
 /// No client writes this value.
 const PHANTOM: u64 = 987_654_321;
@@ -19,77 +18,6 @@ const LAG_MS: u64 = 400;
 const BACKLOG_SLOWDOWN: u64 = 6;
 const READ_ONLY_MS: u64 = 1_200;
 const RETENTION_MS: u64 = 1_500;
-
-/// An operation, with its argument as the history records it.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Request {
-    pub f: String,
-    pub key: String,
-    pub argument: Value,
-    pub aborts: bool,
-    /// The bug needs a load option that did not affect this request.
-    pub avoids_bug: bool,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub struct Command {
-    pub request: Request,
-    pub node: usize,
-    pub at_ms: u64,
-    /// Makes the random choices, so that every node makes the same.
-    pub random: u64,
-}
-
-pub enum Reply {
-    Ok(Value),
-    /// The key does not exist, or there is no message.
-    Missing,
-    PreconditionFailed,
-    /// The request had no effect.
-    Rejected,
-    Compacted,
-    Crash,
-}
-
-impl Request {
-    pub fn is_read(&self) -> bool {
-        matches!(&*self.f, "read" | "members" | "scan" | "poll" | "watch")
-    }
-
-    /// Probes are not in the history, so bugs leave them alone.
-    pub fn is_probe(&self) -> bool {
-        self.key.contains("probe") || self.argument.to_string().contains("probe")
-    }
-
-    /// Matches this very operation, with any outcome.
-    fn invoked(&self) -> Step {
-        Step {
-            f: if self.f == "members" { "read" } else { &self.f }.to_owned(),
-            key: self.key.clone(),
-            argument: Some(self.argument.clone()),
-            outcome: None,
-            result: None,
-            count: 1,
-        }
-    }
-
-    fn ended(&self, outcome: &str) -> Step {
-        Step {
-            outcome: Some(outcome.to_owned()),
-            ..self.invoked()
-        }
-    }
-
-    /// Matches this many successful operations of the same function and key, with this result if there is one.
-    fn returned(&self, result: Option<&Value>, count: usize) -> Step {
-        Step {
-            argument: None,
-            result: result.cloned(),
-            count,
-            ..self.ended("ok")
-        }
-    }
-}
 
 /// One version of a register, element of a list, increment or message.
 #[derive(Clone, Default)]
@@ -342,6 +270,13 @@ impl State {
                 self.records.push(Record::Triggered);
             }
         }
+        if let Some(staleness_ms) = command.request.staleness_ms {
+            for entry in &mut entries {
+                entry.is_lost = entry.at_ms + staleness_ms > command.at_ms;
+            }
+            let hides = entries.iter().any(|entry| entry.is_lost);
+            self.records.extend(hides.then_some(Record::Triggered));
+        }
         let (hidden, visible) = entries.into_iter().partition(|entry| entry.is_lost);
         View { visible, hidden }
     }
@@ -369,6 +304,9 @@ impl State {
     fn read(&mut self, command: &Command) -> Reply {
         let request = &command.request;
         let View { visible, hidden } = self.view(command, &request.key);
+        if self.case.known() == Some(Known::StaleRead) && visible.len() <= known::STALE_VERSIONS {
+            return Reply::Missing;
+        }
         let is_list = request.f != "read";
         let is_counter = self.case.workload == Workload::Counter;
         let values = visible.iter().map(|entry| entry.value.clone());

@@ -42,6 +42,8 @@ pub enum Witness {
     DroppedMessage(Box<Step>),
     /// A node will never be usable again, which needs no operation to show.
     BrokenNode,
+    /// A node has logged a line that the file forbids.
+    LogLine,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -204,7 +206,7 @@ impl History {
                 let after_ns = ends.max().map_or(0, |end| end.saturating_add(LATE_DEQUEUE_NS));
                 self.find(enqueue, after_ns).is_some()
             }
-            Witness::BrokenNode => true,
+            Witness::BrokenNode | Witness::LogLine => true,
         }
     }
 }

@@ -1,0 +1,140 @@
+//! The legal habits that a case can have.
+
+/// Legal behaviour of the store, its driver or its system file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Habit {
+    /// A body is the result itself, so a missing key is the document `null`.
+    BareBodies,
+    MissingIs404,
+    MissingIs400,
+    MissingIsEmptyObject,
+    EmptyIs204,
+    NumbersAsStrings,
+    /// IDs, offsets, revisions and tokens do not fit into a double.
+    LargeNumbers,
+    OffsetGaps,
+    /// Polls return messages without their offsets.
+    BareMessages,
+    /// The file has an `ok` rule that names the statuses.
+    OkRule,
+    /// Some responses are `200 {"error": …}`, before or after the operation took effect.
+    ErrorBodies,
+    /// The same with `failure`, which needs an `ok` rule.
+    FailureBodies,
+    ErrorsAfterEffect,
+    CutOffResponses,
+    /// Bodies have no length and arrive in pieces, so the end of the process truncates them.
+    UnframedResponses,
+    RejectingFollowers,
+    /// Followers return 503, which no rule classifies.
+    UnavailableFollowers,
+    RedirectingFollowers,
+    /// The node that was restarted becomes the leader.
+    LeaderMoves,
+    /// A restarted follower's rejections contain the word "timeout".
+    RejectionsMentionTimeout,
+    /// Followers lag, and the file declares `eventual`.
+    EventualLag,
+    /// The same with `sequential`.
+    SequentialLag,
+    /// Lagging followers take longer than the recovery limit for the first key, and only then apply the others.
+    Backlog,
+    /// Lagging followers drop their data during the final reads, and copy it again for longer than the recovery limit.
+    Resync,
+    DeclaresRegular,
+    LateRedelivery,
+    /// Redelivery takes 20 s, which the recovery limit allows.
+    VeryLateRedelivery,
+    /// There is one queue, whatever the key.
+    IgnoresKey,
+    Compaction,
+    FencingTokens,
+    SlowStart,
+    UnreadyAtFirst,
+    ReadOnlyAfterRestart,
+    NoReadyCheck,
+    /// The file or driver has `read` and `write` besides the operations of the workload.
+    ExtraOperations,
+    /// `--nodes` overrides `count = 1`.
+    CountOverridden,
+    /// n1 is a storage node that clients never use.
+    StorageRole,
+    SlowDriver,
+    DriverHangs,
+    DriverExits,
+    /// The driver reports some requests that it never sent as both `ok` and `info`.
+    DriverContradictsItself,
+    CheckerCrashes,
+    /// The file has `replica_state` and `integrity`. At first, a restarted node lags and its check is busy.
+    DataChecks,
+    /// The nodes exchange heartbeats, and replace a silent leader. Followers forward requests, unless another habit applies.
+    Elections,
+    /// A leader hands over every second or two.
+    ShortTerms,
+    HandoverInRecovery,
+    HandoverInFinalReads,
+    /// Followers reject a request only if its key is absent.
+    FollowersServeExistingKeys,
+    /// The file has `leader`.
+    ReportsLeader,
+    /// A dequeue from the workload's queue waits for a message until its client gives up.
+    BlockingDequeues,
+}
+
+/// Each habit, with its probability in percent where it applies.
+pub const HABITS: &[(Habit, u64)] = &[
+    (Habit::VeryLateRedelivery, 25),
+    (Habit::BareBodies, 35),
+    (Habit::MissingIs404, 25),
+    (Habit::MissingIs400, 12),
+    (Habit::MissingIsEmptyObject, 20),
+    (Habit::EmptyIs204, 35),
+    (Habit::NumbersAsStrings, 25),
+    (Habit::LargeNumbers, 35),
+    (Habit::OffsetGaps, 40),
+    (Habit::BareMessages, 40),
+    (Habit::OkRule, 35),
+    (Habit::ErrorBodies, 25),
+    (Habit::FailureBodies, 10),
+    (Habit::ErrorsAfterEffect, 15),
+    (Habit::CutOffResponses, 15),
+    (Habit::UnframedResponses, 20),
+    (Habit::StorageRole, 15),
+    (Habit::EventualLag, 30),
+    (Habit::SequentialLag, 25),
+    (Habit::DeclaresRegular, 25),
+    (Habit::RejectingFollowers, 15),
+    (Habit::UnavailableFollowers, 4),
+    (Habit::RedirectingFollowers, 15),
+    (Habit::LeaderMoves, 40),
+    (Habit::RejectionsMentionTimeout, 60),
+    (Habit::LateRedelivery, 40),
+    (Habit::IgnoresKey, 25),
+    (Habit::Compaction, 30),
+    (Habit::FencingTokens, 50),
+    (Habit::SlowStart, 15),
+    (Habit::UnreadyAtFirst, 15),
+    (Habit::ReadOnlyAfterRestart, 35),
+    (Habit::NoReadyCheck, 20),
+    (Habit::ExtraOperations, 40),
+    (Habit::CountOverridden, 8),
+    (Habit::SlowDriver, 25),
+    (Habit::DriverHangs, 12),
+    (Habit::DriverExits, 6),
+    (Habit::DriverContradictsItself, 12),
+    (Habit::CheckerCrashes, 15),
+    (Habit::DataChecks, 30),
+];
+
+pub const FOLLOWER_HABITS: &[Habit] = &[
+    Habit::RejectingFollowers,
+    Habit::UnavailableFollowers,
+    Habit::RedirectingFollowers,
+];
+pub const LAG_HABITS: &[Habit] = &[Habit::EventualLag, Habit::SequentialLag];
+pub const BROKEN_TOOLS: &[Habit] = &[
+    Habit::DriverHangs,
+    Habit::DriverExits,
+    Habit::DriverContradictsItself,
+    Habit::CheckerCrashes,
+];
