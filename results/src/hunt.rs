@@ -5,11 +5,18 @@ mod folder;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use perjury_checker::Finding;
 use serde::{Deserialize, Serialize};
 
+use crate::counterexample::counterexample_lines;
 use crate::failpoints::{Hits, HitsByKind};
+use crate::names::rename_processes;
+use crate::record::TestRecord;
 
 pub use folder::HuntFolder;
+
+/// The version of the kinds of failure. Version 0 has their former kinds.
+pub const KINDS_VERSION: u32 = 1;
 
 /// The contents of `hunt.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -45,6 +52,16 @@ pub struct HuntRecord {
     pub fault_time_percent: u64,
     /// The failures, by kind. A run can have several.
     pub findings: Vec<RunGroup>,
+    /// The version of their kinds: [`KINDS_VERSION`].
+    pub kinds_version: u32,
+    /// The excused failures that no run with less load has settled, by kind.
+    pub excused: Vec<RunGroup>,
+    /// What was not checked because of known anomalies, and in how many runs.
+    pub unchecked: BTreeMap<String, u64>,
+    /// The assertions that have to be reached or to hold sometimes, and did so in no run.
+    pub unsatisfied_assertions: Vec<String>,
+    /// The panics and sanitizer reports in the logs, and how many runs had each.
+    pub log_reports: BTreeMap<String, u64>,
     /// The runs whose verdict is unknown, by their first reason.
     pub unknown: Vec<RunGroup>,
     /// The runs that had a harness error.
@@ -71,6 +88,9 @@ pub struct RunGroup {
     pub seed: u64,
     /// Its headline.
     pub headline: String,
+    /// Its counterexample, if a known anomaly keeps that out of the run's own report.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub counterexample: Vec<String>,
     /// The command that repeats it.
     pub rerun: String,
     /// The command that shrinks it.
@@ -83,6 +103,8 @@ pub struct RunGroup {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HuntCoverage {
+    /// All runs. Earlier versions did not count them.
+    pub runs: u64,
     /// Valid and invalid runs, by workload.
     pub workloads: BTreeMap<String, u64>,
     /// The same by setting, as `name=value`.
@@ -95,4 +117,19 @@ pub struct HuntCoverage {
     pub failpoints: Hits,
     /// The points that each kind of fault has tried.
     pub tried: HitsByKind,
+}
+
+/// The headline and the counterexample of a finding that is not in its run's verdict, with the names that the run's report uses.
+pub fn describe_finding(mut finding: Finding, test: &TestRecord) -> (String, Vec<String>) {
+    for operation in finding
+        .witnesses
+        .iter_mut()
+        .flat_map(|witness| &mut witness.operations)
+    {
+        operation.id = operation.invoked.index as usize;
+    }
+    (
+        rename_processes(&finding.sentence, test),
+        counterexample_lines(&finding, test),
+    )
 }

@@ -1,10 +1,17 @@
 //! The kinds of failure by which `hunt` groups runs and `shrink` compares them.
 
+mod counting;
+pub mod hidden;
+
 use perjury_checker::{Finding, Verdict};
-use perjury_workloads::{Anomaly, AnomalyKind};
+use perjury_workloads::{Anomaly, AnomalyKind, GapKind};
 
 use crate::record::{Excused, SystemFailure, SystemFailureKind, VerdictRecord};
 use crate::words::first_line;
+pub use counting::{CountedFailure, CountedRun, RunClass, count_run};
+
+/// The kind of a crash without a signature.
+pub const CRASH: &str = "node crashed";
 
 /// One failure of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +22,27 @@ pub struct NamedFailure {
     pub description: String,
     /// The kind that earlier versions gave it, if that differs.
     pub former_kind: Option<String>,
+}
+
+impl NamedFailure {
+    /// A failure that has always had this kind.
+    pub fn new(kind: String, description: String) -> Self {
+        NamedFailure {
+            kind,
+            description,
+            former_kind: None,
+        }
+    }
+
+    /// Whether this is its kind, or was in earlier versions.
+    pub fn is_named(&self, kind: &str) -> bool {
+        self.kind == kind || self.former_kind.as_deref() == Some(kind)
+    }
+
+    /// The name of the signal, if it is a crash that has no other signature.
+    pub fn signal(&self) -> Option<&str> {
+        self.kind.strip_prefix(CRASH)?.strip_prefix(": signal ")
+    }
 }
 
 impl VerdictRecord {
@@ -45,6 +73,12 @@ impl VerdictRecord {
             .collect()
     }
 
+    /// Whether it has a failure of this kind, which may be a general kind or that of an earlier version.
+    pub fn has_failure(&self, kind: &str) -> bool {
+        self.failure_kinds().iter().any(|own| own == kind)
+            || self.failures().iter().any(|own| own.is_named(kind))
+    }
+
     /// The failures that were excused, each with its excuse.
     pub fn excused_failures(&self) -> Vec<(NamedFailure, &Excused)> {
         let mut failures = Vec::new();
@@ -66,9 +100,17 @@ impl VerdictRecord {
                 ..anomaly.clone()
             })
         };
+        let description = match detail {
+            Some(detail) => &detail.description,
+            // The finding's sentence is about its first anomaly.
+            None if self.anomalies_of(finding).skip(1).any(|later| later == anomaly) => {
+                &format!("The run also shows \"{}\"; see its report.", describe(anomaly))
+            }
+            None => &finding.sentence,
+        };
         NamedFailure {
             kind: describe(anomaly),
-            description: first_line(detail.map_or(&finding.sentence, |detail| &detail.description)),
+            description: first_line(description),
             former_kind: detail
                 .and_then(|detail| detail.former_signature.clone())
                 .map(former),
@@ -94,14 +136,11 @@ impl VerdictRecord {
 
     /// The kind of the first reason why the run would be unknown if it had no failure.
     pub fn doubt(&self) -> Option<String> {
-        let gap = || {
-            Some(
-                serde_json::to_value(self.coverage.gap_kinds.first()?)
-                    .ok()?
-                    .as_str()?
-                    .replace('-', " "),
-            )
-        };
+        self.doubt_with(self.coverage.gap_kinds.first())
+    }
+
+    fn doubt_with(&self, gap: Option<&GapKind>) -> Option<String> {
+        let gap = || Some(serde_json::to_value(gap?).ok()?.as_str()?.replace('-', " "));
         self.open_check()
             .map(|finding| format!("{} is unknown", finding.property))
             .or_else(gap)
@@ -128,17 +167,18 @@ impl VerdictRecord {
 }
 
 fn name_failure(failure: &SystemFailure) -> Option<NamedFailure> {
-    Some(NamedFailure {
-        kind: describe_failure(failure).next()?,
-        description: first_line(&failure.reason),
-        former_kind: None,
-    })
+    let mut named = NamedFailure::new(describe_failure(failure).next()?, first_line(&failure.reason));
+    // Earlier versions took no signature from a signal or a sanitizer's report.
+    if named.signal().is_some() || named.kind.contains("Sanitizer") {
+        named.former_kind = Some(CRASH.to_owned());
+    }
+    Some(named)
 }
 
 /// The most specific kind first, and then the one that earlier versions recorded.
 fn describe_failure(failure: &SystemFailure) -> impl Iterator<Item = String> {
     let (general, detail) = match (failure.node, failure.kind) {
-        (Some(_), _) => ("node crashed", failure.signature.as_deref()),
+        (Some(_), _) => (CRASH, failure.signature.as_deref()),
         (_, Some(SystemFailureKind::Outage)) => ("outage", None),
         (_, Some(SystemFailureKind::NoWriteAccepted)) => ("did not recover", Some("no write accepted")),
         (_, Some(SystemFailureKind::FinalReadsFailed)) => ("did not recover", Some("final reads failed")),

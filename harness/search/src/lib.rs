@@ -6,6 +6,7 @@
 //! events; nothing here prints.
 
 mod files;
+mod hidden;
 pub mod hunt;
 mod launcher;
 pub mod shrink;

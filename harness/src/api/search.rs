@@ -11,10 +11,11 @@ use perjury_engine::{Events, Rerun, RunOptions, Target, TestSpec, cargo_test};
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::systems;
 use perjury_nemesis::catalogue::SWARM;
-use perjury_results::hunt::HuntRecord;
+use perjury_results::hunt::{HuntRecord, KINDS_VERSION};
 use perjury_runner::exit;
 use perjury_search::hunt::{Choices, Event, Hunt, Page};
 use perjury_search::{FinishedRun, Launcher, default_jobs, shrink};
+use perjury_verdict::NamedFailure;
 
 use super::error::{Error, Result};
 use super::report::{Report, verdict_of};
@@ -22,8 +23,8 @@ use super::test::{Setup, Test, print_event, print_line, rerun};
 
 impl Test {
     /// Runs many short tests for up to `limit`, several at a time, as `perjury hunt` does. Each has its own seed, from which it
-    /// chooses faults, timing and load. Options that you have set apply to every run; [`Test::nemesis`] gives the faults to
-    /// choose from. The first run of each kind of failure is kept.
+    /// chooses faults, timing and load. Options that you have set apply to every run, except that an excused failure is repeated
+    /// with less load. [`Test::nemesis`] gives the faults to choose from. The first run of each kind of failure is kept.
     ///
     /// A [`Client`](crate::Client) serves several clusters at once, so it has to keep what belongs to one in its connections.
     ///
@@ -85,7 +86,7 @@ impl Test {
             seed_at: &|index| given.seed.wrapping_add(index),
             adjust: &adjust,
             covered: Default::default(),
-            baseline: Vec::new(),
+            baseline: Default::default(),
             runs: u64::MAX,
             store: &setup.store,
             limit: Some(limit),
@@ -107,6 +108,7 @@ impl Test {
             system: given.target.name().to_owned(),
             command: given.command(),
             unavailable: choices.unavailable.clone(),
+            kinds_version: KINDS_VERSION,
             ..HuntRecord::default()
         };
         let page = match Page::new(&setup.store, header, &|_, _| None).write(&tally, began.elapsed(), false) {
@@ -146,12 +148,15 @@ impl Test {
             ));
         };
         let system_file = open_system_file(&setup)?;
-        let mut kinds = failure
+        let launcher = Threads::new(&setup);
+        let hidden = std::iter::once_with(|| shrink::hidden_kinds(&failure.evidence, &launcher)).flatten();
+        let first_new = (failure
             .evidence
             .verdict
             .iter()
-            .flat_map(|verdict| verdict.failures())
-            .map(|failure| failure.kind);
+            .flat_map(|verdict| verdict.failures()))
+        .chain(hidden.map(|kind| NamedFailure::new(kind, String::new())))
+        .find(|one| system_file.as_ref().is_none_or(|file| !file.hunt.is_known(one)));
         let mut settings = base.settings.clone();
         settings.retain(|(name, _)| {
             system_file
@@ -160,7 +165,7 @@ impl Test {
         });
         settings.extend_from_slice(&setup.spec.settings);
         let options = shrink::Options {
-            kind: kinds.find(|kind| system_file.as_ref().is_none_or(|file| !file.hunt.is_known(kind))),
+            kind: first_new.map(|one| one.kind),
             base: TestSpec { settings, ..base },
             credentials: Vec::new(),
             store: setup.store.clone(),
@@ -168,13 +173,8 @@ impl Test {
             jobs: default_jobs(system_file.is_some_and(|file| file.is_remote())),
             limit,
         };
-        let shrunk = shrink::shrink(
-            &failure.evidence,
-            &options,
-            &Threads::new(&setup),
-            &Events::new(print_event),
-        )
-        .map_err(Error::of_engine)?;
+        let shrunk = shrink::shrink(&failure.evidence, &options, &launcher, &Events::new(print_event))
+            .map_err(Error::of_engine)?;
         print_line(&format!("reproduced: {}", shrunk.rate()));
         shrunk.kept.map(Report::read).transpose()
     }
@@ -250,7 +250,8 @@ pub struct HuntReport {
 }
 
 impl HuntReport {
-    /// Invalid if any run has a violation that the system file does not list as known. Valid if each workload has a valid run. Otherwise unknown.
+    /// Invalid if any run has a violation that the system file does not list as known. Valid if each workload has a valid run,
+    /// and each `sometimes` assertion held in some run. Otherwise unknown.
     pub fn verdict(&self) -> Verdict {
         self.verdict
     }

@@ -96,7 +96,7 @@ fn only_new_ones_fail() -> Result<(), Failed> {
         1,
         &[
             "known: node crashed: panic twice",
-            "\nnode crashed: 1 run",
+            "\nnode crashed: signal SIGKILL: 1 run",
             "\nlinearizability",
         ],
     )?;

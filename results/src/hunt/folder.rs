@@ -174,10 +174,11 @@ impl HuntRecord {
         }
     }
 
-    /// The findings, the unknown runs and the harness errors.
+    /// The findings, the excused failures, the unknown runs and the harness errors.
     pub(crate) fn groups(&self) -> impl Iterator<Item = &RunGroup> {
         self.findings
             .iter()
+            .chain(&self.excused)
             .chain(&self.unknown)
             .chain(&self.harness_errors)
     }

@@ -240,3 +240,20 @@ fn pruning_keeps_a_running_hunt_and_the_runs_that_remaining_hunts_link_to() {
     drop(running);
     assert_eq!(prune(0, None, false).0, 0);
 }
+
+#[test]
+fn the_page_names_what_stays_open() {
+    let record = HuntRecord {
+        excused: vec![group("open 1", None)],
+        unchecked: [("open 2".to_owned(), 1)].into(),
+        unsatisfied_assertions: vec!["open 3".to_owned()],
+        log_reports: [("open 4".to_owned(), 1)].into(),
+        ..failed(vec![RunGroup {
+            counterexample: vec!["open 5".to_owned()],
+            ..group("hidden", None)
+        }])
+    };
+    let root = tempfile::tempdir().unwrap();
+    let page = std::fs::read_to_string(write(&RunStore::at(root.path()), &record).page_path()).unwrap();
+    assert!((1..=5).all(|number| page.contains(&format!("open {number}"))));
+}

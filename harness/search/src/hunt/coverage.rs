@@ -72,6 +72,7 @@ pub(super) fn add(sum: &mut HuntCoverage, more: HuntCoverage) {
             *total = total.saturating_add(count);
         }
     };
+    sum.runs = sum.runs.saturating_add(more.runs);
     add_counts(&mut sum.workloads, more.workloads);
     add_counts(&mut sum.settings, more.settings);
     add_counts(&mut sum.faults, more.faults);

@@ -2,30 +2,41 @@
 //!
 //! It continues after a failure, because a frequent crash would otherwise hide a rare loss of data.
 
+mod baseline;
 mod choices;
 mod coverage;
+mod line;
 mod load;
 mod page;
+mod repeat;
 mod selection;
 mod tally;
+#[cfg(test)]
+mod tests;
 mod totals;
 
+use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use perjury_engine::{Error, Result, TestSpec};
 use perjury_external::system_file::credentials;
-use perjury_results::hunt::HuntCoverage;
+use perjury_results::hunt::{HuntCoverage, describe_finding};
 use perjury_results::{Evidence, RunOutcome, plural};
 use perjury_runner::exit;
+use perjury_verdict::NamedFailure;
+use perjury_verdict::failure_kinds::{CountedRun, RunClass, count_run};
 
+use crate::hidden;
 use crate::launcher::{Launcher, ScratchRun, default_jobs};
+pub use baseline::Baseline;
 pub use choices::Choices;
+pub use line::RunLine;
+use line::{HARNESS_ERROR, KeptRun};
 pub use page::{Page, earlier_hunts};
 use selection::Selection;
-use tally::{Failure, HARNESS_ERROR, KeptRun};
-pub use tally::{RunLine, ShrinkCommand, Tally};
+pub use tally::{ShrinkCommand, Tally};
 pub use totals::Totals;
 
 /// A hunt ends if this many runs had a harness error before any had a verdict.
@@ -63,8 +74,8 @@ pub struct Hunt<'a> {
     /// What earlier hunts have covered.
     pub covered: HuntCoverage,
     /// The known kinds of failure, besides those in the system file.
-    pub baseline: Vec<String>,
-    /// The most runs.
+    pub baseline: Baseline,
+    /// The most runs, including repeats.
     pub runs: u64,
     /// Where the first run of each kind of failure is kept.
     pub store: &'a Path,
@@ -79,8 +90,59 @@ struct Finished {
     spec: TestSpec,
     /// Whether the end of the hunt left it less time than its seed chose.
     is_shortened: bool,
+    is_repeat: bool,
     took: Duration,
-    result: Result<ScratchRun>,
+    result: Result<Examined>,
+}
+
+/// A stored run, and how it counts.
+struct Examined {
+    scratch: ScratchRun,
+    evidence: Result<Evidence>,
+    counted: CountedRun,
+    line: RunLine,
+}
+
+impl Examined {
+    fn new(scratch: ScratchRun, is_known: &dyn Fn(&NamedFailure) -> bool, launcher: &dyn Launcher) -> Self {
+        let (test, verdict, evidence) = (&scratch.run.test, &scratch.run.verdict, scratch.evidence());
+        let hidden = evidence
+            .as_ref()
+            .map(|evidence| hidden::find(evidence, is_known, launcher))
+            .unwrap_or_default();
+        let (mut found, mut counterexamples) = (Vec::new(), BTreeMap::new());
+        for (kind, finding) in hidden.found {
+            let (description, counterexample) = describe_finding(finding, test);
+            counterexamples.insert(kind.clone(), counterexample);
+            found.push(NamedFailure::new(kind, description));
+        }
+        let counted = count_run(verdict, found, is_known);
+        let line = RunLine {
+            counterexamples,
+            unchecked: hidden.unchecked,
+            ..RunLine::of_verdict(test.seed, &test.workload, verdict, &counted)
+        };
+        Examined {
+            scratch,
+            evidence,
+            counted,
+            line,
+        }
+    }
+
+    fn headline(&self) -> String {
+        let (run, error) = (&self.counted, self.scratch.run.verdict.harness_errors.first());
+        match (run.class, error, &run.gap) {
+            // The run's own headline is about its known failure.
+            (RunClass::HarnessError, Some(error), _) if !run.failures.is_empty() => error.clone(),
+            // It may have no room for the reason.
+            (RunClass::Unknown, _, Some(gap)) => format!("Coverage was too low: {gap}"),
+            _ => self
+                .evidence
+                .as_ref()
+                .map_or_else(ToString::to_string, Evidence::headline),
+        }
+    }
 }
 
 impl Hunt<'_> {
@@ -109,17 +171,40 @@ impl Hunt<'_> {
             self.store,
         );
         let (began, mut tally, mut error) = (Instant::now(), self.initial_tally(), None);
+        let (baseline, table) = (&self.baseline, &self.choices.system_file.hunt);
+        let is_known = &|failure: &NamedFailure| baseline.contains(failure) || table.is_known(failure);
+        let time_left = |overhead: Option<Duration>| {
+            Some(
+                self.limit?
+                    .saturating_sub(began.elapsed() + overhead.unwrap_or_default()),
+            )
+        };
         std::thread::scope(|scope| {
             let (sender, finished) = mpsc::channel();
             let (mut started, mut running, mut calm_runs) = (0, 0, 0);
             // The least that a run took besides its main phase. One that fails may wait for minutes.
             let mut overhead: Option<Duration> = None;
+            // The first stays here while it runs, which keeps other runs from starting.
+            let mut repeats: VecDeque<TestSpec> = VecDeque::new();
             loop {
                 while running < jobs && !launcher.is_interrupted() && started < self.runs {
-                    let mut spec = self.complete(selection.select(&tally.coverage), &tally.coverage);
-                    let left = self
-                        .limit
-                        .map(|limit| limit.saturating_sub(began.elapsed() + overhead.unwrap_or_default()));
+                    if running > 0 && !repeats.is_empty() {
+                        break;
+                    }
+                    let left = time_left(overhead);
+                    // A shortened repeat would have other faults.
+                    repeats.retain(|spec| fits(spec, left));
+                    let is_repeat = !repeats.is_empty();
+                    let mut spec = match repeats.front() {
+                        Some(spec) => spec.clone(),
+                        None => self.complete(selection.select(&tally.coverage), &tally.coverage),
+                    };
+                    if is_repeat {
+                        listener(Event::Note(format!(
+                            "repeating seed {} alone and with less load",
+                            spec.seed
+                        )));
+                    }
                     let Some(is_shortened) = fit(&mut spec, left) else {
                         break;
                     };
@@ -128,30 +213,43 @@ impl Hunt<'_> {
                     let sender = sender.clone();
                     scope.spawn(move || {
                         let began = Instant::now();
-                        let result = ScratchRun::launch(launcher, &spec, store);
+                        let result = ScratchRun::launch(launcher, &spec, store)
+                            .map(|scratch| Examined::new(scratch, is_known, launcher));
                         drop(sender.send(Finished {
                             spec,
                             is_shortened,
+                            is_repeat,
                             took: began.elapsed(),
                             result,
                         }));
                     });
                 }
-                let Some(Ok(run)) = (running > 0).then(|| finished.recv()) else {
+                let Some(Ok(mut run)) = (running > 0).then(|| finished.recv()) else {
                     break;
                 };
                 running -= 1;
+                if run.is_repeat {
+                    repeats.pop_front();
+                }
                 overhead = overhead
                     .into_iter()
                     .chain(run.took.checked_sub(run.spec.time_limit.unwrap_or_default()))
                     .min();
                 if let Some(reason) = run.reason_not_to_count(launcher.is_interrupted()) {
-                    listener(Event::Note(reason));
-                    continue;
+                    match &mut run.result {
+                        // It must not make its workload unknown, but what it did show is listed.
+                        Ok(one) if one.counted.class == RunClass::Unknown && tally.learns_from(&one.line) => {
+                            one.line.workload = None
+                        }
+                        _ => {
+                            listener(Event::Note(reason));
+                            continue;
+                        }
+                    }
                 }
                 // A valid run recovers so quickly that its load is measured only once or twice.
                 let was_overloaded = run.result.as_ref().is_ok_and(|one| {
-                    one.run.test.overload.is_some() && one.run.verdict.outcome != RunOutcome::Valid
+                    one.scratch.run.test.overload.is_some() && one.counted.class != RunClass::Valid
                 });
                 calm_runs = if was_overloaded { 0 } else { calm_runs + 1 };
                 if calm_runs >= CALM_RUNS && jobs < self.initial_jobs() {
@@ -164,7 +262,18 @@ impl Hunt<'_> {
                         plural(jobs.into(), "cluster")
                     )));
                 }
-                error = self.count(run, &mut tally, listener).err().or(error.take());
+                let may_repeat = !run.is_repeat
+                    && !launcher.is_interrupted()
+                    && started + (repeats.len() as u64) < self.runs
+                    && fits(&run.spec, time_left(overhead));
+                let examined = run.result.as_ref().ok().filter(|_| may_repeat);
+                let repeat = examined.and_then(|one| repeat::with_less_load(&run.spec, &one.counted));
+                let is_last_try = repeat.is_none();
+                repeats.extend(repeat);
+                error = self
+                    .count(run, is_last_try, &mut tally, listener)
+                    .err()
+                    .or(error.take());
                 let is_hopeless = tally.runs() >= MAX_FIRST_ERRORS
                     && tally.runs() == tally.count(RunOutcome::HarnessFailed);
                 if error.is_some() || is_hopeless {
@@ -184,7 +293,8 @@ impl Hunt<'_> {
     fn complete(&self, mut spec: TestSpec, coverage: &HuntCoverage) -> TestSpec {
         let tried = |kind: &str| Some((kind.to_owned(), coverage.tried.get(kind)?.clone()));
         spec.tried_failpoints = spec.nemesis.split(',').filter_map(tried).collect();
-        spec.restart_crashed |= !self.baseline.is_empty() || self.choices.system_file.hunt.has_known();
+        spec.restart_crashed |=
+            !self.baseline.kinds().is_empty() || self.choices.system_file.hunt.has_known();
         (self.adjust)(&mut spec);
         let rng = &mut perjury_nemesis::stream(spec.seed, "hunt/load");
         load::vary(&mut spec, &self.choices.system_file, rng);
@@ -192,16 +302,23 @@ impl Hunt<'_> {
     }
 
     /// Adds a run to the tally, also if it cannot be stored.
-    fn count(&self, run: Finished, tally: &mut Tally, listener: &mut dyn FnMut(Event<'_>)) -> Result<()> {
-        let mut line = RunLine::new(run.spec.seed, run.spec.workload.clone(), outcome_of(&run.result));
-        line.took_ms = run.took.as_millis() as u64;
-        let stored = match run.result {
-            Ok(scratch) => self.record(&mut line, &run.spec, scratch, tally, listener),
+    fn count(
+        &self,
+        run: Finished,
+        is_last_try: bool,
+        tally: &mut Tally,
+        listener: &mut dyn FnMut(Event<'_>),
+    ) -> Result<()> {
+        let (mut line, stored) = match run.result {
+            Ok(examined) => self.record(&run.spec, examined, is_last_try, tally, listener),
             Err(problem) => {
                 let spec = credentials::redact_spec(&run.spec, &self.choices.system_file);
-                record_error(&mut line, &spec, problem, listener)
+                let mut line = RunLine::new(spec.seed, spec.workload.clone(), outcome_of(&problem));
+                let stored = record_error(&mut line, &spec, problem, listener);
+                (line, stored)
             }
         };
+        (line.took_ms, line.is_repeat) = (run.took.as_millis() as u64, run.is_repeat);
         listener(Event::Finished(&line));
         tally.add(line);
         if stored.is_err() {
@@ -214,63 +331,17 @@ impl Hunt<'_> {
         stored
     }
 
-    /// Reports a run's result, and keeps the run if it is the first of a kind. After an error, `line` still has the result.
+    /// Reports a run's result, and keeps the run if it is the first of a kind. The line has the result even after an error.
     fn record(
         &self,
-        line: &mut RunLine,
         spec: &TestSpec,
-        scratch: ScratchRun,
+        run: Examined,
+        is_last_try: bool,
         tally: &Tally,
         listener: &mut dyn FnMut(Event<'_>),
-    ) -> Result<()> {
-        let (test, verdict) = (&scratch.run.test, &scratch.run.verdict);
-        let failure = |perjury_verdict::NamedFailure {
-                           kind, description, ..
-                       }| Failure {
-            is_known: self.baseline.contains(&kind) || self.choices.system_file.hunt.is_known(&kind),
-            kind,
-            description,
-        };
-        line.workload = Some(test.workload.clone());
-        line.failures = verdict.failures().into_iter().map(failure).collect();
-        line.doubt = verdict.doubt();
-        let evidence = scratch.evidence();
-        let mut headline = evidence
-            .as_ref()
-            .map_or_else(ToString::to_string, |evidence| evidence.headline());
-        if let Some(error) = verdict.harness_errors.first().filter(|_| line.is_known()) {
-            (line.outcome, headline) = (RunOutcome::HarnessFailed, error.clone());
-            line.failures.clear();
-        }
-        // The headline may have no room for the reason.
-        if let Some(gap) = verdict
-            .coverage
-            .missing
-            .first()
-            .filter(|_| line.outcome == RunOutcome::Unknown && verdict.open_check().is_none())
-        {
-            headline = format!("Coverage was too low: {gap}");
-        }
-        line.kind = match line.outcome {
-            RunOutcome::HarnessFailed => Some(HARNESS_ERROR.to_owned()),
-            _ => line.failures.first().map(|failure| failure.kind.clone()),
-        };
-        let counts = &verdict.coverage;
-        line.faults = counts.faults.values().map(|counts| counts.took_effect).sum();
-        line.failovers = counts
-            .failovers
-            .map_or(counts.leader_changes, |failovers| failovers.observed);
-        let result = match line.outcome {
-            RunOutcome::Valid => line.outcome.word().to_owned(),
-            _ if line.is_known() => match &line.doubt {
-                Some(doubt) => format!("known failure, and otherwise unknown ({doubt}). {headline}"),
-                None => format!("known failure. {headline}"),
-            },
-            outcome => match line.failures.iter().position(|failure| !failure.is_known) {
-                Some(new @ 1..) => format!("{}. {}", outcome.word(), line.failures[new].description),
-                _ => format!("{}. {headline}", outcome.word()),
-            },
-        };
+    ) -> (RunLine, Result<()>) {
+        let (headline, mut line, scratch) = (run.headline(), run.line, run.scratch);
+        let (test, result) = (&scratch.run.test, line.describe(&headline));
         let faults = test.nemesis.join(",");
         listener(Event::Note(format!(
             "seed {}, {} under {faults}: {result}",
@@ -282,39 +353,45 @@ impl Hunt<'_> {
             stored: None,
         });
 
-        let evidence = evidence?;
-        line.operations = evidence.history.operations.len() as u64;
-        line.fault_ms = coverage::active_ns(&evidence.faults) / 1_000_000;
-        let settings = self.choices.settings_of(spec).into_iter();
-        line.coverage = HuntCoverage {
-            settings: settings
-                .map(|setting| (setting, line.is_decided().into()))
-                .collect(),
-            failpoints: scratch.failpoints()?,
-            ..coverage::of_faults(&evidence.faults, &self.choices.faults_of(spec))
-        };
-        let mut kinds = line
-            .kind
-            .iter()
-            .chain(line.failures.iter().map(|failure| &failure.kind));
-        let (is_first, is_known) = (kinds.any(|kind| !tally.has_kind(kind)), line.is_known());
-        if let Some(kept) = line.kept.as_mut().filter(|_| is_first) {
-            if !is_known {
-                listener(Event::Found(&evidence));
+        let stored = run.evidence.and_then(|evidence| {
+            line.operations = evidence.history.operations.len() as u64;
+            line.fault_ms = coverage::active_ns(&evidence.faults) / 1_000_000;
+            let settings = self.choices.settings_of(spec).into_iter();
+            line.coverage = HuntCoverage {
+                settings: settings
+                    .map(|setting| (setting, line.is_decided().into()))
+                    .collect(),
+                failpoints: scratch.failpoints()?,
+                ..coverage::of_faults(&evidence.faults, &self.choices.faults_of(spec))
+            };
+            let is_new = tally.is_first(&line) && !line.is_known();
+            let is_first = tally.is_first(&line) || tally.is_first_excused(&line, is_last_try);
+            if let Some(kept) = line.kept.as_mut().filter(|_| is_first) {
+                if is_new {
+                    listener(Event::Found(&evidence));
+                }
+                kept.stored = Some((evidence.test.id, scratch.keep(self.store)?.path().to_owned()));
             }
-            kept.stored = Some((evidence.test.id, scratch.keep(self.store)?.path().to_owned()));
-        }
-        Ok(())
+            Ok(())
+        });
+        (line, stored)
     }
 }
 
 impl Finished {
     /// A run that had too little time counts only if it is valid or invalid all the same.
     fn reason_not_to_count(&self, is_interrupted: bool) -> Option<String> {
-        let outcome = outcome_of(&self.result);
+        let outcome = self
+            .result
+            .as_ref()
+            .map_or_else(outcome_of, |one| one.line.outcome);
         let lacked_time = is_interrupted || self.is_shortened && outcome == RunOutcome::Unknown;
         (lacked_time && !matches!(outcome, RunOutcome::Valid | RunOutcome::Invalid)).then(|| {
-            let evidence = self.result.as_ref().ok().and_then(|one| one.evidence().ok());
+            let evidence = self
+                .result
+                .as_ref()
+                .ok()
+                .and_then(|one| one.evidence.as_ref().ok());
             let reason = evidence.map_or_else(String::new, |one| format!(". {}", one.headline()));
             let seed = self.spec.seed;
             format!("seed {seed}: not counted, because the hunt ended before the run had a verdict{reason}")
@@ -322,10 +399,14 @@ impl Finished {
     }
 }
 
+fn fits(spec: &TestSpec, left: Option<Duration>) -> bool {
+    left.is_none() || left >= spec.time_limit
+}
+
 /// Shortens a test's main phase to the time that is left, so that the end of the hunt never takes away its recovery and
 /// final reads. Returns whether that was necessary, or `None` if too little time is left.
 fn fit(spec: &mut TestSpec, left: Option<Duration>) -> Option<bool> {
-    let Some(left) = left.filter(|left| Some(*left) < spec.time_limit) else {
+    let Some(left) = left.filter(|_| !fits(spec, left)) else {
         return Some(false);
     };
     let seconds = Duration::from_secs(left.as_secs_f64().round() as u64);
@@ -334,11 +415,10 @@ fn fit(spec: &mut TestSpec, left: Option<Duration>) -> Option<bool> {
 }
 
 /// A violation stays one if its run could not be stored.
-fn outcome_of(result: &Result<ScratchRun>) -> RunOutcome {
-    match result {
-        Ok(scratch) => scratch.run.verdict.outcome,
-        Err(error) if error.exit_code() == exit::VIOLATION => RunOutcome::Invalid,
-        Err(_) => RunOutcome::HarnessFailed,
+fn outcome_of(error: &Error) -> RunOutcome {
+    match error.exit_code() {
+        exit::VIOLATION => RunOutcome::Invalid,
+        _ => RunOutcome::HarnessFailed,
     }
 }
 
@@ -363,39 +443,5 @@ fn record_error(
     match problem {
         Error::Unkept { .. } => Err(problem),
         _ => Ok(()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use perjury_engine::{Bundled, Target};
-
-    use super::*;
-
-    #[test]
-    fn the_last_runs_are_shortened_or_not_started() {
-        let fitted = |left_ms: Option<u64>| {
-            let mut spec = TestSpec::new(Target::Bundled(Bundled::default()), 1);
-            spec.time_limit = Some(Duration::from_secs(30));
-            let is_shortened = fit(&mut spec, left_ms.map(Duration::from_millis))?;
-            Some((is_shortened, spec.time_limit?.as_secs()))
-        };
-        assert_eq!([fitted(None), fitted(Some(30_000))], [Some((false, 30)); 2]);
-        assert_eq!(
-            [fitted(Some(5_990)), fitted(Some(2_000))],
-            [Some((true, 6)), None]
-        );
-    }
-
-    #[test]
-    fn a_violation_that_cannot_be_stored_is_still_a_violation() {
-        let unstored = |code| {
-            outcome_of(&Err(Error::Unkept {
-                code,
-                problem: String::new(),
-            }))
-        };
-        assert_eq!(unstored(exit::VIOLATION), RunOutcome::Invalid);
-        assert_eq!(unstored(exit::HARNESS), RunOutcome::HarnessFailed);
     }
 }

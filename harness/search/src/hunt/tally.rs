@@ -1,94 +1,22 @@
 //! Adds up the runs of a hunt on real clusters.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use perjury_results::hunt::{HuntCoverage, HuntRecord, RunGroup};
 use perjury_results::{RunFolder, RunOutcome, failpoints, plural};
-use serde::{Deserialize, Serialize};
 
+use super::line::{HARNESS_ERROR, KeptRun, RunLine};
 use super::{Totals, coverage};
 
-/// The kind of a run that had a harness error.
-pub(super) const HARNESS_ERROR: &str = "harness error";
+/// The most reports from logs that the terminal shows.
+const MAX_SHOWN_REPORTS: usize = 20;
 
 /// Returns the command that shrinks a run, if there is one, from its id and the kind of failure unless that is its first.
 pub type ShrinkCommand<'a> = &'a dyn Fn(&str, Option<&str>) -> Option<String>;
 
-/// What a hunt remembers of a run. It is also the run's line in a shard's file, where earlier versions wrote fewer fields.
-#[derive(Serialize, Deserialize)]
-pub struct RunLine {
-    seed: u64,
-    pub(super) workload: Option<String>,
-    pub(super) outcome: RunOutcome,
-    pub(super) operations: u64,
-    pub(super) faults: u64,
-    pub(super) failovers: u64,
-    #[serde(default)]
-    pub(super) took_ms: u64,
-    /// How long at least one fault was active.
-    #[serde(default)]
-    pub(super) fault_ms: u64,
-    #[serde(default)]
-    pub(super) coverage: HuntCoverage,
-    /// The first kind of failure, or `HARNESS_ERROR`.
-    pub(super) kind: Option<String>,
-    #[serde(default)]
-    pub(super) failures: Vec<Failure>,
-    /// Why it is unknown, or would be without its failures.
-    pub(super) doubt: Option<String>,
-    /// Set at least for the first run of each kind.
-    pub(super) kept: Option<KeptRun>,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(super) struct Failure {
-    pub kind: String,
-    pub description: String,
-    pub is_known: bool,
-}
-
-impl RunLine {
-    pub(super) fn new(seed: u64, workload: Option<String>, outcome: RunOutcome) -> Self {
-        RunLine {
-            seed,
-            workload,
-            outcome,
-            operations: 0,
-            faults: 0,
-            failovers: 0,
-            took_ms: 0,
-            fault_ms: 0,
-            coverage: HuntCoverage::default(),
-            kind: None,
-            failures: Vec::new(),
-            doubt: None,
-            kept: None,
-        }
-    }
-
-    /// Whether it has failures, and all are known.
-    pub(super) fn is_known(&self) -> bool {
-        !self.failures.is_empty() && self.failures.iter().all(|failure| failure.is_known)
-    }
-
-    /// A known failure is no evidence for anything else, so the rest of its run has to be valid.
-    pub(super) fn is_decided(&self) -> bool {
-        matches!(self.outcome, RunOutcome::Valid | RunOutcome::Invalid)
-            && !(self.is_known() && self.doubt.is_some())
-    }
-}
-
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct KeptRun {
-    pub headline: String,
-    pub again: String,
-    /// The id and folder of the run; `None` if it was not stored.
-    pub stored: Option<(String, PathBuf)>,
-}
-
 /// The runs of one kind.
+#[derive(Clone)]
 struct Group {
     kind: String,
     runs: u64,
@@ -97,6 +25,7 @@ struct Group {
     /// Whether another failure makes the headline of its first run.
     is_secondary: bool,
     first: KeptRun,
+    counterexample: Vec<String>,
 }
 
 impl Group {
@@ -107,6 +36,32 @@ impl Group {
         }
     }
 
+    fn describe(&self) -> String {
+        let (kind, runs, seed) = (&self.kind, plural(self.runs, "run"), self.seed);
+        let mut text = format!(
+            "{kind}: {runs}, first with seed {seed}\n  {}\n",
+            self.first.headline
+        );
+        text.extend(self.counterexample.iter().map(|line| format!("    {line}\n")));
+        text
+    }
+
+    fn describe_run(&self, shrink: ShrinkCommand<'_>) -> String {
+        let mut text = format!("  rerun: {}\n", self.first.again);
+        text.extend(
+            self.to_record(shrink)
+                .shrink
+                .map(|command| format!("  shrink: {command}\n")),
+        );
+        text.extend(
+            self.first
+                .stored
+                .iter()
+                .map(|(_, folder)| format!("  saved in {}\n", folder.display())),
+        );
+        text
+    }
+
     fn to_record(&self, shrink: ShrinkCommand<'_>) -> RunGroup {
         let stored = self.first.stored.as_ref();
         RunGroup {
@@ -115,6 +70,7 @@ impl Group {
             is_known: self.is_known,
             seed: self.seed,
             headline: self.first.headline.clone(),
+            counterexample: self.counterexample.clone(),
             rerun: self.first.again.clone(),
             shrink: stored
                 .filter(|_| self.kind != HARNESS_ERROR)
@@ -143,6 +99,15 @@ pub struct Tally {
     /// Failures and harness errors, in the order in which they were found.
     groups: Vec<Group>,
     unknown: Vec<Group>,
+    /// The excused failures that are not settled: one entry for each seed and kind.
+    open: Vec<Group>,
+    /// The kinds of all excused failures, including the settled ones.
+    excused_kinds: BTreeSet<String>,
+    unchecked: BTreeMap<String, u64>,
+    /// Whether any run satisfied each assertion.
+    assertions: BTreeMap<String, bool>,
+    /// The first wording of each report and its number of runs, by its stable words.
+    log_reports: BTreeMap<String, (String, u64)>,
 }
 
 impl Tally {
@@ -164,6 +129,9 @@ impl Tally {
         self.failovers += line.failovers;
         self.took_ms += line.took_ms;
         self.fault_ms += line.fault_ms;
+        self.coverage.runs += 1;
+        self.add_remarks(&line);
+        self.open.retain(|open| !line.settles(open.seed, &open.kind));
         self.cover(line.coverage);
         let Some(first) = line.kept else {
             let groups = self
@@ -179,7 +147,22 @@ impl Tally {
             is_known: false,
             is_secondary: false,
             first: first.clone(),
+            counterexample: Vec::new(),
         };
+        for failure in line.excused {
+            let mut open = group(failure.kind);
+            open.first.headline = failure.description;
+            self.excused_kinds.insert(open.kind.clone());
+            match self
+                .open
+                .iter_mut()
+                .find(|one| one.seed == open.seed && one.kind == open.kind)
+            {
+                Some(earlier) if earlier.first.stored.is_some() => {}
+                Some(earlier) => *earlier = open,
+                None => self.open.push(open),
+            }
+        }
         if let Some(doubt) = line.doubt.filter(|_| line.outcome == RunOutcome::Unknown) {
             group(doubt).add_to(&mut self.unknown);
         }
@@ -193,6 +176,7 @@ impl Tally {
             let mut group = Group {
                 is_known: failure.is_known,
                 is_secondary: position > 0,
+                counterexample: line.counterexamples.remove(&failure.kind).unwrap_or_default(),
                 ..group(failure.kind)
             };
             if group.is_secondary {
@@ -202,8 +186,59 @@ impl Tally {
         }
     }
 
-    pub(super) fn has_kind(&self, kind: &str) -> bool {
-        self.groups.iter().any(|group| group.kind == kind)
+    fn add_remarks(&mut self, line: &RunLine) {
+        for what in &line.unchecked {
+            *self.unchecked.entry(what.clone()).or_default() += 1;
+        }
+        for (message, held) in &line.assertions {
+            *self.assertions.entry(message.clone()).or_default() |= held;
+        }
+        let reports = line
+            .log_reports
+            .iter()
+            .rev()
+            .map(|report| (stable_words(report), report));
+        for (words, report) in BTreeMap::from_iter(reports) {
+            self.log_reports
+                .entry(words)
+                .or_insert_with(|| (report.clone(), 0))
+                .1 += 1;
+        }
+    }
+
+    /// Whether a run has an excused failure or a report in its logs, or is the first to satisfy an assertion.
+    pub(super) fn learns_from(&self, line: &RunLine) -> bool {
+        let satisfies =
+            |(message, held): (&String, &bool)| *held && self.assertions.get(message) != Some(&true);
+        !line.excused.is_empty() || !line.log_reports.is_empty() || line.assertions.iter().any(satisfies)
+    }
+
+    /// Whether a run is the first with one of its kinds of failure or harness error.
+    pub(super) fn is_first(&self, line: &RunLine) -> bool {
+        let mut kinds = line
+            .kind
+            .iter()
+            .chain(line.failures.iter().map(|failure| &failure.kind));
+        kinds.any(|kind| self.groups.iter().all(|group| group.kind != *kind))
+    }
+
+    /// Whether a run is the first with a kind of excused failure, or the first in which that stays open.
+    pub(super) fn is_first_excused(&self, line: &RunLine, stays_open: bool) -> bool {
+        let is_kept = |kind: &str| {
+            self.open
+                .iter()
+                .any(|one| one.kind == kind && one.first.stored.is_some())
+        };
+        let mut kinds = line.excused.iter().map(|failure| &failure.kind);
+        kinds.any(|kind| !self.excused_kinds.contains(kind) || stays_open && !is_kept(kind))
+    }
+
+    /// The open excused failures by kind, each with a run that was kept if there is one.
+    fn excused(&self) -> Vec<Group> {
+        let (mut open, mut groups) = (self.open.clone(), Vec::new());
+        open.sort_by_key(|one| one.first.stored.is_none());
+        open.into_iter().for_each(|one| one.add_to(&mut groups));
+        groups
     }
 
     fn findings(&self, is_known: bool) -> impl Iterator<Item = &Group> {
@@ -229,6 +264,12 @@ impl Tally {
             harness_errors,
             exceeded_budgets: 0,
             unknown_workloads: unknown.map(|(workload, _)| workload.clone()).collect(),
+            unsatisfied_assertions: self
+                .assertions
+                .iter()
+                .filter(|(_, held)| !**held)
+                .map(|(message, _)| message.clone())
+                .collect(),
         }
     }
 
@@ -258,33 +299,35 @@ impl Tally {
         self.totals().summary(elapsed, &work.join(", "))
     }
 
-    /// Some lines for each kind of failure.
+    /// Some lines for each kind of failure, and for whatever stays open.
     pub fn describe_failures(&self, shrink: ShrinkCommand<'_>) -> String {
-        let (mut text, mut previous_seed) = (String::new(), None);
+        let (mut text, mut previous) = (String::new(), None);
         for group in self.findings(true) {
             text += &format!("known: {}: {}\n", group.kind, plural(group.runs, "run"));
         }
+        for (what, runs) in &self.unchecked {
+            text += &format!("not checked in {}: {what}\n", plural(*runs, "run"));
+        }
+        for (report, runs) in self.log_reports.values().take(MAX_SHOWN_REPORTS) {
+            text += &format!("in the logs of {}: {report}\n", plural(*runs, "run"));
+        }
+        if let more @ 1.. = self.log_reports.len().saturating_sub(MAX_SHOWN_REPORTS) {
+            text += &format!("in the logs: {more} more, which the report lists\n");
+        }
+        for message in self.totals().unsatisfied_assertions {
+            text += &format!("assertion never satisfied: {message}\n");
+        }
+        for group in self.excused() {
+            text += &format!(
+                "excused: {}{}",
+                group.describe(),
+                group.describe_run(&|_, _| None)
+            );
+        }
         for group in self.findings(false).chain(self.harness_errors()) {
-            let RunGroup {
-                kind,
-                runs,
-                seed,
-                headline,
-                rerun,
-                shrink,
-                ..
-            } = group.to_record(shrink);
-            text += &format!("{kind}: {}, first with seed {seed}\n", plural(runs, "run"));
-            if previous_seed.replace(seed) != Some(seed) {
-                text += &format!("  {headline}\n  rerun: {rerun}\n");
-                text.extend(shrink.map(|command| format!("  shrink: {command}\n")));
-                text.extend(
-                    group
-                        .first
-                        .stored
-                        .iter()
-                        .map(|(_, folder)| format!("  saved in {}\n", folder.display())),
-                );
+            text += &group.describe();
+            if previous.replace(&group.first.again) != Some(&group.first.again) {
+                text += &group.describe_run(shrink);
             }
         }
         text
@@ -318,6 +361,14 @@ impl Tally {
                 .chain(self.findings(true))
                 .map(record)
                 .collect(),
+            excused: self
+                .excused()
+                .iter()
+                .map(|group| group.to_record(&|_, _| None))
+                .collect(),
+            unchecked: self.unchecked.clone(),
+            unsatisfied_assertions: totals.unsatisfied_assertions,
+            log_reports: self.log_reports.values().cloned().collect(),
             unknown: self.unknown.iter().map(record).collect(),
             harness_errors: self.harness_errors().map(record),
             coverage: self.coverage.clone(),
@@ -332,12 +383,13 @@ impl Tally {
                             runs,
                             seed,
                             first,
+                            counterexample,
                             ..
                         }: &Group| {
             let (id, folder) = first.stored.clone().unzip();
             serde_json::json!({
                 "seed": seed, "runs": runs, "property": kind, "violations": [first.headline],
-                "run": id, "folder": folder, "again": first.again,
+                "run": id, "folder": folder, "again": first.again, "counterexample": counterexample,
             })
         };
         let totals = self.totals();
@@ -348,14 +400,31 @@ impl Tally {
             "failpoints": failpoints::counts(&self.coverage.failpoints),
             "found": self.findings(false).map(describe).collect::<Vec<_>>(),
             "known": self.findings(true).map(describe).collect::<Vec<_>>(),
+            "excused": self.excused().iter().map(describe).collect::<Vec<_>>(),
+            "unchecked": self.unchecked,
+            "unsatisfied_assertions": totals.unsatisfied_assertions,
+            "log_reports": BTreeMap::from_iter(self.log_reports.values().cloned()),
             "harness_error": self.harness_errors().map(describe),
         }))
     }
 }
 
+/// A report without its times, ids and node names. Source locations such as `wal.rs:88` stay.
+fn stable_words(report: &str) -> String {
+    let is_location = |word: &str| {
+        let extension = word.split_once(':').and_then(|(file, _)| file.rsplit_once('.'));
+        extension.is_some_and(|(_, extension)| extension.chars().all(char::is_alphabetic))
+    };
+    let words = report.split_whitespace();
+    words
+        .filter(|word| !word.contains(char::is_numeric) || is_location(word))
+        .collect()
+}
+
 #[cfg(test)]
 mod tests {
     use perjury_runner::exit;
+    use perjury_verdict::failure_kinds::CountedFailure;
 
     use super::*;
 
@@ -371,7 +440,7 @@ mod tests {
     fn a_known_failure_hides_neither_a_new_one_nor_a_doubt() {
         let code = |known: &[bool], doubt: Option<&str>| {
             let mut line = RunLine::new(1, Some("set".to_owned()), RunOutcome::Invalid);
-            let failure = |is_known: &bool| Failure {
+            let failure = |is_known: &bool| CountedFailure {
                 kind: is_known.to_string(),
                 description: String::new(),
                 is_known: *is_known,

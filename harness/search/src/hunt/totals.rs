@@ -24,16 +24,21 @@ pub struct Totals {
     pub exceeded_budgets: u64,
     /// The workloads that had neither a valid nor an invalid run.
     pub unknown_workloads: Vec<String>,
+    /// The assertions that some run has to satisfy, and none did.
+    pub unsatisfied_assertions: Vec<String>,
 }
 
 impl Totals {
-    /// Valid only if each workload had a valid run, and no run failed.
+    /// Valid only if each workload had a valid run, each assertion was satisfied, and no run failed.
     pub fn exit_code(&self) -> u8 {
         if self.failed + self.exceeded_budgets > 0 {
             exit::VIOLATION
         } else if self.harness_errors > 0 {
             exit::HARNESS
-        } else if self.unknown == self.runs || !self.unknown_workloads.is_empty() {
+        } else if self.unknown == self.runs
+            || !self.unknown_workloads.is_empty()
+            || !self.unsatisfied_assertions.is_empty()
+        {
             exit::UNKNOWN
         } else {
             exit::VALID
@@ -76,6 +81,10 @@ impl Totals {
             exit::UNKNOWN if self.unknown == self.runs => {
                 format!("unknown: none of {runs} was valid or invalid")
             }
+            exit::UNKNOWN if self.unknown_workloads.is_empty() => format!(
+                "unknown: {} never satisfied in {runs}",
+                plural(self.unsatisfied_assertions.len() as u64, "assertion")
+            ),
             exit::UNKNOWN if self.known > 0 => format!(
                 "unknown: apart from known failures, no run of {} was valid or invalid",
                 self.unknown_workloads.join(" or ")

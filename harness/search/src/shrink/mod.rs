@@ -6,7 +6,6 @@ mod reduce;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use perjury_checker::Verdict;
 use perjury_engine::{Error, Events, Result, TestSpec, repeat};
 use perjury_nemesis::faults::failpoint::describe_points;
 use perjury_results::{
@@ -14,6 +13,7 @@ use perjury_results::{
 };
 
 use crate::files::replace_file;
+use crate::hidden;
 use crate::launcher::{Launcher, ScratchRun};
 pub use case::Case;
 use case::Moment;
@@ -114,7 +114,8 @@ pub fn shrink(
         ));
     };
     let kind = options.kind.clone().unwrap_or(kind);
-    if !verdict.failure_kinds().contains(&kind) {
+    let is_hidden = !verdict.has_failure(&kind);
+    if is_hidden && !hidden_kinds(evidence, launcher).contains(&kind) {
         return Err(Error::Usage(format!(
             "this run has no failure of the kind {kind:?}; expected one of {:?}",
             verdict.failure_kinds()
@@ -136,6 +137,7 @@ pub fn shrink(
         },
         short_recovery: short_recovery_limit(verdict, &kind),
         kind,
+        is_hidden,
         first_seed: evidence.test.seed,
         runs: 0,
         replaces_result: options.output.is_file(),
@@ -202,6 +204,15 @@ pub fn shrink(
     Ok(shrunk)
 }
 
+/// The kinds of failure that the anomalies in a run's verdict hide.
+pub fn hidden_kinds(evidence: &Evidence, launcher: &dyn Launcher) -> Vec<String> {
+    if evidence.test.system_file.is_none() {
+        return Vec::new();
+    }
+    let found = hidden::find(evidence, &|_| true, launcher).found;
+    found.into_iter().map(|(kind, _)| kind).collect()
+}
+
 /// Every run with a divergence waits for the whole recovery limit. The search can wait less if the cluster recovers quickly.
 fn short_recovery_limit(verdict: &VerdictRecord, kind: &str) -> Option<Duration> {
     let recovery = verdict
@@ -221,6 +232,8 @@ struct Shrinker<'a> {
     options: &'a Options,
     /// The kind of failure that has to recur.
     kind: String,
+    /// Whether other anomalies hid it in the original run.
+    is_hidden: bool,
     /// If it is a divergence, all kinds of the original run.
     symptoms: Vec<String>,
     launcher: &'a dyn Launcher,
@@ -329,12 +342,16 @@ impl Shrinker<'_> {
             let verdict = &scratch.run.verdict;
             let kinds = verdict.failure_kinds();
             // Overload makes a divergence unknown, but its stale reads still show it.
-            let is_excused = scratch.run.test.overload.is_some()
-                && verdict.findings.iter().any(|finding| {
-                    finding.verdict == Verdict::Unknown && self.kind.starts_with(&finding.property)
-                });
-            let recurred = kinds.contains(&self.kind)
-                || is_excused && kinds.iter().any(|kind| self.symptoms.contains(kind));
+            let is_excused = verdict
+                .excused_failures()
+                .iter()
+                .any(|(failure, _)| failure.is_named(&self.kind));
+            let recurred = verdict.has_failure(&self.kind)
+                || is_excused && kinds.iter().any(|kind| self.symptoms.contains(kind))
+                || self.is_hidden
+                    && scratch
+                        .evidence()
+                        .is_ok_and(|run| hidden_kinds(&run, self.launcher).contains(&self.kind));
             let result = match (kinds.first(), verdict.harness_errors.first()) {
                 _ if recurred => "reproduced".to_owned(),
                 (Some(other), _) => format!("another failure, \"{other}\""),

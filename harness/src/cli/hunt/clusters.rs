@@ -8,11 +8,11 @@ use perjury_checker::words::sanitize_lines;
 use perjury_engine::{Bundled, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::{credentials, systems};
-use perjury_results::hunt::{HuntCoverage, HuntRecord};
+use perjury_results::hunt::{HuntCoverage, HuntRecord, KINDS_VERSION};
 use perjury_results::{LATEST, plural};
 use perjury_runner::exit;
 use perjury_search::Launcher;
-use perjury_search::hunt::{Choices, Event, Hunt, Page, Tally, earlier_hunts};
+use perjury_search::hunt::{Baseline, Choices, Event, Hunt, Page, Tally, earlier_hunts};
 use perjury_simulator::Shard;
 
 use super::{end_progress, exit_code, print_progress};
@@ -52,14 +52,12 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     );
     let covered = earlier_coverage(args)?;
     // A continued hunt would otherwise repeat the seeds of the earlier one.
-    let first_seed = covered
-        .faults
-        .values()
-        .fold(first_seed, |seed, faults| seed.wrapping_add(faults << 10));
+    let steps = covered.faults.values().chain([&covered.runs]);
+    let first_seed = steps.fold(first_seed, |seed, steps| seed.wrapping_add(steps << 10));
     let baseline = args
         .baseline
         .as_deref()
-        .map(read_hunt)
+        .map(|path| Baseline::new(read_hunt(path)?, &args.drawn.system))
         .transpose()?
         .unwrap_or_default();
     let choices = Choices::new(&*environment, base.clone(), &system_file, &events)?;
@@ -70,11 +68,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         seed_at: &|index| first_seed.wrapping_add(shard.global_index(index)),
         adjust: &|_| {},
         covered,
-        baseline: baseline
-            .findings
-            .into_iter()
-            .map(|finding| finding.kind)
-            .collect(),
+        baseline,
         runs: args.runs.map_or(u64::MAX, |runs| shard.share_of(runs)),
         store: &args.store.dir,
         limit,
@@ -97,11 +91,12 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         system: args.drawn.system.clone(),
         command: command(args, &redacted, first_seed),
         unavailable: choices.unavailable.clone(),
+        kinds_version: KINDS_VERSION,
         ..HuntRecord::default()
     };
     let options = serde_json::json!({
         "system": args.drawn.system, "seed": first_seed, "runs": args.runs, "choices": choices.describe(), "settings": settings,
-        "test": shards::describe_test(&redacted), "baseline": hunt.baseline,
+        "test": shards::describe_test(&redacted), "baseline": hunt.baseline.kinds(),
         shards::PAGE: hunt.initial_tally().to_record(header.clone(), &|_, _| None),
         "system_file": credentials::redact_file(&system_file),
     });
@@ -191,7 +186,11 @@ fn earlier_coverage(args: &HuntArgs) -> Result<HuntCoverage, CommandError> {
             args.drawn.system
         ),
     }
-    Ok(earlier.unwrap_or_default().coverage)
+    let HuntRecord { coverage, runs, .. } = earlier.unwrap_or_default();
+    Ok(HuntCoverage {
+        runs: coverage.runs.max(runs),
+        ..coverage
+    })
 }
 
 /// The command that repeats a hunt. `base` has no credentials.

@@ -236,13 +236,12 @@ fn report_campaign(
 
 fn totals(tally: &Tally) -> Totals {
     Totals {
-        known: 0,
         runs: tally.runs,
         failed: tally.failed,
         unknown: tally.undecided,
         harness_errors: tally.harness_errors,
         exceeded_budgets: tally.costs.overspent.len() as u64,
-        unknown_workloads: Vec::new(),
+        ..Totals::default()
     }
 }
 

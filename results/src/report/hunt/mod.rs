@@ -46,6 +46,7 @@ struct Page<'r> {
     chips: Vec<(&'static str, String)>,
     findings: Vec<Group>,
     known: Vec<Group>,
+    excused: Vec<Group>,
     /// The harness errors, and then the unknown runs.
     undecided: Vec<Group>,
     /// Whether those runs are why the hunt did not pass.
@@ -63,6 +64,7 @@ struct Group {
     /// Whether there was a previous hunt, and it did not find this kind.
     is_new: bool,
     headline: String,
+    counterexample: Vec<String>,
     seed: u64,
     report: Option<String>,
     /// Each with its label.
@@ -79,6 +81,11 @@ pub fn render(folder: &HuntFolder, record: &HuntRecord, location: Location) -> R
         runs: group.runs,
         is_new: false,
         headline: text(&group.headline),
+        counterexample: group
+            .counterexample
+            .iter()
+            .map(|line| untruncated(line))
+            .collect(),
         seed: group.seed,
         report: report_link(folder.store(), group, location),
         commands: [("Shrink", group.shrink.as_ref()), ("Rerun", Some(&group.rerun))]
@@ -138,6 +145,7 @@ pub fn render(folder: &HuntFolder, record: &HuntRecord, location: Location) -> R
         chips: build_chips(record),
         findings,
         known,
+        excused: record.excused.iter().map(build).collect(),
         is_undecided: !undecided.is_empty() && matches!(record.exit_code, exit::UNKNOWN | exit::HARNESS),
         undecided,
         not_seen_again,

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use perjury_nemesis::CATALOGUE;
+use perjury_verdict::NamedFailure;
+use perjury_verdict::failure_kinds::CRASH;
 
 use super::check::Validator;
 use super::keys::{self, HUNT};
@@ -29,12 +31,15 @@ impl HuntTable {
     }
 
     /// Whether it lists this kind of failure. Plain text has to be the whole kind, or `node crashed` would hide every new panic.
-    pub fn is_known(&self, kind: &str) -> bool {
+    pub fn is_known(&self, failure: &NamedFailure) -> bool {
+        // Any other former kind may quote a different failure too, which a regular expression would find.
+        let former = failure.former_kind.iter().filter(|kind| *kind == CRASH);
+        let kinds = former.chain([&failure.kind]);
         self.known
             .iter()
             .any(|pattern| match pattern.source.starts_with('/') {
-                true => pattern.regex.is_match(kind),
-                false => pattern.source == kind,
+                true => kinds.clone().any(|kind| pattern.regex.is_match(kind)),
+                false => failure.is_named(&pattern.source),
             })
     }
 }

@@ -1,0 +1,43 @@
+//! Checks a stored run past its known anomalies.
+
+use std::time::Duration;
+
+use perjury_checker::{History, Options};
+use perjury_engine::checks;
+use perjury_external::system_file::ExternalSystem;
+use perjury_results::Evidence;
+use perjury_verdict::NamedFailure;
+use perjury_verdict::failure_kinds::hidden::{Hidden, check_past, masked_properties};
+
+use crate::launcher::Launcher;
+
+/// The time for one run.
+const LIMIT: Duration = Duration::from_secs(15);
+
+/// Ends early if the launcher is interrupted.
+pub(crate) fn find(
+    evidence: &Evidence,
+    is_known: &dyn Fn(&NamedFailure) -> bool,
+    launcher: &dyn Launcher,
+) -> Hidden {
+    let Some(verdict) = &evidence.verdict else {
+        return Hidden::default();
+    };
+    let options = Options {
+        budget: checks::budget_within(LIMIT),
+        ..Options::default()
+    };
+    let (environment, test) = (ExternalSystem::default(), &evidence.test);
+    let check = |history: &History| {
+        let may_check = !options.budget.expired() && !launcher.is_interrupted();
+        may_check.then(|| checks::check(&environment, test, history, &options).ok())?
+    };
+    let properties = masked_properties(verdict, is_known);
+    check_past(
+        &test.workload,
+        &evidence.history,
+        &properties,
+        &verdict.anomalies,
+        &check,
+    )
+}

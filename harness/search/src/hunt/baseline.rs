@@ -1,0 +1,76 @@
+//! The findings of an earlier hunt as known failures.
+
+use std::path::Path;
+
+use nix::sys::signal::Signal;
+use perjury_engine::{Error, Result};
+use perjury_results::hunt::{HuntRecord, KINDS_VERSION, RunGroup};
+use perjury_verdict::NamedFailure;
+use perjury_verdict::failure_kinds::CRASH;
+
+/// The failures that an earlier hunt found.
+#[derive(Debug, Default)]
+pub struct Baseline {
+    findings: Vec<RunGroup>,
+    has_former_kinds: bool,
+}
+
+impl Baseline {
+    /// The baseline for a hunt of `system`.
+    ///
+    /// # Errors
+    /// If the record is of another system, whose failures would hide those of this one.
+    pub fn new(record: HuntRecord, system: &str) -> Result<Self> {
+        if !record.system.is_empty() && !is_same_system(record.system.as_ref(), system.as_ref()) {
+            return Err(Error::Usage(format!(
+                "--baseline is a hunt of {}, not of {system}\n\
+                 hint: if the system was renamed, change \"system\" in a copy of its hunt.json",
+                record.system
+            )));
+        }
+        Ok(Baseline {
+            has_former_kinds: record.kinds_version < KINDS_VERSION,
+            findings: record.findings,
+        })
+    }
+
+    /// The kinds as they were recorded.
+    pub fn kinds(&self) -> Vec<&str> {
+        self.findings.iter().map(|finding| &*finding.kind).collect()
+    }
+
+    pub(super) fn contains(&self, failure: &NamedFailure) -> bool {
+        self.findings.iter().any(|finding| {
+            if !self.has_former_kinds {
+                return finding.kind == failure.kind;
+            }
+            failure.is_named(&finding.kind)
+                && (finding.kind != CRASH || may_have_ended_alike(finding, failure))
+        })
+    }
+}
+
+/// Former kinds had no signal, but the headline of a kind's first run says how its node ended.
+fn may_have_ended_alike(crashes: &RunGroup, failure: &NamedFailure) -> bool {
+    let recorded = crashes
+        .headline
+        .split_once("killed by signal ")
+        .and_then(|(_, rest)| {
+            let number = rest.split(|letter: char| !letter.is_ascii_digit()).next()?;
+            Signal::try_from(number.parse::<i32>().ok()?).ok()
+        });
+    match (recorded, failure.signal()) {
+        (Some(recorded), Some(signal)) => recorded.as_str() == signal,
+        (None, Some(_)) => !crashes.headline.contains("exited with code"),
+        (Some(_), None) => crashes.runs > 1 || failure.kind != CRASH,
+        (None, None) => true,
+    }
+}
+
+/// A baseline may come from another folder or machine, and then only the file's name can be compared.
+fn is_same_system(one: &Path, other: &Path) -> bool {
+    match (std::fs::read(one), std::fs::read(other)) {
+        (Ok(one), Ok(other)) => one == other,
+        _ => one.file_stem() == other.file_stem(),
+    }
+}

@@ -1,0 +1,99 @@
+//! How a run counts in a hunt. The run's own verdict never changes.
+
+use perjury_workloads::GapKind;
+use serde::{Deserialize, Serialize};
+
+use super::NamedFailure;
+use crate::record::{ExcuseKind, RunOutcome, VerdictRecord};
+
+/// What a run means for its hunt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunClass {
+    /// It has a failure that is not known.
+    Failed,
+    /// It has a harness error, which a known failure does not hide.
+    HarnessError,
+    /// It has only known failures.
+    Known,
+    /// It shows neither a failure nor the absence of one.
+    Unknown,
+    /// It is valid, apart from assertions that another run may satisfy.
+    Valid,
+}
+
+/// A failure as a hunt records it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountedFailure {
+    /// Its most specific kind.
+    pub kind: String,
+    /// One line about it.
+    pub description: String,
+    /// Whether the system file or the baseline lists it.
+    pub is_known: bool,
+}
+
+/// The result of [`count_run`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CountedRun {
+    /// How it counts.
+    pub class: RunClass,
+    /// Its failures. The headline's is first.
+    pub failures: Vec<CountedFailure>,
+    /// The excused failures that are neither known nor among `failures`.
+    pub excused: Vec<(CountedFailure, ExcuseKind)>,
+    /// The kind of the first reason why it is unknown, or would be without its failures.
+    pub doubt: Option<String>,
+    /// That reason in full, if it is a coverage gap.
+    pub gap: Option<String>,
+}
+
+/// Counts a run. `hidden` are the failures that were found by checking past its known anomalies.
+pub fn count_run(
+    verdict: &VerdictRecord,
+    hidden: Vec<NamedFailure>,
+    is_known: &dyn Fn(&NamedFailure) -> bool,
+) -> CountedRun {
+    let count = |failure: NamedFailure| CountedFailure {
+        is_known: is_known(&failure),
+        kind: failure.kind,
+        description: failure.description,
+    };
+    let failures: Vec<_> = verdict.failures().into_iter().chain(hidden).map(count).collect();
+    let mut excused: Vec<(CountedFailure, ExcuseKind)> = Vec::new();
+    for (failure, why) in verdict.excused_failures() {
+        let failure = count(failure);
+        let mut listed = failures.iter().chain(excused.iter().map(|(one, _)| one));
+        if !failure.is_known && listed.all(|one| one.kind != failure.kind) {
+            excused.push((failure, why.excuse));
+        }
+    }
+
+    // The hunt as a whole has to satisfy the assertions that the run names.
+    let defers_assertions = verdict.assertions.values().any(|held| !held);
+    let is_deferred = |kind: &GapKind| defers_assertions && *kind == GapKind::AssertionNotReached;
+    let coverage = &verdict.coverage;
+    let gap = (coverage.gap_kinds.iter().zip(&coverage.missing)).find(|(kind, _)| !is_deferred(kind));
+    let doubt = verdict.doubt_with(gap.map(|(kind, _)| kind));
+    let lacks_only_assertions = coverage.gap_kinds.iter().any(is_deferred)
+        && doubt.is_none()
+        && verdict.excused.is_empty()
+        && !verdict.findings.is_empty();
+
+    let are_all_known = !failures.is_empty() && failures.iter().all(|failure| failure.is_known);
+    let class = match verdict.outcome {
+        RunOutcome::Invalid if !are_all_known => RunClass::Failed,
+        RunOutcome::Invalid if verdict.harness_errors.is_empty() => RunClass::Known,
+        RunOutcome::Invalid | RunOutcome::HarnessFailed => RunClass::HarnessError,
+        RunOutcome::Valid => RunClass::Valid,
+        RunOutcome::Unknown if lacks_only_assertions => RunClass::Valid,
+        RunOutcome::Unknown | RunOutcome::Interrupted => RunClass::Unknown,
+    };
+    let gap = gap.filter(|_| verdict.open_check().is_none());
+    CountedRun {
+        class,
+        failures,
+        excused,
+        doubt,
+        gap: gap.map(|(_, message)| message.clone()),
+    }
+}
