@@ -59,6 +59,9 @@ pub fn write(case: &Case, folder: &Path) -> io::Result<Vec<String>> {
             // Requests have to time out during the pause.
             Fault::Pause => " --plan plan.json --request-timeout 500ms",
             // Proxies need neither root nor namespaces.
+            Fault::GeneratedPartitions if case.is(Bug::DeposedLeaderReads) => {
+                " --network proxies --nemesis partition-leader --interval 2s"
+            }
             Fault::GeneratedPartitions => " --network proxies --nemesis partition --interval 1500ms",
             Fault::Partition | Fault::ThreeFailovers => {
                 " --network proxies --plan plan.json --request-timeout 500ms"
