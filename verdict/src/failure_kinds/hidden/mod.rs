@@ -175,6 +175,7 @@ fn may_appear_as(known: AnomalyKind, found: AnomalyKind, culprit: &Operation) ->
     match (known, found) {
         (LostUpdate, StaleRead) => culprit.f == Function::Cas,
         (_, NoLegalOrder | WrongBalance)
+        | (NoLegalOrder, StaleRead)
         | (LostWrite, StaleRead | IncompatibleOrder)
         | (Reordering, IncompatibleOrder)
         | (IncompatibleOrder, Reordering)

@@ -130,7 +130,8 @@ fn a_later_bug_is_found_behind_an_earlier_one() {
         ("set", Bug::Twice, Bug::Phantom, "set: phantom value"),
         ("counter", Bug::Twice, Bug::Rollback, "counter: lost write"),
     ] {
-        let history = history(name, 1, |id| Some(if id < 100 { first } else { second }));
+        let change = if name == "counter" { 190 } else { 100 };
+        let history = history(name, 1, |id| Some(if id < change { first } else { second }));
         let (reported, hidden) = search(name, &history);
         let found = hidden.found.iter().find(|(found, _)| found == kind);
         let (_, finding) = found.unwrap_or_else(|| panic!("{name}: {reported:?}, {hidden:?}"));
@@ -141,6 +142,7 @@ fn a_later_bug_is_found_behind_an_earlier_one() {
 
 #[test]
 fn the_consequences_of_one_bug_are_not_new_findings() {
+    let mut wrong = Vec::new();
     for name in ["cas", "register", "append", "set", "counter"] {
         for (bug, during) in [
             (Bug::StaleRead, 40..90),
@@ -152,13 +154,16 @@ fn the_consequences_of_one_bug_are_not_new_findings() {
             for seed in 0..10 {
                 let history = history(name, seed, |id| during.contains(&id).then_some(bug));
                 let (reported, hidden) = search(name, &history);
-                assert!(
-                    hidden.found.is_empty(),
-                    "{name} {bug:?} {seed}: {reported:?}, {hidden:?}"
+                wrong.extend(
+                    hidden
+                        .found
+                        .iter()
+                        .map(|(kind, _)| format!("{name} {bug:?} {seed}: {kind} behind {reported:?}")),
                 );
             }
         }
     }
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 #[test]
