@@ -271,7 +271,7 @@ def main() -> None:
     Handler.acks_early = options.bug == "acks-early"
     host, _, port = options.listen.partition(":")
     http.server.ThreadingHTTPServer.request_queue_size = 128  # The default of 5 drops concurrent connections.
-    print(f"starting on {options.listen}")  # Without any output, `fail_on_log` has nothing to check.
+    print(f"starting on {options.listen}")  # On some platforms, `fail_on_log` needs a line.
     http.server.ThreadingHTTPServer((host, int(port)), Handler).serve_forever()
 
 

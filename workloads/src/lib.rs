@@ -51,7 +51,7 @@ pub use load::{Load, LoadOption};
 pub use named::{Messaging, NamedWorkload, Needs};
 pub use options::Options;
 pub use perjury_checker::anomaly::{Anomaly, AnomalyKind};
-pub use signature::{crash_signature, signature_of, signature_of_report};
+pub use signature::{crash_position, crash_signature, signature_of, signature_of_report};
 pub use workload::{
     Call, Coverage, Failovers, FailpointCounts, FaultCounts, MinimumCoverage, OutcomeCounts, Workload,
     is_write,

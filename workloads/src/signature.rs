@@ -31,10 +31,15 @@ pub fn signature_of(text: &str) -> String {
 /// The signature of the crash report in an excerpt of a log, if it has one.
 pub fn crash_signature(text: &str) -> Option<String> {
     let lines: Vec<&str> = text.lines().collect();
-    let start = CRASH_WORDS
+    Some(signature_of_report(&lines[crash_position(&lines)?..]))
+}
+
+/// The index of the first line with the most specific word that begins crash reports.
+pub fn crash_position(lines: &[&str]) -> Option<usize> {
+    let lines: Vec<String> = lines.iter().map(|line| line.to_lowercase()).collect();
+    CRASH_WORDS
         .iter()
-        .find_map(|word| lines.iter().position(|line| line.to_lowercase().contains(word)))?;
-    Some(signature_of_report(&lines[start..]))
+        .find_map(|word| lines.iter().position(|line| line.contains(word)))
 }
 
 /// The signature of the report that begins with the first line. Other lines count only if they continue that report.

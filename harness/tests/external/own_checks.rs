@@ -5,8 +5,15 @@ use serde_json::{Value as Json, json};
 
 use super::{described, expect, perjury, write};
 
+const READS_BUFFERS: bool = cfg!(all(target_os = "linux", target_env = "gnu"));
+
 pub fn trials() -> Vec<Trial> {
     vec![
+        Trial::test(
+            "own checks: a line that was never flushed is found",
+            unflushed_line,
+        )
+        .with_ignored_flag(!READS_BUFFERS),
         Trial::test(
             "own checks: a crash does not excuse a panic at the restart",
             restart,
@@ -71,7 +78,16 @@ fn hidden_assertion() -> Result<(), Failed> {
     let verdict = run(before, "assertions = true\nfail_on_log = 'panicked'", fault, 2)?;
     assert_eq!(verdict_of(&verdict, "assertions"), Some("unknown"));
     // The node has also logged nothing.
-    assert_eq!(verdict_of(&verdict, "logs"), Some("unknown"));
+    let silence = if READS_BUFFERS { "valid" } else { "unknown" };
+    assert_eq!(verdict_of(&verdict, "logs"), Some(silence));
+    Ok(())
+}
+
+fn unflushed_line() -> Result<(), Failed> {
+    // `cut` prints through stdio, and never reaches the end of its input.
+    let before = "(echo panicked in a buffer; exec sleep 600) | cut -c 1-99 &";
+    let verdict = run(before, "fail_on_log = 'panicked'", "", 1)?;
+    assert_eq!(verdict["anomalies"][0]["signature"], "panicked in a buffer");
     Ok(())
 }
 

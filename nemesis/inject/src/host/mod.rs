@@ -1,6 +1,7 @@
 //! Starts and supervises local processes, and ensures that none outlives the control node.
 
 pub mod allowed;
+pub mod buffers;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod clocks;
 #[cfg(all(target_os = "linux", not(target_arch = "x86_64")))]

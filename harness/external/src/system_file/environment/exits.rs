@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
 use perjury_inject::host::supervisor::Report;
 use perjury_runner::Input;
+use perjury_verdict::output::{Ending, Exit};
 
 use super::ExternalCluster;
 
@@ -11,8 +13,21 @@ use super::ExternalCluster;
 const MAX_FAILED_STARTS: u32 = 5;
 const MIN_UPTIME: Duration = Duration::from_secs(1);
 
+fn ending_of(report: &Report) -> Ending {
+    match *report {
+        Report::Ended { code: Some(code), .. } => Ending::Code(code),
+        Report::Ended {
+            signal: Some(number), ..
+        } => Ending::Signal(
+            Signal::try_from(number).map_or_else(|_| number.to_string(), |signal| signal.to_string()),
+        ),
+        _ => Ending::NotStarted,
+    }
+}
+
 impl ExternalCluster {
     pub(super) fn on_exit(&mut self, index: usize, report: &Report) -> Option<Input> {
+        self.programs.get_mut(index).evidence.note_exit();
         let reason = self.programs.describe_exit(index, report);
         // A power failure that is under way needs the program to stay down.
         let may_restart = self.restart_crashed && !self.faults.awaits_program(index);
@@ -31,12 +46,13 @@ impl ExternalCluster {
             ));
             return Some(Input::NodeRetired(node));
         }
-        let signature = program.crash_signature(report);
-        self.output
-            .crash_signatures
-            .entry(node)
-            .or_default()
-            .push_back(signature);
+        let ending = ending_of(report);
+        self.output.exits.push(Exit {
+            node,
+            program: name.clone(),
+            name: program.name_crash(&ending),
+            ending,
+        });
         let reason = if *name == node.to_string() {
             reason
         } else {

@@ -63,6 +63,10 @@ impl Log {
         Ok(OwnedFd::from(writer).into())
     }
 
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// The file, once the output of a program that has ended is in it.
     pub fn complete_path(&self) -> &Path {
         self.drain();
@@ -82,17 +86,18 @@ impl Log {
     }
 
     /// The end of the log of a program that has ended: at most `bytes`, and nothing before the offset `from`.
-    pub fn tail(&self, bytes: u64, from: u64) -> String {
+    /// Returns the offset at which it begins, too.
+    pub fn tail(&self, bytes: u64, from: u64) -> (u64, Vec<u8>) {
         use std::io::{Read, Seek, SeekFrom};
 
         self.drain();
-        let read = || -> io::Result<String> {
+        let read = || -> io::Result<(u64, Vec<u8>)> {
             let mut file = File::open(&self.path)?;
             let length = file.metadata()?.len();
-            file.seek(SeekFrom::Start(length.saturating_sub(bytes).max(from)))?;
+            let offset = file.seek(SeekFrom::Start(length.saturating_sub(bytes).max(from)))?;
             let mut bytes = Vec::new();
             file.read_to_end(&mut bytes)?;
-            Ok(String::from_utf8_lossy(&bytes).into_owned())
+            Ok((offset, bytes))
         };
         read().unwrap_or_default()
     }
@@ -104,7 +109,8 @@ impl Log {
 
     /// The same without what precedes an offset.
     pub fn last_lines_from(&self, from: u64) -> String {
-        let text = self.tail(LAST_BYTES, from);
+        let (_, bytes) = self.tail(LAST_BYTES, from);
+        let text = String::from_utf8_lossy(&bytes);
         let lines: Vec<&str> = text
             .lines()
             .map(str::trim_end)

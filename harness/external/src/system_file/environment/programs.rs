@@ -34,7 +34,7 @@ pub(super) struct Program {
     // Declared before `log`, so that the process exits before its log is drained.
     supervisor: Option<Box<dyn Supervised>>,
     /// The process id of its supervisor, if that is local.
-    supervisor_id: Option<u32>,
+    pub supervisor_id: Option<u32>,
     pub log: Log,
     /// Its assertions, and the parts of its output that are not checked.
     pub evidence: Evidence,
@@ -290,6 +290,7 @@ impl Programs {
 
     /// Kills a program and its child processes; returns whether it was running.
     pub fn kill(&mut self, index: usize) -> bool {
+        self.all[index].save_buffers();
         self.kills.begin(index);
         let ran = self.all[index].supervisor.take().is_some();
         self.kills.finish(index);
@@ -301,6 +302,7 @@ impl Programs {
         let Some(disk) = self.shared_disk.take() else {
             return;
         };
+        self.all.iter_mut().for_each(Program::save_buffers);
         let (running, events) = (self.indexes_where(Program::is_running), disk.events.clone());
         running.iter().for_each(|index| self.kills.begin(*index));
         let mut lost = disk.unmount(
@@ -351,6 +353,9 @@ impl Programs {
     pub fn command_supervisor(&mut self, index: usize, command: SupervisorCommand) -> bool {
         if self.shared_folder.is_some() && self.command_shared_disk(index, &command) {
             return self.is_running(index);
+        }
+        if matches!(command, SupervisorCommand::Crash(_)) {
+            self.all[index].save_buffers();
         }
         let handle = self.all[index].supervisor.as_mut();
         if handle.is_some()

@@ -1,22 +1,17 @@
 //! Assertions in the format of Antithesis's SDKs: one JSON line when an assertion is declared (`hit` is false), and others when
 //! it is evaluated.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use perjury_checker::words::sanitize;
-use perjury_workloads::{AnomalyKind, Gap, GapKind};
+use perjury_verdict::output::{Allowed, Assertions, FailedAssertion, Origin, Unreadable};
 use serde::Deserialize;
 use serde_json::Value as Json;
 
 use super::evidence::AssertionPosition;
-use super::{ASSERTIONS_VARIABLE, Inspection, Line, MAX_LINE_CHARS, Output, Scan, lines_of, names_of};
+use super::{Line, Output, Signatures, lines_of};
 use crate::system_file::protocol::secrets::Secrets;
 
 const FIELD: &str = "antithesis_assert";
-
-/// The most assertions that are named as gaps.
-const MAX_GAPS: usize = 5;
 
 #[derive(Deserialize)]
 struct Assertion {
@@ -41,30 +36,6 @@ impl Assertion {
             _ => false,
         }
     }
-
-    fn is_covered(&self) -> bool {
-        !self.must_hit || self.hit && (self.condition || self.assert_type == "reachability")
-    }
-
-    fn story(&self, node: &str, when: &str) -> Vec<String> {
-        let what = if self.assert_type == "always" {
-            "An assertion failed"
-        } else {
-            "Unreachable code was reached"
-        };
-        let location = self.location["file"]
-            .as_str()
-            .map(|file| format!("at {file}:{}", self.location["begin_line"]));
-        let details = (!self.details.is_null()).then(|| format!("details: {}", self.details));
-        [
-            Some(format!("{what} on {node}{when}: {}", self.message)),
-            location,
-            details,
-        ]
-        .into_iter()
-        .flatten()
-        .collect()
-    }
 }
 
 /// The assertion in a line, if it has one. The SDKs also write other events.
@@ -77,140 +48,114 @@ fn parse(line: &Line) -> serde_json::Result<Option<Assertion>> {
     }
 }
 
-/// The assertions of all programs, by message.
-struct Tally<'a> {
+/// Collects the assertions of all programs.
+pub(super) struct AssertionReader<'a> {
     secrets: &'a Secrets,
-    scan: Scan,
-    is_covered: BTreeMap<String, bool>,
-    evaluated: BTreeSet<String>,
-    has_catalogue: bool,
+    signatures: Signatures,
+    assertions: Assertions,
+    /// The number of lines with an assertion.
+    count: usize,
 }
 
-impl Tally<'_> {
-    fn clean(&self, text: &str) -> String {
-        sanitize(&self.secrets.redact(text), MAX_LINE_CHARS)
+impl<'a> AssertionReader<'a> {
+    pub fn new(secrets: &'a Secrets) -> Self {
+        AssertionReader {
+            secrets,
+            signatures: Signatures::default(),
+            assertions: Assertions::default(),
+            count: 0,
+        }
     }
 
-    /// Adds a program's assertions, and returns whether it wrote any.
-    fn read(&mut self, output: &Output) -> io::Result<bool> {
-        let mut has_any = false;
-        for (start, path) in (1..).zip(&output.evidence.assertions) {
-            for line in lines_of(path)? {
-                let line = line?;
-                match parse(&line) {
-                    Ok(Some(assertion)) => {
-                        has_any = true;
-                        self.add(output, (start, line.offset), &assertion);
-                    }
-                    Ok(None) => {}
-                    Err(error) => {
-                        let doubt = format!("An assertion of {} could not be read: {error}.", output.name);
-                        self.scan.add_doubt(self.clean(&doubt));
-                    }
-                }
+    /// Reads programs of which at least one should have an assertion.
+    pub fn read_role(&mut self, outputs: &[Output]) {
+        let before = self.count;
+        outputs.iter().for_each(|output| self.read(output));
+        if self.count == before {
+            self.assertions
+                .silent
+                .extend(outputs.iter().map(|output| output.name.to_owned()));
+        }
+    }
+
+    pub fn read(&mut self, output: &Output) {
+        let mut result = Ok(());
+        for start in 1..=output.evidence.assertions.len() {
+            result = result.and(self.read_start(output, start));
+        }
+        self.assertions
+            .unreadable
+            .extend(result.err().map(|error| Unreadable {
+                program: output.name.to_owned(),
+                error: self.secrets.redact(&error.to_string()),
+            }));
+    }
+
+    pub fn finish(self) -> Assertions {
+        Assertions {
+            has_more: self.signatures.has_more,
+            ..self.assertions
+        }
+    }
+
+    /// Continues after an invalid line, and returns the first error.
+    fn read_start(&mut self, output: &Output, start: usize) -> io::Result<()> {
+        let mut result = Ok(());
+        for line in lines_of(&output.evidence.assertions[start - 1])? {
+            let line = line?;
+            match parse(&line) {
+                Ok(Some(assertion)) => self.add(output, (start, line.offset), &assertion),
+                Ok(None) => {}
+                Err(error) => result = result.and(Err(error.into())),
             }
         }
-        Ok(has_any)
+        result
     }
 
     fn add(&mut self, output: &Output, position: AssertionPosition, assertion: &Assertion) {
-        let Output { name, evidence, .. } = output;
-        self.has_catalogue |= !assertion.hit;
-        self.evaluated
-            .extend(assertion.hit.then(|| assertion.message.clone()));
-        *self.is_covered.entry(assertion.message.clone()).or_default() |= assertion.is_covered();
-        if !assertion.is_violation() {
+        let Assertion {
+            location, details, ..
+        } = assertion;
+        let message = self.secrets.redact(&assertion.message);
+        let is_reachability = assertion.assert_type == "reachability";
+        self.count += 1;
+        let state = self.assertions.states.entry(message.clone()).or_default();
+        state.is_declared |= !assertion.hit;
+        state.is_required |= assertion.must_hit;
+        state.was_reached |= assertion.hit;
+        state.has_held |= assertion.hit && (assertion.condition || is_reachability);
+        let mut excuses = output.evidence.excuses.iter();
+        let allowed = match excuses.find(|excuse| excuse.assertions.contains(&position)) {
+            // The SDKs report only the first failure in a process.
+            Some(excuse) if excuse.survivor == Some(position.0) => Allowed::Unknown,
+            Some(_) => Allowed::Yes,
+            None => Allowed::No,
+        };
+        if !assertion.is_violation() || !self.signatures.insert(allowed, &message) {
             return;
         }
-        let message = self.clean(&assertion.message);
-        let mut excuses = evidence.excuses.iter();
-        match excuses.find(|excuse| excuse.assertions.contains(&position)) {
-            Some(excuse) if excuse.survivor == Some(position.0) => self.scan.add_doubt(format!(
-                "An assertion failed on {name} while a fault allowed that, and the process kept running. The SDKs report \
-                 only the first failure, so it may also have failed later: {message}"
-            )),
-            Some(_) => {
-                self.scan
-                    .excused
-                    .get_or_insert_with(|| format!("{name}: {message}"));
-            }
-            None => {
-                let when = evidence.describe_time(|sample| sample.assertions > position);
-                let story = assertion.story(name, &when);
-                let story = story.iter().map(|line| self.clean(line)).collect();
-                // The SDKs identify an assertion by its message, which is a constant.
-                self.scan.add_violation(message, || story);
-            }
-        }
-    }
-
-    fn gaps(&self) -> Vec<Gap> {
-        let uncovered = self.is_covered.iter().filter(|(_, is_covered)| !**is_covered);
-        let mut gaps: Vec<String> = uncovered
-            .map(|(message, _)| {
-                format!(
-                    "the assertion \"{}\" was never reached or never held",
-                    self.clean(message)
-                )
-            })
-            .collect();
-        if gaps.len() > MAX_GAPS {
-            let more = gaps.split_off(MAX_GAPS).len();
-            gaps.push(format!("nor were {more} more assertions"));
-        }
-        let gap = |message| Gap::new(GapKind::AssertionNotReached, message);
-        gaps.into_iter().map(gap).collect()
-    }
-}
-
-/// Checks the assertions of the programs of each role.
-pub(super) fn check(roles: &[Vec<Output>], secrets: &Secrets, inspection: &mut Inspection) {
-    let mut tally = Tally {
-        secrets,
-        scan: Scan::default(),
-        is_covered: BTreeMap::new(),
-        evaluated: BTreeSet::new(),
-        has_catalogue: false,
-    };
-    for outputs in roles {
-        let mut has_any = false;
-        for output in outputs {
-            match tally.read(output) {
-                Ok(wrote) => has_any |= wrote,
-                Err(error) => tally.scan.add_doubt(format!(
-                    "The assertions of {} could not be read: {error}.",
-                    output.name
-                )),
-            }
-        }
-        if !has_any {
-            tally.scan.add_doubt(format!(
-                "{} wrote no assertion to the file in {ASSERTIONS_VARIABLE}.",
-                names_of(outputs)
-            ));
-        }
-    }
-    let (gaps, declared, evaluated) = (tally.gaps(), tally.is_covered.len(), tally.evaluated.len());
-    // If no assertion was evaluated, there is no finding, and the gaps explain why.
-    let has_result = evaluated > 0 || gaps.is_empty() || tally.scan.doubt.is_some();
-    inspection.gaps.extend(gaps);
-    let if_valid = match &tally.scan.excused {
-        Some(first) => {
-            format!("Assertions failed only while a fault allowed their node to fail, first on {first}")
-        }
-        None if tally.has_catalogue => format!("No assertion failed (reached: {evaluated} of {declared})."),
-        None => format!(
-            "No assertion failed (reached: {evaluated}). The SDK declared none in advance, so those that were not reached are unknown."
-        ),
-    };
-    if has_result {
-        inspection.add("assertions", AnomalyKind::FailedAssertion, tally.scan, if_valid);
+        let location = location["file"]
+            .as_str()
+            .map(|file| format!("{file}:{}", location["begin_line"]));
+        self.assertions.failures.push(FailedAssertion {
+            origin: Origin {
+                program: output.name.to_owned(),
+                written: output.evidence.written(|sample| sample.assertions > position),
+                allowed,
+            },
+            message,
+            is_unreachable: is_reachability,
+            location: location.map(|location| self.secrets.redact(&location)),
+            details: (!details.is_null()).then(|| self.secrets.redact(&details.to_string())),
+        });
     }
 }
 
 #[cfg(test)]
 mod tests {
     use perjury_checker::Verdict;
+    use perjury_verdict::Checked;
+    use perjury_workloads::{AnomalyKind, GapKind};
     use serde_json::json;
 
     use super::super::evidence::{Evidence, Excuse};
@@ -222,7 +167,7 @@ mod tests {
     }
 
     /// Checks one program, which wrote these files in its starts.
-    fn inspect(files: &[&str], excuse: Option<Excuse>) -> Inspection {
+    fn inspect(files: &[&str], excuse: Option<Excuse>) -> Checked {
         let folder = tempfile::tempdir().unwrap();
         let mut evidence = Evidence::default();
         evidence.excuses.extend(excuse);
@@ -236,9 +181,10 @@ mod tests {
             log: folder.path(),
             evidence: &evidence,
         };
-        let mut inspection = Inspection::default();
-        check(&[vec![output]], &Secrets::default(), &mut inspection);
-        inspection
+        let secrets = Secrets::default();
+        let mut reader = AssertionReader::new(&secrets);
+        reader.read_role(&[output]);
+        reader.finish().check()
     }
 
     fn verdict(files: &[&str], excuse: Option<Excuse>) -> Verdict {
@@ -284,5 +230,13 @@ mod tests {
         assert_eq!(both.anomalies.len(), 2);
         assert_eq!(both.anomalies[1..], inspect(&[&second], None).anomalies);
         assert_eq!(both.anomalies[0].kind, AnomalyKind::FailedAssertion);
+    }
+
+    #[test]
+    fn many_long_messages_stay_apart() {
+        let lines = (0..30).map(|rule| always(&format!("{} {rule}", "x".repeat(400)), true, false));
+        let checked = inspect(&[&lines.collect::<String>()], None);
+        let signatures = checked.details.iter().map(|detail| &detail.anomaly.signature);
+        assert_eq!(std::collections::BTreeSet::from_iter(signatures).len(), 30);
     }
 }

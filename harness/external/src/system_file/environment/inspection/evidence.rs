@@ -1,22 +1,22 @@
 //! What is recorded about a program's output during a run: where each start begins, when it grew, and which parts are excused.
 
+use std::collections::VecDeque;
 use std::fs::{File, Permissions};
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use perjury_inject::host::supervisor::Report;
-use perjury_workloads::{crash_signature, signature_of};
+use perjury_inject::host::buffers::{Unflushed, unbuffering_variables};
+use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, CrashName, Ending, Origin, Written};
 
-use super::ASSERTIONS_VARIABLE;
 use crate::system_file::environment::programs::Program;
 use crate::system_file::protocol::without_colours;
 use crate::system_file::schema::ProcessGroup;
 
-/// Python otherwise keeps standard output in a buffer, which a kill discards. A terminal would have the same effect in more
-/// languages, but many loggers write another format to one, which the patterns would not match.
-const UNBUFFERED: &str = "PYTHONUNBUFFERED=1";
+/// A program has survived the output that this many samples include. Unlike a time, the count does not grow while the control
+/// node is stalled.
+const SURVIVAL_SAMPLES: usize = 7;
 
 /// How far before the end of a log a crash report may begin. Stack traces follow it.
 const CRASH_REPORT_BYTES: u64 = 16 << 10;
@@ -36,6 +36,14 @@ pub struct Evidence {
     pub(super) log_starts: Vec<u64>,
     pub(super) excuses: Vec<Excuse>,
     samples: Vec<Sample>,
+    /// The length of the log at the latest samples.
+    recent_lengths: VecDeque<u64>,
+    /// Whether the latest start may have buffered output that is not in the log yet.
+    may_buffer: bool,
+    /// Whether all buffers could be read so far; `None` before the first attempt.
+    pub(super) has_buffers: Option<bool>,
+    /// The parts of the log that come from buffers, and may or may not have been printed during an excuse.
+    pub(super) undated: Vec<Range<u64>>,
 }
 
 /// The output from a time in which a fault allowed the program to fail.
@@ -67,18 +75,36 @@ impl Evidence {
     /// Records a start, and returns the words that go before its command to set its environment.
     pub fn prepare_start(&mut self, log_length: u64) -> io::Result<Vec<String>> {
         self.log_starts.push(log_length);
-        let mut words = Vec::from_iter(self.checks_log.then(|| UNBUFFERED.to_owned()));
-        if let Some(data) = &self.data {
-            let path = data.with_extension(format!("assertions-{}", self.assertions.len()));
-            // The program may run as another user.
-            File::create(&path)?.set_permissions(Permissions::from_mode(0o622))?;
+        if let Some(undated) = self.undated.last_mut() {
+            undated.end = undated.end.min(log_length);
+        }
+        self.may_buffer = self.checks_log;
+        let mut words = Vec::new();
+        if self.checks_log {
+            words.extend(unbuffering_variables());
+        }
+        if let Some(data) = self.data.clone() {
+            let path = self.add_assertions_file(&data)?;
             words.push(format!("{ASSERTIONS_VARIABLE}={}", path.display()));
-            self.assertions.push(path);
         }
         if !words.is_empty() {
             words.insert(0, "env".to_owned());
         }
         Ok(words)
+    }
+
+    /// Creates the file for the assertions of a start, beside `data`.
+    pub(super) fn add_assertions_file(&mut self, data: &Path) -> io::Result<PathBuf> {
+        let path = data.with_extension(format!("assertions-{}", self.assertions.len()));
+        // The program may run as another user.
+        File::create(&path)?.set_permissions(Permissions::from_mode(0o622))?;
+        self.assertions.push(path.clone());
+        Ok(path)
+    }
+
+    /// Records that the program has exited by itself, and so has no buffers left.
+    pub fn note_exit(&mut self) {
+        self.may_buffer = false;
     }
 
     /// Where the output of the latest start begins.
@@ -88,6 +114,8 @@ impl Evidence {
 
     /// Records how far the output has grown.
     pub(super) fn sample(&mut self, at_ns: u64, log: u64) {
+        self.recent_lengths.push_front(log);
+        self.recent_lengths.truncate(SURVIVAL_SAMPLES);
         let assertions = self.assertions_end();
         let last = self.samples.last();
         if last.is_none_or(|last| (last.log, last.assertions) != (log, assertions)) {
@@ -99,37 +127,91 @@ impl Evidence {
         }
     }
 
-    /// When a line was written, as ` at about 3.2 s`, from the first sample that includes it. Empty if none does.
-    pub(super) fn describe_time(&self, includes: impl Fn(&Sample) -> bool) -> String {
-        match self.samples.iter().position(includes) {
-            Some(0) => " during its startup".to_owned(),
-            Some(index) => format!(" at about {:.1} s", self.samples[index].at_ns as f64 / 1e9),
-            None => String::new(),
+    /// When a line was written, from the first sample that includes it.
+    pub(super) fn written(&self, includes: impl Fn(&Sample) -> bool) -> Option<Written> {
+        let index = self.samples.partition_point(|sample| !includes(sample));
+        let sample = self.samples.get(index)?;
+        Some(if index == 0 {
+            Written::Startup
+        } else {
+            Written::At(sample.at_ns)
+        })
+    }
+
+    /// The origin of the log's line at this offset.
+    pub(super) fn log_origin(&self, program: &str, offset: u64) -> Origin {
+        let allowed = if self.undated.iter().any(|part| part.contains(&offset)) {
+            Allowed::Unknown
+        } else if self.excuses.iter().any(|excuse| excuse.log.contains(&offset)) {
+            Allowed::Yes
+        } else {
+            Allowed::No
+        };
+        Origin {
+            program: program.to_owned(),
+            written: self.written(|sample| sample.log > offset),
+            allowed,
         }
+    }
+
+    /// Whether an excuse began or ended while the latest start was running.
+    fn is_partly_excused(&self) -> bool {
+        let start = self.log_starts.len();
+        self.excuses
+            .last()
+            .is_some_and(|excuse| [excuse.assertions.start.0, excuse.assertions.end.0].contains(&start))
     }
 
     fn assertions_end(&self) -> AssertionPosition {
         let last = self.assertions.last().and_then(|path| path.metadata().ok());
-        (self.assertions.len(), last.map_or(0, |file| file.len()))
+        (
+            self.assertions.len().max(self.log_starts.len()),
+            last.map_or(0, |file| file.len()),
+        )
     }
 }
 
 impl Program {
-    /// The signature of its crash: from its crash report, or from its last output if it exited with a code.
-    pub fn crash_signature(&self, report: &Report) -> Option<String> {
-        let start = self.evidence.last_start();
-        let tail = self.log.tail(CRASH_REPORT_BYTES, start);
-        let tail = without_colours(&tail);
-        let last_words =
-            || matches!(report, Report::Ended { code: Some(_), .. }).then(|| signature_of(&tail));
-        crash_signature(&tail)
-            .or_else(last_words)
-            .filter(|signature| !signature.is_empty())
+    /// Names the crash that has just ended its latest start.
+    pub fn name_crash(&self, ending: &Ending) -> CrashName {
+        let (offset, tail) = self.log.tail(CRASH_REPORT_BYTES, self.evidence.last_start());
+        let survived = self.evidence.recent_lengths.get(SURVIVAL_SAMPLES - 1);
+        let survived = survived.map_or(0, |length| length.saturating_sub(offset));
+        let (earlier, recent) = tail.split_at(tail.len().min(survived as usize));
+        let text = |bytes| without_colours(&String::from_utf8_lossy(bytes)).into_owned();
+        CrashName::of(ending, &text(earlier), &text(recent))
+    }
+
+    /// Its supervisor and its unflushed output, if it runs on this machine and its log is checked.
+    fn unflushed(&self) -> Option<(u32, Unflushed)> {
+        let supervisor = self
+            .supervisor_id
+            .filter(|_| self.evidence.may_buffer && self.is_running())?;
+        Some((supervisor, Unflushed::read(supervisor)?))
+    }
+
+    /// Copies its unflushed output to its log, before it is killed.
+    pub fn save_buffers(&mut self) {
+        if let Some((supervisor, unflushed)) = self.unflushed() {
+            if !unflushed.buffers.is_empty() && self.evidence.is_partly_excused() {
+                self.evidence.undated.push(self.log.length()..u64::MAX);
+            }
+            let is_saved = unflushed.write_to_log(supervisor).is_ok();
+            *self.evidence.has_buffers.get_or_insert(true) &= is_saved && unflushed.is_complete;
+        }
+        self.evidence.may_buffer = false;
     }
 
     /// Allows the program to exit and log errors until `end_excuse`.
     pub fn begin_excuse(&mut self) {
         if self.may_exit == 0 && !self.is_damaged {
+            // A crash would now discard its buffers without failing the run.
+            if self.log.length() == 0
+                && let Some((_, unflushed)) = self.unflushed()
+            {
+                *self.evidence.has_buffers.get_or_insert(true) &=
+                    unflushed.is_complete && unflushed.buffers.is_empty();
+            }
             self.evidence.excuses.push(Excuse {
                 log: self.log.length()..u64::MAX,
                 assertions: self.evidence.assertions_end()..(usize::MAX, 0),

@@ -1,4 +1,4 @@
-//! `fail_on_log`: patterns that must not occur in a program's standard output or standard error.
+//! Finds the lines that match `fail_on_log` in a program's standard output and standard error.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -6,9 +6,10 @@ use std::io;
 use std::os::unix::fs::FileExt;
 
 use perjury_checker::words::sanitize;
-use perjury_workloads::{AnomalyKind, signature_of_report};
+use perjury_verdict::output::{LogMatch, Logs, MAX_LINE_CHARS, ScannedLog, Unreadable};
+use perjury_workloads::signature_of_report;
 
-use super::{Inspection, Line, MAX_LINE_CHARS, Output, Scan, lines_of, names_of};
+use super::{Line, Output, Signatures, lines_of};
 use crate::system_file::protocol::secrets::Secrets;
 use crate::system_file::schema::LogPattern;
 
@@ -21,107 +22,107 @@ const MAX_REPORT_LINES: usize = 60;
 /// Output buffers are multiples of this size.
 const BUFFER_BLOCK: u64 = 1024;
 
-/// Checks the programs of each role against the role's patterns.
-pub(super) fn check(roles: &[(&[LogPattern], Vec<Output>)], secrets: &Secrets, inspection: &mut Inspection) {
-    let (mut scan, mut lines) = (Scan::default(), 0);
-    for (patterns, outputs) in roles {
-        let lines_before = lines;
+/// Collects the matches in the logs of all roles.
+pub(super) struct LogReader<'a> {
+    secrets: &'a Secrets,
+    signatures: Signatures,
+    logs: Logs,
+}
+
+impl<'a> LogReader<'a> {
+    pub fn new(secrets: &'a Secrets) -> Self {
+        LogReader {
+            secrets,
+            signatures: Signatures::default(),
+            logs: Logs::default(),
+        }
+    }
+
+    pub fn read_role(&mut self, patterns: &[LogPattern], outputs: &[Output]) {
+        let mut role = Vec::new();
         for output in outputs {
-            match scan_log(output, patterns, secrets, &mut scan) {
-                Ok(count) => lines += count,
-                Err(error) => {
-                    scan.add_doubt(format!("The log of {} could not be read: {error}.", output.name))
-                }
+            match self.read(patterns, output) {
+                Ok(log) => role.push(log),
+                Err(error) => self.logs.unreadable.push(Unreadable {
+                    program: output.name.to_owned(),
+                    error: error.to_string(),
+                }),
             }
         }
-        // One line shows that the role's program logs where Perjury reads, so its other nodes may be quiet.
-        if lines == lines_before {
-            scan.add_doubt(format!(
-                "`fail_on_log` had nothing to check: {} wrote nothing to standard output or standard error. Log there \
-                 without buffering, and print at least one line, for example at startup.",
-                names_of(outputs)
-            ));
+        self.logs.roles.push(role);
+    }
+
+    pub fn finish(self) -> Logs {
+        Logs {
+            has_more: self.signatures.has_more,
+            ..self.logs
         }
     }
-    let if_valid = match &scan.excused {
-        Some(line) => {
-            format!(
-                "Lines match `fail_on_log` only while a fault allowed their node to fail, first at {line}"
-            )
-        }
-        None => format!("No log line matches `fail_on_log` (lines checked: {lines})."),
-    };
-    inspection.add("logs", AnomalyKind::LogMatch, scan, if_valid);
-}
 
-/// Adds the matches in one log, and returns its number of lines.
-fn scan_log(
-    output: &Output,
-    patterns: &[LogPattern],
-    secrets: &Secrets,
-    scan: &mut Scan,
-) -> io::Result<usize> {
-    let mut lines = lines_of(output.log)?;
-    // The lines around the current one, which is at the index `current`.
-    let (mut window, mut current, mut count) = (VecDeque::<Line>::new(), 0, 0);
-    loop {
-        for line in lines.by_ref().take(current + MAX_REPORT_LINES - window.len()) {
-            window.push_back(line?);
+    fn matches(&self, pattern: &LogPattern, line: &str) -> bool {
+        self.secrets
+            .matched_unredacted(line, &pattern.source, |line| pattern.regex.is_match(line))
+    }
+
+    fn read(&mut self, patterns: &[LogPattern], output: &Output) -> io::Result<ScannedLog> {
+        let mut lines = lines_of(output.log)?;
+        // The lines around the current one, which is at the index `current`.
+        let (mut window, mut current, mut count) = (VecDeque::<Line>::new(), 0, 0);
+        loop {
+            for line in lines.by_ref().take(current + MAX_REPORT_LINES - window.len()) {
+                window.push_back(line?);
+            }
+            let Some(line) = window.get(current) else { break };
+            count += 1;
+            if let Some(pattern) = patterns.iter().find(|pattern| self.matches(pattern, &line.text)) {
+                self.add(output, pattern, &window, current);
+            }
+            if current == LINES_BEFORE {
+                window.pop_front();
+            } else {
+                current += 1;
+            }
         }
-        let Some(line) = window.get(current) else { break };
-        count += 1;
-        let matches = |pattern: &&LogPattern| {
-            secrets.matched_unredacted(&line.text, &pattern.source, |line| pattern.regex.is_match(line))
+        Ok(ScannedLog {
+            program: output.name.to_owned(),
+            lines: count,
+            has_buffers: output.evidence.has_buffers == Some(true),
+            is_cut: is_cut_by_buffer(output)?,
+        })
+    }
+
+    fn add(&mut self, output: &Output, pattern: &LogPattern, window: &VecDeque<Line>, current: usize) {
+        let line = &window[current];
+        let rest: Vec<&str> = window.range(current..).map(|line| &*line.text).collect();
+        // The next error's stack must not give this one its location. After a colon, the next match is still the message.
+        let is_next_error = |text: &&str| {
+            let is_frame = text.starts_with([' ', '\t']) || text.starts_with("panic(");
+            let repeats_match = |found: regex::Match| line.text.contains(found.as_str());
+            !is_frame && !line.text.ends_with(':') && pattern.regex.find(text).is_some_and(repeats_match)
         };
-        if let Some(pattern) = patterns.iter().find(matches) {
-            add_match(output, pattern, &window, current, scan);
+        let length = rest[1..]
+            .iter()
+            .take(LINES_AFTER)
+            .position(is_next_error)
+            .map_or(rest.len(), |index| index + 1);
+        let signature = signature_of_report(&rest[..length]);
+        let origin = output.evidence.log_origin(output.name, line.offset);
+        if !self.signatures.insert(origin.allowed, &signature) {
+            return;
         }
-        if current == LINES_BEFORE {
-            window.pop_front();
-        } else {
-            current += 1;
-        }
-    }
-    if is_cut_by_buffer(output)? {
-        scan.add_doubt(format!(
-            "{} buffers its output, so the end of its log was lost when it was killed. Flush each line, for example by \
-             starting it with `stdbuf -oL`.",
-            output.name
-        ));
-    }
-    Ok(count)
-}
-
-fn add_match(
-    output: &Output,
-    pattern: &LogPattern,
-    window: &VecDeque<Line>,
-    current: usize,
-    scan: &mut Scan,
-) {
-    let Output { name, evidence, .. } = output;
-    let line = &window[current];
-    let text = |line: &Line| sanitize(&line.text, MAX_LINE_CHARS);
-    let quote = |line: &Line| format!("{name}.log:{}: {}", line.number, text(line));
-    if evidence
-        .excuses
-        .iter()
-        .any(|excuse| excuse.log.contains(&line.offset))
-    {
-        scan.excused.get_or_insert_with(|| quote(line));
-        return;
-    }
-    let report: Vec<&str> = window.range(current..).map(|line| &*line.text).collect();
-    scan.add_violation(signature_of_report(&report), || {
-        let source = sanitize(&pattern.source, 60);
-        let when = evidence.describe_time(|sample| sample.log > line.offset);
-        let headline = format!("The log of {name} matches \"{source}\"{when}: {}", text(line));
-        let context = window.iter().take(current + 1 + LINES_AFTER).map(|other| {
-            let mark = if other.number == line.number { "→" } else { " " };
-            format!("{mark} {}", quote(other))
+        let context = window.iter().take(current + 1 + LINES_AFTER);
+        self.logs.matches.push(LogMatch {
+            origin,
+            pattern: self.secrets.redact_sparingly(&pattern.source),
+            former_signature: Some(signature_of_report(&rest)).filter(|former| *former != signature),
+            signature,
+            number: line.number,
+            text: line.text.clone(),
+            context: context
+                .map(|line| (line.number, sanitize(&line.text, MAX_LINE_CHARS)))
+                .collect(),
         });
-        [headline].into_iter().chain(context).collect()
-    });
+    }
 }
 
 /// Whether the output of some start is a whole number of buffers and ends within a line.
@@ -144,12 +145,17 @@ fn is_cut_by_buffer(output: &Output) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use perjury_checker::Verdict;
+    use perjury_verdict::Checked;
+    use perjury_verdict::output::MAX_SIGNATURES;
+    use perjury_workloads::AnomalyKind;
+    use rand::SeedableRng;
+    use rand::seq::SliceRandom;
 
     use super::super::evidence::{Evidence, Excuse};
     use super::*;
 
     /// Checks roles whose programs wrote these logs. The first `excused` bytes of each are excused.
-    fn inspect(roles: &[&[&str]], excused: u64) -> Inspection {
+    fn inspect(roles: &[&[&str]], excused: u64) -> Checked {
         let folder = tempfile::tempdir().unwrap();
         let mut evidence = Evidence::default();
         evidence.log_starts.push(0);
@@ -158,29 +164,39 @@ mod tests {
             assertions: (0, 0)..(0, 0),
             survivor: None,
         });
-        let mut paths = vec![Vec::new(); roles.len()];
-        for (role, logs) in roles.iter().enumerate() {
-            for (index, log) in logs.iter().enumerate() {
-                let path = folder.path().join(format!("{role}-{index}"));
-                std::fs::write(&path, log).unwrap();
-                paths[role].push(path);
-            }
-        }
-        let patterns: [LogPattern; 1] = ["panicked".parse().unwrap()];
-        let roles: Vec<_> = paths
-            .iter()
-            .map(|paths| {
-                let outputs = paths.iter().map(|log| Output {
-                    name: "n1",
+        let secrets = Secrets::default();
+        let mut reader = LogReader::new(&secrets);
+        for logs in roles {
+            let names: Vec<String> = (1..=logs.len()).map(|node| format!("n{node}")).collect();
+            let paths: Vec<_> = names.iter().map(|name| folder.path().join(name)).collect();
+            let mut outputs = Vec::new();
+            for ((name, log), text) in names.iter().zip(&paths).zip(*logs) {
+                std::fs::write(log, text).unwrap();
+                outputs.push(Output {
+                    name,
                     log,
                     evidence: &evidence,
                 });
-                (&patterns[..], outputs.collect())
-            })
-            .collect();
-        let mut inspection = Inspection::default();
-        check(&roles, &Secrets::default(), &mut inspection);
-        inspection
+            }
+            reader.read_role(&["panicked".parse().unwrap()], &outputs);
+        }
+        let stored = serde_json::to_string(&reader.finish()).unwrap();
+        serde_json::from_str::<Logs>(&stored).unwrap().check()
+    }
+
+    /// Errors with different signatures and one location.
+    fn known_errors(count: usize) -> Vec<String> {
+        let name = |index: usize| {
+            String::from_iter(
+                index
+                    .to_string()
+                    .bytes()
+                    .map(|digit| char::from(digit - b'0' + b'g')),
+            )
+        };
+        (0..count)
+            .map(|index| format!("panicked over tmp{}\n\tat pager.rs:269\n", name(index)))
+            .collect()
     }
 
     fn verdict(roles: &[&[&str]]) -> Verdict {
@@ -188,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn each_role_has_to_write_a_line() {
+    fn a_role_whose_buffers_were_not_read_has_to_write_a_line() {
         assert_eq!(verdict(&[&["started\n", ""]]), Verdict::Valid);
         assert_eq!(verdict(&[&["", ""]]), Verdict::Unknown);
         assert_eq!(verdict(&[&["started\n"], &[""]]), Verdict::Unknown);
@@ -221,5 +237,45 @@ mod tests {
         assert_eq!(both.anomalies.len(), 2);
         assert_eq!(both.anomalies[..1], one.anomalies);
         assert_eq!(one.anomalies[0].kind, AnomalyKind::LogMatch);
+    }
+
+    #[test]
+    fn banners_node_names_and_known_errors_do_not_change_a_new_one() {
+        for seed in 0..30 {
+            let (known, node) = (seed, seed % 3);
+            let mut parts = known_errors(known);
+            parts.extend(["Don't panic!\n", "assertions: on\n", "\n"].map(str::to_owned));
+            parts.push(format!("n{node} panicked over a checksum\n"));
+            parts.shuffle(&mut rand_chacha::ChaCha8Rng::seed_from_u64(seed as u64));
+            let (log, mut logs) = (parts.concat(), [""; 3]);
+            logs[node] = &log;
+            let checked = inspect(&[&logs], 0);
+            assert_eq!((checked.findings.len(), checked.anomalies.len()), (1, known + 1));
+            let new = checked
+                .details
+                .iter()
+                .find(|detail| detail.description.ends_with("checksum"));
+            assert_eq!(
+                new.unwrap().anomaly.signature.as_deref(),
+                Some("panicked over a checksum"),
+                "{log}"
+            );
+        }
+    }
+
+    #[test]
+    fn known_errors_leave_the_unrecorded_ones_unknown() {
+        let known = known_errors(MAX_SIGNATURES).concat();
+        let log = format!("{known}panicked anew\n");
+        let verdicts = |excused| {
+            Vec::from_iter(
+                inspect(&[&[&log]], excused)
+                    .findings
+                    .iter()
+                    .map(|finding| finding.verdict),
+            )
+        };
+        assert_eq!(verdicts(0), [Verdict::Invalid, Verdict::Unknown]);
+        assert_eq!(verdicts(known.len() as u64), [Verdict::Invalid]);
     }
 }

@@ -1,108 +1,78 @@
-//! Checks the nodes' own output after a run: `fail_on_log`, and `assertions`.
-//!
-//! A node may panic when a fault damages its data or removes it from the cluster, so its output from that time is excused.
+//! Reads the output of nodes and drivers after a run: matches of `fail_on_log`, assertions, panics and sanitizer reports.
 
 mod assertions;
 mod evidence;
 mod logs;
+mod reports;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
+use std::process::Command;
 use std::time::Instant;
 
-use perjury_checker::words::join_with_and;
-use perjury_checker::{Finding, Verdict, Witness};
 use perjury_engine::event_loop::Inbox;
-use perjury_nemesis::Node;
-use perjury_verdict::Checked;
-use perjury_verdict::output::NodeOutput;
-use perjury_workloads::{Anomaly, AnomalyKind, Gap};
+use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, Exit, MAX_SIGNATURES, NodeOutput};
 
 use super::ExternalCluster;
 use crate::system_file::protocol::without_colours;
+use crate::system_file::schema::SystemFile;
+use assertions::AssertionReader;
 pub(super) use evidence::Evidence;
+use logs::LogReader;
 
-/// The environment variable with the file that Antithesis's SDKs write to.
-const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
-
-const MAX_LINE_CHARS: usize = 300;
-const MAX_WITNESSES: usize = 10;
 const SAMPLE_INTERVAL_NS: u64 = 100_000_000;
+
+/// The name of the user's driver, and of its log.
+const DRIVER: &str = "driver";
 
 /// What is recorded about the output of the whole cluster during a run.
 #[derive(Debug, Default)]
 pub(super) struct OutputState {
-    pub crash_signatures: BTreeMap<Node, VecDeque<Option<String>>>,
+    /// The exits that no fault allowed.
+    pub exits: Vec<Exit>,
+    /// The record of the user's driver, which no fault allows to fail.
+    driver: Evidence,
     /// When the length of the nodes' output is next recorded.
     next_sample_ns: u64,
 }
 
 impl OutputState {
-    /// Sets the environment of the user's driver. `_data` is the root of the nodes' data.
+    /// Sets the environment of the user's driver. `data` is the root of the nodes' data.
     pub fn prepare_driver(
         &mut self,
-        _command: &mut std::process::Command,
-        _system_file: &crate::system_file::schema::SystemFile,
-        _data: &Path,
+        command: &mut Command,
+        system_file: &SystemFile,
+        data: &Path,
     ) -> io::Result<()> {
+        if system_file.groups.iter().any(|group| group.assertions) {
+            command.env(
+                ASSERTIONS_VARIABLE,
+                self.driver.add_assertions_file(&data.join(DRIVER))?,
+            );
+        }
         Ok(())
     }
 }
 
-/// What the nodes' own output shows.
-#[derive(Debug, Default)]
-pub struct Inspection {
-    /// One finding for the logs and one for the assertions, if the system file asks for them.
-    pub findings: Vec<Finding>,
-    /// Coverage gaps: assertions that should have been reached.
-    pub gaps: Vec<Gap>,
-    /// The kinds of the invalid findings.
-    pub anomalies: Vec<Anomaly>,
+/// The signatures that were recorded. Those that a fault allowed have their own limit, so that they displace no violation.
+#[derive(Default)]
+struct Signatures {
+    seen: BTreeMap<Allowed, BTreeSet<String>>,
+    /// Whether one that no fault allowed was over the limit.
+    has_more: bool,
 }
 
-impl Inspection {
-    /// Adds a finding: invalid if there are violations, unknown if there is a doubt, and otherwise valid.
-    fn add(&mut self, property: &str, kind: AnomalyKind, scan: Scan, if_valid: String) {
-        let (signatures, witnesses): (Vec<String>, Vec<Witness>) = scan.violations.into_iter().unzip();
-        let (verdict, sentence) = match (witnesses.first(), scan.doubt) {
-            (Some(witness), _) => (Verdict::Invalid, witness.story[0].clone()),
-            (None, Some(doubt)) => (Verdict::Unknown, doubt),
-            (None, None) => (Verdict::Valid, if_valid),
-        };
-        let finding = Finding::new(property, verdict, sentence, "the nodes' output");
-        self.findings.push(finding.with_evidence(0, witnesses));
-        self.anomalies
-            .extend(signatures.into_iter().map(|signature| Anomaly {
-                property: property.to_owned(),
-                kind,
-                signature: Some(signature),
-            }));
-    }
-}
-
-/// What one check has found so far.
-#[derive(Debug, Default)]
-struct Scan {
-    /// The first counterexample of each signature.
-    violations: Vec<(String, Witness)>,
-    /// The first reason why a violation may have been missed.
-    doubt: Option<String>,
-    /// The first violation that a fault excuses.
-    excused: Option<String>,
-}
-
-impl Scan {
-    fn add_violation(&mut self, signature: String, story: impl FnOnce() -> Vec<String>) {
-        let is_known = self.violations.iter().any(|(known, _)| *known == signature);
-        if !is_known && self.violations.len() < MAX_WITNESSES {
-            self.violations.push((signature, Witness::from_story(story())));
+impl Signatures {
+    /// Returns whether the signature is new and within the limit.
+    fn insert(&mut self, allowed: Allowed, signature: &str) -> bool {
+        let seen = self.seen.entry(allowed).or_default();
+        if seen.len() < MAX_SIGNATURES {
+            return seen.insert(signature.to_owned());
         }
-    }
-
-    fn add_doubt(&mut self, doubt: String) {
-        self.doubt.get_or_insert(doubt);
+        self.has_more |= allowed == Allowed::No && !seen.contains(signature);
+        false
     }
 }
 
@@ -111,12 +81,6 @@ struct Output<'a> {
     name: &'a str,
     log: &'a Path,
     evidence: &'a Evidence,
-}
-
-/// The programs' names, for a sentence.
-fn names_of(outputs: &[Output]) -> String {
-    let names: Vec<&str> = outputs.iter().map(|output| output.name).collect();
-    join_with_and(&names)
 }
 
 struct Line {
@@ -128,29 +92,30 @@ struct Line {
     is_complete: bool,
 }
 
+fn text_of(line: &[u8]) -> String {
+    without_colours(String::from_utf8_lossy(line).trim_end()).into_owned()
+}
+
 fn lines_of(path: &Path) -> io::Result<impl Iterator<Item = io::Result<Line>> + use<>> {
     let file = File::open(path)?;
     let (length, mut end) = (file.metadata()?.len(), 0);
-    let lines = BufReader::new(file).split(b'\n').zip(1..);
+    // The driver may still be writing.
+    let lines = BufReader::new(io::Read::take(file, length)).split(b'\n').zip(1..);
     Ok(lines.map(move |(bytes, number)| {
         let (bytes, offset) = (bytes?, end);
         end += bytes.len() as u64 + 1;
         Ok(Line {
             number,
             offset,
-            text: without_colours(String::from_utf8_lossy(&bytes).trim_end()).into_owned(),
+            text: text_of(&bytes),
             is_complete: end <= length,
         })
     }))
 }
 
 impl ExternalCluster {
-    /// Records how far the checked output has grown, if that is due, and returns when it is due again.
+    /// Records how far the output has grown, if that is due, and returns when it is due again.
     pub(super) fn sample_output(&mut self, inbox: &Inbox) -> Option<Instant> {
-        let groups = &self.system_file.groups;
-        groups
-            .iter()
-            .find(|group| group.assertions || !group.fail_on_log.is_empty())?;
         let at_ns = inbox.now_ns();
         if at_ns >= self.output.next_sample_ns {
             self.output.next_sample_ns = at_ns + SAMPLE_INTERVAL_NS;
@@ -158,52 +123,60 @@ impl ExternalCluster {
                 let program = self.programs.get_mut(index);
                 program.evidence.sample(at_ns, program.log.length());
             }
+            self.output.driver.sample(at_ns, self.driver_logs[1].length());
         }
         Some(inbox.instant_at(self.output.next_sample_ns))
     }
 
-    /// Stops all programs and checks their output.
+    /// Stops all programs and reads their output.
     pub fn inspect(&mut self) -> NodeOutput {
+        let (mut logs, mut assertions) = (LogReader::new(&self.secrets), AssertionReader::new(&self.secrets));
+        // The driver comes first, since it may fail once the nodes are gone.
+        let driver = Output {
+            name: DRIVER,
+            log: self.driver_logs[1].path(),
+            evidence: &self.output.driver,
+        };
+        assertions.read(&driver);
+        let mut reports = reports::read(&driver, &self.secrets);
         // Nodes log errors when their peers disappear or they shut down, so all are paused and then killed.
         for index in 0..self.layout.processes.len() {
             let _ = self.programs.pause(index);
         }
         self.programs.kill_all();
-        let (mut with_patterns, mut with_assertions) = (Vec::new(), Vec::new());
+        let (mut checks_logs, mut checks_assertions) = (false, false);
         for (group_index, group) in self.system_file.groups.iter().enumerate() {
-            let outputs = || -> Vec<Output> {
-                let programs = self.programs.iter();
-                programs
-                    .filter(|program| program.process.group == group_index)
-                    .map(|program| Output {
-                        name: &program.process.name,
-                        log: program.log.complete_path(),
-                        evidence: &program.evidence,
-                    })
-                    .collect()
-            };
-            if self.programs.indexes_of_group(group_index).is_empty() {
+            let programs = self.programs.iter();
+            let outputs: Vec<Output> = programs
+                .filter(|program| program.process.group == group_index)
+                .map(|program| Output {
+                    name: &program.process.name,
+                    log: program.log.complete_path(),
+                    evidence: &program.evidence,
+                })
+                .collect();
+            if outputs.is_empty() {
                 continue;
             }
-            with_patterns
-                .extend((!group.fail_on_log.is_empty()).then(|| (&group.fail_on_log[..], outputs())));
-            with_assertions.extend(group.assertions.then(outputs));
-        }
-        let mut inspection = Inspection::default();
-        if !with_patterns.is_empty() {
-            logs::check(&with_patterns, &self.secrets, &mut inspection);
-        }
-        if !with_assertions.is_empty() {
-            assertions::check(&with_assertions, &self.secrets, &mut inspection);
+            reports.extend(
+                outputs
+                    .iter()
+                    .flat_map(|output| reports::read(output, &self.secrets)),
+            );
+            if !group.fail_on_log.is_empty() {
+                checks_logs = true;
+                logs.read_role(&group.fail_on_log, &outputs);
+            }
+            if group.assertions {
+                checks_assertions = true;
+                assertions.read_role(&outputs);
+            }
         }
         NodeOutput {
-            checked: Checked {
-                findings: inspection.findings,
-                anomalies: inspection.anomalies,
-                details: Vec::new(),
-                gaps: inspection.gaps,
-            },
-            crash_signatures: std::mem::take(&mut self.output.crash_signatures),
+            logs: checks_logs.then(|| logs.finish()),
+            assertions: checks_assertions.then(|| assertions.finish()),
+            exits: std::mem::take(&mut self.output.exits),
+            reports,
         }
     }
 }

@@ -1,0 +1,215 @@
+use std::collections::BTreeSet;
+
+use perjury_checker::Verdict;
+use perjury_workloads::crash_signature;
+
+use super::*;
+
+const KNOWN: &str =
+    "thread 'worker' panicked at src/pager.rs:269:5:\npage is pinned\nnote: run with `RUST_BACKTRACE=1`\n";
+
+const BANNERS: [&str; 7] = [
+    "Don't panic!\n",
+    "config: panic_on_error=false, on panic: abort\n",
+    "PANIC handler installed\n",
+    "built with assertions, exception tables and AddressSanitizer: yes\n",
+    "nothing has panicked at startup\n",
+    "traceback limit: 10; DATA RACE detection is off\n",
+    "listening on port 80\n",
+];
+
+const ASAN: &str = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x60\nREAD of size 4\n    #0 0x55 in get /src/kv.c:12\n\n\
+    SUMMARY: AddressSanitizer: heap-use-after-free /src/kv.c:12 in get\nShadow bytes:\n==7==ABORTING\n";
+
+fn signal(name: &str) -> Ending {
+    Ending::Signal(name.to_owned())
+}
+
+fn signature(ending: &Ending, earlier: &str, recent: &str) -> String {
+    CrashName::of(ending, earlier, recent).signature.unwrap()
+}
+
+fn ordinary_crashes() -> Vec<(Ending, String)> {
+    let rust = "\nthread 'io' (7) panicked at src/wal.rs:88:5:\nassertion failed: is_sorted\nstack backtrace:\n   \
+        1: core::panicking::panic_fmt\n             at /rustc/library/core/src/panicking.rs:75:14\nnote: Some details are omitted\n";
+    let abort = "\nthread 'io' panicked at library/core/src/panicking.rs:218:5:\npanic in a function that cannot unwind\n\
+        thread caused non-unwinding panic. aborting.\n";
+    let join = "thread 'main' panicked at src/main.rs:9:5:\ncalled `Result::unwrap()` on an `Err` value: Any { .. }\n";
+    let stack = "\ngoroutine 7 [running]:\npanic({0x1})\n\t/go/runtime/panic.go:770 +0x1\nmain.apply()\n\t/src/raft.go:12 +0x1d\n";
+    let python = |error| {
+        format!(
+            "Traceback (most recent call last):\n  File \"node.py\", line 7, in serve\n    step()\n{error}\n"
+        )
+    };
+    let chained = "\nDuring handling of the above exception, another exception occurred:\n\n";
+    let java = "java.lang.IllegalStateException: gap\n\tat kv.Log.append(Log.java:12)\nCaused by: java.io.IOException\n\t\
+        at kv.Disk.write(Disk.java:5)\n\t... 1 more\n";
+    vec![
+        (Ending::Code(101), rust.to_owned()),
+        (Ending::Code(1), format!("{rust}FATAL: shutting down\n")),
+        (Ending::Code(101), format!("{rust}{join}")),
+        (signal("SIGABRT"), rust.to_owned()),
+        (signal("SIGABRT"), format!("{rust}{abort}")),
+        (
+            Ending::Code(2),
+            format!("panic: gap [recovered]\n\tpanic: gap\n{stack}"),
+        ),
+        (
+            Ending::Code(2),
+            format!("fatal error: concurrent map writes\n{stack}"),
+        ),
+        (
+            Ending::Code(2),
+            format!("{{\"level\":\"panic\",\"msg\":\"lost log\"}}\npanic: lost log\n{stack}"),
+        ),
+        (Ending::Code(1), python("AssertionError")),
+        (
+            Ending::Code(1),
+            python("KeyError: 'k1'") + chained + &python("ValueError"),
+        ),
+        (Ending::Code(1), format!("Exception in thread \"main\" {java}")),
+        (
+            Ending::Code(1),
+            format!("ERROR Exiting due to a fatal exception\n{java}"),
+        ),
+        (
+            signal("SIGABRT"),
+            "kv: kv.c:12: get: Assertion `found' failed.\n".to_owned(),
+        ),
+    ]
+}
+
+#[test]
+fn an_ordinary_crash_keeps_its_released_signature_whatever_precedes_it() {
+    for (ending, report) in ordinary_crashes() {
+        let released = crash_signature(&report).unwrap();
+        for before in BANNERS.into_iter().chain(["", KNOWN, ASAN]) {
+            for count in [1, 12] {
+                let before = before.repeat(count);
+                let name = CrashName::of(&ending, &before, &report);
+                assert_eq!(
+                    (name.signature.as_ref(), name.former_signature),
+                    (Some(&released), None),
+                    "{before}"
+                );
+                assert_eq!(
+                    signature(&ending, "", &format!("{before}{report}")),
+                    released,
+                    "{before}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn survived_output_does_not_name_a_crash() {
+    let ends = [
+        (signal("SIGSEGV"), "", "signal SIGSEGV"),
+        (signal("SIGABRT"), "a request\n", "signal SIGABRT"),
+        (Ending::Code(101), "", "exit code 101"),
+        (Ending::Code(1), "the log has a gap\n", "the log has a gap"),
+        (Ending::Code(1), "FATAL: gap at 7\nbye\n", "FATAL gap at"),
+        (
+            signal("SIGSEGV"),
+            "=== ASSERTION FAILED ===\n",
+            "ASSERTION FAILED",
+        ),
+        (
+            Ending::Code(1),
+            ASAN,
+            "AddressSanitizer heap use after free kv.c:12 in get",
+        ),
+    ];
+    for (ending, recent, expected) in ends {
+        for earlier in BANNERS.into_iter().chain(["", KNOWN, "FATAL: not ready\n"]) {
+            assert_eq!(signature(&ending, earlier, recent), expected, "{earlier}");
+        }
+        assert_eq!(CrashName::of(&ending, KNOWN, recent).former_signature, None);
+    }
+    assert_eq!(signature(&signal("SIGSEGV"), "", KNOWN), "signal SIGSEGV");
+    assert_eq!(signature(&Ending::Code(1), KNOWN, KNOWN), "exit code 1");
+}
+
+#[test]
+fn a_slow_exit_keeps_a_report_that_is_always_fatal() {
+    let main = KNOWN.replace("worker", "main");
+    assert_eq!(
+        Some(signature(&Ending::Code(101), &main, "")),
+        crash_signature(&main)
+    );
+}
+
+#[test]
+fn a_renamed_crash_has_its_former_signature() {
+    let former = |ending, earlier, recent| CrashName::of(&ending, earlier, recent).former_signature.unwrap();
+    assert_eq!(former(signal("SIGSEGV"), "listening\n", ""), "");
+    assert_eq!(former(Ending::Code(3), "", ""), "");
+    assert_eq!(former(Ending::Code(3), "listening\n", ""), "listening");
+    assert_eq!(former(Ending::Code(1), "", ASAN), "ABORTING");
+}
+
+#[test]
+fn panics_and_sanitizers_are_reports_and_banners_are_not() {
+    let reports = [
+        (KNOWN, "pager.rs:269:5: page is pinned"),
+        (ASAN, "kv.c:12 in get"),
+        (
+            "WARNING: ThreadSanitizer: data race (pid=7)\nSUMMARY: ThreadSanitizer: data race kv.c:13",
+            "kv.c:13",
+        ),
+        (
+            "==7==WARNING: MemorySanitizer: use-of-uninitialized-value",
+            "value",
+        ),
+        ("==7==ERROR: LeakSanitizer: detected memory leaks", "leaks"),
+        ("kv.c:19:44: runtime error: signed integer overflow", "overflow"),
+        (
+            "WARNING: DATA RACE\nWrite at 0x1:\n  main.put()\n      /src/kv.go:9 +0x4",
+            "kv.go:9",
+        ),
+        (
+            "panic: gap\n\ngoroutine 1 [running]:\nmain.main()\n\t/src/kv.go:5 +0x1",
+            "gap at /src/kv.go:5",
+        ),
+        ("2026/01/02 03:04:05 http: panic serving 127.0.0.1:9: gap", "gap"),
+    ];
+    for (report, end) in reports {
+        assert!(
+            summarize_report(report.lines()).unwrap().ends_with(end),
+            "{report}"
+        );
+        assert!(reports::contains_any(
+            report.lines().next().unwrap(),
+            &REPORT_WORDS
+        ));
+    }
+    let summaries = BANNERS.map(|banner| summarize_report(banner.lines()));
+    assert_eq!(BTreeSet::from(summaries), BTreeSet::from([None]));
+}
+
+#[test]
+fn silence_is_evidence_only_if_the_buffers_were_read() {
+    let log = |lines, has_buffers| ScannedLog {
+        lines,
+        has_buffers,
+        ..ScannedLog::default()
+    };
+    let verdict = |roles| {
+        Logs {
+            roles,
+            ..Logs::default()
+        }
+        .check()
+        .findings[0]
+            .verdict
+    };
+    assert_eq!(verdict(vec![vec![log(0, true)]]), Verdict::Valid);
+    assert_eq!(verdict(vec![vec![log(1, false), log(0, false)]]), Verdict::Valid);
+    assert_eq!(verdict(vec![vec![log(0, true), log(0, false)]]), Verdict::Unknown);
+    assert_eq!(
+        verdict(vec![vec![log(1, true)], vec![log(0, false)]]),
+        Verdict::Unknown
+    );
+    assert_eq!(verdict(vec![]), Verdict::Unknown);
+}
