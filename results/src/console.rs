@@ -133,6 +133,9 @@ fn write_summary(
         }
         write_system(out, evidence, verdict, paint)?;
         write_coverage(out, verdict, paint)?;
+        for report in headline::log_reports(verdict) {
+            writeln!(out, "  {} {report}", paint.bold("warning  "))?;
+        }
     }
     if let Some(problem) = &evidence.history_problem {
         writeln!(

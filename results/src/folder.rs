@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use perjury_nemesis::Node;
-use perjury_verdict::{FaultRecord, Notice};
+use perjury_verdict::{FaultRecord, Notice, Observations};
 
 use crate::agreement::AgreementRecord;
 use crate::error::StoreError;
@@ -14,8 +14,8 @@ use crate::files::{read_json, read_versioned, write_json};
 use crate::gossip::GossipRecord;
 use crate::history::read_history;
 use crate::layout::{
-    AGREEMENT, CLUSTER, FAULTS, GOSSIP, HISTORY, JUNIT, LIKELIHOOD, MESSAGES, NODES, REPORT, RunLock, TEST,
-    VERDICT,
+    AGREEMENT, CLUSTER, FAULTS, GOSSIP, HISTORY, JUNIT, LIKELIHOOD, MESSAGES, NODES, OBSERVATIONS, REPORT,
+    RunLock, TEST, VERDICT,
 };
 use crate::likelihood::LikelihoodRecord;
 use crate::record::{SCHEMA, TestRecord};
@@ -107,6 +107,14 @@ impl RunFolder {
     /// If the file is corrupt or has a newer schema.
     pub fn verdict(&self) -> Result<Option<VerdictRecord>, StoreError> {
         Ok(self.read_optional(VERDICT)?.map(perjury_verdict::migrate_verdict))
+    }
+
+    /// Reads `observations.json`; `None` if the run has not ended, or an earlier version stored it.
+    ///
+    /// # Errors
+    /// If the file is corrupt or has a newer schema.
+    pub fn observations(&self) -> Result<Option<Observations>, StoreError> {
+        self.read_optional(OBSERVATIONS)
     }
 
     fn read_gossip(&self) -> Result<Option<GossipRecord>, StoreError> {

@@ -460,6 +460,18 @@ pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
     problems
 }
 
+/// The panics and sanitizer reports in the logs, a line each.
+pub(crate) fn log_reports(verdict: &VerdictRecord) -> Vec<String> {
+    const SHOWN: usize = 10;
+    let reports = verdict.log_reports.iter().take(SHOWN);
+    let more = verdict.log_reports.len().saturating_sub(SHOWN) as u64;
+    let more = (more > 0).then(|| format!("{} in verdict.json", words::plural(more, "more report")));
+    reports
+        .map(|report| words::sanitize(report, 400))
+        .chain(more)
+        .collect()
+}
+
 fn describe_undecided(verdict: &VerdictRecord) -> String {
     if let Some(finding) = verdict.open_check() {
         return words::sanitize(&finding.sentence, MAX_HEADLINE_CHARS);

@@ -40,6 +40,9 @@ pub fn render(evidence: &Evidence) -> String {
     for sentence in availability::describe(evidence) {
         suite.add_property(Property::new("availability", sentence));
     }
+    for report in evidence.verdict.iter().flat_map(crate::headline::log_reports) {
+        suite.add_property(Property::new("log report", report));
+    }
     let mut headline = Headline::of(evidence);
     headline.details.extend(causes::describe(evidence));
     let cases = CaseBuilder {

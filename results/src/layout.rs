@@ -12,6 +12,7 @@ pub(crate) const HISTORY: &str = "history.jsonl";
 pub(crate) const CLUSTER: &str = "cluster.jsonl";
 pub(crate) const FAULTS: &str = "faults.json";
 pub(crate) const MESSAGES: &str = "messages.jsonl";
+pub(crate) const OBSERVATIONS: &str = "observations.json";
 pub(crate) const VERDICT: &str = "verdict.json";
 pub(crate) const REPORT: &str = "report.html";
 pub(crate) const JUNIT: &str = "junit.xml";

@@ -18,9 +18,8 @@ pub(crate) fn client_of(process: u64, test: &TestRecord) -> u64 {
 impl Evidence {
     /// Rewrites the findings to use client numbers instead of process numbers, and history indexes as operation ids.
     pub fn with_client_names(mut self) -> Self {
-        let findings = self.verdict.iter_mut().flat_map(|verdict| &mut verdict.findings);
-        for finding in findings {
-            name(finding, &self.test);
+        if let Some(verdict) = &mut self.verdict {
+            verdict.reword(|finding| name(finding, &self.test));
         }
         self
     }

@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use perjury_checker::Event;
 use perjury_checker::formats::{add_header, write_event};
 use perjury_nemesis::Node;
-use perjury_verdict::{FaultRecord, Messages, Notice};
+use perjury_verdict::{FaultRecord, Messages, Notice, Observations, SCHEMA};
 
 use crate::error::StoreError;
 use crate::files::{LineWriter, write_json};
 use crate::folder::RunFolder;
-use crate::layout::{CLUSTER, FAULTS, HISTORY, MESSAGES, NODES, RunLock, TEST, VERDICT};
+use crate::layout::{CLUSTER, FAULTS, HISTORY, MESSAGES, NODES, OBSERVATIONS, RunLock, TEST, VERDICT};
 use crate::record::TestRecord;
 use perjury_verdict::VerdictRecord;
 
@@ -125,6 +125,25 @@ impl RunWriter {
     /// If they cannot be written.
     pub fn write_messages(&self, messages: &Messages, verdict: &VerdictRecord) -> Result<(), StoreError> {
         crate::messages::write(&self.folder.path().join(MESSAGES), messages, verdict)
+    }
+
+    /// Completes the history, and writes `observations.json`. The two are enough to decide the verdict.
+    ///
+    /// # Errors
+    /// If one of them cannot be written.
+    pub fn write_observations(&mut self, observations: &Observations) -> Result<(), StoreError> {
+        #[derive(serde::Serialize)]
+        struct Versioned<'a> {
+            schema: u32,
+            #[serde(flatten)]
+            observations: &'a Observations,
+        }
+        self.flush()?;
+        let schema = SCHEMA;
+        write_json(
+            &self.folder.path().join(OBSERVATIONS),
+            &Versioned { schema, observations },
+        )
     }
 
     /// Writes `faults.json` and `verdict.json` and releases the lock. Use [`RunFolder::write_reports`] to write the reports.

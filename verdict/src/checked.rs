@@ -1,7 +1,10 @@
 //! The results of checks, before any of them is excused.
 
-use perjury_checker::Finding;
-use perjury_workloads::{Anomaly, Gap};
+use std::collections::BTreeSet;
+
+use perjury_checker::anomaly::{self, Classified};
+use perjury_checker::{Finding, Verdict};
+use perjury_workloads::{Anomaly, AnomalyKind, Gap};
 use serde::{Deserialize, Serialize};
 
 /// What one or more checks found.
@@ -38,4 +41,46 @@ impl Checked {
         self.details.extend(more.details);
         self.gaps.extend(more.gaps);
     }
+}
+
+impl From<Vec<Classified>> for Checked {
+    fn from(classified: Vec<Classified>) -> Self {
+        let (findings, anomalies) = anomaly::unzip(classified);
+        Checked {
+            anomalies,
+            ..findings.into()
+        }
+    }
+}
+
+impl From<Vec<Finding>> for Checked {
+    fn from(findings: Vec<Finding>) -> Self {
+        Checked {
+            findings,
+            ..Checked::default()
+        }
+    }
+}
+
+/// The distinct anomalies of the invalid findings: those of its property for each, or else the kind that the property implies.
+pub(crate) fn anomalies_of<'a>(
+    findings: impl IntoIterator<Item = &'a Finding>,
+    known: &[Anomaly],
+) -> Vec<Anomaly> {
+    let mut anomalies = Vec::new();
+    for finding in findings.into_iter().filter(|one| one.verdict == Verdict::Invalid) {
+        let mut own = known
+            .iter()
+            .filter(|one| one.property == finding.property)
+            .peekable();
+        anomalies.extend(own.peek().is_none().then(|| Anomaly {
+            property: finding.property.clone(),
+            kind: AnomalyKind::of_property(&finding.property),
+            signature: None,
+        }));
+        anomalies.extend(own.cloned());
+    }
+    let mut seen = BTreeSet::new();
+    anomalies.retain(|anomaly| seen.insert(anomaly.clone()));
+    anomalies
 }

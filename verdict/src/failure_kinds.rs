@@ -168,10 +168,10 @@ impl VerdictRecord {
 
 fn name_failure(failure: &SystemFailure) -> Option<NamedFailure> {
     let mut named = NamedFailure::new(describe_failure(failure).next()?, first_line(&failure.reason));
-    // Earlier versions took no signature from a signal or a sanitizer's report.
-    if named.signal().is_some() || named.kind.contains("Sanitizer") {
-        named.former_kind = Some(CRASH.to_owned());
-    }
+    named.former_kind = failure.former_signature.as_deref().map(|former| match former {
+        "" => CRASH.to_owned(),
+        _ => format!("{CRASH}: {former}"),
+    });
     Some(named)
 }
 

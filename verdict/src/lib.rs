@@ -1,32 +1,44 @@
 //! What a run observed, and its verdict.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
+//! A run records [`Observations`] and excuses nothing. [`decide`] turns them and the checkers' findings into a [`Summary`], by
+//! the tables in `rules.rs`. Its stored form is the [`VerdictRecord`]. No other crate can make or change either.
 
 mod availability;
 mod checked;
 pub mod data;
+mod decision;
 pub mod exit;
 mod failure;
 pub mod failure_kinds;
 mod harness_error;
+pub mod load;
 mod messages;
 mod migration;
 mod notice;
+mod observations;
 pub mod output;
 mod record;
+pub mod requests;
+mod rules;
+mod suspect;
 mod traces;
 pub mod words;
 
 pub use availability::{Availability, MissedFailover, ObservedFailover, Outage, Recovery, RecoveryEvidence};
 pub use checked::{Checked, Detail};
+pub use decision::{Summary, SummaryFields, decide};
 pub use failure::Failure;
 pub use failure_kinds::NamedFailure;
 pub use harness_error::{HarnessError, HarnessErrorKind};
 pub use messages::{Fate, Message, Messages};
-pub use migration::migrate_verdict;
+pub use migration::{migrate_verdict, redecide};
 pub use notice::{ClusterView, FaultEffect, FaultRecord, Notice, Phase};
+pub use observations::{Migrated, Observations, TestFacts, UnreadableResponses};
 pub use record::{
     ExcuseKind, Excused, LIVENESS, PROTOCOL, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure,
-    SystemFailureKind, VerdictRecord,
+    SystemFailureKind, VerdictFields, VerdictRecord,
 };
+pub use rules::describe_rules;
 pub use traces::{Election, INVARIANTS, MutantSeen, TracedStep, ViolationRecord};

@@ -1,21 +1,63 @@
 //! In-memory migration of runs that were stored by earlier versions.
 
+use std::time::Duration;
+
 use perjury_checker::Finding;
 use perjury_checker::transactions::Phenomenon;
 use perjury_workloads::AnomalyKind::{self, *};
 use perjury_workloads::{Anomaly, kafka};
 
-use crate::record::VerdictRecord;
+use crate::checked::{Checked, anomalies_of};
+use crate::decision::decide;
+use crate::harness_error::{HarnessError, HarnessErrorKind};
+use crate::observations::{Migrated, Observations};
+use crate::record::{RunOutcome, VerdictFields, VerdictRecord};
 use crate::traces::{TracedStep, ViolationRecord};
 
 /// Adds what earlier versions stored only as sentences.
 pub fn migrate_verdict(verdict: VerdictRecord) -> VerdictRecord {
-    let mut verdict = add_violation(verdict);
+    let mut verdict = add_violation(verdict.0);
     if verdict.anomalies.is_empty() {
         let anomalies: Vec<Anomaly> = verdict.findings.iter().filter_map(parse_anomaly).collect();
-        verdict.set_anomalies(&anomalies);
+        verdict.anomalies = anomalies_of(&verdict.findings, &anomalies);
     }
-    verdict
+    VerdictRecord(verdict)
+}
+
+/// Decides again for a run that was stored without observations. Its verdict and the overload in its `test.json` stand in for them.
+pub fn redecide(stored: VerdictRecord, overload: Option<String>, history: Checked) -> VerdictRecord {
+    let mut stored = stored.0;
+    let is_kept = |property: &str| history.findings.iter().all(|new| new.property != property);
+    stored.findings.retain(|finding| is_kept(&finding.property));
+    stored.anomalies.retain(|anomaly| is_kept(&anomaly.property));
+    let errors = stored.harness_errors.iter();
+    let run = Observations {
+        interrupted: stored.outcome == RunOutcome::Interrupted,
+        coverage: stored.coverage.clone(),
+        harness_errors: errors
+            .map(|message| HarnessError::new(HarnessErrorKind::Other, message))
+            .collect(),
+        checked: Checked {
+            anomalies: stored.anomalies,
+            ..stored.findings.into()
+        },
+        migrated: Migrated {
+            failures: stored.system_failures.clone(),
+            overload,
+        },
+        ..Observations::default()
+    };
+    let new = decide(&run, history)
+        .to_record(&run, &stored.id, Duration::ZERO)
+        .0;
+    VerdictRecord(VerdictFields {
+        outcome: new.outcome,
+        exit_code: new.exit_code,
+        findings: new.findings,
+        anomalies: new.anomalies,
+        excused: new.excused,
+        ..stored
+    })
 }
 
 type Phrase = (&'static str, AnomalyKind);
@@ -123,7 +165,7 @@ fn parse_anomaly(finding: &Finding) -> Option<Anomaly> {
 
 /// The first release stored an invariant violation only as sentences: `3.210 s  n2: …` for a step, `At 3.214 s …` for
 /// the violation.
-fn add_violation(mut verdict: VerdictRecord) -> VerdictRecord {
+fn add_violation(mut verdict: VerdictFields) -> VerdictFields {
     let recovered = || {
         verdict.findings.iter().find_map(|finding| {
             let witness = finding
@@ -159,8 +201,6 @@ fn parse_seconds(text: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use perjury_checker::{HistoryBuilder, Outcome, Value};
     use perjury_workloads::{Options, Property};
 

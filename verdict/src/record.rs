@@ -1,16 +1,17 @@
 //! The versioned record of a verdict: `verdict.json`.
 
 use std::collections::BTreeMap;
+use std::ops::Deref;
 
 use perjury_checker::quorum::Visibility;
 use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::Node;
-use perjury_workloads::{Anomaly, AnomalyKind, Coverage};
+use perjury_workloads::{Anomaly, Coverage};
 use serde::{Deserialize, Serialize};
 
 use crate::availability::{Availability, RecoveryEvidence};
 use crate::checked::Detail;
-use crate::harness_error::HarnessErrorKind;
+use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::traces::{Election, MutantSeen, ViolationRecord};
 
 /// The schema version that this program writes, and the newest that it reads. Adding a field with a default does not need a
@@ -52,9 +53,22 @@ impl RunOutcome {
     }
 }
 
-/// The verdict of a run: `verdict.json`.
+/// The verdict of a run: `verdict.json`. It comes from [`decide`](crate::decide) or from a stored run, and is read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VerdictRecord {
+#[serde(transparent)]
+pub struct VerdictRecord(pub(crate) VerdictFields);
+
+impl Deref for VerdictRecord {
+    type Target = VerdictFields;
+
+    fn deref(&self) -> &VerdictFields {
+        &self.0
+    }
+}
+
+/// What a [`VerdictRecord`] says.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VerdictFields {
     /// The schema version: [`SCHEMA`].
     pub schema: u32,
     /// The run's id.
@@ -137,27 +151,20 @@ impl VerdictRecord {
             .unwrap_or(Verdict::Unknown)
     }
 
-    /// Gives each invalid finding the anomalies of its property, or else the kind that the property implies.
-    pub fn set_anomalies(&mut self, known: &[Anomaly]) {
-        let mut anomalies = Vec::new();
-        for finding in self.findings.iter().filter(|one| one.verdict == Verdict::Invalid) {
-            let implied = Anomaly {
-                property: finding.property.clone(),
-                kind: AnomalyKind::of_property(&finding.property),
-                signature: None,
-            };
-            let mut own = known
-                .iter()
-                .filter(|one| one.property == finding.property)
-                .peekable();
-            let implied = own.peek().is_none().then_some(&implied);
-            for anomaly in own.chain(implied) {
-                if !anomalies.contains(anomaly) {
-                    anomalies.push(anomaly.clone());
-                }
-            }
+    /// The same verdict for a copy of its run.
+    #[must_use]
+    pub fn with_id(mut self, id: &str) -> Self {
+        id.clone_into(&mut self.0.id);
+        self
+    }
+
+    /// Lets a report rename clients or rescale times in each finding. The finding's property and verdict stay.
+    pub fn reword(&mut self, mut change: impl FnMut(&mut Finding)) {
+        for finding in &mut self.0.findings {
+            let kept = (finding.property.clone(), finding.verdict);
+            change(finding);
+            (finding.property, finding.verdict) = kept;
         }
-        self.anomalies = anomalies;
     }
 
     /// The first finding that is invalid.
@@ -217,6 +224,9 @@ pub struct SystemFailure {
     /// What separates a crash from others, such as the message of a panic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signature: Option<String>,
+    /// The signature that earlier versions gave the same crash, if it differs. It is empty if they gave none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_signature: Option<String>,
 }
 
 /// The kind of a [`SystemFailure`].
@@ -258,6 +268,22 @@ pub struct Excused {
     /// The kinds of that finding's violations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<Anomaly>,
+    /// The failure, if it is a timeout of the harness.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub harness_error: Option<HarnessError>,
+}
+
+impl Excused {
+    pub(crate) fn new(excuse: ExcuseKind, reason: String) -> Self {
+        Excused {
+            excuse,
+            reason,
+            failure: None,
+            finding: None,
+            anomalies: Vec::new(),
+            harness_error: None,
+        }
+    }
 }
 
 /// The name of a rule that excuses failures.
@@ -265,9 +291,22 @@ pub struct Excused {
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "the table of rules explains them")]
 pub enum ExcuseKind {
-    Overload,
-    LargeValues,
+    SafetyOnly,
+    FullDisk,
+    DriverSilent,
     FaultNotUndone,
+    LostQuorum,
+    Unreadable,
+    MayBeFollower,
+    BlockingRead,
+    SameWhenHealthy,
+    NeverWorked,
+    DamagedData,
+    NodeNotTried,
+    LegalRejection,
+    OutageNotProven,
+    LargeValues,
+    Overload,
     /// A kind that a later version wrote.
     #[serde(other)]
     Other,

@@ -51,6 +51,8 @@ pub enum GapKind {
     CutShort,
     /// An assertion that has to be reached was not.
     AssertionNotReached,
+    /// A check of the nodes' data found a violation, and could not decide about the rest.
+    DataNotChecked,
     /// A kind that a later version wrote.
     #[serde(other)]
     Other,

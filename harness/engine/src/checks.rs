@@ -12,7 +12,7 @@ use perjury_workloads::Workload;
 
 use crate::environment::Environment;
 use crate::error::{Error, Result};
-use crate::{overload, timing};
+use crate::timing;
 
 /// The default budget, with a time limit of `limit`.
 pub fn budget_within(limit: Duration) -> Budget {
@@ -42,11 +42,6 @@ pub fn check(
     let workload = workload_of(environment, record)?;
     let declared = record.expected.map(|_| environment.promise(record));
     let mut findings = check_workload(&*workload, history, options, declared);
-    if let Some(overload) = &record.overload {
-        for checked in &mut findings {
-            overload::excuse_findings(overload, std::slice::from_mut(&mut checked.finding));
-        }
-    }
     if findings.iter().any(|finding| finding.verdict == Verdict::Invalid) {
         findings.splice(
             ..0,

@@ -102,8 +102,8 @@ pub struct RunContext<'a> {
     /// How long a checker may take.
     pub check_limit: Duration,
     pub(crate) writer: NoticeWriter<'a>,
-    /// The start of the period in which an overloaded machine can explain a missed deadline.
-    pub(crate) deadlines_since: Instant,
+    /// The instant from which the runner's times count.
+    pub(crate) time_zero: Instant,
     /// A folder whose file system was full when something failed.
     pub(crate) full_disk: Option<PathBuf>,
 }
@@ -114,11 +114,11 @@ impl RunContext<'_> {
         if matches!(
             notice,
             Notice::Phase {
-                phase: Phase::Heal,
+                phase: Phase::Start,
                 ..
             }
         ) {
-            self.deadlines_since = Instant::now();
+            self.time_zero = Instant::now();
         }
         if let Notice::NodeDied { .. }
         | Notice::HarnessError { .. }

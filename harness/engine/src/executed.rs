@@ -2,11 +2,8 @@
 
 use std::path::Path;
 
-use perjury_checker::Finding;
-use perjury_checker::quorum::Visibility;
-use perjury_results::{Election, GossipRecord, MutantSeen, ViolationRecord};
+use perjury_results::GossipRecord;
 use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind, Messages, Runner};
-use perjury_workloads::Anomaly;
 
 use crate::error::StartError;
 
@@ -21,28 +18,12 @@ pub trait NodeData {
 
 /// What an environment returns for checking.
 pub struct ExecutedTest {
-    /// The history, faults and coverage.
+    /// The history, the faults and the observations.
     pub finished: FinishedTest,
-    /// Findings that do not come from the history, such as protocol invariants.
-    pub environment_findings: Vec<Finding>,
-    /// The anomaly kinds of the invalid environment findings.
-    pub anomalies: Vec<Anomaly>,
-    /// The nodes' own output.
-    pub output: perjury_verdict::output::NodeOutput,
-    /// The checks of their data.
-    pub data: perjury_verdict::data::DataChecks,
-    /// The trace that led to an invariant violation.
-    pub invariant_violation: Option<ViolationRecord>,
-    /// Elections as the nodes recorded them.
-    pub elections: Vec<Election>,
-    /// How often the mutant was reached.
-    pub mutant: Option<MutantSeen>,
     /// The messages between nodes.
     pub messages: Option<Messages>,
     /// How updates and suspicions spread, if nodes gossip.
     pub gossip: Option<GossipRecord>,
-    /// For a simulated quorum store: how soon reads should see a write.
-    pub predicted_visibility: Vec<Visibility>,
     /// The version that an external system reported.
     pub system_version: Option<String>,
     /// Further files for the run's folder, by name.
@@ -56,16 +37,8 @@ impl ExecutedTest {
     pub fn of(finished: FinishedTest) -> Self {
         ExecutedTest {
             finished,
-            environment_findings: Vec::new(),
-            anomalies: Vec::new(),
-            output: Default::default(),
-            data: Default::default(),
-            invariant_violation: None,
-            elections: Vec::new(),
-            mutant: None,
             messages: None,
             gossip: None,
-            predicted_visibility: Vec::new(),
             system_version: None,
             files: Vec::new(),
             node_data: None,

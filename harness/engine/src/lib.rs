@@ -18,8 +18,8 @@ mod expect;
 mod full_disk;
 mod guarantee;
 mod header;
+mod load;
 mod notices;
-mod overload;
 mod plan;
 mod profile;
 pub mod record;
@@ -27,7 +27,6 @@ pub mod repeat;
 mod run;
 mod spec;
 pub mod timing;
-pub mod verdict;
 
 pub use environment::{Environment, RunContext, UnsupportedFaults, reject_kinds};
 pub use error::{Error, Result, StartError};

@@ -4,21 +4,21 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use perjury_checker::words::join_with_and;
-use perjury_checker::{Verdict, anomaly};
 use perjury_results::{Evidence, NODE_DATA, RunFolder, RunStore, RunWriter, TestRecord, VerdictRecord};
 use perjury_runner::{HarnessError, HarnessErrorKind, Summary, exit};
+use perjury_verdict::{Observations, decide};
 use perjury_workloads::{Gap, GapKind};
 
+use crate::checks;
 use crate::environment::{Environment, RunContext};
 use crate::error::{Error, Result};
 use crate::events::{Event, Events};
 use crate::executed::ExecutedTest;
 use crate::header::Header;
+use crate::load::LoadMonitor;
 use crate::notices::NoticeWriter;
-use crate::overload::{self, LoadMonitor};
 use crate::plan::{never_planned, plan, stop_warning};
 use crate::spec::TestSpec;
-use crate::{checks, full_disk, verdict};
 
 /// How a run is checked, stored and reported. None of it changes what is tested.
 #[derive(Clone, Debug)]
@@ -79,14 +79,18 @@ pub fn execute(
     }
     let mut ran = run_cluster(environment, planned, &mut record, &mut writer, options)?;
     // The time limit may have ended the run while its plan waited.
+    let was_stopped = ran.finished.interrupted || record.stop_on_violation;
     let missing = never_planned(&record)
         .into_iter()
-        .filter(|kind| never.contains(kind) || !(ran.finished.interrupted || record.stop_on_violation))
+        .filter(|kind| never.contains(kind) || !was_stopped)
         .map(|kind| format!("no {kind} fault was planned: the time limit is too short"));
     ran.finished
         .coverage
         .add_gaps(missing.map(|message| Gap::new(GapKind::FaultNotPlanned, message)));
-    let took = began.elapsed();
+    ran.finished.ran_ns = began.elapsed().as_nanos() as u64;
+    ran.finished.test.value_size = record.load.value_size.unwrap_or(0);
+    // Written first, so that a run whose check is killed can be checked again.
+    let observed = writer.write_observations(&ran.finished);
 
     let checking = Instant::now();
     let check = checks::options_within(options.check_limit);
@@ -96,41 +100,10 @@ pub fn execute(
     } else {
         ran.finished.check(&check)
     };
-    let (mut findings, anomalies) = anomaly::unzip(checked);
-    findings.extend(ran.environment_findings);
-    // A replica that has diverged is the cause of its stale reads, so it makes the headline.
-    findings.sort_by_key(|finding| {
-        finding.property != overload::REPLICA_STATE || finding.verdict != Verdict::Invalid
-    });
-    let summary = ran.finished.sum_up(findings);
-    let mut verdict = verdict::record(&record, &summary, ran.mutant, took, checking.elapsed());
-    // The finding may have been dropped because the disk was full.
-    verdict.invariant_violation = ran.invariant_violation.filter(|invariant_violation| {
-        summary
-            .findings
-            .iter()
-            .any(|finding| finding.property == invariant_violation.property)
-    });
-    verdict.set_anomalies(&[anomalies, ran.anomalies].concat());
-    verdict.details = [ran.output.check().details, ran.data.check().details].concat();
-    (verdict.assertions, verdict.log_reports) = (ran.output.assertions(), ran.output.reports());
-    let mut signatures = std::collections::BTreeMap::new();
-    for failure in &mut verdict.system_failures {
-        let known = failure.node.and_then(|node| {
-            signatures
-                .entry(node)
-                .or_insert_with(|| ran.output.crash_signatures(node).into_iter())
-                .next()?
-        });
-        failure.signature = known.or(failure.signature.take());
-    }
-    verdict.availability = ran.finished.availability.clone();
-    if let Some(recovery) = &mut verdict.recovery {
-        recovery.accepted_write = ran.finished.accepted_write;
-    }
-    verdict.elections = ran.elections;
-    verdict.predicted_visibility = ran.predicted_visibility;
+    let summary = decide(&ran.finished, checked.into());
+    let verdict = summary.to_record(&ran.finished, &record.id, checking.elapsed());
     let keep = || -> Result<(RunFolder, Evidence)> {
+        observed?;
         if let Some(messages) = &ran.messages {
             writer.write_messages(messages, &verdict)?;
         }
@@ -177,24 +150,18 @@ fn run_cluster(
         events,
         check_limit: options.check_limit,
         writer: NoticeWriter::new(writer),
-        deadlines_since: Instant::now(),
+        time_zero: Instant::now(),
         full_disk: None,
     };
     let ran = environment.run(planned, &mut context);
     events.send(Event::Stopped);
     let mut ran = ran?;
-    let mut checked = ran.output.check();
-    checked.extend(ran.data.check());
-    ran.environment_findings.splice(..0, checked.findings);
-    ran.anomalies.extend(checked.anomalies);
-    ran.finished.coverage.add_gaps(checked.gaps);
     ran.finished.measure_outage();
     if let Some(monitor) = monitor {
-        record.overload = monitor.finish(overload::first_deadline(&ran.finished, context.deadlines_since));
+        ran.finished.load = monitor.finish(context.time_zero);
+        record.overload = ran.finished.overload();
         context.check_disk();
-        if let Some(folder) = &context.full_disk {
-            full_disk::blame_harness(folder, &mut ran);
-        }
+        ran.finished.full_disk = context.full_disk.map(|folder| folder.display().to_string());
         if let Some((plan, main_ms)) = ran.finished.realized.take() {
             (record.plan, record.time_limit_ms) = (plan, main_ms.max(1));
             record.waits.clear();
@@ -212,9 +179,6 @@ fn run_cluster(
         }
         context.writer.rewrite_record(record);
     }
-    if let Some(overload) = &record.overload {
-        overload::excuse_timeouts(overload, &mut ran.finished, &mut ran.environment_findings);
-    }
     let unwritten = context.writer.failed.map(|error| error.to_string());
     ran.finished
         .harness_errors
@@ -230,6 +194,7 @@ pub fn store_history(
     store: &Path,
     test: &TestRecord,
     verdict: &VerdictRecord,
+    observations: Option<&Observations>,
     header: Option<String>,
     events: &[perjury_checker::Event],
 ) -> Result<(RunFolder, Evidence)> {
@@ -237,6 +202,9 @@ pub fn store_history(
     writer.set_header(header);
     for event in events {
         writer.write_event(event)?;
+    }
+    if let Some(observations) = observations {
+        writer.write_observations(observations)?;
     }
     let folder = writer.finish(verdict)?;
     let evidence = folder.read_evidence()?;

@@ -5,11 +5,12 @@ use std::ops::Range;
 
 use perjury_checker::{EventKind, Operation, Outcome, Value};
 use perjury_nemesis::{Link, Node, ResolvedFault};
-use perjury_workloads::{Gap, GapKind, is_write};
+use perjury_verdict::{Failure, Outage};
+use perjury_workloads::is_write;
 
+use crate::finished::FinishedTest;
 use crate::options::MS;
 use crate::step::{DRIVER_TIMEOUT, FaultRecord, Phase};
-use crate::summary::{Failure, FinishedTest, Outage};
 
 /// An outage is proven only if its attempts follow each other at least this closely.
 const MAX_UNTRIED_NS: u64 = 1_000 * MS;
@@ -31,13 +32,7 @@ impl FinishedTest {
     /// Finds the longest outage, and records a failure if the system guarantees a shorter one. Campaigns in the simulator
     /// skip this.
     pub fn measure_outage(&mut self) {
-        let began = |wanted| {
-            self.phases
-                .iter()
-                .find(|(phase, _)| *phase == wanted)
-                .map(|(_, at)| *at)
-        };
-        let (Some(from), Some(until)) = (began(Phase::Main), began(Phase::Done)) else {
+        let (Some(from), Some(until)) = (self.began(Phase::Main), self.began(Phase::Done)) else {
             return;
         };
         let faults = self.fault_periods();
@@ -75,20 +70,9 @@ impl FinishedTest {
         }
         let proven = periods_without_success(&attempts, MAX_UNTRIED_NS.min(limit_ns / 2));
         let proven = longest_overlap(&proven, &connected).filter(|outage| outage.lasted_ns > limit_ns);
-        let (kind, doubt) = match proven {
-            _ if self.cluster.has_unconfirmed_heal => {
-                (GapKind::FaultNotUndone, "a fault may not have been undone")
-            }
-            Some(outage) => return self.failures.push(Failure::Outage { outage, limit_ms }),
-            None => (
-                GapKind::OutageNotProven,
-                "for a part of that time the locks were held, or no client got a response from a healthy node. Raise --concurrency, \
-                 or lower --request-timeout",
-            ),
-        };
-        let failure = Failure::Outage { outage, limit_ms };
-        self.coverage
-            .add_gaps([Gap::new(kind, format!("{failure}, but {doubt}"))]);
+        self.is_outage_proven = proven.is_some();
+        let outage = proven.unwrap_or(outage);
+        self.failures.push(Failure::Outage { outage, limit_ms });
     }
 
     /// Each fault from the start of its injection, since a slow or failed one may act before it is reported.
@@ -101,7 +85,7 @@ impl FinishedTest {
                 && record
                     .fault
                     .nodes()
-                    .is_some_and(|nodes| !nodes.is_disjoint(&self.cluster.damaged));
+                    .is_some_and(|nodes| !nodes.is_disjoint(&self.damaged));
             let end = record.healed_at.filter(|_| !may_damage).unwrap_or(u64::MAX);
             (start.time..end, record)
         });
@@ -113,7 +97,7 @@ impl FinishedTest {
         // Only a guarantee needs to know which attempts are evidence.
         let faults = faults.iter().filter(|_| self.cluster.max_outage_ms.is_some());
         let hit: Vec<_> = faults
-            .map(|(period, record)| (period, hit_nodes(&record.fault, self.cluster.nodes)))
+            .map(|(period, record)| (period, hit_nodes(&record.fault, self.test.nodes)))
             .collect();
         let writes = self
             .history

@@ -6,17 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::words::duration;
 use perjury_nemesis::paced::{DWELL_MS, QUIET_MS, Until};
 use perjury_nemesis::{Node, ResolvedFault};
+use perjury_verdict::requests::{Ending, Exchange};
 use perjury_workloads::{Coverage, Failovers, Gap, GapKind};
 
 use crate::clients::OpenOperation;
 use crate::options::{External, Failover, MS};
-use crate::probes::suggests_silence;
 use crate::step::Answer;
-use crate::summary::{Availability, MissedFailover, ObservedFailover};
+use perjury_verdict::{Availability, MissedFailover, ObservedFailover};
 
 /// A node is presumed to lead once it has accepted this many writes in a row.
 const STREAK: u32 = 20;
@@ -76,7 +75,7 @@ pub(crate) struct FailoverWatch {
     failover: Failover,
     always_available: bool,
     max_outage_ms: Option<u64>,
-    /// Whether some nodes did not serve at the start, and all never served together since.
+    /// Whether only some nodes are expected to serve.
     pub(crate) followers_reject: bool,
     /// Whether all nodes have passed their readiness checks since the last heal.
     pub(crate) ready: bool,
@@ -84,8 +83,6 @@ pub(crate) struct FailoverWatch {
     last_leader: Option<Node>,
     availability: Availability,
     streak: Option<Streak>,
-    /// The nodes whose last response was a success.
-    serving: BTreeSet<Node>,
     active: BTreeMap<u32, ActiveFault>,
     experience: Experience,
     healed_ns: u64,
@@ -115,7 +112,6 @@ impl FailoverWatch {
             last_leader: None,
             availability: Availability::default(),
             streak: None,
-            serving: BTreeSet::new(),
             active: BTreeMap::new(),
             experience: Experience::default(),
             healed_ns: 0,
@@ -203,32 +199,27 @@ impl FailoverWatch {
         }
     }
 
-    /// Handles the response to a client's attempt at `asked`, which may have redirected it to the operation's node.
-    pub(crate) fn on_answer(&mut self, now_ns: u64, asked: Node, operation: &OpenOperation, answer: &Answer) {
-        let node = operation.node;
-        let error = match answer {
-            Answer::Ok { .. } => None,
-            Answer::Failed { error, .. } if &**error == PRECONDITION_FAILED => return,
-            Answer::Failed { error, .. } | Answer::Unavailable { error, .. } | Answer::Unknown { error } => {
-                Some(error)
-            }
-        };
-        if let Some(error) = error {
-            self.serving.remove(&node);
+    /// Whether no fault is active.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.active.is_empty()
+    }
+
+    /// Handles the response to a client's attempt, which may have been redirected to the operation's node.
+    pub(crate) fn on_answer(&mut self, exchange: &Exchange, operation: &OpenOperation, answer: &Answer) {
+        let (now_ns, asked, node) = (exchange.last_at, exchange.node, operation.node);
+        if exchange.ending == Ending::Mismatch {
+            return;
+        }
+        if exchange.ending != Ending::Ok {
             self.writers.clear();
             let is_hit = self.active.values().any(|fault| fault.hit.contains(&node));
             // Transactions abort in a healthy cluster too.
             self.experience.disturbed |= is_hit && !matches!(answer, Answer::Failed { .. });
             if let Some(streak) = self.streak.as_mut().filter(|streak| streak.node != node) {
-                streak.contested |= !is_hit
-                    && operation.call.writes()
-                    && now_ns < operation.deadline_ns
-                    && !suggests_silence(error);
+                streak.contested |= !is_hit && operation.call.writes() && exchange.is_likely_rejection();
             }
             return;
         }
-        self.serving.insert(node);
-        self.followers_reject &= self.serving.len() < usize::from(self.nodes);
         let is_fresh = operation.began_ns >= self.healed_ns;
         if is_fresh {
             self.back.extend([asked, node]);

@@ -8,8 +8,8 @@ use perjury_workloads::{Call, Workload};
 
 use crate::clients::OpenOperation;
 use crate::options::{External, MS};
-use crate::summary::Failure;
 use crate::timers::{Timer, Timers};
+use perjury_verdict::Failure;
 
 /// The number of final calls that are sent to every node.
 const READ_EVERYWHERE: usize = 8;
@@ -40,6 +40,8 @@ struct Lag {
 pub(crate) struct FinalReads {
     waiting: VecDeque<(Node, Call)>,
     last_error: Option<String>,
+    /// Whether the last read failed.
+    is_failing: bool,
     paused_until_ns: u64,
     /// Reads of replicas that are behind, each with the time when it is due.
     repeats: VecDeque<(u64, Node, Call)>,
@@ -60,7 +62,11 @@ impl FinalReads {
     /// Plans the workload's final calls. The newest go to every node, to expose divergence; the others are distributed
     /// round-robin. With pinned clients or an external system, all go to every node, up to `MAX_READS`.
     pub(crate) fn plan(workload: &mut dyn Workload, alive: &[Node], external: Option<&External>) -> Self {
-        let calls = workload.final_calls();
+        let mut calls = workload.final_calls();
+        // Each equivalent request needs a read of its own.
+        if let Some(read) = calls.last().filter(|call| !call.writes()).cloned() {
+            calls.resize(calls.len().max(external.map_or(0, |one| one.variants)), read);
+        }
         let everywhere = match workload.pins_clients() || external.is_some() {
             true => (MAX_READS / alive.len().max(1)).max(READ_EVERYWHERE),
             false => READ_EVERYWHERE,
@@ -95,7 +101,7 @@ impl FinalReads {
 
     /// Handles a successful read that lacked `lag` writes, and repeats it while its replica may still catch up.
     pub(crate) fn on_success(&mut self, read: &OpenOperation, lag: u64, now_ns: u64, timers: &mut Timers) {
-        self.last_success_ns = now_ns;
+        (self.last_success_ns, self.is_failing) = (now_ns, false);
         self.update_lag(read, lag, now_ns);
         // Another node may have responded in place of the one that is behind.
         let mut nodes = vec![read.node, read.first_node];
@@ -219,8 +225,13 @@ impl FinalReads {
         timers: &mut Timers,
     ) {
         self.waiting.push_back(read);
+        self.is_failing = true;
         self.last_error = error.map(str::to_owned).or(self.last_error.take());
         self.pause_until(now_ns + RETRY_PAUSE_NS, timers);
+    }
+
+    pub(crate) fn is_failing(&self) -> bool {
+        self.is_failing
     }
 
     pub(crate) fn last_error(&self) -> Option<&str> {

@@ -17,28 +17,30 @@
 //! ```
 
 mod availability;
+mod baseline;
 mod clients;
 mod coverage;
 mod failover;
 mod faults;
 mod final_reads;
+mod finished;
 pub mod options;
 mod probes;
 mod rate_limiter;
 mod record;
 mod runner;
 pub mod step;
-pub mod summary;
 mod timers;
 
+pub use finished::FinishedTest;
 pub use options::{External, Failover, Lull, Options, OptionsError};
-pub use perjury_verdict::{Fate, HarnessError, HarnessErrorKind, Message, Messages, exit};
+pub use perjury_verdict::{
+    Availability, Failure, Fate, HarnessError, HarnessErrorKind, Message, Messages, MissedFailover,
+    ObservedFailover, Outage, Recovery, RecoveryEvidence, Summary, exit,
+};
 pub use probes::PROBE_KEY;
 pub use runner::{Runner, ScriptedOperation};
 pub use step::{
     Action, Answer, Attempt, ClusterView, DRIVER_TIMEOUT, FaultEffect, FaultRecord, Input, Notice, Phase,
-};
-pub use summary::{
-    Availability, Failure, FinishedTest, MissedFailover, ObservedFailover, Outage, Recovery,
-    RecoveryEvidence, Summary,
+    Receipt,
 };

@@ -99,6 +99,9 @@ pub struct External {
     pub probes_with_writes: bool,
     /// Whether the user defined the operations, so that it is not known which of them may be rejected.
     pub has_own_operations: bool,
+    /// The most equivalent requests that one of its operations has.
+    #[serde(default)]
+    pub variants: usize,
     /// The nodes of each role; empty if it has no roles.
     pub roles: Vec<Vec<Node>>,
     /// The longest outage that it guarantees while a majority is connected, in milliseconds.

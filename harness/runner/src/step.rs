@@ -6,6 +6,7 @@ use std::sync::Arc;
 use perjury_checker::{Quorum, Value};
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_verdict::HarnessError;
+use perjury_verdict::requests::Contact;
 pub use perjury_verdict::{ClusterView, FaultEffect, FaultRecord, Notice, Phase};
 use perjury_workloads::{Call, Gap};
 
@@ -69,6 +70,19 @@ pub enum Answer {
     },
 }
 
+/// What a driver knows about an attempt besides its outcome.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Receipt {
+    /// The node that handled it, if that is not the one that it was sent to.
+    pub responder: Option<Node>,
+    /// Whether the node responded.
+    pub contact: Contact,
+    /// Whether the response could not be interpreted.
+    pub is_unreadable: bool,
+    /// Which of the operation's equivalent requests was sent.
+    pub variant: usize,
+}
+
 /// An input of the runner.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
@@ -81,11 +95,11 @@ pub enum Input {
         /// The response.
         answer: Answer,
     },
-    /// An attempt completed on a different node than it was sent to.
-    Redirected {
+    /// A driver reported on an attempt.
+    Reported {
         attempt: u64,
-        node: Node,
         answer: Answer,
+        receipt: Receipt,
     },
     /// The time of the last [`Action::Wake`] has come.
     Woke,

@@ -14,8 +14,8 @@ use perjury_systems::marks::Mark;
 use perjury_systems::observation::Observation;
 use perjury_systems::replica::{ConfigError, MutantCounts};
 use perjury_systems::{registry, with_system};
+use perjury_verdict::{Checked, decide};
 use perjury_workloads::{Anomaly, AnomalyKind, signature_of_report};
-use perjury_workloads::{Gap, GapKind};
 use serde::{Deserialize, Serialize};
 
 use crate::environment::{Environment, RunEnd};
@@ -475,22 +475,15 @@ pub fn run_watched<R: Simulated>(
         finished.harness_errors.clear();
         finished.failures = vec![death];
     }
-    let died = |failure: &Failure| matches!(failure, Failure::NodeDied { .. });
-    if setup.safety_only {
-        finished.failures.retain(died);
-    }
-    if !finished.failures.iter().all(died)
+    finished.test.is_safety_only = setup.safety_only;
+    if !finished.failures.is_empty()
         && let Some((lost, voters)) = world.lost_and_needed()
     {
-        finished.failures.retain(died);
         let voters: Vec<String> = voters.iter().map(Node::to_string).collect();
-        let message = format!(
-            "recovery: {lost} lost its disk while the members changed to {}, and a quorum needs all of them",
+        finished.lost_quorum = Some(format!(
+            "{lost} lost its disk while the members changed to {}, and a quorum needs all of them",
             voters.join(" and ")
-        );
-        finished
-            .coverage
-            .add_gaps([Gap::new(GapKind::RecoveryNotShown, message)]);
+        ));
     }
     for failure in &mut finished.failures {
         if let Failure::NeverServed { nodes, .. } | Failure::DidNotRecover { nodes, .. } = failure {
@@ -503,15 +496,15 @@ pub fn run_watched<R: Simulated>(
             nodes.sort_by_key(|(node, _)| world.is_up(*node));
         }
     }
-    let summary = if wanted.checker {
+    let mut checked = Checked::default();
+    if wanted.checker {
+        checked = finished.check(&checker_options()).into();
         #[cfg(feature = "bundled")]
-        let detection = crate::detection::check_simulated(setup, &finished);
-        #[cfg(not(feature = "bundled"))]
-        let detection = None;
-        finished.summarize_with(&checker_options(), Vec::from_iter(detection))
-    } else {
-        finished.sum_up(Vec::new())
-    };
+        checked
+            .findings
+            .extend(crate::detection::check_simulated(setup, &finished));
+    }
+    let summary = decide(&finished, checked);
     let mut violations: Vec<Violation> = summary
         .findings
         .iter()
@@ -533,7 +526,7 @@ pub fn run_watched<R: Simulated>(
         RunEnd::Runaway => violations.push(Violation::Runaway),
         RunEnd::Stuck => violations.push(Violation::Stuck),
     }
-    violations.extend(finished.failures.iter().cloned().map(Violation::System));
+    violations.extend(summary.failures.iter().cloned().map(Violation::System));
     let traffic = world.traffic();
     let (messages, syncs, observations) = world.taps.messages.take().map_or_else(Default::default, |post| {
         let MessageLog {

@@ -1,6 +1,6 @@
 //! Runs a [`Client`] as the driver of a cluster, with a thread for each concurrent client.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
@@ -124,19 +124,36 @@ async fn perform<C: Client>(
         deadline,
     }: Job,
 ) -> Result<message::Response, String> {
+    // An error of the user's client may or may not be a response.
+    let responded = Cell::new(None);
     let attempt = async {
         let kept = idle.borrow_mut().remove(&node.name);
         let mut connection = match kept {
             Some(connection) => connection,
             None => match timeout_at(deadline, client.connect(&node)).await {
                 Ok(Ok(connection)) => connection,
-                Ok(Err(error)) => return Response::Failed(describe_connect_error(&error)),
-                Err(_) => return Response::Failed("connect timeout".to_owned()),
+                Ok(Err(error)) if !is_refused(&error) => {
+                    return Response::Failed(format!("cannot connect: {error}"));
+                }
+                ended => {
+                    responded.set(Some(false));
+                    return Response::Failed(
+                        if ended.is_ok() {
+                            CONNECTION_REFUSED
+                        } else {
+                            "connect timeout"
+                        }
+                        .to_owned(),
+                    );
+                }
             },
         };
         let response = match timeout_at(deadline, client.invoke(&mut connection, operation.clone())).await {
             Ok(result) => result.unwrap_or_else(|error| Response::Unknown(error.to_string())),
-            Err(_) => Response::Unknown("timeout".to_owned()),
+            Err(_) => {
+                responded.set(Some(false));
+                Response::Unknown("timeout".to_owned())
+            }
         };
         if matches!(response, Response::Ok(_) | Response::Mismatch) {
             idle.borrow_mut().insert(node.name.clone(), connection);
@@ -150,6 +167,7 @@ async fn perform<C: Client>(
     };
     let mut answer = message::Response {
         id,
+        responded: responded.get(),
         ..Default::default()
     };
     match response {
@@ -181,10 +199,8 @@ fn may_mismatch(operation: &Operation) -> bool {
     }
 }
 
-/// The runner recognizes these words as silence, and does not take them for a response of the node.
-fn describe_connect_error(error: &ClientError) -> String {
-    match error.downcast_ref::<io::Error>() {
-        Some(error) if error.kind() == io::ErrorKind::ConnectionRefused => CONNECTION_REFUSED.to_owned(),
-        _ => format!("no answer while connecting: {error}"),
-    }
+fn is_refused(error: &ClientError) -> bool {
+    error
+        .downcast_ref::<io::Error>()
+        .is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }

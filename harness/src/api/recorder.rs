@@ -12,8 +12,9 @@ use perjury_checker::models::{NilRead, transactions_of};
 use perjury_checker::transactions::IsolationLevel;
 use perjury_checker::{Event, EventKind, Finding, Function, History, Options, Process, Value, Verdict};
 use perjury_engine::cargo_test;
-use perjury_engine::{checks, record, verdict};
+use perjury_engine::{checks, record};
 use perjury_results::TestRecord;
+use perjury_verdict::{Observations, decide};
 
 use super::error::{Error, Result};
 use super::operation::{Operation, Response};
@@ -168,21 +169,21 @@ impl Recorder {
         if finding.verdict == Verdict::Valid && events.iter().all(|event| event.kind != EventKind::Ok) {
             finding = undecided("no operation succeeded");
         }
-        let exit_code = verdict::exit_code_of(&finding);
         let name =
             cargo_test::test_name().map_or_else(|| "recorded".to_owned(), |name| record::short_name(&name));
         let test = TestRecord {
             command: cargo_test::test_command(),
             ..record::of_history(name, None)
         };
-        let verdict = verdict::record_findings(&test, vec![finding], exit_code, began.elapsed());
+        let run = Observations::default();
+        let verdict = decide(&run, vec![finding].into()).to_record(&run, &test.id, began.elapsed());
         let store = self.store.clone().unwrap_or_else(cargo_test::store);
-        let (folder, evidence) = perjury_engine::store_history(&store, &test, &verdict, None, &events)
+        let (folder, evidence) = perjury_engine::store_history(&store, &test, &verdict, None, None, &events)
             .map_err(Error::of_engine)?;
         Ok(Report {
             folder,
             evidence,
-            exit_code,
+            exit_code: verdict.exit_code,
         })
     }
 

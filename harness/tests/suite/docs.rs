@@ -93,6 +93,23 @@ fn tables_on_the_pages_are_what_the_program_prints() {
     assert!(tables >= 4, "only {tables} tables were found");
 }
 
+#[test]
+fn the_page_on_verdicts_has_the_rules_of_the_program() {
+    let path = reference().join("verdicts.md");
+    let page = std::fs::read_to_string(&path).expect("the page");
+    let marker = "<!-- Generated from verdict/src/rules.rs. -->\n\n";
+    let mut parts = page.split(marker);
+    let mut current = parts.next().expect("an introduction").to_owned();
+    for rules in perjury_verdict::describe_rules() {
+        let (_, rest) = parts
+            .next()
+            .and_then(|part| part.split_once("\n\n"))
+            .expect("a marker, rules and more text");
+        current += &format!("{marker}{rules}\n{rest}");
+    }
+    assert_current(&path, &current);
+}
+
 /// The names of the commands, from the program's help.
 fn commands() -> Vec<String> {
     let help = print(&["--help"], 110);

@@ -222,8 +222,11 @@ fn a_run_has_the_same_verdict_in_every_command_and_file() {
             assert!(!read("results/runs/latest/verdict.json").contains("\"valid\""));
             assert!(!read("results/runs/latest/report.html").contains("healthy"));
         }
+        let checked = run("check latest", code);
+        std::fs::remove_file(folder.path().join("results/runs/latest/verdict.json")).expect("removed");
+        assert_eq!(run("check latest", code), checked, "{options}");
     }
-    std::fs::remove_file(folder.path().join("results/runs/latest/verdict.json")).expect("removed");
+    std::fs::remove_file(folder.path().join("results/runs/latest/observations.json")).expect("removed");
     assert!(run("check latest", 2).contains("has not finished"));
 }
 

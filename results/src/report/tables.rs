@@ -54,6 +54,17 @@ pub(crate) fn verdict_rows(evidence: &Evidence) -> Vec<VerdictRow> {
     }
     rows.push(coverage_row(evidence, verdict));
     rows.push(system(evidence, verdict));
+    rows.extend(
+        headline::log_reports(verdict)
+            .into_iter()
+            .map(|sentence| VerdictRow {
+                name: "log".to_owned(),
+                class: "unknown",
+                mark: "!",
+                word: "warning".to_owned(),
+                sentence,
+            }),
+    );
     if !troubled {
         rows.push(self::harness_row(verdict));
     }
@@ -205,6 +216,7 @@ fn is_recovery_unknown(verdict: &VerdictRecord) -> bool {
     use perjury_workloads::GapKind::{DriverTimeout, FaultNotUndone, RecoveryNotShown};
     let kinds = &verdict.coverage.gap_kinds;
     verdict.outcome == crate::RunOutcome::Interrupted
+        || verdict.excused.iter().any(|one| one.failure.is_some())
         || [DriverTimeout, FaultNotUndone, RecoveryNotShown]
             .iter()
             .any(|kind| kinds.contains(kind))

@@ -203,13 +203,20 @@ impl Timeline {
 /// A copy in which event N happens N microseconds after the start.
 fn with_indexes_as_times(evidence: &Evidence) -> Evidence {
     let mut copy = evidence.clone();
-    let findings = copy.verdict.iter_mut().flat_map(|verdict| &mut verdict.findings);
-    let witnesses = findings.flat_map(|finding| &mut finding.witnesses);
-    let shown = witnesses.flat_map(|witness| &mut witness.operations);
-    for operation in copy.history.operations.iter_mut().chain(shown) {
+    let retime = |operation: &mut perjury_checker::Operation| {
         for moment in operation.completion.at.iter_mut().chain([&mut operation.invoked]) {
             moment.time = moment.index.saturating_mul(1_000);
         }
+    };
+    copy.history.operations.iter_mut().for_each(retime);
+    if let Some(verdict) = &mut copy.verdict {
+        verdict.reword(|finding| {
+            finding
+                .witnesses
+                .iter_mut()
+                .flat_map(|one| &mut one.operations)
+                .for_each(retime)
+        });
     }
     copy
 }

@@ -1,5 +1,6 @@
 //! The plot of lost writes agrees with the checker.
 
+use crate::stored::edit;
 use std::time::Duration;
 
 use perjury_checker::anomaly::{self, Classified};
@@ -37,9 +38,11 @@ fn plot(steps: &[Step], is_external: bool, check: impl Fn(&History) -> Vec<Class
     evidence.test.recovery_limit_ms = CONVERGENCE.as_millis() as u64;
     let file = json!({"file": "kv.toml", "folder": ".", "text": ""});
     evidence.test.system_file = is_external.then(|| serde_json::from_value(file).unwrap());
-    let verdict = evidence.verdict.as_mut().unwrap();
-    (verdict.findings, verdict.anomalies) = anomaly::unzip(check(&evidence.history));
-    let sentences = verdict.findings.iter().map(|one| one.sentence.as_str()).collect();
+    let mut sentences = String::new();
+    edit(&mut evidence.verdict, |verdict| {
+        (verdict.findings, verdict.anomalies) = anomaly::unzip(check(&evidence.history));
+        sentences = verdict.findings.iter().map(|one| one.sentence.as_str()).collect();
+    });
     let page = report::render(&evidence.with_client_names()).unwrap();
     let section = page
         .split("<section")

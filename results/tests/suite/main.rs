@@ -1,5 +1,6 @@
 //! Tests of the store and the reports. They are one program, so that it is linked once.
 
+mod failure_kinds;
 mod hunts;
 mod lost_writes;
 mod report;
@@ -8,6 +9,7 @@ mod schema;
 #[path = "../../../checker/tests/suite/size.rs"]
 mod size;
 mod store;
+mod stored;
 mod stories;
 mod summaries;
 mod text;

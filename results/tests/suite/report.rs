@@ -1,5 +1,6 @@
 //! Reports of all kinds of runs, and what they must never contain.
 
+use crate::stored::edit;
 use std::path::PathBuf;
 
 use perjury_checker::verdict::{Order, Placed, Stuck};
@@ -146,14 +147,16 @@ fn an_unknown_verdict_reports_what_is_missing() {
         operations: 300,
         ..Sample::default()
     });
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.outcome = RunOutcome::Unknown;
-    verdict.exit_code = 2;
-    verdict.findings[0].verdict = Verdict::Unknown;
-    verdict.findings[0].sentence =
-        "The search of key x was not decided: the limit of 50000000 configurations was reached.".to_owned();
-    verdict.coverage.missing =
-        vec!["Only 3 reads succeeded while a partition was active; 10 are needed.".to_owned()];
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::Unknown;
+        verdict.exit_code = 2;
+        verdict.findings[0].verdict = Verdict::Unknown;
+        verdict.findings[0].sentence =
+            "The search of key x was not decided: the limit of 50000000 configurations was reached."
+                .to_owned();
+        verdict.coverage.missing =
+            vec!["Only 3 reads succeeded while a partition was active; 10 are needed.".to_owned()];
+    });
     let page = written("unknown", &evidence);
     assert!(page.contains("Only 3 reads succeeded while a partition was active"));
 }
@@ -161,8 +164,10 @@ fn an_unknown_verdict_reports_what_is_missing() {
 #[test]
 fn a_valid_report_explains_its_two_operation_counts() {
     let mut evidence = run(&Sample::default());
-    let finding = &mut evidence.verdict.as_mut().expect("a verdict").findings[0];
-    finding.operations = evidence.history.operations.len() as u64 - 6;
+    edit(&mut evidence.verdict, |verdict| {
+        let finding = &mut verdict.findings[0];
+        finding.operations = evidence.history.operations.len() as u64 - 6;
+    });
     assert!(written("counts", &evidence).contains("The check omits 6 of the"));
 }
 
@@ -172,11 +177,12 @@ fn a_harness_error_comes_first() {
         operations: 500,
         ..Sample::default()
     });
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.outcome = RunOutcome::HarnessFailed;
-    verdict.exit_code = 255;
-    verdict.harness_errors =
-        vec!["fault 3 could not be healed: the proxy of n1 → n4 does not answer".to_owned()];
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::HarnessFailed;
+        verdict.exit_code = 255;
+        verdict.harness_errors =
+            vec!["fault 3 could not be healed: the proxy of n1 → n4 does not answer".to_owned()];
+    });
     let page = written("harness", &evidence);
     let body = &page[page.find("<tbody>").expect("a table")..];
     let harness_error = body.find("the proxy of n1").expect("the trouble");
@@ -235,35 +241,36 @@ fn hostile_values_are_escaped() {
         operation.f = Function::Other(text.into());
     };
     evidence.history.operations.iter_mut().for_each(taint);
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    for finding in &mut verdict.findings {
-        finding.property = hostile(0).to_owned();
-        finding.sentence = hostile(1).to_owned();
-        finding.method = hostile(2).to_owned();
-        for witness in &mut finding.witnesses {
-            witness.operations.iter_mut().for_each(taint);
-            witness.key = Some(hostile(0).into());
-            witness.story = HOSTILE.map(str::to_owned).to_vec();
-            witness.orders = vec![Order {
-                start: Some(Value::from(hostile(2))),
-                steps: vec![Placed {
-                    operation: witness.operations[0].id,
-                    state: Value::from(hostile(1)),
-                }],
-                stuck: vec![Stuck {
-                    operation: witness.operations[1].id,
-                    reason: hostile(0).to_owned(),
-                }],
-            }];
+    edit(&mut evidence.verdict, |verdict| {
+        for finding in &mut verdict.findings {
+            finding.property = hostile(0).to_owned();
+            finding.sentence = hostile(1).to_owned();
+            finding.method = hostile(2).to_owned();
+            for witness in &mut finding.witnesses {
+                witness.operations.iter_mut().for_each(taint);
+                witness.key = Some(hostile(0).into());
+                witness.story = HOSTILE.map(str::to_owned).to_vec();
+                witness.orders = vec![Order {
+                    start: Some(Value::from(hostile(2))),
+                    steps: vec![Placed {
+                        operation: witness.operations[0].id,
+                        state: Value::from(hostile(1)),
+                    }],
+                    stuck: vec![Stuck {
+                        operation: witness.operations[1].id,
+                        reason: hostile(0).to_owned(),
+                    }],
+                }];
+            }
         }
-    }
-    verdict.harness_errors = HOSTILE.map(str::to_owned).to_vec();
-    verdict.coverage.missing = HOSTILE.map(str::to_owned).to_vec();
-    for text in HOSTILE {
-        verdict.coverage.functions.entry(text.to_owned()).or_default();
-        verdict.coverage.during.entry(text.to_owned()).or_default();
-        verdict.coverage.faults.entry(text.to_owned()).or_default();
-    }
+        verdict.harness_errors = HOSTILE.map(str::to_owned).to_vec();
+        verdict.coverage.missing = HOSTILE.map(str::to_owned).to_vec();
+        for text in HOSTILE {
+            verdict.coverage.functions.entry(text.to_owned()).or_default();
+            verdict.coverage.during.entry(text.to_owned()).or_default();
+            verdict.coverage.faults.entry(text.to_owned()).or_default();
+        }
+    });
     for (position, fault) in evidence.faults.iter_mut().enumerate() {
         fault.kind = hostile(position).to_owned();
         fault.description = hostile(position + 1).to_owned();
@@ -421,15 +428,18 @@ fn the_fault_nearest_to_the_first_operation_is_shown_among_many_later_ones() {
         lie: true,
         ..Sample::default()
     });
-    let witness = &mut evidence.verdict.as_mut().expect("a verdict").findings[0].witnesses[0];
-    let first = witness
-        .operations
-        .iter_mut()
-        .min_by_key(|operation| operation.invoked.time)
-        .expect("an operation");
-    let later = first.invoked.time;
-    first.invoked.time = 0;
-    first.completion.at.as_mut().expect("a response").time = 10;
+    let mut later = 0;
+    edit(&mut evidence.verdict, |verdict| {
+        let witness = &mut verdict.findings[0].witnesses[0];
+        let first = witness
+            .operations
+            .iter_mut()
+            .min_by_key(|operation| operation.invoked.time)
+            .expect("an operation");
+        later = first.invoked.time;
+        first.invoked.time = 0;
+        first.completion.at.as_mut().expect("a response").time = 10;
+    });
     let pause = |id: u32, at: u64| FaultRecord {
         id,
         kind: "pause".to_owned(),
@@ -455,9 +465,10 @@ fn further_witnesses_are_folded_away() {
         lie: true,
         ..Sample::default()
     });
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    let witness = verdict.findings[0].witnesses[0].clone();
-    verdict.findings[0].witnesses = vec![witness; 8];
+    edit(&mut evidence.verdict, |verdict| {
+        let witness = verdict.findings[0].witnesses[0].clone();
+        verdict.findings[0].witnesses = vec![witness; 8];
+    });
     let page = written("many", &evidence);
     assert!(page.contains("… and 7 more counterexamples</summary>"));
     assert_eq!(
@@ -507,9 +518,10 @@ fn an_invariant_violation_is_not_reported_as_a_consistency_violation() {
         .filter(|one| one.property == INVARIANTS)
         .cloned()
         .collect();
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.outcome = RunOutcome::Invalid;
-    verdict.findings.extend(invariants);
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::Invalid;
+        verdict.findings.extend(invariants);
+    });
 
     let page = written("inside-only", &evidence);
 
@@ -520,10 +532,11 @@ fn an_invariant_violation_is_not_reported_as_a_consistency_violation() {
 #[test]
 fn a_valid_run_lists_invariants_as_a_property_of_their_own() {
     let mut evidence = run(&Sample::default());
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    let mut invariants = verdict.findings[0].clone();
-    invariants.property = INVARIANTS.to_owned();
-    verdict.findings.push(invariants);
+    edit(&mut evidence.verdict, |verdict| {
+        let mut invariants = verdict.findings[0].clone();
+        invariants.property = INVARIANTS.to_owned();
+        verdict.findings.push(invariants);
+    });
 
     let page = written("valid-inside", &evidence);
 
@@ -536,14 +549,16 @@ fn a_node_that_is_no_replica_is_shown_as_a_stand_in() {
         lie: true,
         ..Sample::default()
     });
-    let operations = &mut evidence.verdict.as_mut().expect("a verdict").findings[0].witnesses[0].operations;
-    for operation in operations {
-        if let Some(quorum) = &mut operation.completion.quorum {
-            let quorum = std::sync::Arc::make_mut(quorum);
-            quorum.of = vec![1, 2, 3];
-            quorum.answers = [1, 2, 5].map(|node| (node, quorum.tag)).into();
+    edit(&mut evidence.verdict, |verdict| {
+        let operations = &mut verdict.findings[0].witnesses[0].operations;
+        for operation in operations {
+            if let Some(quorum) = &mut operation.completion.quorum {
+                let quorum = std::sync::Arc::make_mut(quorum);
+                quorum.of = vec![1, 2, 3];
+                quorum.answers = [1, 2, 5].map(|node| (node, quorum.tag)).into();
+            }
         }
-    }
+    });
 
     let page = written("stand-in", &evidence);
 

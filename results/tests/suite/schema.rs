@@ -1,12 +1,13 @@
 //! The JSON schema of `verdict.json` describes exactly what is written.
 
 use crate::samples;
+use crate::stored::edit;
 
 use std::collections::BTreeSet;
 
 use perjury_nemesis::Node;
 use perjury_results::{Election, MutantSeen, SystemFailure};
-use perjury_verdict::{HarnessErrorKind, RecoveryEvidence};
+use perjury_verdict::{Detail, ExcuseKind, Excused, HarnessError, HarnessErrorKind, RecoveryEvidence};
 use perjury_workloads::{Anomaly, AnomalyKind, Gap, GapKind};
 use samples::{Sample, run};
 use serde_json::Value;
@@ -122,47 +123,66 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
         lie: true,
         ..Sample::default()
     });
-    let verdict = lying.verdict.as_mut().expect("a verdict");
-    verdict.mutant = Some(MutantSeen::default());
-    verdict.coverage.failovers = Some(Default::default());
-    let leader = (Node(1), 1);
-    verdict.elections.push(Election { at: 1, leader });
-    verdict.harness_errors.push("a proxy died".to_owned());
-    verdict.harness_error_kinds.push(HarnessErrorKind::Other);
-    verdict
-        .coverage
-        .add_gaps([Gap::new(GapKind::NoFailover, "no failover")]);
-    verdict.anomalies.push(Anomaly {
-        property: "logs".to_owned(),
-        kind: AnomalyKind::LogMatch,
-        signature: Some("panicked".to_owned()),
-    });
-    verdict.availability = crate::summaries::availability();
-    let orders = verdict
-        .findings
-        .iter_mut()
-        .flat_map(|finding| &mut finding.witnesses);
-    let order = orders.flat_map(|witness| &mut witness.orders).next();
-    order.expect("a lie has orders").start = Some(7.into());
-    for node in [None, Some(Node(1))] {
-        verdict.system_failures.push(SystemFailure {
-            at: 1,
-            node,
-            reason: "killed by SIGSEGV".to_owned(),
-            kind: Some(perjury_results::SystemFailureKind::Crash),
+    edit(&mut lying.verdict, |verdict| {
+        verdict.mutant = Some(MutantSeen::default());
+        verdict.coverage.failovers = Some(Default::default());
+        let leader = (Node(1), 1);
+        verdict.elections.push(Election { at: 1, leader });
+        verdict.harness_errors.push("a proxy died".to_owned());
+        verdict.harness_error_kinds.push(HarnessErrorKind::Other);
+        verdict
+            .coverage
+            .add_gaps([Gap::new(GapKind::NoFailover, "no failover")]);
+        verdict.anomalies.push(Anomaly {
+            property: "logs".to_owned(),
+            kind: AnomalyKind::LogMatch,
             signature: Some("panicked".to_owned()),
         });
-    }
-    if let Some(recovery) = &mut verdict.recovery {
-        recovery.nodes.insert(Node(9), None);
-        recovery.evidence.insert(Node(1), RecoveryEvidence::Served);
-        recovery.accepted_write = true;
-    }
+        verdict.availability = crate::summaries::availability();
+        let orders = verdict
+            .findings
+            .iter_mut()
+            .flat_map(|finding| &mut finding.witnesses);
+        let order = orders.flat_map(|witness| &mut witness.orders).next();
+        order.expect("a lie has orders").start = Some(7.into());
+        for node in [None, Some(Node(1))] {
+            verdict.system_failures.push(SystemFailure {
+                at: 1,
+                node,
+                reason: "killed by SIGSEGV".to_owned(),
+                kind: Some(perjury_results::SystemFailureKind::Crash),
+                signature: Some("panicked".to_owned()),
+                former_signature: Some(String::new()),
+            });
+        }
+        verdict.details.push(Detail {
+            anomaly: verdict.anomalies[0].clone(),
+            description: String::new(),
+            former_signature: Some(String::new()),
+        });
+        verdict.excused.push(Excused {
+            excuse: ExcuseKind::Overload,
+            reason: String::new(),
+            failure: verdict.system_failures.first().cloned(),
+            finding: verdict.findings.first().cloned(),
+            anomalies: verdict.anomalies.clone(),
+            harness_error: Some(HarnessError::new(HarnessErrorKind::StartTimeout, "")),
+        });
+        verdict.assertions.insert("compacts".to_owned(), true);
+        verdict.log_reports.push("panicked".to_owned());
+        if let Some(recovery) = &mut verdict.recovery {
+            recovery.nodes.insert(Node(9), None);
+            recovery.evidence.insert(Node(1), RecoveryEvidence::Served);
+            recovery.accepted_write = true;
+        }
+    });
     let mut plain = run(&Sample {
         operations: 300,
         ..Sample::default()
     });
-    plain.verdict.as_mut().expect("a verdict").recovery = None;
+    edit(&mut plain.verdict, |verdict| {
+        verdict.recovery = None;
+    });
     for evidence in [lying, plain, samples::invariant_broken()] {
         let verdict = serde_json::to_value(evidence.verdict.expect("a verdict")).expect("it is JSON");
         comparison.compare(&verdict, &schema, "verdict");
@@ -200,8 +220,9 @@ fn a_field_that_the_schema_does_not_know_is_noticed() {
 #[test]
 fn an_invariant_violation_that_the_first_release_stored_as_sentences_is_read_as_data() {
     let evidence = samples::invariant_broken();
-    let mut verdict = evidence.verdict.expect("a verdict");
-    let invariant_violation = verdict.invariant_violation.take().expect("a breach");
+    let mut fields = (*evidence.verdict.expect("a verdict")).clone();
+    let invariant_violation = fields.invariant_violation.take().expect("a breach");
+    let verdict = crate::stored::verdict(&fields);
     let dir = tempfile::tempdir().expect("a directory");
     let writer = perjury_results::RunStore::at(dir.path()).create(&evidence.test);
     let folder = writer.expect("a run").finish(&verdict).expect("it is stored");

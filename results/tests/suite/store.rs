@@ -1,6 +1,7 @@
 //! The store: runs are read back as they were written, even if the writer was killed.
 
 use crate::samples;
+use crate::stored::edit;
 
 use std::fs;
 use std::time::Duration;
@@ -59,10 +60,13 @@ pub fn record(store: &RunStore, test: &TestRecord, outcome: RunOutcome) -> Evide
             .write_notice(&Notice::Fault(fault.clone()))
             .expect("a fault is written");
     }
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.id.clone_from(&test.id);
-    verdict.outcome = outcome;
-    writer.finish(verdict).expect("the run ends");
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.id.clone_from(&test.id);
+        verdict.outcome = outcome;
+    });
+    writer
+        .finish(evidence.verdict.as_ref().expect("a verdict"))
+        .expect("the run ends");
     evidence
 }
 

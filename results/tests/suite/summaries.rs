@@ -1,5 +1,6 @@
 //! The terminal, JUnit and the job summary all say what happened around a violation.
 
+use crate::stored::edit;
 use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::Node;
 use perjury_results::{Evidence, LIVENESS, RunOutcome, console, github, junit};
@@ -69,7 +70,9 @@ fn a_fault_between_the_operations_of_a_counterexample_is_named() {
 #[test]
 fn the_longest_outage_and_missed_failovers_are_stated() {
     let mut evidence = violation();
-    evidence.verdict.as_mut().expect("a verdict").availability = availability();
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.availability = availability();
+    });
     for output in outputs(&evidence) {
         assert!(
             output.contains("connected was 41.0 s") && output.contains("failover within 43.0 s"),
@@ -83,12 +86,32 @@ fn an_overload_is_the_headline_and_not_the_empty_history_that_it_caused() {
     let unknown =
         |property, text: &str| Finding::new(property, Verdict::Unknown, text.to_owned(), String::new());
     let mut evidence = run(&Sample::default());
-    let verdict = evidence.verdict.as_mut().unwrap();
-    verdict.outcome = RunOutcome::Unknown;
-    verdict.findings = vec![
-        unknown("set", "Not checked: no operation succeeded."),
-        unknown(LIVENESS, "The control node was overloaded."),
-    ];
-    assert_eq!(verdict.doubt().as_deref(), Some("liveness is unknown"));
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::Unknown;
+        verdict.findings = vec![
+            unknown("set", "Not checked: no operation succeeded."),
+            unknown(LIVENESS, "The control node was overloaded."),
+        ];
+    });
+    assert_eq!(
+        evidence.verdict.as_ref().unwrap().doubt().as_deref(),
+        Some("liveness is unknown")
+    );
     assert_eq!(evidence.headline(), "The control node was overloaded.");
+}
+
+#[test]
+fn a_report_in_a_log_is_named_in_every_summary_of_a_valid_run() {
+    let mut evidence = run(&Sample::default());
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.log_reports.push("ThreadSanitizer\x1b[2J".to_owned())
+    });
+    for text in [
+        console::render_summary(&evidence, None, false),
+        github::render_summary(&evidence),
+        junit::render(&evidence),
+        perjury_results::report::render(&evidence).unwrap(),
+    ] {
+        assert!(text.contains("ThreadSanitizer") && !text.contains('\x1b'));
+    }
 }

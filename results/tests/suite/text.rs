@@ -3,6 +3,7 @@
 mod losses;
 mod presentation;
 
+use crate::stored::edit;
 use perjury_nemesis::{Crash, Node, ResolvedFault};
 use perjury_results::{MutantSeen, RunOutcome, SystemFailure, console, github, junit, trace};
 use perjury_verdict::FaultRecord;
@@ -41,9 +42,10 @@ fn a_violation_is_understood_without_colour() {
 #[test]
 fn output_of_the_system_cannot_control_the_terminal() {
     let mut evidence = run(&lying());
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.findings[0].sentence = "\u{1b}[2J\u{7}\u{202e}gone\r\nValid".to_owned();
-    verdict.findings[0].witnesses[0].story = vec!["\u{1b}]0;owned\u{7}".to_owned()];
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.findings[0].sentence = "\u{1b}[2J\u{7}\u{202e}gone\r\nValid".to_owned();
+        verdict.findings[0].witnesses[0].story = vec!["\u{1b}]0;owned\u{7}".to_owned()];
+    });
     let text = console::render_summary(&evidence, None, false);
     assert!(!text.contains(['\u{1b}', '\u{7}', '\u{202e}', '\r']), "{text:?}");
 }
@@ -74,24 +76,28 @@ fn junit_distinguishes_a_violation_from_an_unknown_verdict() {
         operations: 500,
         ..Sample::default()
     });
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.outcome = RunOutcome::Unknown;
-    verdict.coverage.missing = vec!["no read succeeded".to_owned()];
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::Unknown;
+        verdict.coverage.missing = vec!["no read succeeded".to_owned()];
+    });
     assert_eq!(counts(&junit::render(&evidence)), [0, 1, 0]);
 
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.outcome = RunOutcome::HarnessFailed;
-    verdict.harness_errors = vec!["a fault could not be healed".to_owned()];
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::HarnessFailed;
+        verdict.harness_errors = vec!["a fault could not be healed".to_owned()];
+    });
     assert_eq!(counts(&junit::render(&evidence)), [0, 2, 1]);
 
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.system_failures = vec![SystemFailure {
-        at: 7,
-        kind: None,
-        signature: None,
-        node: None,
-        reason: "\u{0}<died> ]]> \u{1b}".to_owned(),
-    }];
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.system_failures = vec![SystemFailure {
+            at: 7,
+            kind: None,
+            signature: None,
+            former_signature: None,
+            node: None,
+            reason: "\u{0}<died> ]]> \u{1b}".to_owned(),
+        }];
+    });
     let xml = junit::render(&evidence);
     assert_eq!(counts(&xml), [1, 2, 0]);
     assert!(!xml.contains(['\u{0}', '\u{1b}']) && !xml.contains("<died>"));
@@ -103,7 +109,9 @@ fn junit_distinguishes_a_violation_from_an_unknown_verdict() {
         operations: 0,
         ..Sample::default()
     });
-    nothing.verdict.as_mut().expect("a verdict").findings.clear();
+    edit(&mut nothing.verdict, |verdict| {
+        verdict.findings.clear();
+    });
     assert_eq!(counts(&junit::render(&nothing)), [0, 0, 1]);
 }
 
@@ -119,9 +127,10 @@ fn a_job_summary_names_the_violation_and_escapes_its_cells() {
     ] {
         assert!(text.contains(part), "{part:?} is missing from\n{text}");
     }
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.findings[0].sentence = "| <img src=x> [a](b) @everyone\n### heading `code`".to_owned();
-    verdict.findings[0].witnesses[0].story = vec!["</details><script>".to_owned(); 3];
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.findings[0].sentence = "| <img src=x> [a](b) @everyone\n### heading `code`".to_owned();
+        verdict.findings[0].witnesses[0].story = vec!["</details><script>".to_owned(); 3];
+    });
     let text = github::render_summary(&evidence);
     assert!(
         !text.contains("<img") && !text.contains("<script") && !text.contains("@everyone"),
@@ -136,10 +145,11 @@ fn a_job_summary_names_the_violation_and_escapes_its_cells() {
 #[test]
 fn the_number_of_saved_witnesses_is_not_reported_as_the_number_of_violations() {
     let mut evidence = run(&lying());
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    let finding = &mut verdict.findings[0];
-    finding.sentence = "13 of 57 keys are not linearizable.".to_owned();
-    finding.witnesses = vec![finding.witnesses[0].clone(); 3];
+    edit(&mut evidence.verdict, |verdict| {
+        let finding = &mut verdict.findings[0];
+        finding.sentence = "13 of 57 keys are not linearizable.".to_owned();
+        finding.witnesses = vec![finding.witnesses[0].clone(); 3];
+    });
 
     for text in [
         github::render_summary(&evidence),
@@ -148,9 +158,9 @@ fn the_number_of_saved_witnesses_is_not_reported_as_the_number_of_violations() {
         assert!(text.contains("2 more counterexamples saved"), "{text}");
         assert!(!text.contains("2 more violations"), "{text}");
     }
-    evidence.verdict.as_mut().expect("a verdict").findings[0]
-        .witnesses
-        .truncate(2);
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.findings[0].witnesses.truncate(2);
+    });
     assert!(github::render_summary(&evidence).contains("1 more counterexample saved"));
 }
 
@@ -190,8 +200,9 @@ fn a_headline_is_capitalized_unless_it_begins_with_a_node_name() {
         operations: 300,
         ..Sample::default()
     });
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.outcome = RunOutcome::Invalid;
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::Invalid;
+    });
     for (reason, headline) in [
         (
             "not serving after everything was healed",
@@ -202,13 +213,16 @@ fn a_headline_is_capitalized_unless_it_begins_with_a_node_name() {
             "✗ INVALID  n3 (stopped) lost its log.\n",
         ),
     ] {
-        evidence.verdict.as_mut().expect("a verdict").system_failures = vec![SystemFailure {
-            at: 7,
-            kind: None,
-            signature: None,
-            node: None,
-            reason: reason.to_owned(),
-        }];
+        edit(&mut evidence.verdict, |verdict| {
+            verdict.system_failures = vec![SystemFailure {
+                at: 7,
+                kind: None,
+                signature: None,
+                former_signature: None,
+                node: None,
+                reason: reason.to_owned(),
+            }];
+        });
         let text = console::render_summary(&evidence, None, false);
         assert!(text.starts_with(headline), "{text}");
     }
@@ -217,9 +231,11 @@ fn a_headline_is_capitalized_unless_it_begins_with_a_node_name() {
 #[test]
 fn mutant_counts_use_singular_and_plural() {
     let mut evidence = run(&lying());
-    evidence.verdict.as_mut().expect("a verdict").mutant = Some(MutantSeen {
-        reached: 1,
-        differed: 2_000,
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.mutant = Some(MutantSeen {
+            reached: 1,
+            differed: 2_000,
+        });
     });
     let text = console::render_summary(&evidence, None, false);
     assert!(
@@ -232,9 +248,10 @@ fn mutant_counts_use_singular_and_plural() {
 fn annotations_stay_on_their_line_and_say_how_to_run_it_again() {
     let mut evidence = run(&lying());
     evidence.test.name = "a,b:c%\n::error::no".to_owned();
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.findings[0].sentence = "It lied\r\n::warning::100 % sure".to_owned();
-    verdict.harness_errors = (0..20).map(|number| format!("trouble {number}")).collect();
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.findings[0].sentence = "It lied\r\n::warning::100 % sure".to_owned();
+        verdict.harness_errors = (0..20).map(|number| format!("trouble {number}")).collect();
+    });
 
     let told = github::render_annotations(&evidence);
 
@@ -260,8 +277,9 @@ fn a_valid_run_has_no_annotations_and_an_unknown_verdict_warns() {
         ..Sample::default()
     });
     assert_eq!(github::render_annotations(&evidence), "");
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.findings[0].verdict = perjury_checker::Verdict::Unknown;
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.findings[0].verdict = perjury_checker::Verdict::Unknown;
+    });
     assert!(github::render_annotations(&evidence).starts_with("::warning title="));
     evidence.verdict = None;
     assert!(github::render_annotations(&evidence).starts_with("::error title="));
@@ -342,17 +360,19 @@ fn the_headline_is_not_repeated_below() {
         operations: 500,
         ..Sample::default()
     });
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.outcome = RunOutcome::HarnessFailed;
-    verdict.harness_errors = vec!["the first trouble".to_owned(), "the second trouble".to_owned()];
-    verdict.coverage.missing = vec!["too few reads".to_owned()];
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::HarnessFailed;
+        verdict.harness_errors = vec!["the first trouble".to_owned(), "the second trouble".to_owned()];
+        verdict.coverage.missing = vec!["too few reads".to_owned()];
+    });
     let text = console::render_summary(&evidence, None, false);
     for once in ["the first trouble", "the second trouble", "too few reads"] {
         assert_eq!(text.matches(once).count(), 1, "{once}: {text}");
     }
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.outcome = RunOutcome::Unknown;
-    verdict.harness_errors.clear();
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::Unknown;
+        verdict.harness_errors.clear();
+    });
     assert_eq!(
         console::render_summary(&evidence, None, false)
             .matches("too few reads")
@@ -367,15 +387,17 @@ fn the_log_of_a_dead_node_is_readable_below_the_headline() {
         operations: 300,
         ..Sample::default()
     });
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.outcome = RunOutcome::Invalid;
-    verdict.system_failures = vec![SystemFailure {
-        at: 7,
-        kind: None,
-        signature: None,
-        node: None,
-        reason: "n5 died\nits last lines:\nstarted\r\n\nout of memory".to_owned(),
-    }];
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::Invalid;
+        verdict.system_failures = vec![SystemFailure {
+            at: 7,
+            kind: None,
+            signature: None,
+            former_signature: None,
+            node: None,
+            reason: "n5 died\nits last lines:\nstarted\r\n\nout of memory".to_owned(),
+        }];
+    });
     let text = console::render_summary(&evidence, None, false);
     assert!(text.starts_with("✗ INVALID  n5 died.\n"), "{text}");
     assert!(

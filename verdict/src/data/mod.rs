@@ -92,7 +92,7 @@ fn add_finding(
             // The violation may be known, and then the rest of the run has to be valid.
             checked
                 .gaps
-                .extend(doubt.map(|doubt| Gap::new(GapKind::Other, doubt)));
+                .extend(doubt.map(|doubt| Gap::new(GapKind::DataNotChecked, doubt)));
             (Verdict::Invalid, witness.story[0].clone())
         }
         (None, Some(doubt)) => (Verdict::Unknown, doubt),

@@ -105,9 +105,4 @@ impl NodeOutput {
             .filter(move |exit| exit.node == node)
             .map(|exit| &exit.name)
     }
-
-    /// The signatures of a node's unexpected exits, in order.
-    pub fn crash_signatures(&self, node: Node) -> Vec<Option<String>> {
-        self.crashes(node).map(|name| name.signature.clone()).collect()
-    }
 }

@@ -101,17 +101,15 @@ pub fn run(
             &finished,
         ));
     }
-    let mutant = setup.mutant.is_some().then_some(MutantSeen {
+    finished.mutant = setup.mutant.is_some().then_some(MutantSeen {
         reached: summary.mutant_reached,
         differed: summary.mutant_differed,
     });
+    finished.checked = more.into();
+    (finished.invariant_violation, finished.elections) = (evidence, traced.elections);
     Ok(ExecutedTest {
-        environment_findings: more,
-        mutant,
         messages: summary.messages,
         gossip: traces::gossip::condense(&traced.observed),
-        invariant_violation: evidence,
-        elections: traced.elections,
         ..ExecutedTest::of(finished)
     })
 }

@@ -26,11 +26,10 @@ pub fn run(case: ReplayCase, context: &mut RunContext<'_>) -> Result<(ExecutedTe
     let stop = || stopped.load(Ordering::SeqCst);
     let run = |setup: &Setup, options: &RunOptions| run_until(setup, options, &stop);
     let (mut executed, comparison, observations) = perjury_sim::stored::simulate(&run, case, context)?;
-    executed
-        .environment_findings
-        .extend(detection::check_simulated(&setup, &executed.finished));
+    let detection = detection::check_simulated(&setup, &executed.finished);
+    executed.finished.checked.findings.extend(detection);
     executed.gossip = traces::gossip::condense(&observations);
-    executed.predicted_visibility = predicted_visibility(&setup);
+    executed.finished.predicted_visibility = predicted_visibility(&setup);
     Ok((executed, comparison))
 }
 

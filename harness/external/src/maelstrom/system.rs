@@ -96,8 +96,8 @@ impl Environment for MaelstromNodes {
             );
             findings.push(efficiency::check(history, &observed.messages, &settings.goals));
         }
+        finished.checked = findings.into();
         Ok(ExecutedTest {
-            environment_findings: findings,
             messages: Some(observed.messages),
             ..ExecutedTest::of(finished)
         })

@@ -211,16 +211,17 @@ impl Environment for ExternalSystem {
         finished.coverage.failpoints = failpoints::counts(&inspection.failpoints);
         let listing = serde_json::to_vec_pretty(&inspection.failpoints).map_err(Error::harness)?;
         let files = Vec::from_iter(finished.coverage.failpoints.map(|_| (failpoints::FILE, listing)));
-        load::excuse_size_limits(record.load, &mut finished.failures, &mut finished.coverage);
         let own = checker::run_own_checker(&system_file, &record.workload, &mut finished, context);
-        let own_anomaly = own.as_ref().and_then(checker::anomaly);
+        finished
+            .checked
+            .anomalies
+            .extend(own.as_ref().and_then(checker::anomaly));
+        finished
+            .checked
+            .findings
+            .extend(own.map(|finding| credentials::redact_finding(finding, &system_file)));
+        (finished.output, finished.data) = (inspection.output, inspection.data);
         Ok(ExecutedTest {
-            environment_findings: Vec::from_iter(
-                own.map(|finding| credentials::redact_finding(finding, &system_file)),
-            ),
-            anomalies: Vec::from_iter(own_anomaly),
-            output: inspection.output,
-            data: inspection.data,
             system_version,
             files,
             node_data,
@@ -382,6 +383,13 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
             .and_then(|row| row.messaging)
             .is_some_and(|messaging| messaging.reads_consume),
         has_own_operations: perjury_workloads::find(&record.workload).is_none(),
+        variants: system_file
+            .clients
+            .operations
+            .values()
+            .map(|request| request.variants().count())
+            .max()
+            .unwrap_or(1),
         roles: system_file
             .groups
             .iter()

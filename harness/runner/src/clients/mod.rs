@@ -88,6 +88,8 @@ pub(crate) struct OpenOperation {
     pub(crate) deadline_ns: u64,
     /// The attempt in flight.
     pub(crate) attempt: Option<u64>,
+    /// When the latest attempt was sent, and when it times out.
+    pub(crate) window_ns: Range<u64>,
     /// The node of the latest attempt, or of the next one during a backoff.
     pub(crate) node: Node,
     pub(crate) purpose: Purpose,
@@ -204,6 +206,7 @@ impl Client {
             first_node: node,
             deadline_ns: window_ns.end,
             attempt: None,
+            window_ns,
             node,
             purpose,
             may_have_applied: false,

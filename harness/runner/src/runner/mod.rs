@@ -1,5 +1,6 @@
 //! The runner's state machine: it receives inputs with their times, and returns actions.
 
+mod exchanges;
 mod final_marks;
 mod operations;
 mod pacing;
@@ -11,30 +12,36 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 
 use perjury_nemesis::{Node, Plan};
+use perjury_verdict::requests::Contact;
+use perjury_verdict::{Failure, HarnessError, HarnessErrorKind, Observations, Recovery, TestFacts};
 use perjury_workloads::{Gap, GapKind, Workload};
 
+use crate::baseline::Baseline;
 use crate::clients::{Client, Purpose};
 use crate::coverage::CoverageCounter;
 use crate::failover::FailoverWatch;
 use crate::faults::{FaultContext, FaultSchedule, HealResult};
 use crate::final_reads::FinalReads;
+use crate::finished::{ClusterFacts, FinishedTest};
 use crate::options::{MS, Options, OptionsError};
 use crate::probes::Probes;
 use crate::rate_limiter::RateLimiter;
 use crate::record::HistoryRecorder;
-use crate::step::{Action, Answer, ClusterView, Input, Notice, Phase};
-use crate::summary::{ClusterFacts, Failure, FinishedTest, Recovery};
+use crate::step::{Action, Answer, ClusterView, DRIVER_TIMEOUT, Input, Notice, Phase, Receipt};
 use crate::timers::{Timer, Timers};
+use exchanges::OpenProbe;
 use pacing::Pacing;
-use perjury_verdict::{HarnessError, HarnessErrorKind};
 use recovery::WriteCheck;
 pub use script::ScriptedOperation;
 
 /// Pause before a heal that failed is tried again.
 const HEAL_PAUSE_NS: u64 = 250 * MS;
 
-/// For how long into the main phase a cluster without faults is taken to be healthy.
-const HEALTHY_NS: u64 = 1_000 * MS;
+/// While an external system recovers, the runner wakes at least this often, so that it notices when it did not run.
+const HEARTBEAT_NS: u64 = 250 * MS;
+
+/// A wake-up that is this late extends the current deadline.
+const STALL_NS: u64 = 500 * MS;
 
 /// A test as a deterministic state machine: the same inputs at the same times give the same actions.
 ///
@@ -67,8 +74,17 @@ pub struct Runner {
     pub(crate) recovery: Vec<Recovery>,
     /// The nodes of an external system that are not ready, each with the reason.
     pub(crate) unready: BTreeMap<Node, String>,
-    /// The first fault that may still have an effect.
-    pub(crate) unconfirmed_heal: Option<String>,
+    /// The observations that have no field of their own.
+    pub(crate) seen: Observations,
+    pub(crate) baseline: Baseline,
+    /// The probes of an external system that are in flight.
+    pub(crate) open_probes: BTreeMap<Node, OpenProbe>,
+    /// How often the probes at the start were repeated.
+    pub(crate) reprobes: u32,
+    /// When all nodes may next be probed for comparison.
+    pub(crate) next_round_ns: u64,
+    /// The time in this phase for which the control node did not run.
+    pub(crate) stalled_ns: u64,
     pub(crate) is_heal_incomplete: bool,
     pub(crate) has_final_reads: bool,
     pub(crate) write_check: Option<WriteCheck>,
@@ -133,7 +149,12 @@ impl Runner {
             probes: Probes::new(options.nodes, options.silence()),
             recovery: Vec::new(),
             unready: BTreeMap::new(),
-            unconfirmed_heal: None,
+            seen: Observations::default(),
+            baseline: Baseline::default(),
+            open_probes: BTreeMap::new(),
+            reprobes: 0,
+            next_round_ns: 0,
+            stalled_ns: 0,
             is_heal_incomplete: false,
             has_final_reads: false,
             write_check: None,
@@ -169,23 +190,43 @@ impl Runner {
         if self.is_done() {
             return;
         }
+        let late_ns = self
+            .wake_ns
+            .map_or(0, |due_ns| now_ns.saturating_sub(due_ns.max(self.now_ns)));
+        if late_ns >= STALL_NS && self.awaits_external_recovery() {
+            self.stalled_ns += late_ns;
+            self.seen.extension_ns += late_ns;
+        }
         self.now_ns = self.now_ns.max(now_ns);
         self.handle_input(input, out);
         self.advance(out);
+        self.probe_for_comparison(out);
         self.plan_wake(out);
+    }
+
+    fn awaits_external_recovery(&self) -> bool {
+        self.watch.is_some() && matches!(self.phase, Phase::Recover | Phase::Final)
     }
 
     fn handle_input(&mut self, input: Input, out: &mut Vec<Action>) {
         match input {
             Input::Started => self.on_started(out),
-            Input::Answer { attempt, answer } => self.handle_answer(attempt, None, answer, out),
-            Input::Redirected {
+            Input::Answer { attempt, answer } => {
+                let mut receipt = Receipt::default();
+                if matches!(&answer, Answer::Unknown { error } if &**error == DRIVER_TIMEOUT) {
+                    receipt.contact = Contact::DriverSilent;
+                }
+                self.handle_answer(attempt, receipt, answer, out);
+            }
+            Input::Reported {
                 attempt,
-                node,
                 answer,
+                mut receipt,
             } => {
-                let responder = Some(node).filter(|node| (1..=self.options.nodes).contains(&node.0));
-                self.handle_answer(attempt, responder, answer, out);
+                receipt
+                    .responder
+                    .take_if(|node| !(1..=self.options.nodes).contains(&node.0));
+                self.handle_answer(attempt, receipt, answer, out);
             }
             Input::Woke => self.wake_ns = None,
             Input::View(view) => {
@@ -232,13 +273,13 @@ impl Runner {
                 self.excuse(node);
                 self.faults.see_death(node);
             }
-            Input::HealUnconfirmed(problem) => drop(self.unconfirmed_heal.get_or_insert(problem)),
+            Input::HealUnconfirmed(problem) => self.seen.unconfirmed_heals.push(problem),
             Input::HealIncomplete(problem) => {
                 self.add_gap(
                     GapKind::FaultNotUndone,
                     format!("a fault was not undone: {problem}"),
                 );
-                self.unconfirmed_heal = Some(problem);
+                self.seen.unconfirmed_heals.push(problem);
                 (self.is_heal_incomplete, self.stopping) = (true, true);
             }
             Input::Gap(gap) => self.gaps.push(gap),
@@ -372,23 +413,12 @@ impl Runner {
         self.next_attempt * self.slots() + slot as u64
     }
 
-    fn handle_answer(
-        &mut self,
-        attempt: u64,
-        responder: Option<Node>,
-        answer: Answer,
-        out: &mut Vec<Action>,
-    ) {
+    fn handle_answer(&mut self, attempt: u64, receipt: Receipt, answer: Answer, out: &mut Vec<Action>) {
         let slot = (attempt % self.slots()) as usize;
-        if let Answer::Unknown { error } | Answer::Unavailable { error, .. } | Answer::Failed { error, .. } =
-            &answer
-            && self.watch.is_some()
-            && self.is_healthy()
-        {
-            self.probes.learn_rejection(error);
-        }
-        if slot >= self.clients.len() {
-            self.on_probe_answer(slot - self.clients.len(), attempt, responder, answer);
+        let responder = receipt.responder;
+        if let Some(place) = slot.checked_sub(self.clients.len()) {
+            self.record_probe(Node(place as u16 + 1), attempt, &answer, receipt);
+            self.on_probe_answer(place, attempt, responder, answer);
             return;
         }
         let Some(open) = self.clients[slot]
@@ -400,9 +430,6 @@ impl Runner {
         };
         let asked = open.node;
         open.node = responder.unwrap_or(asked);
-        if let Some(watch) = self.watch.as_mut().filter(|_| self.phase == Phase::Main) {
-            watch.on_answer(self.now_ns, asked, open, &answer);
-        }
         let is_probe = open.purpose == Purpose::Probe;
         if let Answer::Ok { term, .. } = &answer
             && crate::clients::changes_state(&open.call.f)
@@ -410,22 +437,11 @@ impl Runner {
             let (node, term) = (open.node, *term);
             self.note_leader(node, term);
         }
+        self.record_attempt(slot, asked, &answer, receipt);
         if is_probe {
             self.on_probe_answer(usize::from(asked.0 - 1), attempt, responder, answer.clone());
         }
         self.on_client_answer(slot, answer, out);
-    }
-
-    /// Whether the cluster has just started, so that its errors are those of a healthy one. Later, a node may have broken even
-    /// without a fault.
-    fn is_healthy(&self) -> bool {
-        match self.phase {
-            Phase::Start => self.probes.first_served_ns().is_some(),
-            Phase::Main => {
-                self.faults.records().is_empty() && self.now_ns < self.phase_began_ns() + HEALTHY_NS
-            }
-            _ => false,
-        }
     }
 
     /// Starts as many operations as are due.
@@ -468,6 +484,9 @@ impl Runner {
                 next_ns = next_ns.min(self.pace.due_ns().unwrap_or(u64::MAX));
             }
         }
+        if self.awaits_external_recovery() {
+            next_ns = next_ns.min((self.now_ns + 1).next_multiple_of(HEARTBEAT_NS));
+        }
         let next_ns = next_ns.max(self.now_ns);
         if next_ns != u64::MAX && self.wake_ns != Some(next_ns) {
             self.wake_ns = Some(next_ns);
@@ -507,42 +526,55 @@ impl Runner {
             .watch
             .map(|watch| watch.report(&mut coverage))
             .unwrap_or_default();
+        let is_external = self.options.external.is_some();
         let external = self.options.external.unwrap_or_default();
+        let mut observations = Observations {
+            test: TestFacts {
+                nodes: self.options.nodes,
+                is_external,
+                recovery_limit_ms: self.options.recovery_limit_ms,
+                reads_may_block: external.probes_with_writes,
+                has_own_operations: external.has_own_operations,
+                ..TestFacts::default()
+            },
+            phases: self.phases,
+            interrupted: self.interrupted,
+            operations: history.operations.len() as u64,
+            coverage,
+            failures: self.failures,
+            harness_errors: self.harness_errors,
+            recovery: self.recovery,
+            has_final_reads: self.has_final_reads,
+            availability,
+            damaged: self.damaged,
+            ..self.seen
+        };
+        let faults = self.faults.into_records();
+        if is_external && !observations.recovery.is_empty() {
+            let active = faults
+                .iter()
+                .filter(|fault| fault.injected_at.is_some() && fault.healed_at.is_none());
+            let problems = active.map(|fault| format!("{} was not healed", fault.in_words()));
+            observations.unconfirmed_heals.extend(problems);
+        }
         let cluster = ClusterFacts {
             roles: match external.roles {
                 roles if roles.is_empty() => vec![(1..=self.options.nodes).map(Node).collect()],
                 roles => roles,
             },
-            nodes: self.options.nodes,
-            damaged: self.damaged,
             failover_ms: external.failover.assumed_ms(),
             failed_write_check: self.write_check.as_ref().and_then(WriteCheck::failing),
             max_outage_ms: external.max_outage_ms,
-            has_unconfirmed_heal: self.unconfirmed_heal.is_some(),
         };
-        let began_ns = |wanted| {
-            self.phases
-                .iter()
-                .find(|(phase, _)| *phase == wanted)
-                .map(|(_, at)| *at)
-        };
-        let main_ns = began_ns(Phase::Heal)
-            .zip(began_ns(Phase::Main))
-            .map(|(end, begin)| end - begin);
+        let main = observations
+            .began(Phase::Main)
+            .zip(observations.began(Phase::Heal));
         FinishedTest {
-            realized: main_ns.and_then(|main_ns| self.pacing.into_realized(main_ns.div_ceil(MS))),
+            realized: main.and_then(|(begin, end)| self.pacing.into_realized((end - begin).div_ceil(MS))),
             history,
-            faults: self.faults.into_records(),
-            coverage,
-            failures: self.failures,
-            harness_errors: self.harness_errors,
-            interrupted: self.interrupted,
-            recovery: self.recovery,
-            has_final_reads: self.has_final_reads,
-            accepted_write: self.write_check.is_some_and(|check| check.is_accepted),
-            availability,
+            faults,
+            observations,
             cluster,
-            phases: self.phases,
             workload: self.workload,
         }
     }

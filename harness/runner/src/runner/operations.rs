@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use perjury_checker::Outcome;
 use perjury_nemesis::Node;
+use perjury_verdict::requests::Stage;
 use perjury_workloads::Call;
 
+use super::exchanges::OpenProbe;
 use crate::clients::{NextAction, Purpose};
 use crate::options::{MS, RETRIED_TIMEOUTS};
 use crate::record::OperationResult;
@@ -64,13 +66,15 @@ impl Runner {
         self.counter
             .on_sent(|| self.faults.has_majority(open.node, self.options.nodes));
         let left_ms = open.deadline_ns.saturating_sub(self.now_ns).div_ceil(MS);
+        let timeout_ms = left_ms.clamp(1, timeout_ms);
+        open.window_ns = self.now_ns..self.now_ns + timeout_ms * MS;
         out.push(Action::Send(Attempt {
             id,
             client,
             node: open.node,
             call: open.call.clone(),
             session: open.session,
-            timeout_ms: left_ms.clamp(1, timeout_ms),
+            timeout_ms,
         }));
     }
 
@@ -126,12 +130,15 @@ impl Runner {
         }
         if open.purpose == Purpose::WriteCheck {
             self.idle.push_back(client);
-            return self.on_write_checked(open.first_node, end);
+            return self.on_write_checked(&open, end);
         }
         let (error, is_final) = (end.error.clone(), open.purpose == Purpose::FinalRead);
         let operation = self.recorder.complete(self.now_ns, open.operation, end, out);
         self.counter.on_completed(operation);
         self.workload.on_completed(operation);
+        if self.watch.is_some() {
+            self.baseline.on_completed(operation);
+        }
         if is_final && (outcome == Outcome::Ok || self.workload.accepts_final_failure(operation)) {
             if let Some(state) = self.workload.replica_state(operation) {
                 self.final_reads.update_state(&open, state, self.now_ns);
@@ -145,7 +152,7 @@ impl Runner {
             self.final_reads.continue_with(next.map(|call| (open.node, call)));
         } else if is_final {
             // The leader may have changed.
-            let moves = self.followers_reject() || self.damaged.contains(&open.node);
+            let moves = self.may_pass_on(open.first_node) || self.damaged.contains(&open.node);
             let node = if moves {
                 Node(open.node.0 % self.options.nodes + 1)
             } else {
@@ -206,10 +213,37 @@ impl Runner {
         {
             return;
         }
-        let client = self.clients.len() + place;
+        if self.open_probes.contains_key(&node) {
+            // A connection has one request in flight.
+            return self
+                .timers
+                .set(self.now_ns + PAUSE_POLL_NS, Timer::Probe { node: place });
+        }
+        let stage = if self.phase == Phase::Start {
+            Stage::Start
+        } else {
+            Stage::Recovery
+        };
+        let id = self.send_read_probe(node, stage, out);
+        self.probes.mark_sent(place, id);
+    }
+
+    /// Sends a read of the probe's key, and returns the id of the attempt.
+    pub(crate) fn send_read_probe(&mut self, node: Node, stage: Stage, out: &mut Vec<Action>) -> u64 {
+        let client = self.clients.len() + usize::from(node.0 - 1);
         let timeout_ms = self.extend_timeout(self.options.request_timeout_ms.min(1_000));
         let id = self.next_attempt_id(client);
-        self.probes.mark_sent(place, id, self.now_ns + timeout_ms * MS);
+        if self.watch.is_some() {
+            let window_ns = self.now_ns..self.now_ns + timeout_ms * MS;
+            self.open_probes.insert(
+                node,
+                OpenProbe {
+                    attempt: id,
+                    stage,
+                    window_ns,
+                },
+            );
+        }
         out.push(Action::Send(Attempt {
             id,
             client,
@@ -218,6 +252,7 @@ impl Runner {
             session: None,
             timeout_ms,
         }));
+        id
     }
 
     /// Probes a node with a recorded write, as soon as a client is idle. Returns false if the workload has none.
@@ -237,7 +272,7 @@ impl Runner {
         if let Some(open) = &self.clients[client].open
             && let Some(attempt) = open.attempt
         {
-            self.probes.mark_sent(place, attempt, open.deadline_ns);
+            self.probes.mark_sent(place, attempt);
         }
         true
     }

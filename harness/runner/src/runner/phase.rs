@@ -9,6 +9,7 @@
 //! ```
 
 use perjury_nemesis::Node;
+use perjury_verdict::requests::Stage;
 use perjury_workloads::GapKind;
 
 use super::recovery::WriteCheck;
@@ -16,8 +17,8 @@ use crate::clients::Purpose;
 use crate::options::MS;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Notice, Phase};
-use crate::summary::Failure;
 use crate::timers::Timer;
+use perjury_verdict::Failure;
 use perjury_verdict::{HarnessError, HarnessErrorKind};
 
 /// The pause before an unavailable node is probed again, in thousandths of the request timeout (taken as at least a
@@ -28,9 +29,6 @@ const EXTERNAL_PAUSE: u64 = 100;
 
 /// Errors that only a running but unavailable node returns.
 const OWN_WORDS: [&str; 3] = ["no-leader", "not-leader", "gave-up"];
-
-/// Once one node of an external system is available, how long the others get to follow.
-const FOLLOWER_GRACE_MS: u64 = 1_000;
 
 /// How long after an attempt's timeout the environment may take to report it.
 const GRACE_MS: u64 = 2_000;
@@ -49,7 +47,7 @@ impl Runner {
     }
 
     pub(crate) fn enter_phase(&mut self, phase: Phase, out: &mut Vec<Action>) {
-        self.phase = phase;
+        (self.phase, self.stalled_ns) = (phase, 0);
         self.phases.push((phase, self.now_ns));
         out.push(Action::Notice(Notice::Phase {
             phase,
@@ -63,6 +61,10 @@ impl Runner {
 
     /// The phase's deadline; `u64::MAX` if it has none.
     pub(crate) fn phase_ends_ns(&self) -> u64 {
+        self.planned_end_ns().saturating_add(self.stalled_ns)
+    }
+
+    fn planned_end_ns(&self) -> u64 {
         let options = &self.options;
         if let Some(check) = self.write_check.as_ref().filter(|_| self.phase == Phase::Final) {
             return check.began_ns.saturating_add(options.recovery_limit_ms * MS);
@@ -154,29 +156,12 @@ impl Runner {
         self.now_ns >= self.phase_ends_ns()
     }
 
-    /// Whether an external system can be tested although not all nodes serve: after the grace period, the others
-    /// clearly reject requests.
-    fn serves_at_leader_only(&mut self) -> bool {
-        let Some(watch) = &mut self.watch else {
-            return false;
-        };
-        let Some(since_ns) = self.probes.first_served_ns() else {
-            return false;
-        };
-        watch.followers_reject = self.now_ns >= since_ns + FOLLOWER_GRACE_MS * MS
-            && self.probes.all_serve(&self.probes.clearly_rejecting());
-        watch.followers_reject
-    }
-
     fn start(&mut self, out: &mut Vec<Action>) {
         if self.stopping {
             self.finish_test(out);
         } else if !self.started {
             // Wait for `Input::Started`.
-        } else if self.scripted.is_some()
-            || self.probes.all_serve(self.faults.dead_nodes())
-            || self.serves_at_leader_only()
-        {
+        } else if self.scripted.is_some() || self.is_available(out) {
             self.enter_phase(Phase::Main, out);
             self.pace.start_at(self.now_ns);
         } else if self.is_due() {
@@ -282,10 +267,12 @@ impl Runner {
                 .last_error()
                 .unwrap_or(self.options.silence())
                 .to_owned();
-            let failure = self
-                .final_reads
-                .to_failure(open, self.options.recovery_limit_ms, &error);
-            self.report_unavailable(failure, Some(&error));
+            let failure = self.final_reads.to_failure(
+                open,
+                self.options.recovery_limit_ms,
+                &(error + &self.name_failing_request(Stage::FinalRead)),
+            );
+            self.failures.push(failure);
             self.finish_test(out);
         } else {
             for _ in 0..self.idle.len() {
@@ -309,7 +296,7 @@ impl Runner {
         out.push(Action::Finish);
     }
 
-    fn probe_all(&mut self, out: &mut Vec<Action>) {
+    pub(crate) fn probe_all(&mut self, out: &mut Vec<Action>) {
         for place in 0..usize::from(self.options.nodes) {
             self.send_probe(place, out);
         }

@@ -1,26 +1,27 @@
-//! Decides whether the cluster has recovered after all faults were healed.
+//! Waits for the cluster to recover after all faults were healed.
 //!
 //! A node has recovered when it is ready and has responded as a healthy node does. The cluster has recovered when it has
-//! accepted a write. A missed deadline is a failure of the system only if the harness cannot have caused it.
+//! accepted a write. Every missed deadline is recorded; the verdict decides whether the system caused it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Outcome, Value};
-use perjury_nemesis::{Node, list_nodes};
+use perjury_nemesis::Node;
+use perjury_verdict::requests::{Ending, Stage};
 use perjury_workloads::{Call, GapKind};
 
-use crate::clients::Purpose;
+use crate::clients::{OpenOperation, Purpose};
 use crate::final_reads::FinalReads;
 use crate::options::MS;
-use crate::probes::{PROBE_KEY, suggests_silence};
+use crate::probes::PROBE_KEY;
 use crate::record::OperationResult;
 use crate::runner::Runner;
-use crate::step::{Action, DRIVER_TIMEOUT, Notice, Phase};
-use crate::summary::{Failure, Recovery, RecoveryEvidence};
+use crate::step::{Action, Answer, DRIVER_TIMEOUT, Notice, Phase, Receipt};
 use crate::timers::Timer;
+use perjury_verdict::{Failure, Recovery, RecoveryEvidence};
 
 /// How long a damaged node gets to recover. After that, the final reads go to the others.
 const DAMAGED_GRACE_MS: u64 = 5_000;
@@ -29,9 +30,6 @@ const WRITE_INTERVAL_NS: u64 = 50 * MS;
 
 /// How many of the workload's calls are generated to find a write.
 const WRITE_CANDIDATES: usize = 64;
-
-const DRIVER_HINT: &str =
-    "the driver did not respond, so it may be the one that hangs. Let it report its own timeouts with `info`";
 
 /// The attempts to get one write accepted. They follow the final reads and are not part of the history, so they can neither
 /// overwrite a lost value nor repair a replica before it is read.
@@ -44,7 +42,8 @@ pub(crate) struct WriteCheck {
     failures: BTreeMap<Node, (Outcome, Arc<str>)>,
     /// When the last write ended that the driver reported as unsuccessful.
     failed_ns: Option<u64>,
-    pub(crate) is_accepted: bool,
+    /// Whether a write was accepted or the time is up.
+    is_over: bool,
 }
 
 impl WriteCheck {
@@ -62,11 +61,6 @@ impl WriteCheck {
 }
 
 impl Runner {
-    /// Whether the followers of this system reject requests, as far as the run has shown.
-    pub(crate) fn followers_reject(&self) -> bool {
-        self.watch.as_ref().is_some_and(|watch| watch.followers_reject)
-    }
-
     pub(crate) fn probes_with_writes(&self) -> bool {
         self.options
             .external
@@ -84,8 +78,7 @@ impl Runner {
             .external
             .as_ref()
             .is_some_and(|one| one.has_ready_check);
-        let is_follower =
-            || self.followers_reject() && self.probes.rejects_as_follower(node, has_ready_check);
+        let is_follower = || self.seen.requests.is_healthy_follower(node, has_ready_check);
         self.probes
             .served(node)
             .or_else(|| is_follower().then_some(RecoveryEvidence::Rejected))
@@ -114,7 +107,7 @@ impl Runner {
             if let Some(evidence) = self.evidence_of(node)
                 && self.recovery.iter().all(|known| known.node != node)
             {
-                let after = self.now_ns - self.phase_began_ns();
+                let after = (self.now_ns - self.phase_began_ns()).saturating_sub(self.stalled_ns);
                 self.recovery.push(Recovery {
                     node,
                     after: Some(after),
@@ -135,15 +128,14 @@ impl Runner {
         }
         // Final reads must begin after the last acknowledgement.
         self.end_all("unanswered", out);
-        let followers = if self.followers_reject() {
-            self.probes.rejecting()
-        } else {
-            BTreeSet::new()
-        };
+        let requests = &self.seen.requests;
+        // Followers may reject the probe only because its key is absent.
+        let all_read = requests.served_everywhere.iter().any(|(f, _)| f == "read");
+        let is_follower = |node| requests.may_be_follower(node) && !all_read;
         let mut nodes = self.live_nodes();
         // A damaged node's responses must be correct, even if it is not ready.
         nodes.retain(|node| {
-            self.probes.served(*node).is_some() || !followers.contains(node) && !self.is_given_up(*node)
+            self.probes.served(*node).is_some() || !is_follower(*node) && !self.is_given_up(*node)
         });
         if nodes.is_empty() {
             self.add_gap(
@@ -165,77 +157,37 @@ impl Runner {
     fn did_not_recover(&mut self) {
         let unrecovered: Vec<Node> = self.unrecovered().collect();
         self.recovery.retain(|known| !unrecovered.contains(&known.node));
-        // One silent node is enough to explain the errors of the others: it may be the leader.
-        let is_driver_silent = unrecovered
-            .iter()
-            .any(|node| self.probes.last_error(*node) == DRIVER_TIMEOUT);
-        let followers = if self.followers_reject() {
-            self.probes.rejecting()
-        } else {
-            BTreeSet::new()
-        };
-        let (mut failed, mut silent) = (Vec::new(), BTreeSet::new());
+        self.seen.unready = self.unready.keys().copied().collect();
+        let mut nodes = Vec::new();
         for node in unrecovered {
-            let error = self.probes.last_error(node).to_owned();
-            match self.unready.get(&node) {
-                Some(why) => failed.push((node, why.clone())),
-                None if is_driver_silent => drop(silent.insert(node)),
-                None if followers.contains(&node) => self.add_gap(
-                    GapKind::RecoveryNotShown,
-                    format!(
-                        "{node} rejects requests in a way that no healthy follower did: {error}. If that is normal, add `ready` \
-                         under [node] or `fail` under [client]"
-                    ),
-                ),
-                None => failed.push((node, error)),
-            }
-        }
-        if !silent.is_empty() {
-            let message = format!(
-                "the recovery of {} was not observed: {DRIVER_HINT}",
-                list_nodes(&silent)
-            );
-            self.add_gap(GapKind::DriverTimeout, message);
-        }
-        if failed.is_empty() {
-            return;
-        }
-        if self.unconfirmed_heal.is_none() {
-            let nodes = failed.iter().map(|(node, _)| Recovery {
-                node: *node,
+            let why = self
+                .unready
+                .get(&node)
+                .map_or(self.probes.last_error(node), String::as_str);
+            nodes.push((node, why.to_owned()));
+            self.recovery.push(Recovery {
+                node,
                 after: None,
                 evidence: None,
             });
-            self.recovery.extend(nodes);
         }
         let limit_ms = self.options.recovery_limit_ms;
-        self.report_unavailable(
-            Failure::DidNotRecover {
-                nodes: failed,
-                limit_ms,
-            },
-            None,
-        );
+        self.failures.push(Failure::DidNotRecover { nodes, limit_ms });
     }
 
-    /// Records a missed deadline: as a failure of the system, or as a gap if the harness may be the cause.
-    pub(crate) fn report_unavailable(&mut self, failure: Failure, last_error: Option<&str>) {
-        if last_error == Some(DRIVER_TIMEOUT) {
-            self.add_gap(GapKind::DriverTimeout, format!("{failure}; {DRIVER_HINT}"));
-        } else if self.probes_with_writes()
-            && matches!(failure, Failure::FinalReadsFailed { .. })
-            && last_error.is_some_and(suggests_silence)
-        {
-            let hint = "if a dequeue waits for a message, shorten that wait or raise --request-timeout";
-            self.add_gap(GapKind::RecoveryNotShown, format!("{failure}; {hint}"));
-        } else if let Some(problem) = &self.unconfirmed_heal {
-            self.add_gap(
-                GapKind::FaultNotUndone,
-                format!("a fault may still be active ({problem}), and {failure}"),
-            );
-        } else {
-            self.failures.push(failure);
-        }
+    /// Which of an operation's equivalent requests failed last, as the end of an error; empty if there is no choice.
+    pub(crate) fn name_failing_request(&self, stage: Stage) -> String {
+        let requests = &self.seen.requests;
+        let failed = requests.of(stage).filter(|one| one.ending != Ending::Ok);
+        let last = failed.max_by_key(|one| one.last_at);
+        last.filter(|last| {
+            requests
+                .exchanges
+                .iter()
+                .any(|one| one.f == last.f && one.variant > 0)
+        })
+        .map(|last| format!(" (equivalent request {})", last.variant + 1))
+        .unwrap_or_default()
     }
 
     /// One of the workload's writes, of a function that has succeeded before. If there is a choice, `plain` says whether it is
@@ -259,7 +211,7 @@ impl Runner {
     /// followers may let a write wait.
     pub(crate) fn check_writes(&mut self, out: &mut Vec<Action>) {
         let Some(check) = &self.write_check else { return };
-        if check.is_accepted {
+        if check.is_over {
             return self.finish_test(out);
         }
         if self.is_due() {
@@ -287,6 +239,7 @@ impl Runner {
             call.key = format!("{PROBE_KEY}{attempts}").into();
         }
         self.idle.pop_front();
+        self.seen.tried_write = true;
         self.invoke_at(
             client,
             call,
@@ -296,60 +249,69 @@ impl Runner {
         );
     }
 
-    pub(crate) fn on_write_checked(&mut self, node: Node, end: OperationResult) {
-        let Some(check) = &mut self.write_check else {
+    pub(crate) fn on_write_checked(&mut self, write: &OpenOperation, end: OperationResult) {
+        let Some(check) = self.write_check.as_mut().filter(|check| !check.is_over) else {
             return;
         };
-        if end.outcome == Outcome::Ok {
-            check.is_accepted = true;
-        } else if let Some(error) = end.error.filter(|_| !check.is_accepted) {
-            if ![DRIVER_TIMEOUT, PRECONDITION_FAILED].contains(&&*error) {
-                check.failed_ns = Some(self.now_ns);
-            }
-            check.failures.insert(node, (end.outcome, error));
+        let Some(error) = end.error else {
+            // Each equivalent request that worked before has to work again.
+            let (requests, f) = (&self.seen.requests, Some(write.call.f.name()));
+            check.is_over = requests
+                .earlier_successes()
+                .filter(|old| old.f.as_deref() == f)
+                .all(|old| {
+                    requests
+                        .successes(Stage::LastWrite)
+                        .any(|new| new.is_same_request(old))
+                });
+            self.seen.accepted_write = check.is_over;
+            return;
+        };
+        if ![DRIVER_TIMEOUT, PRECONDITION_FAILED].contains(&&*error)
+            && self.seen.requests.successes(Stage::LastWrite).next().is_none()
+        {
+            check.failed_ns = Some(self.now_ns);
+        }
+        check
+            .failures
+            .insert(write.first_node, (end.outcome, error.clone()));
+        // The attempts at an external system are already recorded.
+        if self.watch.is_none() {
+            let answer = match end.outcome {
+                Outcome::Fail => Answer::Failed {
+                    error,
+                    observed: None,
+                    version: None,
+                },
+                _ => Answer::Unknown { error },
+            };
+            let exchange = self.exchange(
+                Stage::LastWrite,
+                write.first_node,
+                &write.window_ns,
+                &answer,
+                Receipt::default(),
+            );
+            self.seen.requests.record(exchange);
         }
     }
 
     fn report_no_write(&mut self) {
-        let Some(check) = &self.write_check else { return };
-        let untried = self
-            .live_nodes()
-            .into_iter()
-            .find(|node| !check.failures.contains_key(node));
-        // Any node may be the leader, so an ambiguous error at one of them is enough.
-        let is_doubtful = |error: &str| [DRIVER_TIMEOUT, PRECONDITION_FAILED].contains(&error);
-        let results = check.failures.values();
-        let result = results.max_by_key(|(outcome, error)| (is_doubtful(error), *outcome == Outcome::Fail));
-        let (outcome, error) = result
-            .cloned()
-            .unwrap_or_else(|| (Outcome::Info, self.options.silence().into()));
-        let failure = Failure::NoWriteAccepted {
-            limit_ms: self.options.recovery_limit_ms,
-            error: error.to_string(),
+        let request = self.name_failing_request(Stage::LastWrite);
+        let Some(check) = &mut self.write_check else {
+            return;
         };
-        let has_own_operations = self
-            .options
-            .external
-            .as_ref()
-            .is_some_and(|one| one.has_own_operations);
-        if let Some(node) = untried.filter(|_| &*error != DRIVER_TIMEOUT) {
-            self.add_gap(
-                GapKind::RecoveryNotShown,
-                format!("{failure}; the time was too short for an attempt at {node}"),
-            );
-        } else if !self.damaged.is_empty() {
-            let nodes = list_nodes(&self.damaged);
-            self.add_gap(
-                GapKind::RecoveryNotShown,
-                format!("{failure}; the damaged data of {nodes} may explain that"),
-            );
-        } else if has_own_operations && outcome == Outcome::Fail || &*error == PRECONDITION_FAILED {
-            self.add_gap(
-                GapKind::RecoveryNotShown,
-                format!("{failure}; that may be a legal response"),
-            );
-        } else {
-            self.report_unavailable(failure, Some(&error));
-        }
+        check.is_over = true;
+        let result = check
+            .failures
+            .values()
+            .max_by_key(|(outcome, _)| *outcome == Outcome::Fail);
+        self.failures.push(Failure::NoWriteAccepted {
+            limit_ms: self.options.recovery_limit_ms,
+            error: result
+                .map_or(self.options.silence(), |(_, error)| error)
+                .to_owned()
+                + &request,
+        });
     }
 }

@@ -206,9 +206,12 @@ fn run(
                     let attempt = attempt.id;
                     let node = cluster.primary;
                     let input = match system.redirects {
-                        true => Input::Redirected {
+                        true => Input::Reported {
                             attempt,
-                            node,
+                            receipt: perjury_runner::Receipt {
+                                responder: Some(node),
+                                ..Default::default()
+                            },
                             answer,
                         },
                         false => Input::Answer { attempt, answer },

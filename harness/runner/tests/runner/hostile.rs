@@ -205,5 +205,8 @@ fn a_cluster_that_does_not_recover_is_a_violation() {
             .count(),
         1
     );
-    assert_eq!(finished.sum_up(Vec::new()).exit_code, exit::VIOLATION);
+    assert_eq!(
+        perjury_verdict::decide(&finished, Default::default()).exit_code,
+        exit::VIOLATION
+    );
 }

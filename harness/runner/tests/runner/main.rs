@@ -2,8 +2,10 @@
 
 mod convergence;
 mod external;
+mod followers;
 mod hostile;
 mod recovery;
+mod scenario;
 #[path = "../../../../checker/tests/suite/size.rs"]
 mod size;
 mod toy;

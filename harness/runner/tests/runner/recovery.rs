@@ -1,144 +1,23 @@
 //! What counts as recovery and as an outage, for an external cluster of three nodes in virtual time. n2 is down from 1 s to 2 s.
 
 use std::cell::Cell;
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::BTreeMap;
 
+use perjury_checker::Outcome;
 use perjury_checker::history::PRECONDITION_FAILED;
-use perjury_checker::{Outcome, Value};
-use perjury_nemesis::{Node, Plan};
+use perjury_nemesis::Node;
 use perjury_runner::{
-    Action, Answer, Attempt, ClusterView, DRIVER_TIMEOUT, External, Failover, Failure, FaultEffect,
-    FinishedTest, Input, Options, RecoveryEvidence, Runner,
+    Answer, Attempt, ClusterView, DRIVER_TIMEOUT, External, Failover, Failure, Input, RecoveryEvidence,
 };
 use perjury_workloads::GapKind;
 
-const MS: u64 = 1_000_000;
-const END_MS: u64 = 6_000;
-
-struct Scenario {
-    workload: &'static str,
-    external: External,
-    targets: &'static str,
-    heal_ms: u64,
-    /// Inputs of the environment, with their times in milliseconds.
-    inputs: Vec<(u64, Input)>,
-}
-
-impl Default for Scenario {
-    fn default() -> Self {
-        Scenario {
-            workload: "register",
-            external: External {
-                failover: Failover::Never,
-                ..External::default()
-            },
-            targets: r#""n2""#,
-            heal_ms: 2_000,
-            inputs: Vec::new(),
-        }
-    }
-}
-
-impl Scenario {
-    /// `error` gets the time in milliseconds, and returns the response to a request that does not succeed.
-    fn run(self, error: impl Fn(u64, &Attempt) -> Option<Answer>) -> FinishedTest {
-        let plan = format!(
-            r#"{{"steps": [{{"at_ms": 1000, "id": 1, "inject": {{"kind": "pause", "target": {{"nodes": [{}]}}}}}},
-            {{"at_ms": {}, "id": 1, "heal": true}}]}}"#,
-            self.targets, self.heal_ms
-        );
-        let options = Options {
-            nodes: 3,
-            rate: 100.0,
-            time_limit_ms: END_MS,
-            recovery_limit_ms: 5_000,
-            request_timeout_ms: 200,
-            once: true,
-            checks_writes: true,
-            external: Some(self.external),
-            ..Options::default()
-        };
-        let workload = perjury_workloads::build(self.workload, &Default::default()).expect("a workload");
-        let mut runner =
-            Runner::new(options, workload, Plan::parse(&plan, 3).expect("a plan")).expect("valid options");
-        let (times, mut inputs): (Vec<_>, Vec<_>) =
-            [(0, Input::Started)].into_iter().chain(self.inputs).unzip();
-        let mut due: BinaryHeap<_> = times
-            .iter()
-            .zip(0..)
-            .map(|(at_ms, index)| Reverse((at_ms * MS, index)))
-            .collect();
-        let mut last_wake = 0;
-        while let Some(Reverse((now_ns, index))) = due.pop().filter(|_| !runner.is_done()) {
-            if matches!(inputs[index], Input::Woke) && index != last_wake {
-                continue;
-            }
-            let mut actions = Vec::new();
-            runner.step(now_ns, inputs[index].clone(), &mut actions);
-            for action in actions {
-                let result = Ok(FaultEffect::new(true, String::new()));
-                let (at_ns, input) = match action {
-                    Action::Send(attempt) => {
-                        let success = Answer::Ok {
-                            value: Value::Nil,
-                            version: None,
-                            term: 0,
-                            quorum: None,
-                        };
-                        let answer = error(now_ns / MS, &attempt).unwrap_or(success);
-                        (
-                            now_ns + MS,
-                            Input::Answer {
-                                attempt: attempt.id,
-                                answer,
-                            },
-                        )
-                    }
-                    Action::Inject { id, .. } => (now_ns, Input::Injected { id, result }),
-                    Action::Heal { id } => (now_ns, Input::Healed { id, result }),
-                    Action::Wake(at_ns) => {
-                        last_wake = inputs.len();
-                        (at_ns, Input::Woke)
-                    }
-                    Action::Notice(_) | Action::Finish => continue,
-                };
-                due.push(Reverse((at_ns, inputs.len())));
-                inputs.push(input);
-            }
-        }
-        assert!(runner.is_done());
-        let mut finished = runner.finish();
-        finished.measure_outage();
-        finished
-    }
-}
-
-fn unknown(error: &str) -> Answer {
-    Answer::Unknown { error: error.into() }
-}
-
-fn rejected() -> Answer {
-    Answer::Unavailable {
-        error: "rejected".into(),
-        leader: None,
-    }
-}
-
-#[track_caller]
-fn assert_only_gap(finished: &FinishedTest, kind: GapKind) {
-    assert_eq!(finished.failures, []);
-    assert!(
-        finished.coverage.gap_kinds.iter().all(|one| *one == kind) && !finished.coverage.gap_kinds.is_empty(),
-        "{finished:?}"
-    );
-}
+use crate::scenario::{END_MS, MS, Scenario, assert_only_gap, rejected, unknown, verdict_of};
 
 #[test]
 fn a_healthy_cluster_has_evidence_for_each_node_and_a_write() {
     let finished = Scenario::default().run(|_, _| None);
     assert!(
-        finished.failures.is_empty() && finished.coverage.missing.is_empty(),
+        verdict_of(&finished).failures.is_empty() && verdict_of(&finished).coverage.missing.is_empty(),
         "{finished:?}"
     );
     assert!(finished.has_final_reads && finished.accepted_write);
@@ -160,11 +39,11 @@ fn a_node_that_is_not_ready_has_not_recovered_although_it_serves() {
     };
     let finished = run(vec![unready.clone()]);
     assert!(
-        matches!(&finished.failures[..], [Failure::DidNotRecover { nodes, .. }] if nodes[0].0 == Node(2)),
+        matches!(&verdict_of(&finished).failures[..], [Failure::DidNotRecover { nodes, .. }] if nodes[0].0 == Node(2)),
         "{finished:?}"
     );
     let finished = run(vec![unready, (END_MS + 4_000, Input::Unready([].into()))]);
-    assert_eq!(finished.failures, []);
+    assert_eq!(verdict_of(&finished).failures, []);
     assert_eq!(
         finished
             .recovery
@@ -200,7 +79,7 @@ fn a_follower_has_recovered_only_if_it_rejects_as_a_healthy_one() {
         run(unknown("HTTP 503"), true),
     ] {
         assert!(
-            finished.failures.is_empty() && finished.coverage.missing.is_empty(),
+            verdict_of(&finished).failures.is_empty() && verdict_of(&finished).coverage.missing.is_empty(),
             "{finished:?}"
         );
         let second = finished.recovery.iter().find(|node| node.node == Node(2));
@@ -222,7 +101,10 @@ fn a_cluster_that_only_reads_has_not_recovered() {
     };
     let finished = run(u64::MAX, false);
     assert!(
-        matches!(finished.failures[..], [Failure::NoWriteAccepted { .. }]),
+        matches!(
+            verdict_of(&finished).failures[..],
+            [Failure::NoWriteAccepted { .. }]
+        ),
         "{finished:?}"
     );
     assert!(run(END_MS + 4_000, false).accepted_write);
@@ -256,7 +138,7 @@ fn a_silent_driver_is_no_failure_of_the_system() {
                 .run(|now_ms, attempt| (now_ms > 3_000 && is_silent(attempt)).then(|| unknown(error)))
         };
         assert_only_gap(&run(DRIVER_TIMEOUT), GapKind::DriverTimeout);
-        assert_ne!(run("timeout").failures, []);
+        assert_ne!(verdict_of(&run("timeout")).failures, []);
     }
 }
 
@@ -335,7 +217,7 @@ fn an_outage_counts_while_a_majority_is_connected_and_fails_only_a_guarantee() {
         let outage = finished.availability.longest_outage.expect("writes failed");
         (
             (outage.lasted_ns + 250 * MS) / (500 * MS) * 500,
-            finished.failures.len(),
+            verdict_of(&finished).failures.len(),
         )
     };
     assert_eq!(run(r#""n2""#, &[], None), (3_500, 0));
@@ -367,7 +249,10 @@ fn an_outage_needs_attempts_at_healthy_nodes_and_may_outlast_the_main_phase() {
     let late = guaranteed().run(|now_ms, attempt| {
         ((END_MS - 1_000..END_MS + 1_800).contains(&now_ms) && attempt.call.writes()).then(rejected)
     });
-    assert!(matches!(late.failures[..], [Failure::Outage { .. }]), "{late:?}");
+    assert!(
+        matches!(verdict_of(&late).failures[..], [Failure::Outage { .. }]),
+        "{late:?}"
+    );
 }
 
 #[test]
@@ -390,7 +275,7 @@ fn a_response_that_wrote_nothing_ends_no_outage() {
         })
     };
     for workload in ["cas", "queue"] {
-        let failures = run(workload).failures;
+        let failures = verdict_of(&run(workload)).failures.clone();
         assert!(
             matches!(failures[..], [Failure::Outage { .. }]),
             "{workload}: {failures:?}"
@@ -459,6 +344,7 @@ fn a_failover_that_does_not_come_is_recorded() {
         };
         scenario
             .run(|now_ms, _| (1_000..takeover_ms).contains(&now_ms).then(|| unknown("timeout")))
+            .observations
             .availability
     };
     let (timely, late) = (run(2_000), run(4_100));

@@ -2,9 +2,10 @@
 
 use crate::size::size;
 use crate::toy::{Bug, FAIR, FOUL, Test};
-use perjury_checker::{EventKind, History, Outcome, Process, Verdict};
+use perjury_checker::{EventKind, History, Outcome, Process};
 use perjury_nemesis::{Node, kinds};
 use perjury_runner::{Failure, HarnessError, HarnessErrorKind, Input, Notice, Options, Phase, exit};
+use perjury_verdict::RunOutcome;
 
 const MS: u64 = 1_000_000;
 const WORKLOADS: [&str; 5] = ["register", "cas", "append", "counter", "set"];
@@ -97,7 +98,7 @@ fn a_buggy_store_is_detected() {
                 ..Test::default()
             };
             let (_, summary) = test.run();
-            summary.exit_code == exit::VIOLATION && summary.verdict == Verdict::Invalid
+            summary.exit_code == exit::VIOLATION && summary.outcome == RunOutcome::Invalid
         });
         assert!(found.count() >= 3, "{workload} with {bug:?}");
     }
@@ -254,8 +255,8 @@ fn a_node_that_dies_by_itself_is_a_violation() {
     assert!(toy.now_ns < 6_000 * MS, "what is proven needs no more time");
     let summary = finished.summarize(&perjury_checker::Options::default());
     assert_eq!(
-        (summary.exit_code, summary.verdict),
-        (exit::VIOLATION, Verdict::Invalid)
+        (summary.exit_code, summary.outcome),
+        (exit::VIOLATION, RunOutcome::Invalid)
     );
     assert!(
         matches!(&summary.failures[..], [Failure::NodeDied { node: Node(2), .. }]),
@@ -346,8 +347,8 @@ fn too_little_coverage_is_not_a_pass() {
     }
     .run();
     assert_eq!(
-        (summary.exit_code, summary.verdict),
-        (exit::UNKNOWN, Verdict::Unknown)
+        (summary.exit_code, summary.outcome),
+        (exit::UNKNOWN, RunOutcome::Unknown)
     );
     assert!(!summary.coverage.missing.is_empty());
 }

@@ -41,7 +41,12 @@ fn gaps(kinds: &[&str]) -> Value {
 }
 
 fn crashes(signatures: &[&str]) -> Value {
-    let crash = |one| json!({"at": 1, "node": "n1", "kind": "crash", "reason": format!("n1 said {one}"), "signature": one});
+    let crash = |one: &&str| {
+        json!({
+            "at": 1, "node": "n1", "kind": "crash", "reason": format!("n1 said {one}"), "signature": one,
+            "former_signature": one.starts_with("signal").then_some(""),
+        })
+    };
     json!({"outcome": "invalid", "system_failures": Vec::from_iter(signatures.iter().map(crash))})
 }
 

@@ -105,7 +105,7 @@ pub(crate) fn convert(
         .map(|violation| violation.to_anomaly(property_of(violation)));
     let method = "after every step";
     let more = vec![match evidence.as_ref().zip(violation) {
-        Some((evidence, violation)) => perjury_results::invariant_finding(&evidence, &violation, method),
+        Some((evidence, violation)) => perjury_results::invariant_finding(evidence, &violation, method),
         None => {
             let sentence = describe_unbroken(outcome.events, "events", outcome.measurements.as_deref());
             Finding::new(INVARIANTS, Verdict::Valid, sentence, method)
@@ -118,25 +118,18 @@ pub(crate) fn convert(
             outcome.packets.0 as f64 / node_seconds
         ));
     }
-    let mutant = setup.mutant.is_some().then_some(MutantSeen {
+    let mut finished = outcome.finished;
+    finished.checked = more.into();
+    finished.checked.anomalies.extend(anomaly);
+    finished.invariant_violation = evidence;
+    finished.mutant = setup.mutant.is_some().then_some(MutantSeen {
         reached: outcome.mutant.reached,
         differed: outcome.mutant.differed,
     });
     let executed = ExecutedTest {
-        anomalies: Vec::from_iter(anomaly),
-        output: Default::default(),
-        data: Default::default(),
-        node_data: None,
-        system_version: None,
-        finished: outcome.finished,
-        environment_findings: more,
-        mutant,
         messages: outcome.messages,
-        gossip: None,
-        invariant_violation: evidence,
-        elections: Vec::new(),
-        predicted_visibility: Vec::new(),
         files: vec![(PLAN, serialize_case(&case)?)],
+        ..ExecutedTest::of(finished)
     };
     Ok((executed, compared, outcome.observations))
 }

@@ -38,7 +38,7 @@ fn every_node_serves_whatever_f_primaries_in_a_row_do() {
             let outcome = run_with_traitors(nodes, traitors, lie, true);
             assert_eq!(outcome.violations, [], "{nodes} nodes, {lie}");
             assert_eq!(
-                outcome.summary.recovery.len(),
+                outcome.finished.recovery.len(),
                 usize::from(nodes),
                 "{nodes} nodes, {lie}"
             );
@@ -99,7 +99,7 @@ fn a_cluster_that_is_slower_than_its_clients_patience_is_not_accused() {
     setup.network_profile.latency_us = 40_000;
     let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
     assert_eq!(
-        (outcome.violations, outcome.summary.harness_errors),
+        (outcome.violations, outcome.summary.harness_errors.clone()),
         (vec![], vec![])
     );
 }

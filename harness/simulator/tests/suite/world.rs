@@ -76,7 +76,7 @@ fn faults_take_effect() {
     ] {
         let took_effect: u64 = (0..4)
             .map(|seed| {
-                let faults = went(&with_nemesis(name, seed)).summary.coverage.faults;
+                let faults = went(&with_nemesis(name, seed)).summary.coverage.faults.clone();
                 faults.values().map(|one| one.took_effect).sum::<u64>()
             })
             .sum();

@@ -21,9 +21,10 @@ use perjury_checker::recorded::{abridge_finding, finals, mark_unknown};
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::words::{abridge, sanitize};
 use perjury_checker::{Finding, Options, Value, Verdict};
-use perjury_engine::{checks, verdict};
+use perjury_engine::checks;
 use perjury_results::{RunFolder, TestRecord, VerdictRecord};
 use perjury_runner::exit;
+use perjury_verdict::{Checked, Observations, decide, redecide};
 use perjury_workloads::recorded::{Choices, WorkloadModel};
 
 use super::{CommandError, Outcome, ci, environments, generals};
@@ -32,7 +33,7 @@ use memory::MemoryMonitor;
 use model::Model;
 use source::{CheckError, HistorySource};
 
-/// Why a run without a stored verdict cannot be valid.
+/// Why a run without observations or a verdict cannot be valid.
 const UNFINISHED: &str = "The run has not finished, so its coverage and the health of its nodes are unknown.";
 
 /// Judges each file and run, prints what it proves, and ends with the worst verdict.
@@ -165,13 +166,18 @@ impl<'a> CheckSettings<'a> {
         output::print_result(&mut out, file, &checked, self.args)?;
         out.flush()?;
         drop(out);
-        let code = match &checked.verdict {
-            Some(verdict) => verdict.exit_code,
-            None => exit::worst(checked.findings.iter().map(verdict::exit_code_of)),
-        };
+        let verdict = checked.verdict.take().unwrap_or_else(|| {
+            let run = Observations::default();
+            let history = Checked {
+                anomalies: std::mem::take(&mut checked.anomalies),
+                ..std::mem::take(&mut checked.findings).into()
+            };
+            decide(&run, history).to_record(&run, "", checked.took)
+        });
+        let code = verdict.exit_code;
         let is_asked_for = self.args.store.is_some() || self.args.report.is_some();
         if is_asked_for || ci::is_enabled() {
-            match record::store_result(self.args, file, self.with_history(file, checked), code) {
+            match record::store_result(self.args, file, self.with_history(file, checked), verdict) {
                 // A proven violation stands even if it cannot be stored, and a job summary never changes the exit code.
                 Err(CommandError::Harness(why) | CommandError::Usage(why))
                     if code == exit::VIOLATION || !is_asked_for =>
@@ -389,32 +395,26 @@ impl<'a> CheckSettings<'a> {
             return Ok(FileResult { run, ..checked });
         }
         let began = Instant::now();
-        let (mut findings, mut anomalies) = anomaly::unzip(match has_history {
-            true => checks::check(
-                &*environments::of_record(&record),
-                &record,
-                &reading.history,
-                &self.build_options(),
-            )?,
+        let environment = || environments::of_record(&record);
+        let mut history = Checked::from(match has_history {
+            true => checks::check(&*environment(), &record, &reading.history, &self.build_options())?,
             false => Vec::new(),
         });
-        let stored = run.verdict().map_err(CommandError::from)?;
-        let verdict = stored.map(|stored| {
-            let is_kept = |anomaly: &&Anomaly| findings.iter().all(|new| new.property != anomaly.property);
-            anomalies.extend(stored.anomalies.iter().filter(is_kept).cloned());
-            let mut rechecked = verdict::recheck(stored, std::mem::take(&mut findings));
-            rechecked.set_anomalies(&anomalies);
-            rechecked
-        });
+        let verdict = if let Some(seen) = run.observations().map_err(CommandError::from)? {
+            Some(decide(&seen, history.clone()).to_record(&seen, &record.id, began.elapsed()))
+        } else {
+            let stored = run.verdict().map_err(CommandError::from)?;
+            stored.map(|stored| redecide(stored, record.overload.clone(), history.clone()))
+        };
         match &verdict {
-            Some(rechecked) => findings.clone_from(&rechecked.findings),
-            None => findings.push(Finding::new(
-                "run",
-                Verdict::Unknown,
-                UNFINISHED.to_owned(),
-                String::new(),
-            )),
+            Some(verdict) => history.findings.clone_from(&verdict.findings),
+            None => history
+                .findings
+                .push(Finding::new("run", Verdict::Unknown, UNFINISHED.to_owned(), "")),
         }
+        let Checked {
+            findings, anomalies, ..
+        } = history;
         Ok(FileResult {
             findings,
             anomalies,

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use perjury_checker::words::sanitize;
-use perjury_engine::verdict;
 use perjury_results::{Evidence, TestRecord, Timestamp, VerdictRecord, report, run_id};
 
 use super::args::CheckArgs;
@@ -16,17 +15,10 @@ pub fn store_result(
     args: &CheckArgs,
     file: &Path,
     checked: FileResult,
-    code: u8,
+    verdict: VerdictRecord,
 ) -> Result<(), CommandError> {
     let FileResult {
-        findings,
-        anomalies,
-        reading,
-        notes,
-        run,
-        verdict: rechecked,
-        took,
-        ..
+        reading, notes, run, ..
     } = checked;
     let test = match &run {
         // Of a run, its own record tells what it was.
@@ -41,14 +33,7 @@ pub fn store_result(
         }
         None => record(args, file),
     };
-    let mut verdict = match rechecked {
-        Some(rechecked) => VerdictRecord {
-            id: test.id.clone(),
-            ..rechecked
-        },
-        None => verdict::record_findings(&test, findings, code, took),
-    };
-    verdict.set_anomalies(&anomalies);
+    let verdict = verdict.with_id(&test.id);
     let evidence = match &run {
         Some(run) => Evidence {
             test,
@@ -78,10 +63,12 @@ pub fn store_result(
         say!("report: {}", printable(path));
     }
     if let Some(store) = &args.store {
+        let observations = run.map(|run| run.observations()).transpose()?.flatten();
         let (folder, _) = perjury_engine::store_history(
             store,
             &evidence.test,
             &verdict,
+            observations.as_ref(),
             notes.header,
             &evidence.history.into_events(),
         )?;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use perjury_checker::{Finding, Verdict, Witness};
-use perjury_engine::{Bundled, MAX_NODES, Target, TestSpec, verdict};
+use perjury_engine::{Bundled, MAX_NODES, Target, TestSpec};
 use perjury_generals::mutants::{MUTANTS, Mutant};
 use perjury_generals::rules::Mutation;
 use perjury_generals::{
@@ -19,8 +19,8 @@ use perjury_generals::{
 };
 use perjury_nemesis::catalogue::TRAITORS;
 use perjury_results::{AgreementRecord, MutantSeen, RunStore, SCHEMA, TestRecord, TriedRecord, plural};
-use perjury_runner::{Summary, exit};
 use perjury_systems::skeleton::settings::Setting;
+use perjury_verdict::{Observations, decide, exit};
 
 use super::args::TestArgs;
 use super::interrupt::InterruptGuard;
@@ -270,7 +270,7 @@ fn run_once(
     summarize: &dyn Fn(&AgreementTally, Duration),
 ) -> Outcome {
     let record = record(test, protocol, campaign, mutant)?;
-    let writer = RunStore::at(&test.store.dir).create(&record)?;
+    let mut writer = RunStore::at(&test.store.dir).create(&record)?;
     say!("run {}, seed {}", record.id, record.seed);
     let stopped = Arc::new(AtomicBool::new(false));
     let stop = Arc::clone(&stopped);
@@ -280,31 +280,18 @@ fn run_once(
     let took = began.elapsed();
     drop(armed);
     summarize(&tally, took);
-    let interrupted = stopped.load(Ordering::SeqCst);
-    let findings = build_findings(&tally);
-    let invalid = findings.iter().any(|finding| finding.verdict == Verdict::Invalid);
-    let (verdict, exit_code) = match (invalid, interrupted) {
-        (true, _) => (Verdict::Invalid, exit::VIOLATION),
-        (false, true) => (Verdict::Unknown, exit::INTERRUPTED),
-        (false, false) => (Verdict::Valid, exit::VALID),
+    let run = Observations {
+        interrupted: stopped.load(Ordering::SeqCst),
+        ran_ns: took.as_nanos() as u64,
+        checked: build_findings(&tally).into(),
+        mutant: mutant.map(|_| MutantSeen {
+            reached: tally.agreements,
+            differed: tally.failed,
+        }),
+        ..Observations::default()
     };
-    let summary = Summary {
-        verdict,
-        exit_code,
-        operations: 0,
-        findings,
-        failures: Vec::new(),
-        coverage: Default::default(),
-        harness_errors: Vec::new(),
-        interrupted,
-        recovery: Vec::new(),
-        phases: Vec::new(),
-    };
-    let seen = mutant.map(|_| MutantSeen {
-        reached: tally.agreements,
-        differed: tally.failed,
-    });
-    let verdict = verdict::record(&record, &summary, seen, took, Duration::ZERO);
+    writer.write_observations(&run)?;
+    let verdict = decide(&run, Default::default()).to_record(&run, &record.id, Duration::ZERO);
     if let Some(shown) = agreement_to_show(&tally) {
         writer.folder().write_agreement(&shown)?;
     }
@@ -312,7 +299,7 @@ fn run_once(
     let evidence = folder.read_evidence()?;
     folder.write_reports(&evidence)?;
     print_verdict(&folder, &evidence, test.output)?;
-    Ok(exit_code)
+    Ok(verdict.exit_code)
 }
 
 fn record(

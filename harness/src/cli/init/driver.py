@@ -22,7 +22,7 @@ def perform(request: dict[str, Any]) -> dict[str, Any]:
     try:
         connection = socket.create_connection((host, int(port)), request["timeout_ms"] / 1000)
     except OSError as error:
-        return {"fail": str(error)}  # Nothing was sent.
+        return {"fail": str(error), "responded": False}  # Nothing was sent.
     with connection, connection.makefile("rw") as lines:
         if request["f"] == "read":
             print("GET", request["key"], file=lines, flush=True)
@@ -30,13 +30,17 @@ def perform(request: dict[str, Any]) -> dict[str, Any]:
             return {"ok": True, "value": None if value == "NIL" else int(value)}
         print("PUT", request["key"], request["value"], file=lines, flush=True)
         response = lines.readline().strip()
-        return {"ok": True} if response == "OK" else {"info": response or "connection reset"}
+        if response == "OK":
+            return {"ok": True}
+        return {"info": response or "connection reset", "responded": bool(response)}
 
 
 def respond(request: dict[str, Any]) -> None:
     try:
         outcome = perform(request)
-    except (OSError, ValueError) as error:
+    except OSError as error:
+        outcome = {"info": str(error), "responded": False}
+    except ValueError as error:
         outcome = {"info": str(error)}
     except Exception as error:  # noqa: BLE001 - a bug in `perform` would otherwise look like a timeout
         traceback.print_exc()

@@ -1,6 +1,7 @@
 //! Synthetic runs: a minimal simulation of a register cluster with partitions, leaders, timeouts and, optionally, a
 //! stale read.
 
+use crate::stored::edit;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use perjury_checker::{Event, EventKind, Function, History, Options, Process, Quo
 use perjury_nemesis::{Link, Node, Plan, ResolvedFault};
 use perjury_results::{
     Evidence, INVARIANTS, MachineRecord, NodeLog, RecoveryRecord, RunOutcome, SCHEMA, TestRecord, TracedStep,
-    VerdictRecord, ViolationRecord, run_id,
+    ViolationRecord, run_id,
 };
 use perjury_verdict::{ClusterView, FaultEffect, FaultRecord, Notice, Phase};
 use perjury_workloads::{Coverage, FaultCounts, OutcomeCounts};
@@ -481,7 +482,7 @@ pub fn run(sample: &Sample) -> Evidence {
         Verdict::Invalid => RunOutcome::Invalid,
         Verdict::Unknown => RunOutcome::Unknown,
     };
-    let verdict = VerdictRecord {
+    let verdict = perjury_verdict::VerdictFields {
         invariant_violation: None,
         details: Vec::new(),
         excused: Vec::new(),
@@ -524,7 +525,7 @@ pub fn run(sample: &Sample) -> Evidence {
     };
     Evidence {
         test,
-        verdict: Some(verdict),
+        verdict: Some(crate::stored::verdict(&verdict)),
         history,
         history_problem: None,
         faults,
@@ -567,24 +568,25 @@ pub fn invariant_broken() -> Evidence {
         (3_210, "n4: VoteCounted { term: 4, voter: NodeId(1) }"),
         (3_214, "n4: BecameLeader { term: 4 }"),
     ];
-    let verdict = evidence.verdict.as_mut().expect("a verdict");
-    verdict.outcome = RunOutcome::Invalid;
-    verdict.exit_code = 1;
-    let step = |(ms, text): (u64, &str)| TracedStep {
-        at: ms * 1_000_000,
-        text: text.to_owned(),
-    };
-    let invariant_violation = ViolationRecord {
-        property: INVARIANTS.to_owned(),
-        at: 3_214_000_000,
-        steps: steps.map(step).into(),
-    };
-    let violation = "election safety is broken at n4: n2 leads in term 4 as well";
-    verdict.findings.push(perjury_results::invariant_finding(
-        &invariant_violation,
-        &violation,
-        "traces (1240 steps)",
-    ));
-    verdict.invariant_violation = Some(invariant_violation);
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::Invalid;
+        verdict.exit_code = 1;
+        let step = |(ms, text): (u64, &str)| TracedStep {
+            at: ms * 1_000_000,
+            text: text.to_owned(),
+        };
+        let invariant_violation = ViolationRecord {
+            property: INVARIANTS.to_owned(),
+            at: 3_214_000_000,
+            steps: steps.map(step).into(),
+        };
+        let violation = "election safety is broken at n4: n2 leads in term 4 as well";
+        verdict.findings.push(perjury_results::invariant_finding(
+            &invariant_violation,
+            &violation,
+            "traces (1240 steps)",
+        ));
+        verdict.invariant_violation = Some(invariant_violation);
+    });
     evidence
 }

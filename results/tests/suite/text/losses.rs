@@ -1,5 +1,6 @@
 //! A lost element is reported with the fault that preceded the loss, although the read that proves it came much later.
 
+use crate::stored::edit;
 use perjury_checker::models::Cell;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::{Finding, History, Options, formats, sets};
@@ -28,7 +29,9 @@ fn outputs(operations: &[(&str, &str)], check: impl Fn(&History) -> Finding) -> 
     }
     let mut evidence = run(&lying());
     evidence.history = formats::read(text.as_bytes(), None).unwrap().history;
-    evidence.verdict.as_mut().unwrap().findings = vec![check(&evidence.history)];
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.findings = vec![check(&evidence.history)];
+    });
     let template = evidence.faults[0].clone();
     let kill = |id: u32| FaultRecord {
         id,

@@ -1,5 +1,6 @@
 //! One-line headlines, checker internals, and the times in counterexamples.
 
+use crate::stored::edit;
 use perjury_checker::anomaly::{self, Classified};
 use perjury_checker::models::Cell;
 use perjury_checker::transactions::TransactionModel;
@@ -28,8 +29,9 @@ fn recorded(
     evidence.faults.clear();
     evidence.notices.clear();
     evidence.logs.clear();
-    let verdict = evidence.verdict.as_mut().unwrap();
-    (verdict.findings, verdict.anomalies) = anomaly::unzip(vec![check(&evidence.history)]);
+    edit(&mut evidence.verdict, |verdict| {
+        (verdict.findings, verdict.anomalies) = anomaly::unzip(vec![check(&evidence.history)]);
+    });
     evidence.with_client_names()
 }
 
@@ -63,9 +65,9 @@ fn many_anomalies_are_listed_below_a_one_line_headline() {
         "Not serializable: {}and more.",
         "another anomaly (G0, 2 times); ".repeat(7)
     );
-    evidence.verdict.as_mut().unwrap().findings[0]
-        .sentence
-        .clone_from(&sentence);
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.findings[0].sentence.clone_from(&sentence);
+    });
 
     let text = console::render_summary(&evidence, None, false);
 
@@ -89,7 +91,9 @@ fn many_anomalies_are_listed_below_a_one_line_headline() {
 fn a_long_violation_continues_below_its_first_clause() {
     let mut evidence = stale_read(None);
     let (first, rest) = ("A lost write by client 0, on key k0", "many ".repeat(20));
-    evidence.verdict.as_mut().unwrap().findings[0].sentence = format!("{first}: 3 {rest}keys.");
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.findings[0].sentence = format!("{first}: 3 {rest}keys.");
+    });
     let text = console::render_summary(&evidence, None, false);
     assert!(
         text.starts_with(&format!("✗ INVALID  {first}.\n  3 {rest}keys.\n")),
@@ -100,8 +104,10 @@ fn a_long_violation_continues_below_its_first_clause() {
 #[test]
 fn checker_internals_are_shown_only_on_request() {
     let mut evidence = run(&lying());
-    let finding = &mut evidence.verdict.as_mut().unwrap().findings[0];
-    (finding.method, finding.operations, finding.states) = ("some-method (9)".to_owned(), 2_000, 1);
+    edit(&mut evidence.verdict, |verdict| {
+        let finding = &mut verdict.findings[0];
+        (finding.method, finding.operations, finding.states) = ("some-method (9)".to_owned(), 2_000, 1);
+    });
     let internals = "some-method (9); 2,000 operations; 1 configuration";
 
     for text in [

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use minijinja::value::Serde;
 use minijinja::{Value, context};
+use perjury_verdict::requests::Contact;
 use perjury_workloads::kafka::{COMPACTED, WATCH};
 use perjury_workloads::operations;
 use serde_json::Value as Json;
@@ -55,8 +56,14 @@ impl TemplateClient<'_> {
             }
             None => Outcome::Failed(format!("the system file does not define `{}`", request.f)),
         };
+        let failed = raws.last().filter(|_| !matches!(outcome, Outcome::Ok(_)));
+        let contact = failed.map(|raw| raw.got.contact(connection.last_contact()));
         Response {
             id: request.id,
+            responded: contact
+                .filter(|one| *one != Contact::NotStated)
+                .map(|one| one != Contact::NoResponse),
+            temporary: contact == Some(Contact::Busy),
             unframed_since: raws
                 .iter()
                 .any(|raw| matches!(&raw.got, Exchange::Answered(reply) if reply.unframed))

@@ -156,6 +156,12 @@ pub struct Response {
     /// With `info`: the system reported no error, but its response could not be interpreted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unreadable: bool,
+    /// With `fail` or `info`: whether the error is a response of the node, if the driver knows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub responded: Option<bool>,
+    /// With `responded`: the node says that it is busy or unavailable for the moment.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub temporary: bool,
     /// The node that handled the request, if it is not the target node: after a redirect, for example.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -181,6 +187,11 @@ struct ResponseLine {
     error: Value,
     #[serde(default)]
     unreadable: bool,
+    /// Any type is accepted, since an older driver may use these two names for something else.
+    #[serde(default)]
+    responded: Value,
+    #[serde(default)]
+    temporary: Value,
     node: Option<String>,
     unframed_since: Option<SystemTime>,
     #[serde(default)]
@@ -195,6 +206,8 @@ impl TryFrom<ResponseLine> for Response {
         let value = line.value.map(|value| json::parse(value.get())).transpose()?;
         let response = Response {
             id: line.id,
+            responded: line.responded.as_bool(),
+            temporary: line.temporary == true,
             node: line.node,
             unframed_since: line.unframed_since,
             raw: line.raw,

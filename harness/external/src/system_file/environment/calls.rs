@@ -1,9 +1,13 @@
 //! Turns a workload's calls into requests to a driver, and its responses into the runner's `Answer`s.
 
+use std::collections::BTreeMap;
+
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Value};
 use perjury_engine::event_loop::Inbox;
-use perjury_runner::{Answer, FinishedTest, Input, PROBE_KEY};
+use perjury_runner::{Answer, FinishedTest, Input, PROBE_KEY, Receipt};
+use perjury_verdict::UnreadableResponses;
+use perjury_verdict::requests::Contact;
 use perjury_workloads::Call;
 use perjury_workloads::kafka::{COMPACTED, LOG_TXN, WATCH, WATCH_MS};
 use serde_json::Value as Json;
@@ -14,7 +18,7 @@ use crate::system_file::driver::message::{CONNECTION_REFUSED, NO_LEADER, PRECOND
 use crate::system_file::padding;
 use crate::system_file::protocol::abbreviate;
 use crate::system_file::schema::{key_of, required_keys};
-use crate::system_file::unreadable::{Unreadable, UnreadableResponses};
+use crate::system_file::unreadable::Unreadable;
 
 const MAX_PLACEHOLDER_CHARS: usize = 60;
 
@@ -24,7 +28,7 @@ const FIRST_PROBE_VALUE: i64 = 1 << 30;
 /// State from earlier responses that is needed to interpret later ones.
 #[derive(Debug, Default)]
 pub(super) struct ResponseState {
-    pub unreadable: UnreadableResponses,
+    unreadable: BTreeMap<String, UnreadableResponses>,
     offsets: Offsets,
     /// The result of reading an unwritten key, if it is not null: `-1` or `"not found"`.
     placeholder: Option<Json>,
@@ -35,9 +39,7 @@ pub(super) struct ResponseState {
 impl ResponseState {
     /// Adds the responses that could not be interpreted to a run's results.
     pub fn finish(&mut self, finished: &mut FinishedTest) {
-        self.unreadable
-            .finish()
-            .add_gaps(&mut finished.failures, &mut finished.coverage);
+        finished.unreadable = std::mem::take(&mut self.unreadable);
     }
 
     /// The result of a named workload's operation, as the history has it.
@@ -141,8 +143,8 @@ impl ExternalCluster {
         Some(Call { f, value, ..call })
     }
 
-    /// The request for a call, without its id, client and node.
-    pub(super) fn request_for(&mut self, call: &Call, timeout_ms: u64) -> Request {
+    /// Completes the request for a call. `addressed` has its id, client and node.
+    pub(super) fn request_for(&mut self, call: &Call, timeout_ms: u64, addressed: Request) -> Request {
         let has_driver = self.clients.is_some() || self.embedded.is_some();
         let mut request = Request {
             leader: self.known_leader().map(|leader| leader.to_string()),
@@ -157,7 +159,7 @@ impl ExternalCluster {
             setup: self.layout.from_setup.clone(),
             // An attempt that follows a rejected one has less time.
             listen_ms: (call.f.name() == WATCH).then(|| WATCH_MS.min(timeout_ms * 2 / 3)),
-            ..Request::default()
+            ..addressed
         };
         match (&call.f, &call.value) {
             (Function::Cas, Value::List(pair)) => {
@@ -183,30 +185,59 @@ impl ExternalCluster {
     pub(super) fn on_response(&mut self, response: Response, inbox: &mut Inbox) {
         let attempt = response.id;
         let rerouted = self.rerouted.remove(&attempt);
-        if let Some(call) = inbox.take_pending(attempt) {
+        let call = inbox.take_pending(attempt);
+        let variant = self
+            .deliveries
+            .variants
+            .finish(attempt, response.ok && call.is_some());
+        if let Some(call) = call {
             let responder = response.node.as_deref().and_then(|node| node.parse().ok());
+            let contact = match response.responded {
+                Some(true) if response.temporary => Contact::Busy,
+                Some(true) => Contact::Responded,
+                Some(false) => Contact::NoResponse,
+                None => Contact::NotStated,
+            };
             let answer = self.conclude(&call, response);
+            let receipt = Receipt {
+                responder: responder.or(rerouted),
+                contact,
+                is_unreadable: answer.is_err(),
+                variant,
+            };
+            let answer = answer.unwrap_or_else(|unreadable| self.count_unreadable(&call, unreadable));
             let answer = self.secrets.mask_answer(&call, answer);
-            inbox.push(match responder.or(rerouted) {
-                Some(node) => Input::Redirected {
-                    attempt,
-                    node,
-                    answer,
-                },
-                None => Input::Answer { attempt, answer },
+            inbox.push(Input::Reported {
+                attempt,
+                answer,
+                receipt,
             });
         }
     }
 
+    fn count_unreadable(&mut self, call: &Call, mut unreadable: Unreadable) -> Answer {
+        unreadable.reason = self.secrets.redact(&unreadable.reason);
+        let answer = unknown(&unreadable.reason);
+        if &*call.key != PROBE_KEY {
+            unreadable.add_to(
+                self.responses
+                    .unreadable
+                    .entry(call.f.name().to_owned())
+                    .or_default(),
+            );
+        }
+        answer
+    }
+
     /// Classifies a driver's response for the runner.
-    pub(super) fn conclude(&mut self, call: &Call, mut response: Response) -> Answer {
+    fn conclude(&mut self, call: &Call, mut response: Response) -> Result<Answer, Unreadable> {
         let (f, is_probe) = (call.f.name(), &*call.key == PROBE_KEY);
         let is_lock = f == "acquire" && self.messaging_probe().is_some();
         self.responses.has_begun |= !is_probe;
         if let Some(size) = self.deliveries.driver_value_size(&self.system_file) {
             response.value = padding::restore(f, response.value, size);
         }
-        let answer = match Outcome::of_response(response) {
+        match Outcome::of_response(response) {
             Outcome::Ok(result) if is_lock && !is_probe && is_false(&result) => {
                 Ok(failure(PRECONDITION_FAILED))
             }
@@ -240,15 +271,7 @@ impl ExternalCluster {
             }),
             Outcome::Indeterminate(why) => Ok(unknown(&why)),
             Outcome::Unreadable(why) => Err(why.into()),
-        };
-        answer.unwrap_or_else(|mut unreadable: Unreadable| {
-            unreadable.reason = self.secrets.redact(&unreadable.reason);
-            let answer = unknown(&unreadable.reason);
-            if !is_probe {
-                self.responses.unreadable.record(f, unreadable);
-            }
-            answer
-        })
+        }
     }
 
     /// The value of a successful call in the history, or why its result is unreadable.

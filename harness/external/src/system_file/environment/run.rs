@@ -115,8 +115,9 @@ impl Cluster for ExternalCluster {
             id,
             client: attempt.client,
             node: node.to_string(),
-            ..self.request_for(&call, attempt.timeout_ms)
+            ..Request::default()
         };
+        let request = self.request_for(&call, attempt.timeout_ms, request);
         // If the driver does not accept the request, the operation times out and is indeterminate.
         let _ = match &mut self.embedded {
             Some(send) => send(request),

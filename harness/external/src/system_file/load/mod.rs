@@ -1,9 +1,9 @@
 //! Applies the load options to the clients of a system file.
 
 mod support;
+mod variants;
 
-use perjury_runner::{Failure, PROBE_KEY};
-use perjury_workloads::{Coverage, Gap, GapKind};
+use perjury_runner::PROBE_KEY;
 pub use perjury_workloads::{Load, LoadOption};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -17,14 +17,13 @@ pub use support::{obstacle, validate};
 /// One in this many transactions pauses, so that many others overlap it.
 const PAUSE_PERIOD: u32 = 20;
 
-/// Values up to this size do not explain a timeout or a full store.
-const SMALL_VALUE_SIZE: u32 = 4096;
-
 /// Chooses how each request of a run is sent.
 #[derive(Debug)]
 pub struct Deliveries {
     load: Load,
     rng: ChaCha8Rng,
+    /// The choice among equivalent requests.
+    pub(super) variants: variants::Variants,
 }
 
 impl Deliveries {
@@ -33,6 +32,7 @@ impl Deliveries {
         Deliveries {
             load,
             rng: perjury_nemesis::stream(seed, "deliveries"),
+            variants: Default::default(),
         }
     }
 
@@ -51,7 +51,12 @@ impl Deliveries {
             return delivery;
         }
         if let Some(operation) = system_file.clients.operations.get(&request.f) {
-            delivery.variant = self.rng.random_range(0..=operation.alternatives.len());
+            let random = self.rng.random_range(0..=operation.alternatives.len());
+            delivery.variant = self.variants.choose(
+                request,
+                operation.alternatives.len() + 1,
+                (!is_ending).then_some(random),
+            );
         }
         if is_ending {
             return delivery;
@@ -75,47 +80,5 @@ impl Deliveries {
 
     fn happens(&mut self, permille: Option<u32>) -> bool {
         permille.is_some_and(|permille| self.rng.random_range(0..1000) < permille)
-    }
-}
-
-/// With large values, a correct system may reach its quota or be too slow for a final read. The run is then unknown.
-pub(super) fn excuse_size_limits(load: Load, failures: &mut Vec<Failure>, coverage: &mut Coverage) {
-    let is_excused = |failure: &mut Failure| {
-        load.value_size > Some(SMALL_VALUE_SIZE)
-            && matches!(
-                failure,
-                Failure::FinalReadsFailed { .. } | Failure::NoWriteAccepted { .. }
-            )
-    };
-    for failure in failures.extract_if(.., is_excused) {
-        let message = format!(
-            "{failure}; large values may be the cause, so lower --value-size or raise --request-timeout"
-        );
-        coverage.add_gaps([Gap::new(GapKind::RecoveryNotShown, message)]);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_store_that_large_values_may_have_filled_has_not_failed() {
-        for (value_size, expected) in [(None, (1, 0)), (Some(100), (1, 0)), (Some(1 << 20), (0, 1))] {
-            let mut failures = vec![Failure::NoWriteAccepted {
-                limit_ms: 1,
-                error: String::new(),
-            }];
-            let mut coverage = Coverage::default();
-            excuse_size_limits(
-                Load {
-                    value_size,
-                    ..Load::default()
-                },
-                &mut failures,
-                &mut coverage,
-            );
-            assert_eq!((failures.len(), coverage.gap_kinds.len()), expected);
-        }
     }
 }

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use perjury_verdict::requests::Contact;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
@@ -70,6 +71,28 @@ pub enum Exchange {
     NotDone(String),
     /// The outcome is indeterminate.
     Unknown(String),
+}
+
+/// The HTTP statuses that mean "not now", whatever the body says.
+pub(crate) const TEMPORARY_STATUSES: [i64; 8] = [202, 408, 423, 425, 429, 502, 503, 504];
+
+/// The codes that the built-in clients give to a request without a response.
+const NO_RESPONSE: [&str; 3] = ["timeout", "connection-refused", "connection-reset"];
+
+impl Exchange {
+    /// Whether the server responded. `stated` is [`Connection::last_contact`]. A proxy may reject a request by closing the
+    /// connection, so that decides nothing.
+    pub(crate) fn contact(&self, stated: Contact) -> Contact {
+        match self {
+            _ if stated != Contact::NotStated => stated,
+            Exchange::Answered(reply) if TEMPORARY_STATUSES.contains(&reply.status) => Contact::Busy,
+            Exchange::Answered(_) => Contact::Responded,
+            Exchange::NotDone(code) | Exchange::Unknown(code) if NO_RESPONSE.contains(&&**code) => {
+                Contact::NoResponse
+            }
+            _ => Contact::NotStated,
+        }
+    }
 }
 
 /// A response, as the expressions of a system file see it.
@@ -242,6 +265,11 @@ pub trait Connection: Send {
 
     /// Sets how long the following transactions idle between their statements in total, if the protocol has statements.
     fn set_pause(&mut self, _pause: Duration) {}
+
+    /// Whether the server responded to the last request, as far as its [`Exchange`] does not show that.
+    fn last_contact(&self) -> Contact {
+        Contact::NotStated
+    }
 
     /// The `HOST:PORT` that the last request reached, if the protocol has redirects.
     fn last_server(&self) -> Option<&str> {

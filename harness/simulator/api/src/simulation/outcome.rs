@@ -227,7 +227,9 @@ impl Environment for FinishedRun<'_> {
             .extend((!trace.is_empty()).then(|| ("trace.txt", trace.into_bytes())));
         // The protocol may have no invariants, so the report must not say that they held.
         executed
-            .environment_findings
+            .finished
+            .checked
+            .findings
             .retain(|finding| finding.verdict != Verdict::Valid);
         Ok(executed)
     }

@@ -97,7 +97,7 @@ pub fn never_accused_under(system: &str, nemeses: &[&str]) {
             assert!(outcome.is_clean(), "{name} {workload}: {:?}", outcome.violations);
             let harness_error = &outcome.summary.harness_errors;
             assert!(harness_error.is_empty(), "{name} {workload}: {harness_error:?}");
-            assert_eq!(outcome.summary.recovery.len(), 5, "{name} {workload}");
+            assert_eq!(outcome.finished.recovery.len(), 5, "{name} {workload}");
         }
     }
 }

@@ -16,7 +16,7 @@ use redis::{ConnectionLike as _, ErrorKind, ServerError, Value};
 use reqwest::Url;
 use serde_json::json;
 
-use super::{Complete, Connection, Destination, Exchange, Reply, Settings, address_of};
+use super::{Complete, Connection, Contact, Destination, Exchange, Reply, Settings, address_of};
 use commands::Command;
 
 const SENTINEL: &str = "redis+sentinel://";
@@ -44,6 +44,7 @@ pub struct Redis {
     settings: Settings,
     open: HashMap<String, redis::Connection>,
     last_server: Option<String>,
+    contact: Contact,
 }
 
 /// Makes a client without connections.
@@ -55,6 +56,7 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
         settings: settings.clone(),
         open: HashMap::new(),
         last_server: None,
+        contact: Contact::NotStated,
     }))
 }
 
@@ -95,6 +97,10 @@ impl Connection for Redis {
             }
         }
         Exchange::NotDone("redirected in circles".to_owned())
+    }
+
+    fn last_contact(&self) -> Contact {
+        self.contact
     }
 
     fn read_all(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
@@ -218,6 +224,7 @@ impl Redis {
 
     /// Sends a command without retries, connecting first if necessary.
     fn send_command(&mut self, url: &str, command: &Command, deadline: Instant) -> Result<Value, NoAnswer> {
+        self.contact = Contact::NotStated;
         let lost = |sent| {
             move |error: redis::RedisError| NoAnswer {
                 sent,
@@ -258,6 +265,10 @@ impl Redis {
             .req_command(redis::cmd(&command.0[0]).arg(&command.0[1..]))
             .map_err(lost(true))?;
         self.open.insert(url.to_owned(), connection);
+        self.contact = match &value {
+            Value::ServerError(error) if REFUSALS.contains(&error.code()) => Contact::Busy,
+            _ => Contact::Responded,
+        };
         Ok(value)
     }
 }

@@ -15,8 +15,11 @@ use serde_json::Value as Json;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::{Complete, Connection, Destination, Exchange, Reply, Table, first_value};
+use super::{Complete, Connection, Contact, Destination, Exchange, Reply, Table, first_value};
 use statements::{Dialect, Kind};
+
+/// The SQLSTATE classes for connections, rollbacks, resources, locks and cancellations, and MySQL's codes for timeouts and deadlocks.
+const TEMPORARY_CODES: [&str; 9] = ["08", "40", "53", "55", "57", "1205", "1213", "1969", "3024"];
 
 /// How long the cancellation of a statement may take.
 const CANCEL_LIMIT: Duration = Duration::from_secs(2);
@@ -70,6 +73,7 @@ trait Session: Sized + Send + 'static {
 struct SqlClient<S> {
     open: Option<(String, S, Runtime)>,
     pause: Duration,
+    contact: Contact,
 }
 
 impl<S> SqlClient<S> {
@@ -77,6 +81,7 @@ impl<S> SqlClient<S> {
         SqlClient {
             open: None,
             pause: Duration::ZERO,
+            contact: Contact::NotStated,
         }
     }
 }
@@ -94,6 +99,10 @@ impl<S: Session> Connection for SqlClient<S> {
         self.send(to, request, Extent::FirstValue, limit)
     }
 
+    fn last_contact(&self) -> Contact {
+        self.contact
+    }
+
     fn read_all(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
         // An older session may still hold the error with which a killed server ended it.
         Self::new().send(to, request, Extent::All, limit)
@@ -103,6 +112,7 @@ impl<S: Session> Connection for SqlClient<S> {
 impl<S: Session> SqlClient<S> {
     fn send(&mut self, to: &Destination, request: &str, extent: Extent, limit: Duration) -> Exchange {
         let deadline = Instant::now() + limit;
+        self.contact = Contact::NotStated;
         let known = self
             .open
             .take()
@@ -123,6 +133,23 @@ impl<S: Session> SqlClient<S> {
         };
         let (exchange, next) =
             runtime.block_on(carry_out(&mut session, request, extent, self.pause, deadline));
+        // Only a session that has responded is reused. An error of the server begins with its code.
+        if let (
+            Next::Reuse,
+            Exchange::NotDone(error)
+            | Exchange::Unknown(error)
+            | Exchange::Answered(Reply {
+                error: Some(error), ..
+            }),
+        ) = (next, &exchange)
+        {
+            let is_temporary = TEMPORARY_CODES.iter().any(|code| error.starts_with(code));
+            self.contact = if is_temporary {
+                Contact::Busy
+            } else {
+                Contact::Responded
+            };
+        }
         match next {
             Next::Reuse => self.open = Some((url, session, runtime)),
             Next::Close => {}

@@ -23,7 +23,7 @@ mod wire;
 
 use std::time::{Duration, Instant};
 
-use super::{Complete, Connection, Destination, Exchange, Reply, Settings};
+use super::{Complete, Connection, Contact, Destination, Exchange, Reply, Settings};
 use crate::system_file::syntax::split_unquoted;
 use session::{NoAnswer, Session};
 use wire::{Answer, Command, ErrorCode};
@@ -32,14 +32,20 @@ use wire::{Answer, Command, ErrorCode};
 pub const CONFLICTS: [&str; 3] = ["BadVersion", "NodeExists", "NoNode"];
 
 /// One client, with its session.
-struct ZooKeeper(Session);
+struct ZooKeeper {
+    session: Session,
+    contact: Contact,
+}
 
 /// Makes a client without a session.
 ///
 /// # Errors
 /// Never: the session begins when it is needed.
 pub fn open(_settings: &Settings) -> Result<Box<dyn Connection>, String> {
-    Ok(Box::new(ZooKeeper(Session::default())))
+    Ok(Box::new(ZooKeeper {
+        session: Session::default(),
+        contact: Contact::NotStated,
+    }))
 }
 
 /// Why a request did not succeed.
@@ -58,6 +64,10 @@ impl From<NoAnswer> for RequestError {
 impl Connection for ZooKeeper {
     fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
         self.send_all(to, request, limit, |_| {})
+    }
+
+    fn last_contact(&self) -> Contact {
+        self.contact
     }
 
     fn read_all(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
@@ -94,7 +104,12 @@ impl ZooKeeper {
         let mut changed = false;
         let mut reply = Reply::default();
         for line in &commands {
-            match self.carry_out(server, line, deadline) {
+            let result = self.carry_out(server, line, deadline);
+            self.contact = match result {
+                Err(RequestError::Lost(_)) => Contact::NotStated,
+                _ => Contact::Responded,
+            };
+            match result {
                 Ok(answer) => reply = answer,
                 Err(RequestError::Refused(code)) if !changed => return Exchange::NotDone(code.to_string()),
                 Err(RequestError::Lost(NoAnswer { sent: false, why })) if !changed => {
@@ -198,7 +213,7 @@ impl ZooKeeper {
             data: data.as_bytes(),
             version: *version,
         };
-        let mut ask = |command: &Command<'_>| match self.0.send_command(server, command, deadline)? {
+        let mut ask = |command: &Command<'_>| match self.session.send_command(server, command, deadline)? {
             Ok(answer) => Ok(answer),
             Err(code) => Err(RequestError::Refused(code)),
         };

@@ -7,14 +7,11 @@ use regex::Regex;
 use serde_json::Value as Json;
 
 use crate::system_file::driver::meaning::{answer_context, reports_error};
-use crate::system_file::protocol::{Complete, Reply, Table, first_value, json};
+use crate::system_file::protocol::{Complete, Reply, TEMPORARY_STATUSES, Table, first_value, json};
 use crate::system_file::schema::{Expression, is_true};
 
 /// The variables with which an expression interprets errors.
 const ERROR_NAMES: [&str; 3] = ["status", "code", "error"];
-
-/// The HTTP statuses that mean "not now", whatever the body says.
-const RETRY_STATUSES: [i64; 8] = [202, 408, 423, 425, 429, 502, 503, 504];
 
 const MAX_QUOTED_CHARS: usize = 200;
 
@@ -54,7 +51,7 @@ fn classify(expression: &Expression, reply: &Reply) -> Result<IntegrityResult, S
     // Such an expression looks for a sign of damage, and has found it.
     let finds_sign = || holds(&Reply::default()) == Ok(true);
     Ok(if reply.error.is_some() {
-        match RETRY_STATUSES.contains(&reply.status) {
+        match TEMPORARY_STATUSES.contains(&reply.status) {
             _ if reads_errors => Damaged,
             false if has_result || finds_sign() => Ambiguous,
             _ => NotRun,

@@ -1,0 +1,54 @@
+//! Learns what the nodes of an external system serve, so that its recovery can be compared with that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use perjury_checker::{Function, Key, Operation, Outcome, Value};
+use perjury_nemesis::Node;
+use perjury_verdict::requests::{Ending, Exchange};
+use perjury_workloads::Call;
+
+/// All nodes serve a request if each did this often in turn, with no error in between. Once is not enough: the leader moves.
+const ROUNDS: u32 = 3;
+
+#[derive(Debug, Default)]
+pub(crate) struct Baseline {
+    /// For each request: the complete rounds since its last error, and the nodes that have served in the current one.
+    rounds: BTreeMap<(Option<String>, usize), (u32, BTreeSet<Node>)>,
+    /// Whether reads return lists, which grow.
+    reads_lists: bool,
+    /// The keys that were read after their last write.
+    read_keys: BTreeSet<Key>,
+}
+
+impl Baseline {
+    /// Counts a response while no fault is active. Returns whether it shows that all `nodes` serve its request.
+    pub(crate) fn completes_rounds(&mut self, exchange: &Exchange, nodes: u16) -> bool {
+        let (rounds, served) = self
+            .rounds
+            .entry((exchange.f.clone(), exchange.variant))
+            .or_default();
+        if !matches!(exchange.ending, Ending::Ok | Ending::Mismatch) {
+            (*rounds, *served) = Default::default();
+        } else if served.insert(exchange.node) && served.len() == usize::from(nodes) {
+            (*rounds, *served) = (rounds.saturating_add(1), BTreeSet::new());
+            return *rounds == ROUNDS;
+        }
+        false
+    }
+
+    pub(crate) fn on_completed(&mut self, operation: &Operation) {
+        let Some(key) = &operation.key else { return };
+        if operation.f != Function::Read {
+            self.reads_lists |= !matches!(operation.f.name(), "write" | "cas" | "delete");
+            self.read_keys.remove(key);
+        } else if operation.completion.outcome == Outcome::Ok {
+            self.reads_lists |= matches!(operation.completion.value, Value::List(_));
+            self.read_keys.insert(key.clone());
+        }
+    }
+
+    /// Whether the result of a read is a single value, or one that was served before.
+    pub(crate) fn is_known_size(&self, call: &Call) -> bool {
+        call.f == Function::Read && (!self.reads_lists || self.read_keys.contains(&call.key))
+    }
+}

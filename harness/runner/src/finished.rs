@@ -1,0 +1,71 @@
+//! What a test recorded, before it is checked.
+
+use std::fmt;
+use std::ops::{Deref, DerefMut, Range};
+
+use perjury_checker::History;
+use perjury_checker::anomaly::Classified;
+use perjury_nemesis::{Node, Plan};
+use perjury_verdict::{FaultRecord, Observations, Summary, decide};
+use perjury_workloads::Workload;
+
+/// Everything that a test recorded, before the history is checked.
+pub struct FinishedTest {
+    /// The history of clients and nemesis.
+    pub history: History,
+    /// The record of each fault.
+    pub faults: Vec<FaultRecord>,
+    /// All other facts. The test dereferences to them.
+    pub observations: Observations,
+    pub(crate) cluster: ClusterFacts,
+    /// If the plan had waits: its steps at the times when they happened, and the length of the main phase in milliseconds.
+    pub realized: Option<(Plan, u64)>,
+    pub(crate) workload: Box<dyn Workload>,
+}
+
+impl fmt::Debug for FinishedTest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FinishedTest")
+            .field("operations", &self.history.operations.len())
+            .field("faults", &self.faults)
+            .field("observations", &self.observations)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Deref for FinishedTest {
+    type Target = Observations;
+
+    fn deref(&self) -> &Observations {
+        &self.observations
+    }
+}
+
+impl DerefMut for FinishedTest {
+    fn deref_mut(&mut self) -> &mut Observations {
+        &mut self.observations
+    }
+}
+
+impl FinishedTest {
+    /// Checks the history with the workload's checkers, and returns the verdict.
+    pub fn summarize(&self, options: &perjury_checker::Options) -> Summary {
+        decide(self, self.check(options).into())
+    }
+
+    /// The workload's findings about the history, with their kinds.
+    pub fn check(&self, options: &perjury_checker::Options) -> Vec<Classified> {
+        self.workload.check(&self.history, options)
+    }
+}
+
+/// What the measurement of outages needs to know of the cluster.
+#[derive(Debug)]
+pub(crate) struct ClusterFacts {
+    /// The nodes of each role. A majority of each is needed.
+    pub roles: Vec<Vec<Node>>,
+    pub failover_ms: u64,
+    pub max_outage_ms: Option<u64>,
+    /// When the writes that follow the final reads were failing.
+    pub failed_write_check: Option<Range<u64>>,
+}

@@ -1,0 +1,246 @@
+//! Records how each request to an external system ended, and probes its nodes for comparison.
+
+use std::ops::Range;
+
+use perjury_checker::Value;
+use perjury_checker::history::PRECONDITION_FAILED;
+use perjury_nemesis::Node;
+use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
+
+use crate::clients::Purpose;
+use crate::options::MS;
+use crate::runner::Runner;
+use crate::step::{Action, Answer, Phase, Receipt};
+
+/// For how long into the main phase a cluster without faults is taken to be healthy.
+const HEALTHY_NS: u64 = 1_000 * MS;
+
+/// Once one node is available, how long the others get to follow.
+const FOLLOWER_GRACE_NS: u64 = 1_000 * MS;
+
+/// The same if their errors may be timeouts.
+const SLOW_FOLLOWER_GRACE_NS: u64 = 10_000 * MS;
+
+/// How often the probes at the start are repeated, to rule out that a moving leader has served each of them.
+const MAX_REPROBES: u32 = 2;
+
+/// The time between two rounds of probes, during the main phase and during final reads that fail.
+const ROUND_INTERVAL_NS: u64 = 250 * MS;
+
+/// A probe that awaits its response.
+#[derive(Debug)]
+pub(crate) struct OpenProbe {
+    pub attempt: u64,
+    pub stage: Stage,
+    /// When it was sent, and when it times out.
+    pub window_ns: Range<u64>,
+}
+
+impl Runner {
+    /// The record of a request that has just ended, as that of a probe.
+    pub(crate) fn exchange(
+        &self,
+        stage: Stage,
+        node: Node,
+        window_ns: &Range<u64>,
+        answer: &Answer,
+        receipt: Receipt,
+    ) -> Exchange {
+        let (ending, error) = match answer {
+            Answer::Ok { .. } => (Ending::Ok, ""),
+            Answer::Failed { error, .. } if &**error == PRECONDITION_FAILED => (Ending::Mismatch, &**error),
+            Answer::Failed { error, .. } | Answer::Unavailable { error, .. } => (Ending::Fail, &**error),
+            Answer::Unknown { error } if receipt.is_unreadable => (Ending::Unreadable, &**error),
+            Answer::Unknown { error } => (Ending::Info, &**error),
+        };
+        Exchange {
+            stage,
+            node,
+            responder: receipt.responder.filter(|other| *other != node),
+            f: None,
+            variant: receipt.variant,
+            is_known_size: false,
+            ending,
+            contact: match receipt.contact {
+                _ if !matches!(ending, Ending::Fail | Ending::Info) => Contact::Responded,
+                Contact::NotStated if self.now_ns >= window_ns.end => Contact::NoResponse,
+                stated => stated,
+            },
+            error: error.to_owned(),
+            count: 1,
+            first_at: self.now_ns,
+            last_at: self.now_ns,
+            fastest_ns: self.now_ns - window_ns.start,
+        }
+    }
+
+    /// The stage of a request of the main phase. After the first moments, a node may have broken even without a fault.
+    fn main_stage(&self) -> Stage {
+        let is_early = self.phase == Phase::Main && self.now_ns < self.phase_began_ns() + HEALTHY_NS;
+        match is_early && self.faults.records().is_empty() {
+            true => Stage::Healthy,
+            false => Stage::Main,
+        }
+    }
+
+    /// Records the response to a client's attempt at `asked`.
+    pub(crate) fn record_attempt(&mut self, client: usize, asked: Node, answer: &Answer, receipt: Receipt) {
+        let Some(open) = self.clients[client]
+            .open
+            .as_ref()
+            .filter(|_| self.watch.is_some())
+        else {
+            return;
+        };
+        let stage = match open.purpose {
+            Purpose::Workload => self.main_stage(),
+            Purpose::Probe => Stage::Recovery,
+            Purpose::FinalRead => Stage::FinalRead,
+            Purpose::WriteCheck => Stage::LastWrite,
+        };
+        let f = match open.call.f.name() {
+            // Followers may serve these and no others.
+            "txn" if !open.call.writes() => "read-only txn",
+            name => name,
+        };
+        let exchange = Exchange {
+            f: Some(f.to_owned()),
+            is_known_size: stage == Stage::FinalRead && self.baseline.is_known_size(&open.call),
+            ..self.exchange(stage, asked, &open.window_ns, answer, receipt)
+        };
+        if let Some(watch) = self.watch.as_mut().filter(|_| self.phase == Phase::Main) {
+            watch.on_answer(&exchange, open, answer);
+        }
+        let is_like_probe = self.probes_with_writes() && open.call.value != Value::Nil;
+        self.record_exchange(exchange, is_like_probe);
+    }
+
+    /// Records the response to a probe that is not in the history.
+    pub(crate) fn record_probe(&mut self, node: Node, attempt: u64, answer: &Answer, receipt: Receipt) {
+        if self
+            .open_probes
+            .get(&node)
+            .is_some_and(|probe| probe.attempt == attempt)
+            && let Some(OpenProbe { stage, window_ns, .. }) = self.open_probes.remove(&node)
+        {
+            let stage = if stage == Stage::Main {
+                self.main_stage()
+            } else {
+                stage
+            };
+            // A response that follows the deadline is no evidence about it.
+            if stage != Stage::Recovery || self.phase == Phase::Recover {
+                self.record_exchange(self.exchange(stage, node, &window_ns, answer, receipt), true);
+            }
+        }
+    }
+
+    fn record_exchange(&mut self, exchange: Exchange, is_like_probe: bool) {
+        if self.is_undisturbed() && self.baseline.completes_rounds(&exchange, self.options.nodes) {
+            let request = exchange.f.clone().map(|f| (f, exchange.variant));
+            self.seen.requests.served_everywhere.extend(request);
+            if is_like_probe && self.followers_reject() {
+                self.set_followers_reject(false);
+                // The rejections came from nodes that were still starting. After a fault, old leaders may be serving instead.
+                let all = self.seen.requests.exchanges.iter_mut();
+                for early in all.filter(|one| one.stage == Stage::Healthy && one.ending != Ending::Ok) {
+                    if self.faults.records().is_empty() {
+                        early.stage = Stage::Start;
+                    }
+                }
+            }
+        }
+        self.seen.requests.record(exchange);
+    }
+
+    fn is_undisturbed(&self) -> bool {
+        self.phase == Phase::Main && self.watch.as_ref().is_some_and(|watch| watch.is_quiet())
+    }
+
+    /// Whether the followers of this system reject requests, as far as the run has shown.
+    pub(crate) fn followers_reject(&self) -> bool {
+        self.seen.requests.followers_reject
+    }
+
+    fn set_followers_reject(&mut self, reject: bool) {
+        self.seen.requests.followers_reject = reject;
+        self.watch
+            .iter_mut()
+            .for_each(|watch| watch.followers_reject = reject);
+    }
+
+    /// Whether the test can begin: all nodes serve, or one of an external system does and the others keep rejecting.
+    pub(crate) fn is_available(&mut self, out: &mut Vec<Action>) -> bool {
+        let waiting = Vec::from_iter(self.probes.not_serving(self.faults.dead_nodes()));
+        let Some(since_ns) = self.probes.first_served_ns().filter(|_| self.watch.is_some()) else {
+            return waiting.is_empty();
+        };
+        if waiting.is_empty() {
+            if !self.probes.has_failures() || self.reprobes == MAX_REPROBES || self.is_due() {
+                return true;
+            }
+            self.reprobes += 1;
+            self.probes.reset();
+            self.probe_all(out);
+            return false;
+        }
+        let rejection = |node| {
+            let probe = self.seen.requests.last(Stage::Start, node)?;
+            let grace_ns = if probe.is_likely_rejection() {
+                FOLLOWER_GRACE_NS
+            } else {
+                SLOW_FOLLOWER_GRACE_NS
+            };
+            (probe.may_be_rejection() && self.now_ns >= since_ns + grace_ns).then(|| probe.clone())
+        };
+        let Some(rejections) = waiting.into_iter().map(rejection).collect::<Option<Vec<_>>>() else {
+            return false;
+        };
+        for probe in self
+            .seen
+            .requests
+            .exchanges
+            .iter_mut()
+            .filter(|one| rejections.contains(one))
+        {
+            probe.stage = Stage::Healthy;
+        }
+        self.set_followers_reject(true);
+        true
+    }
+
+    /// Probes all nodes at once, if that is due. In the main phase, this shows whether nodes that rejected the first probes were
+    /// only starting. While final reads fail, it shows whether their nodes serve anything else.
+    pub(crate) fn probe_for_comparison(&mut self, out: &mut Vec<Action>) {
+        let stage = match self.phase {
+            Phase::Main if self.followers_reject() && self.is_undisturbed() => Stage::Main,
+            Phase::Final if self.watch.is_some() && self.final_reads.is_failing() => Stage::Control,
+            _ => return,
+        };
+        // The probe of a queue could take a message.
+        if self.probes_with_writes() || self.now_ns < self.next_round_ns {
+            return;
+        }
+        self.next_round_ns = self.now_ns + ROUND_INTERVAL_NS;
+        for node in self.live_nodes() {
+            if !self.open_probes.contains_key(&node) {
+                self.send_read_probe(node, stage, out);
+            }
+        }
+    }
+
+    /// Whether a final read that has just failed at a node goes to the next one, because that node need not serve it.
+    pub(crate) fn may_pass_on(&self, node: Node) -> bool {
+        let requests = &self.seen.requests;
+        let Some(read) = requests.last(Stage::FinalRead, node) else {
+            return false;
+        };
+        if !requests.was_served_everywhere(read) {
+            return requests.followers_reject || requests.is_familiar(read);
+        }
+        // Its followers serve some keys only. This one gets time to show that it still does.
+        requests.followers_reject
+            && (requests.successes(Stage::FinalRead).any(|one| one.node == node)
+                || self.now_ns >= self.phase_began_ns() + self.options.recovery_limit_ms * MS / 2)
+    }
+}

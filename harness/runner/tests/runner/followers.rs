@@ -1,0 +1,201 @@
+//! Recovery is compared with the healthy cluster, whatever the words of its errors.
+
+use perjury_nemesis::{Node, stream};
+use perjury_runner::{Answer, Attempt, Failure, PROBE_KEY, Receipt, exit};
+use perjury_verdict::load::LoadSample;
+use perjury_verdict::requests::Contact;
+use rand::RngExt;
+use rand::seq::SliceRandom;
+
+use crate::scenario::{END_MS, Scenario, rejected, success, unknown, verdict_of};
+use crate::size::size;
+
+/// When all faults are healed, also if the start waited for followers.
+const HEALED_MS: u64 = 3_500;
+
+fn exit_code(error: impl Fn(u64, &Attempt) -> Option<Answer>) -> u8 {
+    verdict_of(&Scenario::default().run(error)).exit_code
+}
+
+fn is_probe(attempt: &Attempt) -> bool {
+    &*attempt.call.key == PROBE_KEY
+}
+
+#[test]
+fn a_cluster_whose_leader_keeps_moving_is_valid() {
+    for (seed, rejection) in (0..size(30, 300)).zip([rejected(), unknown("503")].iter().cycle()) {
+        let rng = &mut stream(seed, "leader");
+        let (from_ms, term_ms) = (rng.random_range(0..3_000), rng.random_range(20..1_500));
+        let until_ms = from_ms + term_ms * rng.random_range(2..9);
+        let finished = Scenario::default().run(|now_ms, attempt| {
+            let leader = (now_ms.clamp(from_ms, until_ms) - from_ms) / term_ms % 3 + 1;
+            (u64::from(attempt.node.0) != leader).then(|| rejection.clone())
+        });
+        let verdict = verdict_of(&finished);
+        assert_eq!(verdict.exit_code, exit::VALID, "seed {seed}: {verdict:?}");
+    }
+}
+
+#[test]
+fn a_cluster_in_which_all_nodes_are_followers_has_not_recovered() {
+    let code = exit_code(|now_ms, attempt| (attempt.node != Node(1) || now_ms > HEALED_MS).then(rejected));
+    assert_eq!(code, exit::VIOLATION);
+}
+
+#[test]
+fn followers_may_reject_absent_keys_but_not_all_keys_if_they_served_some_before() {
+    let run = |broken_ms| {
+        exit_code(|now_ms, attempt| {
+            (attempt.node != Node(1) && (is_probe(attempt) || now_ms > broken_ms)).then(|| unknown("503"))
+        })
+    };
+    assert_eq!([run(u64::MAX), run(END_MS)], [exit::VALID, exit::UNKNOWN]);
+}
+
+#[test]
+fn followers_may_serve_only_the_probe() {
+    let code = exit_code(|_, attempt| (attempt.node != Node(1) && !is_probe(attempt)).then(rejected));
+    assert_eq!(code, exit::VALID);
+}
+
+#[test]
+fn a_node_that_was_slow_to_start_is_no_follower() {
+    let code = exit_code(|now_ms, attempt| {
+        (attempt.node == Node(2) && !(1_100..HEALED_MS).contains(&now_ms)).then(rejected)
+    });
+    assert_eq!(code, exit::VIOLATION);
+}
+
+#[test]
+fn wording_and_node_names_change_no_verdict() {
+    let mut texts = [
+        "timeout",
+        "timed out",
+        "deadline exceeded",
+        "connection-refused",
+        "not leader",
+        "503 unavailable",
+        "driver-timeout",
+        "Zeitüberschreitung",
+        "",
+    ];
+    for seed in 0..size(8, 80) {
+        let rng = &mut stream(seed, "wording");
+        texts.shuffle(rng);
+        // Some drivers have one text for all errors.
+        let (rejection, timeout) = (texts[0], texts[rng.random_range(0..4)]);
+        let (leader, is_definite) = (rng.random_range(1..=3), rng.random());
+        let run = |workload, is_stated: bool, hangs: &dyn Fn(u64, &Attempt) -> bool| {
+            let mut scenario = Scenario {
+                workload,
+                ..Scenario::default()
+            };
+            scenario.external.probes_with_writes = workload == "queue";
+            let finished = scenario.run_with(|now_ms, attempt| {
+                let (error, contact, took_ms) = match hangs(now_ms, attempt) {
+                    true => (timeout, Contact::NoResponse, 150),
+                    false if attempt.node != Node(leader) => (rejection, Contact::Responded, 1),
+                    false => return (success(), Receipt::default(), 1),
+                };
+                let answer = match is_definite {
+                    true => Answer::Unavailable {
+                        error: error.into(),
+                        leader: None,
+                    },
+                    false => unknown(error),
+                };
+                let contact = if is_stated { contact } else { Contact::NotStated };
+                (
+                    answer,
+                    Receipt {
+                        contact,
+                        ..Receipt::default()
+                    },
+                    took_ms,
+                )
+            });
+            verdict_of(&finished).exit_code
+        };
+        let hung = |now_ms, attempt: &Attempt| now_ms > HEALED_MS && attempt.node == Node(leader % 3 + 1);
+        let waits = |now_ms, attempt: &Attempt| {
+            now_ms > END_MS && attempt.node == Node(leader) && attempt.call.f.name() == "dequeue"
+        };
+        for (is_stated, if_hung) in [(false, exit::UNKNOWN), (true, exit::VIOLATION)] {
+            let codes = [
+                run("register", is_stated, &|_, _| false),
+                run("register", is_stated, &hung),
+                run("queue", is_stated, &waits),
+            ];
+            assert_eq!(codes, [exit::VALID, if_hung, exit::UNKNOWN], "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn load_and_value_size_excuse_timeouts_but_not_lasting_errors() {
+    for (error, expected) in [
+        ("500 checksum mismatch", exit::VIOLATION),
+        ("timeout", exit::UNKNOWN),
+    ] {
+        let mut finished = Scenario::default()
+            .run(|now_ms, attempt| (now_ms > HEALED_MS && !is_probe(attempt)).then(|| unknown(error)));
+        assert_eq!(verdict_of(&finished).exit_code, exit::VIOLATION);
+        for (value_size, took_ms) in [(0, 500), (4_097, 15), (1 << 20, 500)] {
+            finished.test.value_size = value_size;
+            finished.load = vec![LoadSample {
+                at: u64::MAX,
+                late_ms: 0,
+                took_ms,
+            }];
+            assert_eq!(verdict_of(&finished).exit_code, expected, "{error} {value_size}");
+        }
+    }
+}
+
+#[test]
+fn a_stall_of_the_control_node_extends_the_deadline() {
+    let run = |stall_ms| {
+        let scenario = Scenario {
+            stall_ms,
+            ..Scenario::default()
+        };
+        let finished = scenario.run(|now_ms, _| (HEALED_MS..END_MS + 8_000).contains(&now_ms).then(rejected));
+        verdict_of(&finished).exit_code
+    };
+    assert_eq!(
+        [run(0..0), run(END_MS + 1_000..END_MS + 5_000)],
+        [exit::VIOLATION, exit::VALID]
+    );
+}
+
+#[test]
+fn each_equivalent_write_that_worked_has_to_work_again() {
+    let run = |broken_ms| {
+        let finished = Scenario::default().run_with(|now_ms, attempt| {
+            let variant = if attempt.call.writes() {
+                now_ms as usize / 7 % 2
+            } else {
+                0
+            };
+            let answer = if variant == 1 && now_ms >= broken_ms {
+                unknown("500")
+            } else {
+                success()
+            };
+            (
+                answer,
+                Receipt {
+                    variant,
+                    ..Receipt::default()
+                },
+                1,
+            )
+        });
+        verdict_of(&finished)
+    };
+    assert_eq!([0, u64::MAX].map(|ms| run(ms).exit_code), [exit::VALID; 2]);
+    assert!(matches!(
+        run(HEALED_MS).failures[..],
+        [Failure::NoWriteAccepted { .. }]
+    ));
+}

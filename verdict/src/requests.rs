@@ -1,0 +1,269 @@
+//! The requests that show whether a cluster works, before and after the faults.
+//!
+//! The text of an error is never interpreted. It is only compared with the errors of the healthy cluster.
+
+use std::collections::BTreeSet;
+
+use perjury_nemesis::Node;
+use serde::{Deserialize, Serialize};
+
+const MS: u64 = 1_000_000;
+
+/// An error that arrives sooner is not the end of a wait.
+const PROMPT_NS: u64 = 250 * MS;
+
+/// The words at the start of a response that identify its error. The rest may name a leader or a request.
+const IDENTIFYING_WORDS: usize = 3;
+
+/// Beyond this many entries in one stage, errors that differ only in their text share an entry.
+const MAX_ENTRIES: usize = 500;
+
+/// When a request was sent, and why.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Stage {
+    /// While the cluster started.
+    Start,
+    /// Just after that, before any fault.
+    Healthy,
+    /// In the rest of the main phase.
+    Main,
+    /// After all faults were healed, until the nodes had recovered.
+    Recovery,
+    /// As a final read.
+    FinalRead,
+    /// As a probe while final reads failed, to see whether the node serves anything else.
+    Control,
+    /// As the write that follows the final reads.
+    LastWrite,
+}
+
+/// How a request ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Ending {
+    /// It succeeded.
+    Ok,
+    /// Its precondition failed.
+    Mismatch,
+    /// It definitely failed.
+    Fail,
+    /// Its outcome is indeterminate.
+    Info,
+    /// The node reported no error, but its response could not be interpreted.
+    Unreadable,
+}
+
+/// Whether a node responded to a request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Contact {
+    /// It did.
+    Responded,
+    /// It did, with an error that the protocol defines as temporary, such as HTTP's 503.
+    Busy,
+    /// The request timed out, or the connection was refused or lost.
+    NoResponse,
+    /// The driver did not report on the request.
+    DriverSilent,
+    /// The driver did not say.
+    #[default]
+    #[serde(other)]
+    NotStated,
+}
+
+/// One or more requests to a node that ended in the same way. Times are in nanoseconds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exchange {
+    /// When they were sent, and why.
+    pub stage: Stage,
+    /// The node that they were sent to.
+    pub node: Node,
+    /// The node that handled them, if it is another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub responder: Option<Node>,
+    /// The operation's function; `None` for a probe that is not in the history.
+    pub f: Option<String>,
+    /// The index among the operation's equivalent requests.
+    pub variant: usize,
+    /// For a final read: whether its result can be no larger than one that was served before.
+    pub is_known_size: bool,
+    /// How they ended.
+    pub ending: Ending,
+    /// Whether the node responded.
+    pub contact: Contact,
+    /// The error of the last one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub error: String,
+    /// How many there were.
+    pub count: u64,
+    /// When the first one ended.
+    pub first_at: u64,
+    /// When the last one ended.
+    pub last_at: u64,
+    /// The lowest latency.
+    pub fastest_ns: u64,
+}
+
+impl Exchange {
+    /// Whether the node is known to have responded.
+    pub fn has_response(&self) -> bool {
+        matches!(self.contact, Contact::Responded | Contact::Busy)
+    }
+
+    /// Whether it ended too soon to be a timeout.
+    pub fn is_prompt(&self) -> bool {
+        self.fastest_ns < PROMPT_NS
+    }
+
+    /// Whether it is an error that the node may have sent.
+    pub fn may_be_rejection(&self) -> bool {
+        self.ending != Ending::Ok && (self.has_response() || self.contact == Contact::NotStated)
+    }
+
+    /// Whether it is an error that the node probably sent.
+    pub fn is_likely_rejection(&self) -> bool {
+        self.may_be_rejection() && (self.has_response() || self.is_prompt())
+    }
+
+    /// Whether it has the same function and equivalent request as `other`.
+    pub fn is_same_request(&self, other: &Exchange) -> bool {
+        self.variant == other.variant && self.f == other.f
+    }
+
+    /// Whether it took about as long as `other`, or less.
+    fn is_as_fast_as(&self, other: &Exchange) -> bool {
+        self.fastest_ns.saturating_sub(50 * MS) / 3 <= other.fastest_ns
+    }
+
+    /// The words of the error, with a leading status code but without names, addresses and other numbers. A client library
+    /// may begin all its errors alike, so the whole text counts unless it is known to be a response.
+    fn error_words(&self) -> impl Iterator<Item = &str> {
+        let limit = if self.has_response() {
+            IDENTIFYING_WORDS
+        } else {
+            usize::MAX
+        };
+        let words = self.error.split_whitespace().take(limit).enumerate();
+        words.flat_map(|(index, word)| {
+            let word = word.trim_matches(|letter: char| !letter.is_alphanumeric());
+            let is_status = index < IDENTIFYING_WORDS && word.len() == 3 && word.parse::<u16>().is_ok();
+            let parts = word.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
+            parts.filter(move |part| is_status || !part.is_empty() && !part.contains(char::is_numeric))
+        })
+    }
+
+    /// Whether it is the same rejection as `other`.
+    pub(crate) fn repeats(&self, other: &Exchange) -> bool {
+        self.may_be_rejection()
+            && (self.ending, self.contact) == (other.ending, other.contact)
+            && self.error_words().eq(other.error_words())
+            && (self.has_response() || self.is_as_fast_as(other))
+    }
+}
+
+/// The requests of a run. Of a system without a system file, only the last write is recorded.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Requests {
+    /// Every request, with equal ones counted together.
+    pub exchanges: Vec<Exchange>,
+    /// Whether some nodes rejected the probe at the start, and all never served it at the same time.
+    pub followers_reject: bool,
+    /// The functions that all nodes served at the same time, each with the index of its request.
+    pub served_everywhere: BTreeSet<(String, usize)>,
+}
+
+impl Requests {
+    /// Records one request.
+    pub fn record(&mut self, new: Exchange) {
+        let key = |one: &Exchange| {
+            (
+                one.node,
+                one.responder,
+                one.ending,
+                one.contact,
+                one.is_known_size,
+            )
+        };
+        // The history has the errors of the main phase.
+        let ignores_text = new.stage == Stage::Main || self.of(new.stage).count() >= MAX_ENTRIES;
+        let known = self.exchanges.iter_mut().find(|old| {
+            old.stage == new.stage
+                && key(old) == key(&new)
+                && old.is_same_request(&new)
+                && (ignores_text || old.error_words().eq(new.error_words()))
+        });
+        let Some(old) = known else {
+            return self.exchanges.push(new);
+        };
+        old.count += new.count;
+        old.fastest_ns = old.fastest_ns.min(new.fastest_ns);
+        (old.last_at, old.error) = (new.last_at, new.error);
+    }
+
+    /// The requests of a stage.
+    pub fn of(&self, stage: Stage) -> impl Iterator<Item = &Exchange> + Clone {
+        self.exchanges.iter().filter(move |one| one.stage == stage)
+    }
+
+    /// The requests of a stage that succeeded.
+    pub fn successes(&self, stage: Stage) -> impl Iterator<Item = &Exchange> + Clone {
+        self.of(stage).filter(|one| one.ending == Ending::Ok)
+    }
+
+    /// The requests that succeeded in the main phase.
+    pub fn earlier_successes(&self) -> impl Iterator<Item = &Exchange> {
+        self.successes(Stage::Healthy).chain(self.successes(Stage::Main))
+    }
+
+    /// The last request of a stage at a node.
+    pub fn last(&self, stage: Stage, node: Node) -> Option<&Exchange> {
+        self.of(stage)
+            .filter(|one| one.node == node)
+            .max_by_key(|one| one.last_at)
+    }
+
+    /// Whether the healthy cluster gave the same rejection.
+    pub fn is_familiar(&self, rejection: &Exchange) -> bool {
+        self.of(Stage::Healthy).any(|healthy| rejection.repeats(healthy))
+    }
+
+    /// Whether all nodes served this request at the same time.
+    pub fn was_served_everywhere(&self, request: &Exchange) -> bool {
+        let mut served = self.served_everywhere.iter();
+        served.any(|(f, variant)| request.f.as_ref() == Some(f) && request.variant == *variant)
+    }
+
+    /// Whether a node rejected its last probe while another one served, in a cluster whose followers do that.
+    pub fn may_be_follower(&self, node: Node) -> bool {
+        self.followers_reject
+            && self.successes(Stage::Recovery).next().is_some()
+            && self
+                .last(Stage::Recovery, node)
+                .is_some_and(Exchange::may_be_rejection)
+    }
+
+    /// Whether that rejection shows that the node works. An error that is not known to be a response needs two signs.
+    pub fn is_healthy_follower(&self, node: Node, passed_ready_check: bool) -> bool {
+        let Some(probe) = self
+            .last(Stage::Recovery, node)
+            .filter(|_| self.may_be_follower(node))
+        else {
+            return false;
+        };
+        let is_familiar = self.is_familiar(probe);
+        if probe.has_response() {
+            return is_familiar || passed_ready_check || probe.ending == Ending::Fail;
+        }
+        let successes = self.exchanges.iter().filter(|one| one.ending == Ending::Ok);
+        let is_quick = successes
+            .min_by_key(|one| one.fastest_ns)
+            .is_some_and(|best| probe.is_as_fast_as(best));
+        [is_familiar, passed_ready_check, is_quick]
+            .into_iter()
+            .filter(|sign| *sign)
+            .count()
+            >= 2
+    }
+}

@@ -1,0 +1,348 @@
+//! Every rule of the verdict, on stored observations.
+
+use perjury_checker::{Finding, Verdict, Witness};
+use perjury_nemesis::{Node, stream};
+use perjury_verdict::load::LoadSample;
+use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
+use perjury_verdict::{
+    ExcuseKind, Failure, HarnessError, HarnessErrorKind, Observations, Outage, RunOutcome, Summary,
+    UnreadableResponses, decide, describe_rules,
+};
+use rand::seq::IndexedRandom;
+use serde_json::json;
+
+const LIMIT_MS: u64 = 10_000;
+const LIMIT_NS: u64 = LIMIT_MS * 1_000_000;
+
+type Change = fn(&mut Observations);
+
+/// Requests that ended alike throughout a stage.
+fn add(run: &mut Observations, stage: Stage, node: u16, ending: Ending) {
+    let is_probe = matches!(stage, Stage::Recovery | Stage::Control);
+    run.requests.exchanges.push(Exchange {
+        stage,
+        node: Node(node),
+        responder: None,
+        f: (!is_probe).then(|| "read".to_owned()),
+        variant: 0,
+        is_known_size: true,
+        ending,
+        contact: Contact::Responded,
+        error: "500".to_owned(),
+        count: 100,
+        first_at: 0,
+        last_at: LIMIT_NS,
+        fastest_ns: 1_000,
+    });
+}
+
+/// Two nodes that recovered.
+fn healthy() -> Observations {
+    let stored = json!({
+        "test": {"nodes": 2, "is_external": true, "recovery_limit_ms": LIMIT_MS},
+        "recovery": [{"node": "n1", "after": 1, "evidence": "served"}, {"node": "n2", "after": 1, "evidence": "served"}],
+        "has_final_reads": true, "tried_write": true, "accepted_write": true,
+    });
+    let mut run = serde_json::from_value(stored).unwrap();
+    for stage in [Stage::Main, Stage::Recovery, Stage::FinalRead, Stage::LastWrite] {
+        for node in [1, 2] {
+            add(&mut run, stage, node, Ending::Ok);
+        }
+    }
+    run
+}
+
+fn of(run: &mut Observations, stage: Stage) -> impl Iterator<Item = &mut Exchange> {
+    run.requests
+        .exchanges
+        .iter_mut()
+        .filter(move |one| one.stage == stage)
+}
+
+/// Makes the requests of a stage fail at the nodes from `first` on.
+fn fail(run: &mut Observations, stage: Stage, first: u16) {
+    of(run, stage)
+        .filter(|one| one.node.0 >= first)
+        .for_each(|one| one.ending = Ending::Info);
+}
+
+fn set_contact(run: &mut Observations, contact: Contact) {
+    let failed = run
+        .requests
+        .exchanges
+        .iter_mut()
+        .filter(|one| one.ending != Ending::Ok);
+    failed.for_each(|one| one.contact = contact);
+}
+
+fn crash(run: &mut Observations) {
+    run.failures.push(Failure::NodeDied {
+        node: Node(1),
+        at: 1,
+        reason: String::new(),
+    });
+}
+
+fn probe(run: &mut Observations) {
+    fail(run, Stage::Recovery, 2);
+    run.failures.push(Failure::DidNotRecover {
+        nodes: vec![(Node(2), String::new())],
+        limit_ms: LIMIT_MS,
+    });
+}
+
+fn reads(run: &mut Observations) {
+    fail(run, Stage::FinalRead, 1);
+    run.failures.push(Failure::FinalReadsFailed {
+        reads: 1,
+        limit_ms: LIMIT_MS,
+        error: String::new(),
+    });
+}
+
+fn write(run: &mut Observations) {
+    fail(run, Stage::LastWrite, 1);
+    run.failures.push(Failure::NoWriteAccepted {
+        limit_ms: LIMIT_MS,
+        error: String::new(),
+    });
+}
+
+fn outage(run: &mut Observations) {
+    run.is_outage_proven = true;
+    run.failures.push(Failure::Outage {
+        outage: Outage {
+            at: 0,
+            lasted_ns: LIMIT_NS,
+        },
+        limit_ms: 1,
+    });
+}
+
+fn violate(run: &mut Observations, property: &str) {
+    let finding = Finding::new(property, Verdict::Invalid, "Violated.".to_owned(), "");
+    let witness = Witness::from_story(vec!["n2 lacks 7.".to_owned()]);
+    run.checked.findings.push(finding.with_evidence(1, vec![witness]));
+}
+
+fn divergence(run: &mut Observations) {
+    violate(run, "convergence");
+}
+
+fn overload(run: &mut Observations) {
+    run.load.push(LoadSample {
+        at: 0,
+        late_ms: 0,
+        took_ms: 100,
+    });
+}
+
+fn control(run: &mut Observations) {
+    add(run, Stage::Control, 1, Ending::Ok);
+}
+
+/// The observations after these changes, as they are read from their file.
+fn observe(changes: &[Change]) -> Observations {
+    let mut run = healthy();
+    changes.iter().for_each(|change| change(&mut run));
+    serde_json::from_str(&serde_json::to_string(&run).unwrap()).unwrap()
+}
+
+fn verdict(changes: &[Change]) -> Summary {
+    decide(
+        &observe(changes),
+        vec![Finding::new("set", Verdict::Valid, String::new(), "")].into(),
+    )
+}
+
+/// A rule, a failure, and the fact by which the rule excuses it.
+const CASES: &[(ExcuseKind, Change, Change)] = {
+    use ExcuseKind::*;
+    &[
+        (SafetyOnly, probe, |run| run.test.is_safety_only = true),
+        (FullDisk, crash, |run| run.full_disk = Some("runs".to_owned())),
+        (DriverSilent, probe, |run| set_contact(run, Contact::DriverSilent)),
+        (FaultNotUndone, divergence, |run| {
+            run.unconfirmed_heals.push(String::new())
+        }),
+        (LostQuorum, reads, |run| run.lost_quorum = Some(String::new())),
+        (Unreadable, reads, |run| {
+            add(run, Stage::FinalRead, 1, Ending::Unreadable)
+        }),
+        (MayBeFollower, probe, |run| run.requests.followers_reject = true),
+        (BlockingRead, reads, |run| {
+            run.test.reads_may_block = true;
+            set_contact(run, Contact::NotStated);
+        }),
+        (SameWhenHealthy, reads, |run| {
+            add(run, Stage::Healthy, 2, Ending::Info);
+            control(run);
+        }),
+        (NeverWorked, reads, |run| fail(run, Stage::Main, 1)),
+        (DamagedData, write, |run| run.damaged = [Node(2)].into()),
+        (NodeNotTried, write, |run| run.test.nodes = 3),
+        (LegalRejection, write, |run| {
+            add(run, Stage::LastWrite, 1, Ending::Mismatch)
+        }),
+        (OutageNotProven, outage, |run| run.is_outage_proven = false),
+        (LargeValues, write, |run| run.test.value_size = 4_097),
+        (Overload, reads, overload),
+        (Overload, divergence, overload),
+    ]
+};
+
+#[test]
+fn each_excuse_applies_and_keeps_the_kind_and_counterexample_of_its_failure() {
+    for &(kind, failure, fact) in CASES {
+        let record =
+            |changes: &[Change]| verdict(changes).to_record(&observe(changes), "", Default::default());
+        let (plain, excused) = (record(&[failure]), record(&[failure, fact]));
+        let expected = match kind {
+            ExcuseKind::SafetyOnly => RunOutcome::Valid,
+            ExcuseKind::FullDisk => RunOutcome::HarnessFailed,
+            _ => RunOutcome::Unknown,
+        };
+        assert_eq!(
+            (plain.outcome, excused.outcome),
+            (RunOutcome::Invalid, expected),
+            "{kind:?}"
+        );
+        let (named, excuse) = excused.excused_failures().remove(0);
+        assert_eq!((excuse.excuse, vec![named]), (kind, plain.failures()));
+        assert_eq!(excuse.finding.as_ref(), plain.violation());
+    }
+    for row in describe_rules()[0].lines().skip(2) {
+        let name = row.split('`').nth(1).unwrap();
+        assert!(
+            CASES.iter().any(|case| json!(case.0) == name),
+            "{name} has no case"
+        );
+    }
+}
+
+#[test]
+fn no_combination_of_excuses_hides_an_anomaly_or_passes_a_failure() {
+    let rng = &mut stream(1, "excuses");
+    for _ in 0..300 {
+        // The first two rules do not give an unknown verdict.
+        let cases = [(); 4].map(|()| CASES[2..].choose(rng).unwrap());
+        let changes = Vec::from_iter(cases.iter().flat_map(|case| [case.1, case.2]));
+        let with = |more: &[Change]| verdict(&[&changes, more].concat()).outcome;
+        assert_ne!(with(&[]), RunOutcome::Valid);
+        assert_eq!(with(&[crash]), RunOutcome::Invalid);
+        assert_eq!(
+            with(&[CASES[1].2, |run| violate(run, "durability")]),
+            RunOutcome::Invalid
+        );
+    }
+}
+
+#[test]
+fn a_claim_whose_evidence_is_removed_is_unknown() {
+    for failure in [probe, reads, write] {
+        assert_eq!(
+            verdict(&[failure, |run| run.requests = Default::default()]).outcome,
+            RunOutcome::Unknown
+        );
+    }
+    assert_eq!(verdict(&[]).outcome, RunOutcome::Valid);
+    let removals: [Change; 7] = [
+        |run| run.recovery.truncate(1),
+        |run| run.requests.exchanges.retain(|one| one.node == Node(1)),
+        |run| run.requests.exchanges.retain(|one| one.stage != Stage::Recovery),
+        |run| run.requests.exchanges.retain(|one| one.stage != Stage::LastWrite),
+        |run| run.has_final_reads = false,
+        |run| run.accepted_write = false,
+        |run| {
+            fail(run, Stage::FinalRead, 2);
+            run.requests.followers_reject = true;
+            run.requests.served_everywhere.insert(("read".to_owned(), 0));
+        },
+    ];
+    for (index, removal) in removals.into_iter().enumerate() {
+        assert_eq!(verdict(&[removal]).outcome, RunOutcome::Unknown, "{index}");
+    }
+    assert_eq!(
+        decide(&healthy(), Default::default()).outcome,
+        RunOutcome::Unknown
+    );
+}
+
+#[test]
+fn a_lasting_error_needs_prompt_responses_and_a_node_that_serves_other_reads() {
+    assert_eq!(verdict(&[reads, control, overload]).outcome, RunOutcome::Invalid);
+    let doubts: [Change; 5] = [
+        |run| set_contact(run, Contact::Busy),
+        |run| set_contact(run, Contact::NotStated),
+        |run| add(run, Stage::Control, 1, Ending::Info),
+        |run| of(run, Stage::FinalRead).for_each(|one| one.fastest_ns = LIMIT_NS),
+        |run| of(run, Stage::FinalRead).for_each(|one| one.first_at = LIMIT_NS),
+    ];
+    for (index, doubt) in doubts.into_iter().enumerate() {
+        assert_eq!(
+            verdict(&[reads, control, overload, doubt]).outcome,
+            RunOutcome::Unknown,
+            "{index}"
+        );
+    }
+}
+
+#[test]
+fn a_stall_that_was_added_to_the_deadline_excuses_only_silence() {
+    let stall: Change = |run| {
+        run.load.push(LoadSample {
+            at: 0,
+            late_ms: LIMIT_MS,
+            took_ms: 15,
+        });
+        run.extension_ns = LIMIT_NS;
+    };
+    assert_eq!(verdict(&[probe, stall]).outcome, RunOutcome::Invalid);
+    assert_eq!(
+        verdict(&[probe, stall, |run| set_contact(run, Contact::NoResponse)]).outcome,
+        RunOutcome::Unknown
+    );
+}
+
+#[test]
+fn the_excuse_of_one_node_does_not_cover_another() {
+    let summary = verdict(&[probe, |run| {
+        run.requests.followers_reject = true;
+        run.unready.insert(Node(1));
+        if let Failure::DidNotRecover { nodes, .. } = &mut run.failures[0] {
+            nodes.push((Node(1), String::new()));
+        }
+    }]);
+    assert!(matches!(&summary.failures[..], [Failure::DidNotRecover { nodes, .. }] if nodes.len() == 1));
+    assert_eq!(summary.excused.len(), 1);
+}
+
+#[test]
+fn overload_excuses_only_those_harness_errors_that_are_timeouts() {
+    let timeout: Change = |run| {
+        run.harness_errors
+            .push(HarnessError::new(HarnessErrorKind::HealTimeout, ""))
+    };
+    let other: Change = |run| {
+        run.harness_errors
+            .push(HarnessError::new(HarnessErrorKind::HealFailed, ""))
+    };
+    assert_eq!(verdict(&[timeout]).outcome, RunOutcome::HarnessFailed);
+    assert_eq!(verdict(&[timeout, overload]).outcome, RunOutcome::Unknown);
+    assert_eq!(verdict(&[other, overload]).outcome, RunOutcome::HarnessFailed);
+}
+
+#[test]
+fn a_few_unreadable_responses_are_tolerated_unless_systematic() {
+    for (count, is_systematic, gaps) in [(11, false, 0), (12, false, 1), (1, true, 1)] {
+        let mut run = healthy();
+        run.coverage.functions.entry("read".to_owned()).or_default().ok = 100;
+        let responses = UnreadableResponses {
+            count,
+            example: String::new(),
+            is_systematic,
+        };
+        run.unreadable.insert("read".to_owned(), responses);
+        assert_eq!(decide(&run, Default::default()).coverage.missing.len(), gaps);
+    }
+}
