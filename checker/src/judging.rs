@@ -175,6 +175,30 @@ pub fn reconcile_orders(reading: &Reading, loose: Finding, strict: Finding) -> F
     }
 }
 
+/// Runs `check` on each order of events that a file leaves open, and allows for the values that it does not record.
+#[doc(hidden)]
+pub fn check_reading(reading: &Reading, check: impl Fn(&Reading) -> Classified) -> Classified {
+    let mut finding = check(reading);
+    if let Some(in_order) = &reading.in_order {
+        finding = finding.map(|loose| reconcile_orders(reading, loose, check(in_order).finding));
+    }
+    allow_for_missing_values(reading, finding)
+}
+
+/// An indeterminate write whose value was not recorded may explain any violation.
+fn allow_for_missing_values(reading: &Reading, mut finding: Classified) -> Classified {
+    if finding.verdict == Verdict::Invalid && reading.blind > 0 {
+        finding.verdict = Verdict::Unknown;
+        finding.sentence = format!(
+            "Verdict unknown: the value to write is missing from {} with an indeterminate outcome. That may \
+             explain this violation: {}",
+            words::count(reading.blind, "operation"),
+            finding.sentence
+        );
+    }
+    finding
+}
+
 /// Judges a history whose values may begin with keys.
 fn check_by_keys(
     reading: &Reading,
@@ -312,15 +336,7 @@ impl<'a> Interpretation<'a> {
         {
             finding.finding = other;
         }
-        if finding.verdict == Verdict::Invalid && self.reading.blind > 0 {
-            finding.verdict = Verdict::Unknown;
-            finding.sentence = format!(
-                "Verdict unknown: the value to write is missing from {} with an indeterminate outcome. That may \
-                 explain this violation: {}",
-                words::count(self.reading.blind, "operation"),
-                finding.sentence
-            );
-        }
+        finding = allow_for_missing_values(self.reading, finding);
         if finding.verdict == Verdict::Invalid {
             let meaning = self.model_options(nil_read.unwrap_or_default());
             if let Some(hint) =
