@@ -14,6 +14,7 @@
 use std::collections::BTreeMap;
 
 use crate::cap::{is_read, missed_writes, written_value};
+use crate::history::final_phase::FinalPhase;
 use crate::history::{History, Key, Operation, Outcome};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
@@ -25,12 +26,12 @@ const MAX_WITNESSES: usize = 10;
 /// unique. Takes O(n log n) unless a key has many writes.
 pub fn check(history: &History, rest_ns: u64) -> Finding {
     let writes = history.operations.iter().filter(|one| !is_read(one));
-    let ended = writes.map(|write| write.completion.at.unwrap_or(write.invoked));
-    let (over, ended) = ended.fold((0, 0), |(over, ended), at| {
-        (at.index.max(over), at.time.max(ended))
-    });
-    let mended = history.faults.iter().map(|fault| fault.time).max();
-    let from = ended.max(mended.unwrap_or(0)).saturating_add(rest_ns);
+    let from = FinalPhase::of(history, writes.clone())
+        .after
+        .time
+        .saturating_add(rest_ns);
+    let ends = writes.map(|write| write.completion.at.unwrap_or(write.invoked).index);
+    let over = ends.max().unwrap_or(0);
     let mut keys: BTreeMap<&Key, (Vec<&Operation>, Vec<&Operation>)> = BTreeMap::new();
     for operation in &history.operations {
         let Some(key) = &operation.key else { continue };

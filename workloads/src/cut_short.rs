@@ -4,8 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use perjury_checker::anomaly::{AnomalyKind, Classified};
+use perjury_checker::history::final_phase::Mark;
 use perjury_checker::quorum::Promise;
-use perjury_checker::{Completion, History, Key, Moment, Operation, Outcome, Value, Verdict};
+use perjury_checker::{
+    Completion, Event, EventKind, History, Key, Moment, Operation, Outcome, Process, Value, Verdict,
+};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
@@ -223,6 +226,61 @@ fn a_replica_that_never_catches_up_has_diverged_and_lost_nothing() {
             .map(|one| one.kind)
             .collect();
         assert_eq!(kinds, [AnomalyKind::Divergence], "{name}");
+    }
+}
+
+#[test]
+fn a_replica_that_is_behind_is_a_violation_only_if_the_final_reads_ended() {
+    for name in [
+        "set",
+        "counter",
+        "queue",
+        "kafka",
+        "kafka-txn",
+        "watch",
+        "txn-append",
+    ] {
+        let mut run = Run::of(name, 1_000);
+        if name == "queue" {
+            // Both nodes share one queue, so let the drain miss its messages.
+            for dequeue in &mut run.history.operations[MAIN_OPERATIONS..] {
+                dequeue.completion.value = Value::Nil;
+                dequeue.invoked.time += 2 * WAIT_S * SECOND;
+            }
+        }
+        let event = |mark: &Mark| {
+            let operations = &run.history.operations;
+            let count = if *mark == Mark::Begin {
+                MAIN_OPERATIONS
+            } else {
+                operations.len()
+            };
+            let Moment { index, time } = operations[count - 1].completion.at.unwrap();
+            Event {
+                index,
+                time,
+                process: Process::Nemesis,
+                node: None,
+                kind: EventKind::Info,
+                f: mark.name().into(),
+                key: None,
+                value: Value::Nil,
+                error: None,
+                observed: None,
+                version: None,
+                quorum: None,
+            }
+        };
+        for (marks, expected) in [
+            (&[][..], Verdict::Invalid),
+            (&[Mark::Begin, Mark::End], Verdict::Invalid),
+            (&[Mark::Begin, Mark::CutShort], Verdict::Unknown),
+            (&[Mark::Begin], Verdict::Unknown),
+            (&[Mark::CutShort], Verdict::Unknown),
+        ] {
+            run.history.faults = marks.iter().map(event).collect();
+            assert_eq!(run.verdict_after(usize::MAX), Some(expected), "{name}, {marks:?}");
+        }
     }
 }
 

@@ -4,6 +4,8 @@
 pub mod access;
 mod builder;
 mod events;
+#[doc(hidden)]
+pub mod final_phase;
 mod quorum;
 
 use std::fmt;
@@ -445,7 +447,7 @@ impl Operation {
 pub struct History {
     /// The clients' operations, in the order of invocation; `operations[i].id == i`.
     pub operations: Vec<Operation>,
-    /// The nemesis's events.
+    /// The nemesis's events. In the file of a run, they include the `final-reads-*` events, which are not faults.
     pub faults: Vec<Event>,
 }
 

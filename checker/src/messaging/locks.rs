@@ -9,7 +9,7 @@ use super::counterexample::{MAX_WITNESSES, finding, witness};
 use super::{by_key, end_time, is_ok};
 use crate::anomaly::{AnomalyKind, Classified, undecided};
 use crate::budget::{Budget, Deadline};
-use crate::history::{History, Operation, Outcome, Value};
+use crate::history::{History, Operation, Outcome, Value, final_phase};
 use crate::linearizability::{self, Options};
 use crate::models::Mutex;
 use crate::recorded::mark_unknown;
@@ -299,7 +299,7 @@ pub fn check_inferred(history: &History, options: &Options) -> Classified {
             "the history is valid if the arguments name locks, and invalid if they name holders. Record the lock as the key, \
              or pass --model lock"
         }
-        (Verdict::Invalid, Some(Verdict::Valid)) if !history.faults.is_empty() => {
+        (Verdict::Invalid, Some(Verdict::Valid)) if final_phase::faults(history).next().is_some() => {
             "two clients held a lock at once, but the fencing token always rose, as when a fault lets a lease expire. Pass \
              --model lock or --model fencing"
         }

@@ -8,7 +8,7 @@ pub mod logs;
 pub mod queues;
 
 use crate::history::access::{by_key, elements_of, is_ok};
-use crate::history::{History, Operation};
+use crate::history::{History, Operation, final_phase};
 
 /// When an operation ended, in nanoseconds; if that was not recorded, when it began.
 fn end_time(operation: &Operation) -> u64 {
@@ -17,7 +17,10 @@ fn end_time(operation: &Operation) -> u64 {
 
 /// When the last fault was healed, in nanoseconds.
 fn healed_ns(history: &History) -> u64 {
-    history.faults.iter().map(|event| event.time).max().unwrap_or(0)
+    final_phase::faults(history)
+        .map(|event| event.time)
+        .max()
+        .unwrap_or(0)
 }
 
 /// A running maximum over entries that are sorted by position.

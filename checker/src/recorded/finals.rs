@@ -2,9 +2,10 @@
 //!
 //! The final reads of a key are the first of these that exist:
 //!
-//! 1. the reads that the recorder flagged (`:final? true`);
-//! 2. the reads after the last acknowledged change and a pause, in which Jepsen and Maelstrom let replicas converge;
-//! 3. the last read of each process after that change.
+//! 1. the last read of each node in the [`FinalPhase`] that a run recorded;
+//! 2. the reads that the recorder flagged (`:final? true`);
+//! 3. the reads after the last acknowledged change and a pause, in which Jepsen and Maelstrom let replicas converge;
+//! 4. the last read of each process after that change.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +15,7 @@ use crate::anomaly::Classified;
 use crate::budget::Budget;
 use crate::counter;
 use crate::history::access;
+use crate::history::final_phase::FinalPhase;
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::sets::{self, Complete};
 use crate::verdict::Verdict;
@@ -81,6 +83,19 @@ fn final_reads(operations: &[&Operation], or_last: bool) -> Option<BTreeSet<usiz
     after_pause.or_else(|| or_last.then(|| last_of_process.into_values().collect()))
 }
 
+/// The ids of one key's last reads at each node, if the history records its final phase. Earlier reads in it may lag.
+fn recorded_reads(operations: &[&Operation], phase: FinalPhase) -> Option<BTreeSet<usize>> {
+    phase.is_recorded.then(|| {
+        let reads = operations
+            .iter()
+            .filter(|one| is_read(one) && one.invoked.index > phase.after.index && !phase.is_cut_short);
+        let last: BTreeMap<_, _> = reads
+            .map(|read| (read.completion.node.as_ref().or(read.node.as_ref()), read.id))
+            .collect();
+        last.into_values().collect()
+    })
+}
+
 /// Whether a flag or a pause marks the final reads of some key.
 pub(crate) fn has_marked_reads(history: &History) -> bool {
     by_key(history).any(|operations| final_reads(&operations, false).is_some())
@@ -88,9 +103,10 @@ pub(crate) fn has_marked_reads(history: &History) -> bool {
 
 /// Moves the invocation of every read that is not final to the beginning, so that it may miss any change.
 fn allow_stale_reads(history: &History, or_last: bool) -> Cow<'_, History> {
-    let mut early = BTreeSet::new();
+    let (mut early, phase) = (BTreeSet::new(), FinalPhase::of(history, []));
     for operations in by_key(history) {
-        if let Some(finals) = final_reads(&operations, or_last) {
+        if let Some(finals) = recorded_reads(&operations, phase).or_else(|| final_reads(&operations, or_last))
+        {
             let reads = operations.iter().filter(|one| is_read(one)).map(|read| read.id);
             early.extend(reads.filter(|id| !finals.contains(id)));
         }

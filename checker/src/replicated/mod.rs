@@ -1,7 +1,7 @@
 //! Checks sets, lists, counters and registers on replicas that may lag, and distinguishes *stale* reads from *lost* writes.
 //!
-//! A read is **final** if it began after the last write and the last fault. The recorder repeats an incomplete final read at
-//! the same node until the convergence time has passed. The last final read of each node then decides:
+//! A read is **final** if the history marks it so, or else if it began after the last write and the last fault. The recorder repeats
+//! an incomplete final read at the same node until the convergence time has passed. The last final read of each node then decides:
 //!
 //! | an acknowledged write is missing from | it is | a violation of |
 //! |---|---|---|
@@ -9,7 +9,8 @@
 //! | the last reads of some nodes | not replicated | every guarantee |
 //! | the last reads of all nodes | lost | every guarantee |
 //!
-//! If the history ends before the convergence time has passed, it cannot prove a loss, and the verdict is `unknown`.
+//! If the history ends before the convergence time has passed, or its final reads were cut short, it cannot prove a loss, and
+//! the verdict is `unknown`.
 
 mod agreement;
 mod lists;
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 use crate::anomaly::Classified;
 use crate::budget::Budget;
+use crate::history::final_phase::FinalPhase;
 use crate::history::{Function, History, Key, Operation, Outcome};
 use crate::verdict::{Finding, Verdict};
 
@@ -94,12 +96,11 @@ fn final_reads(history: &History, convergence: Duration) -> BTreeMap<Option<&Key
         .operations
         .iter()
         .filter(|operation| is_acknowledged_write(operation));
-    let faults = history.faults.iter().map(|event| event.index);
-    let quiet_from = writes.map(Operation::returned).chain(faults).max().unwrap_or(0);
+    let phase = FinalPhase::of(history, writes);
     let mut first_times = BTreeMap::new();
     let mut keys: BTreeMap<_, LastReads<'_>> = BTreeMap::new();
     for read in &history.operations {
-        if read.f != Function::Read || read.invoked.index <= quiet_from {
+        if read.f != Function::Read || read.invoked.index <= phase.after.index {
             continue;
         }
         let key = read.key.as_ref();
@@ -109,7 +110,8 @@ fn final_reads(history: &History, convergence: Duration) -> BTreeMap<Option<&Key
             earlier.awaited = false;
         }
         if read.completion.outcome == Outcome::Ok {
-            let awaited = Duration::from_nanos(read.invoked.time.saturating_sub(first)) >= convergence;
+            let awaited = !phase.is_cut_short
+                && Duration::from_nanos(read.invoked.time.saturating_sub(first)) >= convergence;
             let node = read.completion.node.as_deref().or(asked);
             keys.entry(key)
                 .or_default()

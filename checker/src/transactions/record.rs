@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 
 use super::unconfirmed::{omitted_write, possible_writes};
-use crate::history::{Completion, Function, History, Moment, Operation, Outcome, Value};
+use crate::history::{Completion, Function, History, Moment, Operation, Outcome, Value, final_phase};
 use crate::words;
 
 /// The number that stands for "none".
@@ -427,7 +427,7 @@ impl Transactions {
     /// Fails if a step is malformed, or a successful completion omits a write of its invocation.
     pub fn of(history: &History) -> Result<Self, String> {
         let mut transactions = Transactions {
-            has_faults: history.has_real_time() && !history.faults.is_empty(),
+            has_faults: history.has_real_time() && final_phase::faults(history).next().is_some(),
             timeless: !history.has_real_time(),
             ..Transactions::default()
         };

@@ -10,6 +10,7 @@ mod lin_kv;
 mod txn;
 mod unique_ids;
 
+use perjury_checker::history::final_phase::FinalPhase;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::{Function, History, Moment, Outcome};
 
@@ -128,8 +129,7 @@ fn without_unsettled_reads(history: &History, settle_ms: u64) -> History {
     let Some(last) = last_change(history) else {
         return history.clone();
     };
-    let healed = history.faults.iter().map(|event| event.time).max().unwrap_or(0);
-    let rested = last.time.max(healed) + settle_ms * 1_000_000;
+    let rested = last.time.max(FinalPhase::of(history, []).after.time) + settle_ms * 1_000_000;
     let mut settled = history.clone();
     settled.operations.retain(|operation| {
         operation.f != Function::Read

@@ -98,9 +98,11 @@ pub(super) fn check(analysis: &Analysis, settle: Duration) -> Result<Classified,
             continue;
         };
         // It may have committed long after its client gave up.
-        let since_ns = analysis.quiet_ns.max(end_time(poll));
-        let is_settled =
-            |end: &&Operation| u128::from(end.invoked.time) > u128::from(since_ns) + settle.as_nanos();
+        let since_ns = analysis.final_phase.after.time.max(end_time(poll));
+        let is_settled = |end: &&Operation| {
+            !analysis.final_phase.is_cut_short
+                && u128::from(end.invoked.time) > u128::from(since_ns) + settle.as_nanos()
+        };
         for absent in parts.iter().filter(|part| part.first_poll.is_none()) {
             let Some(end) = absent.end.filter(is_settled) else {
                 undecided.get_or_insert_with(|| {

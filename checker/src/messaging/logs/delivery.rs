@@ -54,12 +54,18 @@ fn find_no_watch(analysis: &Analysis) -> Option<String> {
 
 impl<'h> ObservedLog<'h> {
     pub(super) fn check_delivery(&self, anomalies: &mut Anomalies, open: &mut Open) {
-        let quiet_ns = self.analysis.quiet_ns;
+        let phase = self.analysis.final_phase;
         let reason = match self.analysis.delivery {
             Delivery::Everywhere(settle) => {
-                self.check_ends(settle, anomalies);
+                if !phase.is_cut_short {
+                    self.check_ends(settle, anomalies);
+                }
                 self.count_unseen(open, true);
-                self.find_unread(quiet_ns)
+                self.find_unread(phase.after.time).or_else(|| {
+                    phase
+                        .is_cut_short
+                        .then(|| "The run ended before every node was read to its end.".to_owned())
+                })
             }
             Delivery::Sampled(settle) => self.find_withheld(settle),
             Delivery::Once => {
@@ -128,7 +134,7 @@ impl<'h> ObservedLog<'h> {
 
     /// A node must not stay at an offset for `settle` after the last write and fault, if the log goes on.
     fn check_ends(&self, settle: Duration, anomalies: &mut Anomalies) {
-        let quiet_ns = self.analysis.quiet_ns;
+        let quiet_ns = self.analysis.final_phase.after.time;
         let (mut last_polls, mut first_asked) = (BTreeMap::new(), BTreeMap::new());
         for (poll, from) in self.requests_since(quiet_ns) {
             let (node, now_ns) = (node(poll.source), poll.source.invoked.time);

@@ -25,9 +25,10 @@ use std::time::Duration;
 use rustc_hash::FxHashSet;
 
 use super::counterexample::witness;
-use super::{PrefixMax, end_time, healed_ns, is_ok};
+use super::{PrefixMax, healed_ns, is_ok};
 use crate::anomaly::{AnomalyKind, Classified, undecided};
 use crate::budget::{Budget, Deadline, Spent};
+use crate::history::final_phase::FinalPhase;
 use crate::history::{History, Key, Operation, Value};
 use crate::recorded::mark_unknown;
 use crate::verdict::{Finding, Verdict, Witness};
@@ -154,7 +155,6 @@ fn analyse<T>(
     let deadline = Deadline::new(budget);
     let logs = Logs::of(history, terms, &deadline)?;
     let sends = logs.by_key.values().flat_map(|log| &log.sends);
-    let healed_ns = healed_ns(history);
     let unrecorded = logs
         .unrecorded_polls
         .iter()
@@ -163,8 +163,8 @@ fn analyse<T>(
         history,
         terms,
         delivery,
-        healed_ns,
-        quiet_ns: sends.map(|send| end_time(send.source)).fold(healed_ns, u64::max),
+        healed_ns: healed_ns(history),
+        final_phase: FinalPhase::of(history, sends.map(|send| send.source)),
         committed: logs.visible_transactions(),
         unrecorded_polls: PrefixMax::by(unrecorded, |returned| *returned),
         logs,
@@ -183,8 +183,7 @@ struct Analysis<'h> {
     /// By the position of their invocation: until when polls without a recorded result may have consumed messages.
     unrecorded_polls: PrefixMax<u64, u64>,
     healed_ns: u64,
-    /// When the last send had ended and the last fault was healed.
-    quiet_ns: u64,
+    final_phase: FinalPhase,
     deadline: Deadline<'h>,
 }
 

@@ -8,6 +8,7 @@ use super::excuses::{self, Window};
 use super::parse::Queue;
 use crate::anomaly::AnomalyKind;
 use crate::history::Operation;
+use crate::history::final_phase::FinalPhase;
 use crate::messaging::counterexample::{MAX_WITNESSES, witness};
 use crate::messaging::{end_time, is_ok};
 use crate::verdict::Witness;
@@ -113,10 +114,10 @@ impl<'h> Queue<'h> {
     }
 
     /// Finds the messages that are lost because the queue stayed empty for `redelivery_ns`.
-    pub(super) fn find_lost_by_waiting(&self, healed_ns: u64, redelivery_ns: u64, tally: &mut Tally) {
+    pub(super) fn find_lost_by_waiting(&self, phase: FinalPhase, redelivery_ns: u64, tally: &mut Tally) {
         let (missing, indeterminate) = (&self.missing, self.indeterminate().len());
         let progress = self.delivered().filter(|(enqueue, _)| is_ok(enqueue));
-        let written_ns = self.acknowledged().map(end_time).fold(healed_ns, u64::max);
+        let written_ns = phase.after.time;
         let quiet_ns = progress
             .map(|(_, dequeue)| end_time(dequeue))
             .fold(written_ns, u64::max);
@@ -130,7 +131,7 @@ impl<'h> Queue<'h> {
         let Some(drain) = self
             .empty_dequeues()
             .last()
-            .filter(|empty| empty.invoked.time >= drained_ns)
+            .filter(|empty| empty.invoked.time >= drained_ns && (excused || !phase.is_cut_short))
         else {
             let missing = count(missing.len(), "acknowledged message");
             tally.undecided = Some(format!(

@@ -9,9 +9,10 @@ mod parse;
 use std::time::Duration;
 
 use super::counterexample::{MAX_WITNESSES, finding, witness};
-use super::{end_time, healed_ns, is_ok};
+use super::{end_time, is_ok};
 use crate::anomaly::{AnomalyKind, Classified, undecided};
 use crate::budget::{Budget, Deadline, Spent};
+use crate::history::final_phase::FinalPhase;
 use crate::history::{History, Operation, Outcome};
 use crate::verdict::{Verdict, Witness};
 use crate::words::{count, short_value};
@@ -82,7 +83,6 @@ pub(crate) fn leftovers(history: &History) -> Leftovers<'_> {
 
 fn tally(history: &History, rules: Rules, budget: &Budget) -> Result<Tally, String> {
     let (mut tally, deadline) = (Tally::default(), Deadline::new(budget));
-    let healed_ns = healed_ns(history);
     for queue in parse(history)? {
         queue
             .find_unexpected(&mut tally, &deadline)
@@ -98,7 +98,8 @@ fn tally(history: &History, rules: Rules, budget: &Budget) -> Result<Tally, Stri
             _ if queue.missing.is_empty() || !lost.is_empty() => tally.lost.append(&mut lost),
             Some(redelivery) if queue.open_ended().is_none() => {
                 let redelivery_ns = redelivery.as_nanos().try_into().unwrap_or(u64::MAX);
-                queue.find_lost_by_waiting(healed_ns, redelivery_ns, &mut tally);
+                let phase = FinalPhase::of(history, queue.acknowledged());
+                queue.find_lost_by_waiting(phase, redelivery_ns, &mut tally);
             }
             _ => {
                 tally.undecided = Some(format!(

@@ -1,33 +1,33 @@
 //! Records in the history which reads were final.
 
-use crate::clients::Purpose;
+use perjury_checker::EventKind;
+use perjury_checker::history::final_phase::Mark;
+
 use crate::runner::Runner;
-use crate::step::Action;
+use crate::step::{Action, Phase};
 
 impl Runner {
     /// Called before the first final read.
-    pub(crate) fn begin_final_reads(&mut self, _out: &mut Vec<Action>) {}
+    pub(crate) fn begin_final_reads(&mut self, out: &mut Vec<Action>) {
+        self.record_mark(Mark::Begin, out);
+    }
 
-    /// Called when a test ends in its final phase, before open operations are given up.
+    /// Called when a test ends in any phase, before open operations are given up.
     pub(crate) fn end_final_reads(&mut self, out: &mut Vec<Action>) {
-        if self.interrupted || !self.harness_errors.is_empty() {
-            self.abandon_repeats(out);
+        let is_stopped = self.interrupted || !self.harness_errors.is_empty();
+        // Reads that keep failing until the deadline do not devalue those of the other nodes.
+        if self.has_final_reads || self.phase == Phase::Final && !is_stopped {
+            self.record_mark(Mark::End, out);
+        } else if self.recorder.operations() > 0 {
+            self.record_mark(Mark::CutShort, out);
         }
     }
 
-    /// Records the reads that were still to be repeated as unanswered, so that no checker takes the previous ones for the last.
-    fn abandon_repeats(&mut self, out: &mut Vec<Action>) {
-        let mut actions = Vec::new();
-        for (node, call) in self.final_reads.take_repeats() {
-            self.end_all("unanswered", &mut actions);
-            if let Some(client) = self.idle.pop_front() {
-                self.invoke_at(client, call, node, Purpose::FinalRead, &mut actions);
-            }
+    /// Only external systems have replicas to wait for. In a simulation, a mark would also change the trace hash.
+    fn record_mark(&mut self, mark: Mark, out: &mut Vec<Action>) {
+        if self.options.external.is_some() {
+            self.recorder
+                .record_nemesis(self.now_ns, EventKind::Info, mark.name(), "", None, out);
         }
-        out.extend(
-            actions
-                .into_iter()
-                .filter(|action| !matches!(action, Action::Send(_))),
-        );
     }
 }

@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use perjury_checker::formats::FileFormat;
 use perjury_checker::quorum::Promise;
-use perjury_checker::{Function, Value, Verdict};
+use perjury_checker::{EventKind, Function, Value, Verdict};
 use perjury_nemesis::Node;
-use perjury_runner::{Action, Answer, ClusterView, External, Input, Options, Runner};
+use perjury_runner::{Action, Answer, ClusterView, External, Input, Notice, Options, Runner};
 use perjury_workloads::Call;
 
 const MS: u64 = 1_000_000;
@@ -86,6 +87,7 @@ fn verdict_with_timeouts(
         now_ns += MS;
         let mut actions = Vec::new();
         runner.step(now_ns, input, &mut actions);
+        assert_invocations_are_sent(&actions);
         for action in actions {
             match action {
                 Action::Wake(at_ns) => wake_ns = at_ns,
@@ -121,8 +123,28 @@ fn verdict_with_timeouts(
             }
         }
     }
-    let findings = runner.finish().summarize(&Default::default()).findings;
+    let history = runner.finish().history;
+    let mut file = Vec::new();
+    for event in history.clone().into_events() {
+        FileFormat::Jsonl.write(&event, &mut file).unwrap();
+    }
+    let copy = FileFormat::Jsonl.read(&file[..]).unwrap().history;
+    assert_eq!(copy.faults, history.faults);
+    let findings = perjury_workloads::build(workload, &shape)
+        .unwrap()
+        .check(&copy, &Default::default());
     findings.iter().map(|finding| finding.verdict).max().unwrap()
+}
+
+fn assert_invocations_are_sent(actions: &[Action]) {
+    for (at, action) in actions.iter().enumerate() {
+        if let Action::Notice(Notice::Event(event)) = action
+            && event.kind == EventKind::Invoke
+        {
+            let is_sent = matches!(actions.get(at + 1), Some(Action::Send(sent)) if sent.call.f == event.f);
+            assert!(is_sent, "{event:?}");
+        }
+    }
 }
 
 #[test]
@@ -139,7 +161,9 @@ fn a_slow_replica_is_valid_and_unknown_if_interrupted() {
     let applied = |node, second, _| if node == 2 { second } else { ALL };
     for (interrupt_s, expected) in [
         (None, Verdict::Valid),
+        (Some(5), Verdict::Unknown),
         (Some(15), Verdict::Unknown),
+        (Some(31), Verdict::Unknown),
         (Some(50), Verdict::Unknown),
     ] {
         let verdicts = WORKLOADS.map(|workload| verdict(workload, interrupt_s, applied));
