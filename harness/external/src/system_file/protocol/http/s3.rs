@@ -15,6 +15,16 @@ const DEFAULT_REGION: &str = "us-east-1";
 /// Long enough for a node whose clock is ahead.
 const VALID_SECONDS: u64 = 86_400;
 
+/// The parameters that signing adds.
+const SIGNATURE: [&str; 6] = [
+    "X-Amz-Algorithm",
+    "X-Amz-Credential",
+    "X-Amz-Date",
+    "X-Amz-Expires",
+    "X-Amz-Signature",
+    "X-Amz-SignedHeaders",
+];
+
 /// The presigned form of a URL, without its credentials and its `region`.
 pub(super) fn sign(method: &Method, url: &Url, headers: &Headers, now: Timestamp) -> Result<Url, String> {
     use rusty_s3::Method::{Delete, Get, Head, Post, Put};
@@ -26,7 +36,9 @@ pub(super) fn sign(method: &Method, url: &Url, headers: &Headers, now: Timestamp
         .ok_or_else(|| format!("cannot sign {method} {}:// for S3", url.scheme()))?;
 
     // A redirect may repeat the previous signature.
-    let parameters = url.query_pairs().filter(|(name, _)| !name.starts_with("X-Amz-"));
+    let parameters = url
+        .query_pairs()
+        .filter(|(name, _)| !SIGNATURE.contains(&&**name));
     let (region, mut query): (Vec<_>, Vec<_>) = parameters.partition(|(name, _)| name == "region");
     query.sort();
     let headers: Headers = headers
@@ -61,6 +73,18 @@ pub(super) fn sign(method: &Method, url: &Url, headers: &Headers, now: Timestamp
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_previous_signature_is_removed() {
+        let signed =
+            |url: &Url| sign(&Method::GET, url, &Headers::new(), Timestamp::UNIX_EPOCH).expect("signed");
+        let query = "X-Amz-Meta-A=1&X-Amz-Security-Token=a%2Bb";
+        let mut url = Url::parse(&format!("http://me:hidden@127.0.0.1:1/b?{query}")).expect("a URL");
+        let first = signed(&url);
+        assert!(first.as_str().contains(query), "{first}");
+        url.set_query(first.query());
+        assert_eq!(signed(&url), first);
+    }
 
     #[test]
     fn a_signed_url_has_the_region_and_the_headers_but_no_secret() {
