@@ -14,6 +14,7 @@
 mod check;
 mod check_client;
 mod check_tables;
+mod conditions;
 mod hunt;
 mod keys;
 mod operations;

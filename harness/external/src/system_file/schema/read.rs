@@ -479,7 +479,7 @@ impl SystemFileReader<'_> {
 
     pub(super) fn read_expression(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Expression> {
         let source = self.read_word(key, item)?;
-        match Expression::parse(&source) {
+        match Expression::parse(&source, super::operations::has_condition(key.get_ref())) {
             Ok(expression) => Some(expression),
             Err(error) => {
                 let what = format!("`{}`: {}", &**key.get_ref(), super::template::explain(&error));

@@ -106,7 +106,7 @@ impl SystemFileReader<'_> {
         for (key, item) in table {
             match &**key.get_ref() {
                 "request" => text = self.read_template(operation, item),
-                "result" => result = self.read_expression(key, item),
+                "result" => result = self.read_expression(operation, item),
                 "headers" => headers = self.read_headers(key, item),
                 _ => self.report_unknown_key(key, &title, &keys::names(OPERATION)),
             }

@@ -9,6 +9,8 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use minijinja::value::ValueKind;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
 
+use super::conditions;
+
 /// The environment for templates, in which an undefined variable is an error.
 static TEMPLATES: LazyLock<Environment<'static>> =
     LazyLock::new(|| build_environment(UndefinedBehavior::SemiStrict));
@@ -75,8 +77,17 @@ pub fn split_command(line: &str) -> Result<Vec<String>, String> {
 }
 
 /// The environment for response expressions, in which a missing attribute is undefined and not an error.
-static ANSWERS: LazyLock<Environment<'static>> =
-    LazyLock::new(|| build_environment(UndefinedBehavior::Chainable));
+static ANSWERS: LazyLock<Environment<'static>> = LazyLock::new(|| {
+    let mut environment = build_environment(UndefinedBehavior::Chainable);
+    environment.add_filter("bool", is_true);
+    environment.add_filter(conditions::FILTER, |value: &Value| {
+        match value.is_true() && !is_true(value) {
+            true => Value::from(false),
+            false => value.clone(),
+        }
+    });
+    environment
+});
 
 fn build_environment(undefined: UndefinedBehavior) -> Environment<'static> {
     let mut environment = Environment::new();
@@ -151,6 +162,13 @@ impl Template {
         })
     }
 
+    /// Renders the template before a cluster exists: undefined variables, such as addresses, are empty.
+    pub(crate) fn preview(&self, context: &Value) -> Result<String, String> {
+        ANSWERS
+            .render_str(self.source, context)
+            .map_err(|error| explain(&error))
+    }
+
     /// The alphabetically first variable that it uses and that `context` lacks.
     fn first_missing_name(&self, context: &Value) -> Option<String> {
         let mut names: Vec<String> = self.names().into_iter().collect();
@@ -196,13 +214,16 @@ impl fmt::Debug for Expression {
 }
 
 impl Expression {
-    /// Parses an expression.
+    /// Parses an expression. `is_condition` says that its result is tested with [`is_true`], and is not a value that was read.
     ///
     /// # Errors
     /// If its syntax is invalid.
-    pub fn parse(source: &str) -> Result<Self, Error> {
+    pub fn parse(source: &str, is_condition: bool) -> Result<Self, Error> {
         let source: &'static str = String::leak(source.to_owned());
-        let expression = ANSWERS.compile_expression(source)?;
+        // A syntax error must describe the text as it was written.
+        ANSWERS.compile_expression(source)?;
+        let rewritten: &'static str = conditions::rewrite(source, is_condition).leak();
+        let expression = ANSWERS.compile_expression(rewritten)?;
         Ok(Expression {
             source,
             expression: std::sync::Arc::new(expression),
@@ -352,7 +373,9 @@ mod tests {
     fn a_missing_field_of_a_response_is_undefined() {
         let answer = context! { json => context! { kvs => vec![context! { value => "NDE=" }] } };
         let meaning = |text: &str| {
-            let value = Expression::parse(text).expect("an expression").evaluate(&answer);
+            let value = Expression::parse(text, false)
+                .expect("an expression")
+                .evaluate(&answer);
             value.map(|value| text_of(&value))
         };
         assert_eq!(meaning("json.kvs[0].value|unb64").as_deref(), Ok("41"));
