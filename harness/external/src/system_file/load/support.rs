@@ -1,11 +1,15 @@
 //! Rejects a load option that would have no effect, or that could make a correct system fail.
 
+use minijinja::value::Serde;
+use minijinja::{Value, context};
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::Order;
 use perjury_engine::{Error, Guarantee, Result, TestSpec};
 use perjury_workloads::LoadOption;
 use regex::Regex;
+use serde_json::{Value as Json, json};
 
+use crate::system_file::padding::SIZE_VARIABLE;
 use crate::system_file::schema::{ABORT, PAUSE_MS, RequestTemplate, SystemFile, required_keys};
 
 /// Checks the load options of a test.
@@ -91,29 +95,66 @@ fn can_pause(system_file: &SystemFile, txn: &RequestTemplate) -> bool {
 pub(in crate::system_file) fn missing_padding(system_file: &SystemFile, workload: &str) -> Option<String> {
     for &f in required_keys(workload) {
         for request in requests(system_file, f) {
-            let names: &[&str] = match f {
-                "cas" if request.uses("version") && !matches(request, r"\{\{[-\s(]*old\b") => &["new"],
-                "cas" => &["new", "old"],
-                "write" | "append" | "add" | "enqueue" | "txn" => &["value"],
-                _ => &[],
-            };
-            // A transaction chooses its own name for the value of a step.
-            let is_padded = |name: &str| match f {
-                "txn" => matches(request, r"\|\s*pad\b"),
-                _ => matches(
-                    request,
-                    &format!(r"\b{name}\s*(\|\s*default\([^)]*\)\s*)?\|\s*pad\b"),
-                ),
-            };
-            if let Some(name) = names.iter().find(|name| !is_padded(name)) {
+            for (name, arguments) in samples(workload, f, request) {
+                let problem = match pads(system_file, request, &arguments) {
+                    Ok(true) => continue,
+                    Ok(false) => format!("does not pad `{name}` in the workload {workload}"),
+                    Err(why) => format!("cannot be rendered with a padded `{name}`: {why}"),
+                };
                 return Some(format!(
-                    "`{f}` at {}:{} does not pad `{name}`\nhint: write {{{{ {name}|pad }}}} where the system accepts a string",
+                    "`{f}` at {}:{} {problem}\nhint: write {{{{ {name}|pad }}}} where the system accepts a string",
                     system_file.file, request.text.line
                 ));
             }
         }
     }
     None
+}
+
+/// Arguments for each branch that a template may have. The named value is the only integer, so `pad` can change no other.
+fn samples(workload: &str, f: &str, request: &RequestTemplate) -> Vec<(&'static str, Json)> {
+    match f {
+        "write" | "append" | "add" | "enqueue" => vec![("value", json!({"value": 1, "version": 1}))],
+        "cas" => {
+            let mut samples = vec![
+                ("new", json!({"new": 1, "old": "2", "version": 1})),
+                ("new", json!({"new": 1})),
+            ];
+            if !request.uses("version") || matches(request, r"\{\{[-\s(]*old\b") {
+                samples.push(("old", json!({"new": "2", "old": 1, "version": 1})));
+            }
+            samples
+        }
+        "txn" => {
+            let f = if workload == "txn-append" { "append" } else { "w" };
+            let (write, other, read) = (
+                json!([f, "k1", 1]),
+                json!([f, "k2", "2"]),
+                json!(["r", "k1", null]),
+            );
+            [json!([write]), json!([read, write, other]), json!([other, write])]
+                .map(|steps| ("value", json!({"steps": steps, "value": steps})))
+                .into()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Whether `--value-size` changes the request, whatever encoding follows the filter.
+fn pads(
+    system_file: &SystemFile,
+    request: &RequestTemplate,
+    arguments: &Json,
+) -> std::result::Result<bool, String> {
+    let render = |size: u32| -> std::result::Result<Vec<String>, String> {
+        let rest = json!({"key": "k1", "name": "n1", "index": 1, "all": [{}], ABORT: false, PAUSE_MS: 0, SIZE_VARIABLE: size});
+        let context = context! { ..Value::from(Serde(arguments)), ..system_file.settings_context(), ..Value::from(Serde(&rest)) };
+        request
+            .templates()
+            .map(|text| text.template.preview(&context))
+            .collect()
+    };
+    Ok(render(0)? != render(64)?)
 }
 
 fn obstacle_to_deletes(system_file: &SystemFile) -> Option<String> {
@@ -150,7 +191,35 @@ mod tests {
     #[test]
     fn an_option_is_rejected_unless_it_is_effective_and_sound() {
         let versioned = "delete = 'D'\ncas = 'P {{ version }} {{ new|pad }}'\nversion =";
+        let half =
+            r#"txn = 'P {% for f, k, v in steps %}{{ v|pad|b64 if f == "append" else v }}{% endfor %}'"#;
         for (option, workload, client, is_supported) in [
+            (ValueSize, "txn-append", half, true),
+            (ValueSize, "txn-register", half, false),
+            (
+                ValueSize,
+                "txn-register",
+                "txn = 'P {{ http.port }} {{ steps|pad|tojson }}'",
+                true,
+            ),
+            (
+                ValueSize,
+                "register",
+                "write = 'P {{ value }} {# value|pad #}'",
+                false,
+            ),
+            (
+                ValueSize,
+                "register",
+                "write = 'P {{ value|pad if big is defined else value }}'",
+                false,
+            ),
+            (
+                ValueSize,
+                "cas",
+                "cas = 'P {{ old|pad ~ new|pad if old is defined else new }}'",
+                false,
+            ),
             (ValueSize, "register", "write = 'P {{ value | pad }}'", true),
             (ValueSize, "register", "write = 'P {{ value }}'", false),
             (ValueSize, "cas", "cas = 'P {{ old }} {{ new|pad }}'", false),
