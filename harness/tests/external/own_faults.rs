@@ -14,6 +14,10 @@ use super::{described, expect, perjury, write};
 pub fn trials() -> Vec<Trial> {
     vec![
         Trial::test(
+            "own checker: Ctrl-C kills it, and the run is stored",
+            interrupted_checker,
+        ),
+        Trial::test(
             "own faults: a value stays one argument, and replay repeats the fault",
             arguments,
         ),
@@ -153,6 +157,28 @@ fn interrupted() -> Result<(), Failed> {
             "{arguments:?}, {action}"
         );
     }
+    Ok(())
+}
+
+fn interrupted_checker() -> Result<(), Failed> {
+    let table = r#"[workload.register]
+check = 'sh -c "echo $$ > new; mv new pid; exec sleep 3000"'"#;
+    let folder = prepare("", "", table)?;
+    let mut child = Command::new(env!("CARGO_BIN_EXE_perjury"))
+        .args("test --system ./mykv.toml --store runs -w register -t 1s --check-limit 50m".split(' '))
+        .current_dir(&folder)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()?;
+    let pid = folder.path().join("pid");
+    eventually(|| pid.exists());
+    kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT)?;
+    eventually(|| child.try_wait().is_ok_and(|status| status.is_some()));
+    child.kill()?;
+    assert_eq!(child.wait()?.code(), Some(130));
+    let checker = Pid::from_raw(std::fs::read_to_string(pid)?.trim().parse()?);
+    assert!(kill(checker, None).is_err());
+    assert!(folder.path().join("runs/latest/verdict.json").exists());
     Ok(())
 }
 

@@ -5,13 +5,17 @@ use std::collections::BTreeSet;
 use std::fs::Permissions;
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::PermissionsExt;
-use std::sync::mpsc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use minijinja::context;
+use perjury_checker::history::final_phase::without_marks;
 use perjury_checker::words::sanitize;
 use perjury_checker::{Event, Finding, History, Verdict, Witness};
 use perjury_engine::RunContext;
+use perjury_engine::event_loop::Interrupter;
 use perjury_inject::host::command::{Commands, Output};
 use perjury_inject::host::guard::Guard;
 use perjury_inject::host::spawn;
@@ -30,6 +34,9 @@ const MAX_LINE_CHARS: usize = 400;
 
 /// The lengths, in events, of the prefixes of the history that control runs get.
 const CONTROL_LENGTHS: [usize; 3] = [0, 10, 100];
+
+/// How soon a running checker is killed after an interrupt.
+const INTERRUPT_POLL: Duration = Duration::from_millis(50);
 
 fn table_of<'d>(system_file: &'d SystemFile, workload: &str) -> Option<&'d WorkloadTable> {
     system_file.workloads.iter().find(|table| table.name == workload)
@@ -65,29 +72,24 @@ pub(super) fn run_own_checker(
     finished: &mut FinishedTest,
     context: &RunContext<'_>,
 ) -> Option<Finding> {
-    let table = system_file
-        .workloads
-        .iter()
-        .find(|table| table.name == workload)?;
+    let table = table_of(system_file, workload)?;
     let needs_final_reads = !table.finals.is_empty() || system_file.own_workload(workload).is_none();
     if needs_final_reads && !finished.has_final_reads {
         let message = "the file's checker was not run, because the final reads are incomplete";
         finished.coverage.add_gaps([Gap::new(GapKind::CutShort, message)]);
         return None;
     }
-    check(system_file, workload, &finished.history, context.check_limit)
-}
-
-/// The finding of the workload's checker, if it has one.
-pub fn check(
-    system_file: &SystemFile,
-    workload: &str,
-    history: &History,
-    limit: Duration,
-) -> Option<Finding> {
-    let table = table_of(system_file, workload)?;
-    let (verdict, lines) =
-        run(system_file, table, history, limit).unwrap_or_else(|why| (Verdict::Unknown, vec![why]));
+    let interrupted = Arc::new(AtomicBool::new(false));
+    // After an earlier interrupt, the user is waiting for this check.
+    if !finished.interrupted {
+        let flag = Arc::clone(&interrupted);
+        let interrupter = Interrupter::new(move || flag.store(true, Ordering::Relaxed));
+        context.events.send(perjury_engine::Event::Running(&interrupter));
+    }
+    let history = &finished.history;
+    let (verdict, lines) = run_until(system_file, table, history, context.check_limit, &interrupted)
+        .unwrap_or_else(|why| (Verdict::Unknown, vec![why]));
+    finished.interrupted |= interrupted.load(Ordering::Relaxed);
     let witness =
         (verdict == Verdict::Invalid && lines.len() > 1).then(|| Witness::from_story(lines.clone()));
     let finding = Finding::new(
@@ -99,7 +101,7 @@ pub fn check(
     Some(finding.with_evidence(history.operations.len() as u64, witness.into_iter().collect()))
 }
 
-/// The kind of violation in a finding of [`check`]. The checker's headline is its signature.
+/// The kind of violation in the checker's finding. Its headline is the signature.
 pub fn anomaly(finding: &Finding) -> Option<Anomaly> {
     (finding.verdict == Verdict::Invalid).then(|| Anomaly {
         property: finding.property.clone(),
@@ -115,9 +117,22 @@ pub(super) fn run(
     history: &History,
     limit: Duration,
 ) -> Result<(Verdict, Vec<String>), String> {
-    let (began, events) = (Instant::now(), history.clone().into_events());
-    let output = execute(system_file, table, &events, limit)
-        .map_err(|error| format!("The checker could not be run: {error}."))?;
+    run_until(system_file, table, history, limit, &AtomicBool::new(false))
+}
+
+fn run_until(
+    system_file: &SystemFile,
+    table: &WorkloadTable,
+    history: &History,
+    limit: Duration,
+    interrupted: &AtomicBool,
+) -> Result<(Verdict, Vec<String>), String> {
+    let (began, events) = (Instant::now(), without_marks(history.clone()).into_events());
+    let output =
+        execute(system_file, table, &events, limit, interrupted).map_err(|error| match error.kind() {
+            io::ErrorKind::Interrupted => "The checker was interrupted.".to_owned(),
+            _ => format!("The checker could not be run: {error}."),
+        })?;
     let secrets = Secrets::of(system_file, None);
     let lines = |text: &str| -> Vec<String> {
         let text = secrets.redact(&without_colours(text));
@@ -136,7 +151,14 @@ pub(super) fn run(
         Some(exit::VIOLATION) if !message.is_empty() => {
             let control = |length: usize| {
                 let prefix = &events[..length.min(events.len() / 2)];
-                execute(system_file, table, prefix, limit.saturating_sub(began.elapsed())).ok()
+                execute(
+                    system_file,
+                    table,
+                    prefix,
+                    limit.saturating_sub(began.elapsed()),
+                    interrupted,
+                )
+                .ok()
             };
             let controls = CONTROL_LENGTHS.into_iter().filter_map(control);
             if let Some(error) = unexplained_errors(lines(&output.stderr), controls, lines).last() {
@@ -206,6 +228,7 @@ fn execute(
     table: &WorkloadTable,
     events: &[Event],
     limit: Duration,
+    interrupted: &AtomicBool,
 ) -> io::Result<Output> {
     let mut guard = Guard::start(None)?;
     let folder = tempfile::Builder::new()
@@ -233,7 +256,14 @@ fn execute(
         &mut spawn::spawn_survivor,
         on_exit,
     )?;
-    output.recv().map_err(io::Error::other)
+    while !interrupted.load(Ordering::Relaxed) {
+        match output.recv_timeout(INTERRUPT_POLL) {
+            Err(RecvTimeoutError::Timeout) => {}
+            result => return result.map_err(io::Error::other),
+        }
+    }
+    // Dropping `commands` kills the checker and its descendants.
+    Err(io::ErrorKind::Interrupted.into())
 }
 
 #[cfg(test)]
