@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use perjury_checker::budget::Budget;
+use perjury_checker::history::final_phase::FinalPhase;
 use perjury_checker::quorum::Promise;
 use perjury_checker::sets::{self, Complete};
 use perjury_checker::transactions::IsolationLevel;
@@ -119,7 +120,7 @@ fn shows_loss(evidence: &Evidence, property: &str, excerpt: &History) -> bool {
 
 fn split_by_key(history: &History) -> BTreeMap<Value, KeyHistory<'_>> {
     let mut keys: BTreeMap<Value, KeyHistory<'_>> = BTreeMap::new();
-    let mut quiet_from = history.faults.last().map_or(0, |event| event.index);
+    let mut quiet_from = FinalPhase::of(history, []).after.index;
     for operation in history
         .operations
         .iter()

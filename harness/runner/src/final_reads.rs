@@ -191,14 +191,6 @@ impl FinalReads {
         }
     }
 
-    /// Removes all reads, and returns those of replicas that were behind.
-    pub(crate) fn take_repeats(&mut self) -> Vec<(Node, Call)> {
-        let repeats = self.repeats.drain(..).map(|(_, node, call)| (node, call));
-        let mut reads: Vec<_> = repeats.chain(self.waiting.drain(..)).collect();
-        reads.retain(|(node, call)| self.is_behind(*node, call));
-        reads
-    }
-
     /// Adds the read that continues one that has just succeeded.
     pub(crate) fn continue_with(&mut self, read: Option<(Node, Call)>) {
         self.waiting.extend(read);

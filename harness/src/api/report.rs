@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use perjury_checker::history::final_phase::without_marks;
 use perjury_checker::{Finding, History, Verdict};
 use perjury_results::{Evidence, RunFolder, console};
 use perjury_runner::exit;
@@ -33,11 +34,16 @@ impl Report {
             .verdict
             .as_ref()
             .map_or(exit::UNKNOWN, |verdict| verdict.exit_code);
-        Ok(Report {
+        Ok(Report::new(folder, evidence, exit_code))
+    }
+
+    pub(super) fn new(folder: RunFolder, mut evidence: Evidence, exit_code: u8) -> Self {
+        evidence.history = without_marks(evidence.history);
+        Report {
             folder,
             evidence,
             exit_code,
-        })
+        }
     }
 
     /// Invalid if a violation is proven. Valid if every property holds and the test covered enough. Otherwise unknown.

@@ -232,11 +232,7 @@ impl Test {
         };
         let run = perjury_engine::run(&mut *setup.environment(), &setup.spec, &options)
             .map_err(Error::of_engine)?;
-        let report = Report {
-            folder: run.folder,
-            evidence: run.evidence,
-            exit_code: run.summary.exit_code,
-        };
+        let report = Report::new(run.folder, run.evidence, run.summary.exit_code);
         match report.exit_code {
             exit::HARNESS => Err(Error::harness(report)),
             _ => Ok(report),

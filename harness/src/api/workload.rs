@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use perjury_checker::history::final_phase::without_marks;
 use perjury_checker::{Finding, History, Options};
 use perjury_workloads::{Call, MinimumCoverage};
 use rand::Rng;
@@ -103,7 +104,7 @@ impl perjury_workloads::Workload for SharedWorkload {
 
     fn check(&self, history: &History, options: &Options) -> Vec<perjury_checker::anomaly::Classified> {
         self.lock()
-            .check(history, options)
+            .check(&without_marks(history.clone()), options)
             .into_iter()
             .map(Into::into)
             .collect()

@@ -142,7 +142,9 @@ impl History {
             .filter_map(|line| serde_json::from_str::<Event>(line).ok())
         {
             if event.process == "nemesis" {
-                last_fault_ns = event.time;
+                if !event.f.starts_with("final-reads-") {
+                    last_fault_ns = event.time;
+                }
             } else if event.r#type == "invoke" {
                 pending.insert(event.process.to_string(), operations.len());
                 operations.push(Operation {

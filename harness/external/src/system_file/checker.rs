@@ -89,7 +89,7 @@ pub(super) fn run_own_checker(
     let history = &finished.history;
     let (verdict, lines) = run_until(system_file, table, history, context.check_limit, &interrupted)
         .unwrap_or_else(|why| (Verdict::Unknown, vec![why]));
-    finished.interrupted |= interrupted.load(Ordering::Relaxed);
+    finished.observations.interrupted |= interrupted.load(Ordering::Relaxed);
     let witness =
         (verdict == Verdict::Invalid && lines.len() > 1).then(|| Witness::from_story(lines.clone()));
     let finding = Finding::new(

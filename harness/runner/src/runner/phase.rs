@@ -288,9 +288,7 @@ impl Runner {
     }
 
     pub(crate) fn finish_test(&mut self, out: &mut Vec<Action>) {
-        if self.phase == Phase::Final {
-            self.end_final_reads(out);
-        }
+        self.end_final_reads(out);
         self.end_all("unanswered", out);
         self.enter_phase(Phase::Done, out);
         out.push(Action::Finish);

@@ -17,7 +17,7 @@ use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Notes, ReadOptions, Reading};
 use perjury_checker::judging::results::Results;
 use perjury_checker::judging::{self, Question, ReadAs};
-use perjury_checker::recorded::{abridge_finding, finals, mark_unknown};
+use perjury_checker::recorded::{abridge_finding, finals};
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::words::{abridge, sanitize};
 use perjury_checker::{Finding, Options, Value, Verdict};
@@ -363,19 +363,9 @@ impl<'a> CheckSettings<'a> {
             results: self.results(),
         };
         let options = self.build_options();
-        let mut finding = model.check(reading, choices, &options);
-        if let Some(in_order) = &reading.in_order {
-            let strict = model.check(in_order, choices, &options).finding;
-            finding = finding.map(|loose| judging::reconcile_orders(reading, loose, strict));
-        }
-        if finding.verdict == Verdict::Invalid && reading.blind > 0 {
-            let reason = format!(
-                "indeterminate operations do not record what they would have added, which may explain this: {}",
-                finding.sentence.trim_end_matches('.')
-            );
-            finding = mark_unknown(finding.finding, &reason).into();
-        }
-        Ok(finding)
+        Ok(judging::check_reading(reading, |reading| {
+            model.check(reading, choices, &options)
+        }))
     }
 
     /// Checks a stored run against its system's guarantees, unless the options ask for something else.

@@ -62,7 +62,7 @@ impl Trial<'_, '_> {
         self.report.line(&format!("the same checks with {title}"))?;
         (self.delivery, self.key_suffix) = (delivery, format!("-{}", delivery.variant));
         self.try_registers()?;
-        if delivery.variant == 0 && self.can_deliver("txn-append")
+        if delivery.variant == 0 && (self.can_deliver("txn-append") || self.can_deliver("txn-register"))
             || self
                 .system_file
                 .clients

@@ -41,8 +41,11 @@ impl Trial<'_, '_> {
         let source = template.map_or("", |txn| txn.text.template.source());
         let (mut failed, mut works) = (Vec::new(), false);
         for (step, workloads) in STEPS {
-            // Amounts are never padded.
-            if step == "add" && self.delivery.value_size > 0 {
+            // A file may pad only one kind of step, and amounts are never padded.
+            if !workloads
+                .split(" and ")
+                .any(|workload| self.can_deliver(workload))
+            {
                 continue;
             }
             // A driver may exit on a step that it does not know.

@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     fn expression(source: &str) -> Expression {
-        Expression::parse(source).expect("an expression")
+        Expression::parse(source, true).expect("an expression")
     }
 
     fn sql(tables: &str) -> Reply {
