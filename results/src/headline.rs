@@ -477,6 +477,10 @@ fn describe_undecided(verdict: &VerdictRecord) -> String {
         return words::sanitize(&finding.sentence, MAX_HEADLINE_CHARS);
     }
     match verdict.coverage.missing.first() {
+        Some(missing) if !verdict.excused.is_empty() => format!(
+            "The evidence is inconclusive: {}",
+            words::sanitize(missing, MAX_HEADLINE_CHARS)
+        ),
         Some(missing) => format!(
             "Coverage was too low for a verdict: {}",
             words::sanitize(missing, MAX_HEADLINE_CHARS)

@@ -153,11 +153,18 @@ impl Exchange {
         })
     }
 
+    /// Whether it has the error of `other`. One of two definite failures may add a hint, such as the leader's name.
+    fn has_error_of(&self, other: &Exchange) -> bool {
+        let mut pairs = self.error_words().zip(other.error_words()).peekable();
+        self.error_words().eq(other.error_words())
+            || self.ending == Ending::Fail && pairs.peek().is_some() && pairs.all(|(a, b)| a == b)
+    }
+
     /// Whether it is the same rejection as `other`.
     pub(crate) fn repeats(&self, other: &Exchange) -> bool {
         self.may_be_rejection()
             && (self.ending, self.contact) == (other.ending, other.contact)
-            && self.error_words().eq(other.error_words())
+            && self.has_error_of(other)
             && (self.has_response() || self.is_as_fast_as(other))
     }
 }
@@ -172,6 +179,8 @@ pub struct Requests {
     pub followers_reject: bool,
     /// The functions that all nodes served at the same time, each with the index of its request.
     pub served_everywhere: BTreeSet<(String, usize)>,
+    /// The same for those that a node rejected before any fault, and before it had served one.
+    pub rejected_from_start: BTreeSet<(String, usize)>,
 }
 
 impl Requests {
@@ -224,9 +233,12 @@ impl Requests {
             .max_by_key(|one| one.last_at)
     }
 
-    /// Whether the healthy cluster gave the same rejection.
-    pub fn is_familiar(&self, rejection: &Exchange) -> bool {
-        self.of(Stage::Healthy).any(|healthy| rejection.repeats(healthy))
+    /// Whether healthy nodes reject this request too, as followers do if only the leader serves it.
+    pub fn is_rejected_when_healthy(&self, request: &Exchange) -> bool {
+        let key = request.f.clone().map(|f| (f, request.variant));
+        let mut healthy = self.of(Stage::Healthy);
+        request.may_be_rejection() && key.is_some_and(|key| self.rejected_from_start.contains(&key))
+            || healthy.any(|other| request.is_same_request(other) && request.repeats(other))
     }
 
     /// Whether all nodes served this request at the same time.
@@ -252,7 +264,7 @@ impl Requests {
         else {
             return false;
         };
-        let is_familiar = self.is_familiar(probe);
+        let is_familiar = self.of(Stage::Healthy).any(|healthy| probe.repeats(healthy));
         if probe.has_response() {
             return is_familiar || passed_ready_check || probe.ending == Ending::Fail;
         }
@@ -260,10 +272,7 @@ impl Requests {
         let is_quick = successes
             .min_by_key(|one| one.fastest_ns)
             .is_some_and(|best| probe.is_as_fast_as(best));
-        [is_familiar, passed_ready_check, is_quick]
-            .into_iter()
-            .filter(|sign| *sign)
-            .count()
-            >= 2
+        // A refused connection is quick too, and `ready` may use another port.
+        is_familiar && (passed_ready_check || is_quick)
     }
 }

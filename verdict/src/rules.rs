@@ -143,9 +143,17 @@ static EXCUSES: [Excuse; 16] = [
             let healthy = requests
                 .of(Stage::Healthy)
                 .filter(|one| it.class != Probe || one.f.is_none());
+            // Followers that reject only writes do not explain a failed read.
+            let is_comparable = |one: &Exchange, other: &Exchange| {
+                requests.followers_reject || other.f.is_none() || one.is_same_request(other)
+            };
             reason(
                 requests.successes(stage).next().is_some()
-                    && it.all_attempts(|one| healthy.clone().any(|other| one.repeats(other))),
+                    && it.all_attempts(|one| {
+                        healthy
+                            .clone()
+                            .any(|other| is_comparable(one, other) && one.repeats(other))
+                    }),
                 "the cluster gave the same error before any fault",
             )
         },

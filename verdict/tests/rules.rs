@@ -346,3 +346,26 @@ fn a_few_unreadable_responses_are_tolerated_unless_systematic() {
         assert_eq!(decide(&run, Default::default()).coverage.missing.len(), gaps);
     }
 }
+
+#[test]
+fn an_older_driver_shows_a_healthy_follower_only_with_a_familiar_error() {
+    for (error, expected) in [
+        ("not leader", true),
+        ("not leader, try beta", true),
+        ("refused", false),
+        ("", false),
+    ] {
+        let mut run = healthy();
+        run.requests.followers_reject = true;
+        for (stage, error) in [(Stage::Healthy, "not leader"), (Stage::Recovery, error)] {
+            add(&mut run, stage, 2, Ending::Fail);
+            run.requests.exchanges.last_mut().unwrap().error = error.to_owned();
+        }
+        set_contact(&mut run, Contact::NotStated);
+        assert_eq!(
+            run.requests.is_healthy_follower(Node(2), true),
+            expected,
+            "{error}"
+        );
+    }
+}

@@ -444,10 +444,10 @@ impl Case {
         let has_unfamiliar_errors =
             self.is(Bug::HungFollower) || self.has_any(&[Habit::RejectionsMentionTimeout, Habit::Elections]);
         matches!(self.ending, Ending::Interrupt { .. } | Ending::Hunt)
-// A known anomaly may keep the checker from reaching the rest of its key.
-|| self.known() == Some(Known::StaleRead)
-|| (self.uses_driver && !self.dialect.has_responded_field && has_unfamiliar_errors)
-|| self.has(Habit::BlockingDequeues)
+            // A known anomaly may keep the checker from reaching the rest of its key.
+            || self.known() == Some(Known::StaleRead)
+            || (self.uses_driver && !self.dialect.has_responded_field && has_unfamiliar_errors)
+            || self.has(Habit::BlockingDequeues)
             || matches!(
                 self.fault,
                 KillAll | Generated | GeneratedPartitions | LostResponse | HalfDone | UndoFails

@@ -15,7 +15,7 @@ use crate::case::Case;
 use crate::files::NODES;
 use crate::habit::Habit;
 use crate::request::Request;
-use crate::truth::Journal;
+use crate::run::OUTPUT;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(350);
@@ -92,7 +92,7 @@ impl View {
 
 pub struct Election {
     view: Mutex<View>,
-    /// The case's folder, which has the journal.
+    /// The case's folder, which has Perjury's output.
     folder: PathBuf,
 }
 
@@ -150,7 +150,9 @@ impl Election {
 
     /// Hands over during recovery or the final reads, which are too short for a timer to hit.
     pub fn on_request(&self, request: &Request) {
-        let is_recovery = request.is_probe() && Journal::read(&self.folder).has_operations;
+        // The main phase has probes too.
+        let output = || std::fs::read_to_string(self.folder.join(OUTPUT)).unwrap_or_default();
+        let is_recovery = request.is_probe() && output().contains("waiting until");
         let habit = match is_recovery {
             true => Habit::HandoverInRecovery,
             false => Habit::HandoverInFinalReads,

@@ -15,7 +15,7 @@ use crate::files::{self, NODES, RUNS};
 use crate::truth::{History, Journal, Witness};
 
 /// Perjury's output, in the case's folder.
-const OUTPUT: &str = "output.txt";
+pub const OUTPUT: &str = "output.txt";
 
 /// A run that takes this long hangs.
 const WATCHDOG: Duration = Duration::from_secs(180);

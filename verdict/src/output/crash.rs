@@ -56,7 +56,7 @@ impl CrashName {
     pub fn of(ending: &Ending, earlier: &str, recent: &str) -> Self {
         let text = format!("{earlier}{recent}");
         let lines: Vec<&str> = text.trim_end().lines().map(str::trim_end).collect();
-        let end = End {
+        let mut end = End {
             ending,
             first_recent: if recent.is_empty() {
                 lines.len()
@@ -66,6 +66,14 @@ impl CrashName {
             reports: reports_in(&lines),
             lines,
         };
+        // A shutdown may take seconds after its fatal message.
+        if let (Ending::Code(_), [before @ .., last]) = (ending, &end.lines[..])
+            && is_fatal_message(last)
+            && !before.contains(last)
+            && !End::is_in(&end.reports, before.len())
+        {
+            end.first_recent = end.first_recent.min(before.len());
+        }
         let cause = end.cause();
         let reported = end.reported_signature(cause);
         let former = end.former_signature(cause, reported.is_some());

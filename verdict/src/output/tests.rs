@@ -122,7 +122,10 @@ fn survived_output_does_not_name_a_crash() {
         ),
     ];
     for (ending, recent, expected) in ends {
-        for earlier in BANNERS.into_iter().chain(["", KNOWN, "FATAL: not ready\n"]) {
+        for earlier in BANNERS
+            .into_iter()
+            .chain(["", KNOWN, "FATAL: not ready\nready\n"])
+        {
             assert_eq!(signature(&ending, earlier, recent), expected, "{earlier}");
         }
         assert_eq!(CrashName::of(&ending, KNOWN, recent).former_signature, None);
@@ -133,6 +136,10 @@ fn survived_output_does_not_name_a_crash() {
 
 #[test]
 fn a_slow_exit_keeps_a_report_that_is_always_fatal() {
+    assert_eq!(
+        signature(&Ending::Code(1), "FATAL: no journal\n", ""),
+        "FATAL no journal"
+    );
     let main = KNOWN.replace("worker", "main");
     assert_eq!(
         Some(signature(&Ending::Code(101), &main, "")),

@@ -150,7 +150,20 @@ impl Runner {
                 }
             }
         }
-        self.seen.requests.record(exchange);
+        let requests = &mut self.seen.requests;
+        if self.phase == Phase::Main
+            && self.faults.records().is_empty()
+            && matches!(exchange.ending, Ending::Fail | Ending::Info)
+            && exchange.is_likely_rejection()
+            && !requests
+                .earlier_successes()
+                .any(|one| one.node == exchange.node && one.is_same_request(&exchange))
+        {
+            requests
+                .rejected_from_start
+                .extend(exchange.f.clone().map(|f| (f, exchange.variant)));
+        }
+        requests.record(exchange);
     }
 
     fn is_undisturbed(&self) -> bool {
@@ -236,7 +249,7 @@ impl Runner {
             return false;
         };
         if !requests.was_served_everywhere(read) {
-            return requests.followers_reject || requests.is_familiar(read);
+            return requests.followers_reject || requests.is_rejected_when_healthy(read);
         }
         // Its followers serve some keys only. This one gets time to show that it still does.
         requests.followers_reject

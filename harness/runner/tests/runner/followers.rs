@@ -199,3 +199,25 @@ fn each_equivalent_write_that_worked_has_to_work_again() {
         [Failure::NoWriteAccepted { .. }]
     ));
 }
+
+#[test]
+fn a_rejected_write_does_not_explain_a_read_that_fails_alike() {
+    let code = exit_code(|now_ms, attempt| {
+        let is_broken = now_ms > END_MS && !is_probe(attempt);
+        (attempt.node != Node(1) && (attempt.call.writes() || is_broken)).then(|| unknown("500"))
+    });
+    assert_eq!(code, exit::VIOLATION);
+}
+
+#[test]
+fn followers_that_serve_only_the_probe_may_name_a_new_leader() {
+    let code = exit_code(|now_ms, attempt| {
+        let (leader, error) = if now_ms < END_MS {
+            (1, "ask alpha")
+        } else {
+            (2, "ask beta")
+        };
+        (attempt.node != Node(leader) && !is_probe(attempt)).then(|| unknown(error))
+    });
+    assert_eq!(code, exit::VALID);
+}

@@ -62,15 +62,16 @@ fn may_have_ended_alike(crashes: &RunGroup, failure: &NamedFailure) -> bool {
     match (recorded, failure.signal()) {
         (Some(recorded), Some(signal)) => recorded.as_str() == signal,
         (None, Some(_)) => !crashes.headline.contains("exited with code"),
-        (Some(_), None) => crashes.runs > 1 || failure.kind != CRASH,
+        (Some(_), None) => {
+            let name = failure.kind.trim_start_matches(CRASH);
+            crashes.runs > 1 || !name.is_empty() && !name.starts_with(": exit code")
+        }
         (None, None) => true,
     }
 }
 
-/// A baseline may come from another folder or machine, and then only the file's name can be compared.
+/// A baseline may come from another checkout, in which the file differs.
 fn is_same_system(one: &Path, other: &Path) -> bool {
-    match (std::fs::read(one), std::fs::read(other)) {
-        (Ok(one), Ok(other)) => one == other,
-        _ => one.file_stem() == other.file_stem(),
-    }
+    one.file_stem() == other.file_stem()
+        || matches!((std::fs::read(one), std::fs::read(other)), (Ok(one), Ok(other)) if one == other)
 }

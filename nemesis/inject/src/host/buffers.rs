@@ -116,12 +116,15 @@ impl Unflushed {
                 .any(|data| memchr::memmem::find(data, GO_MAGIC).is_some())
         };
         let mut is_complete = (!streams.is_empty() || is_go()) && !has_own_buffers(process, &program)?;
+        // Output that goes to /dev/null cannot be checked.
+        let mut discarded = 0;
         for descriptor in [1, 2] {
             let Ok(target) = fs::metadata(process.join(format!("fd/{descriptor}"))) else {
                 continue;
             };
             let is_log = (target.dev(), target.ino()) == (log.dev(), log.ino());
             is_complete &= is_log || !target.is_file();
+            discarded += u8::from(target.file_type().is_char_device());
             for stream in streams
                 .iter()
                 .filter(|stream| stream.descriptor == descriptor && stream.start < stream.end)
@@ -135,7 +138,7 @@ impl Unflushed {
                 }
             }
         }
-        Ok(is_complete)
+        Ok(is_complete && discarded < 2)
     }
 }
 

@@ -73,7 +73,11 @@ impl Driver {
         let output = process.stdout.take();
         let (welcomed, welcome) = mpsc::channel();
         let listen = move || {
-            let mut lines = output.map(BufReader::new).into_iter().flat_map(BufRead::lines);
+            let lines = output.map(BufReader::new).into_iter().flat_map(BufRead::lines);
+            // The Antithesis SDK for Python prints this when it is imported.
+            let is_banner =
+                |line: &String| line.is_empty() || line.starts_with("Assertion output will be sent to: ");
+            let mut lines = lines.filter(|line| !line.as_ref().is_ok_and(is_banner));
             let first = lines.next().and_then(Result::ok);
             let first = first.map(|line| (serde_json::from_str::<Welcome>(&line).ok(), line));
             if welcomed.send(first).is_err() {

@@ -7,7 +7,8 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-/// The filter that replaces false text with `false`.
+/// The filter that replaces false text with `false`. Its argument says whether `"0"` is false: in an expression for a value, that may
+/// be a first version.
 pub(super) const FILTER: &str = "as_condition";
 
 /// Strings and attributes are single tokens, so that no keyword is found in them.
@@ -28,7 +29,7 @@ struct Token<'s> {
 pub(super) fn rewrite(source: &str, is_condition: bool) -> String {
     let (tokens, mut tested) = (tokenize(source), Vec::new());
     find_tested(&tokens, is_condition, &mut tested);
-    let close = format!(")|{FILTER}");
+    let close = format!(")|{FILTER}({is_condition})");
     let mut insertions = Vec::new();
     for operand in &tested {
         if operand.len() < tokens.len() && !is_also_a_value(operand, &tokens, &tested) {
@@ -179,6 +180,7 @@ mod tests {
         }
         for (source, expected) in [
             ("json.zero or none", "0"),
+            ("json.yes if json.zero else none", "t"),
             ("json.zero|int if json.zero else none", "0"),
             ("none if not json.zero else json.zero", "0"),
             ("json.zero if text else none", "0"),

@@ -80,8 +80,8 @@ pub fn split_command(line: &str) -> Result<Vec<String>, String> {
 static ANSWERS: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = build_environment(UndefinedBehavior::Chainable);
     environment.add_filter("bool", is_true);
-    environment.add_filter(conditions::FILTER, |value: &Value| {
-        match value.is_true() && !is_true(value) {
+    environment.add_filter(conditions::FILTER, |value: &Value, is_zero_false: bool| {
+        match value.is_true() && !is_true(value) && (is_zero_false || value.as_str() != Some("0")) {
             true => Value::from(false),
             false => value.clone(),
         }

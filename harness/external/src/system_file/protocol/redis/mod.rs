@@ -266,7 +266,9 @@ impl Redis {
             .map_err(lost(true))?;
         self.open.insert(url.to_owned(), connection);
         self.contact = match &value {
-            Value::ServerError(error) if REFUSALS.contains(&error.code()) => Contact::Busy,
+            Value::ServerError(error) if REFUSALS.contains(&error.code()) || error.code() == "BUSY" => {
+                Contact::Busy
+            }
             _ => Contact::Responded,
         };
         Ok(value)

@@ -18,8 +18,10 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::{Complete, Connection, Contact, Destination, Exchange, Reply, Table, first_value};
 use statements::{Dialect, Kind};
 
-/// The SQLSTATE classes for connections, rollbacks, resources, locks and cancellations, and MySQL's codes for timeouts and deadlocks.
-const TEMPORARY_CODES: [&str; 9] = ["08", "40", "53", "55", "57", "1205", "1213", "1969", "3024"];
+/// The SQLSTATE classes for connections, rollbacks, resources, locks and cancellations, and MySQL's codes for the same.
+const TEMPORARY_CODES: [&str; 13] = [
+    "08", "40", "53", "55", "57", "1040", "1047", "1053", "1317", "1205", "1213", "1969", "3024",
+];
 
 /// How long the cancellation of a statement may take.
 const CANCEL_LIMIT: Duration = Duration::from_secs(2);
