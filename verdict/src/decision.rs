@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use perjury_checker::words::capitalize;
 use perjury_checker::{Finding, Verdict};
-use perjury_workloads::{Anomaly, Coverage, Gap, crash_signature};
+use perjury_workloads::{Anomaly, Coverage, Gap, GapKind, crash_signature};
 
 use crate::checked::{Checked, Detail, anomalies_of};
 use crate::data::REPLICA_STATE;
@@ -101,7 +101,10 @@ pub fn decide(run: &Observations, mut checked: Checked) -> Summary {
             .harness_errors
             .insert(0, HarnessError::new(HarnessErrorKind::DiskFull, cause));
     }
-    let has_explanation = run.interrupted || !run.harness_errors.is_empty() || !run.failures.is_empty();
+    let has_explanation = run.interrupted
+        || !run.harness_errors.is_empty()
+        || !run.failures.is_empty()
+        || run.coverage.gap_kinds.contains(&GapKind::FaultNotUndone);
     if run.test.is_external && !has_explanation {
         summary.require(run, true);
     }

@@ -64,6 +64,7 @@ pub(crate) fn address_of(url: &str) -> &str {
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[allow(clippy::large_enum_variant, reason = "most requests get a response")]
 pub enum Exchange {
     /// The node responded. The system file classifies the response.
     Answered(Reply),
