@@ -189,7 +189,13 @@ impl Runner {
             return waiting.is_empty();
         };
         if waiting.is_empty() {
-            if !self.probes.has_failures() || self.reprobes == MAX_REPROBES || self.is_due() {
+            if self.probes.has_failures() && self.reprobes == MAX_REPROBES {
+                // The nodes have only served in turn, so the leader may still be moving.
+                self.accept_rejections(|probe| {
+                    probe.is_likely_rejection() && probe.last_at + FOLLOWER_GRACE_NS >= since_ns
+                });
+                return true;
+            } else if !self.probes.has_failures() || self.is_due() {
                 return true;
             }
             self.reprobes += 1;
@@ -209,17 +215,18 @@ impl Runner {
         let Some(rejections) = waiting.into_iter().map(rejection).collect::<Option<Vec<_>>>() else {
             return false;
         };
-        for probe in self
-            .seen
-            .requests
-            .exchanges
-            .iter_mut()
-            .filter(|one| rejections.contains(one))
-        {
+        self.accept_rejections(|probe| rejections.contains(probe));
+        true
+    }
+
+    /// Takes some of the probes at the start for the rejections of healthy followers.
+    fn accept_rejections(&mut self, is_healthy: impl Fn(&Exchange) -> bool) {
+        let probes = self.seen.requests.exchanges.iter_mut();
+        for probe in probes.filter(|probe| is_healthy(probe)) {
             probe.stage = Stage::Healthy;
         }
-        self.set_followers_reject(true);
-        true
+        let has_rejections = self.seen.requests.of(Stage::Healthy).next().is_some();
+        self.set_followers_reject(has_rejections);
     }
 
     /// Probes all nodes at once, if that is due. In the main phase, this shows whether nodes that rejected the first probes were
