@@ -66,9 +66,10 @@ impl CrashName {
             reports: reports_in(&lines),
             lines,
         };
-        // A shutdown may take seconds after its fatal message.
+        // A shutdown may take seconds after its fatal message. Other words, such as "panic", also occur in banners.
         if let (Ending::Code(_), [before @ .., last]) = (ending, &end.lines[..])
             && is_fatal_message(last)
+            && last.to_lowercase().contains("fatal")
             && !before.contains(last)
             && !End::is_in(&end.reports, before.len())
         {
