@@ -128,10 +128,14 @@ impl Assertions {
         Checked { gaps, ..checked }
     }
 
-    /// The messages of the assertions that have to hold at least once, and whether they did.
+    /// The messages of the assertions that have to hold at least once, and whether they did. One that failed counts too,
+    /// since it is already a violation.
     pub(super) fn required(&self) -> impl Iterator<Item = (String, bool)> {
         let required = self.states.iter().filter(|(_, state)| state.is_required);
-        required.map(|(message, state)| (sanitize(message, usize::MAX), state.has_held))
+        required.map(|(message, state)| {
+            let has_failed = || self.failures(Allowed::No).any(|one| one.message == *message);
+            (sanitize(message, usize::MAX), state.has_held || has_failed())
+        })
     }
 
     fn failures(&self, allowed: Allowed) -> impl Iterator<Item = &FailedAssertion> {

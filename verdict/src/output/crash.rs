@@ -29,6 +29,22 @@ const CONSEQUENCES: [&str; 8] = [
     "a scoped thread panicked",
 ];
 
+/// Text in a fatal message which shows that it follows from the report before it.
+const SHUTDOWN_WORDS: [&str; 12] = [
+    "abort",
+    "crash",
+    "died",
+    "exception",
+    "exit",
+    "panic",
+    "shut",
+    "stop",
+    "task",
+    "terminat",
+    "thread",
+    "worker",
+];
+
 /// How a process ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -141,17 +157,28 @@ impl End<'_> {
 
     /// Whether the process ended because of its last report.
     fn is_fatal(&self, last: &Report) -> bool {
+        let (first, is_last_output) = (self.lines[last.lines.start], last.lines.end == self.lines.len());
+        let signature = |report: &Report| signature_of_report(&self.lines[report.lines.clone()]);
+        let copies = || {
+            self.reports
+                .iter()
+                .filter(|report| signature(report) == signature(last))
+        };
         // These always end a process, however long its destructors or its core dump take.
         let is_certain = match (last.format, self.ending) {
-            (Format::RustPanic, Ending::Code(101)) => self.lines[last.lines.start].contains("thread 'main'"),
+            // The main thread can resume the panic of another without a message.
+            (Format::RustPanic, Ending::Code(101)) => {
+                first.contains("thread 'main'") || is_last_output && copies().count() == 1
+            }
             (Format::Panic, Ending::Code(2)) => {
-                self.lines[last.lines.start].starts_with("panic: ")
-                    && last.lines.end == self.lines.len()
-                    && last.lines.len() > 1
+                first.starts_with("panic: ") && is_last_output && last.lines.len() > 1
             }
-            (Format::Exception, Ending::Code(1)) => {
-                self.lines[last.lines.start].contains("in thread \"main\"")
+            (Format::Traceback, Ending::Code(1)) => {
+                is_last_output
+                    && copies().count() == 1
+                    && self.mentions(last.lines.clone(), &[", in <module>"])
             }
+            (Format::Exception, Ending::Code(1)) => first.contains("in thread \"main\""),
             (Format::Assertion, _) => self.has_signal(&ABORT_SIGNALS),
             _ => false,
         };
@@ -160,12 +187,22 @@ impl End<'_> {
             _ => self.has_signal(&ABORT_SIGNALS),
         };
         // The process has survived any report that it also wrote earlier.
-        let signature = |report: &Report| signature_of_report(&self.lines[report.lines.clone()]);
-        let mut survived = self
-            .reports
-            .iter()
-            .filter(|report| report.lines.end <= self.first_recent);
-        is_certain || fits && !survived.any(|report| signature(report) == signature(last))
+        let was_survived = copies().any(|report| report.lines.end <= self.first_recent);
+        is_certain || fits && !was_survived && !self.ends_with_other_error(last)
+    }
+
+    /// Whether the last line is a fatal message that does not refer to the last report.
+    fn ends_with_other_error(&self, report: &Report) -> bool {
+        // After a PANIC, PostgreSQL rejects its clients with FATAL.
+        let last = self.lines[report.lines.end..]
+            .last()
+            .filter(|_| report.format != Format::Panic);
+        last.is_some_and(|last| {
+            let message = last.rsplit(": ").next().unwrap_or(last);
+            is_fatal_message(last)
+                && !contains_any(&last.to_lowercase(), &SHUTDOWN_WORDS)
+                && !self.mentions(report.lines.clone(), &[message])
+        })
     }
 
     /// The report that led to the end, and those that followed from it.

@@ -98,6 +98,7 @@ impl Logs {
                         "Lines match `fail_on_log` only while a fault allowed their node to fail, first at {line}"
                     )
                 }
+                None if lines == 0 => "No log line matches `fail_on_log`: standard output and standard error were empty. Log files are not read.".to_owned(),
                 None => format!("No log line matches `fail_on_log` (lines checked: {lines})."),
             },
         };

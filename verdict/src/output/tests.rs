@@ -107,7 +107,7 @@ fn survived_output_does_not_name_a_crash() {
     let ends = [
         (signal("SIGSEGV"), "", "signal SIGSEGV"),
         (signal("SIGABRT"), "a request\n", "signal SIGABRT"),
-        (Ending::Code(101), "", "exit code 101"),
+        (Ending::Code(3), "", "exit code 3"),
         (Ending::Code(1), "the log has a gap\n", "the log has a gap"),
         (Ending::Code(1), "FATAL: gap at 7\nbye\n", "FATAL gap at"),
         (
@@ -140,11 +140,41 @@ fn a_slow_exit_keeps_a_report_that_is_always_fatal() {
         signature(&Ending::Code(1), "FATAL: no journal\n", ""),
         "FATAL no journal"
     );
-    let main = KNOWN.replace("worker", "main");
+    let main = KNOWN.replace("worker", "main") + "closing\n";
+    let script = "Traceback (most recent call last):\n  File \"node.py\", line 7, in <module>\nKeyError\n";
+    for (code, earlier, is_cause) in [
+        (101, &*main, true),
+        (101, KNOWN, true),
+        (1, script, true),
+        (101, &format!("{KNOWN}a request\n"), false),
+        (101, &KNOWN.repeat(2), false),
+        (1, &script.replace("<module>", "handle"), false),
+        (3, script, false),
+    ] {
+        let found = signature(&Ending::Code(code), earlier, "");
+        assert_eq!(
+            Some(found) == crash_signature(earlier),
+            is_cause,
+            "{code}: {earlier}"
+        );
+    }
+}
+
+#[test]
+fn a_last_fatal_message_names_the_crash_unless_it_follows_from_the_report() {
+    let name = |last| CrashName::of(&Ending::Code(3), "", &format!("{KNOWN}{last}"));
+    let other = name("restarted\nFATAL: bad checksum\n");
     assert_eq!(
-        Some(signature(&Ending::Code(101), &main, "")),
-        crash_signature(&main)
+        (other.signature.as_deref(), other.former_signature),
+        (Some("FATAL bad checksum"), None)
     );
+    for last in [
+        "FATAL: a worker panicked",
+        "FATAL: page is pinned",
+        "fatal error, exiting",
+    ] {
+        assert_eq!(name(last), name(""), "{last}");
+    }
 }
 
 #[test]
@@ -219,4 +249,17 @@ fn silence_is_evidence_only_if_the_buffers_were_read() {
         Verdict::Unknown
     );
     assert_eq!(verdict(vec![]), Verdict::Unknown);
+}
+
+#[test]
+fn an_assertion_that_failed_is_not_also_a_gap() {
+    let stored = serde_json::json!({
+        "states": {"sorted": {"is_required": true, "was_reached": true}},
+        "failures": [{"origin": {"program": "n1", "allowed": "no"}, "message": "sorted", "is_unreachable": false}],
+    });
+    let checked = serde_json::from_value::<Assertions>(stored).unwrap().check();
+    assert_eq!(
+        (checked.findings[0].verdict, checked.gaps),
+        (Verdict::Invalid, vec![])
+    );
 }
