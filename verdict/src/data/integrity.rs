@@ -20,6 +20,8 @@ const MAX_SHOWN_PROBLEMS: usize = 20;
 pub struct Integrity {
     /// The programs that have to pass at the end: those whose files no fault has corrupted.
     pub nodes: Vec<String>,
+    /// For how long the checks at the end are retried.
+    pub limit_ns: u64,
     /// In the order of time.
     pub checks: Vec<IntegrityCheck>,
 }
@@ -61,6 +63,8 @@ pub enum IntegrityResult {
     NotRun,
     /// It either found damage or did not run. A later pass does not settle that, since damage can be overwritten.
     Ambiguous,
+    /// The response lacks the fields that the expression reads. The check is still running, or the server omits false fields.
+    NoResult,
     /// It found damage.
     Damaged,
 }
@@ -125,6 +129,28 @@ impl Integrity {
             .filter(|check| check.occasion != Occasion::BeforeFaults)
     }
 
+    /// Whether a check found damage. One without a result did if its node kept giving that response at the end.
+    fn shows_damage(&self, check: &IntegrityCheck) -> bool {
+        if !check.shows(IntegrityResult::NoResult) {
+            return check.shows(IntegrityResult::Damaged);
+        }
+        let mut times = self
+            .final_checks(&check.query.node)
+            .rev()
+            .take_while(|last| last.shows(IntegrityResult::NoResult) && last.output == check.output)
+            .map(|last| last.query.began_ns);
+        times
+            .next()
+            .zip(times.last())
+            .is_some_and(|(last, first)| last.saturating_sub(first) >= self.limit_ns / 2)
+    }
+
+    fn final_checks(&self, node: &str) -> impl DoubleEndedIterator<Item = &IntegrityCheck> {
+        self.checks
+            .iter()
+            .filter(move |check| check.occasion == Occasion::End && check.query.node == node)
+    }
+
     /// The first problem of each signature, with its line for the counterexample.
     fn problems(&self) -> Vec<(Detail, String)> {
         let before = self
@@ -133,10 +159,7 @@ impl Integrity {
             .filter(|check| check.occasion == Occasion::BeforeFaults);
         let healthy = HealthyOutput::of(before.map(|check| &check.output));
         let (mut found, mut positions) = (Vec::<(Detail, String)>::new(), BTreeMap::new());
-        for check in self
-            .during_run()
-            .filter(|check| check.shows(IntegrityResult::Damaged))
-        {
+        for check in self.during_run().filter(|check| self.shows_damage(check)) {
             let describe = |text: &str| format!("The integrity check failed {}: {text}", check.place());
             for problem in check.output.problems(&healthy) {
                 let position = *positions.entry(problem.signature.clone()).or_insert(found.len());
@@ -162,21 +185,19 @@ impl Integrity {
     /// The first reason why damage may have been missed.
     fn doubt(&self) -> Option<String> {
         let may_be_damage =
-            |check: &&IntegrityCheck| check.result >= IntegrityResult::Ambiguous && !check.is_conclusive();
+            |check: &&IntegrityCheck| check.result >= IntegrityResult::Ambiguous && !self.shows_damage(check);
         if let Some(check) = self.during_run().find(may_be_damage) {
             return Some(check.doubt());
         }
         if self.nodes.is_empty() && !self.during_run().any(IntegrityCheck::is_conclusive) {
             return Some("Not checked: faults damaged the data of every node.".to_owned());
         }
-        self.nodes.iter().find_map(|node| {
-            let is_final =
-                |check: &&IntegrityCheck| check.occasion == Occasion::End && check.query.node == *node;
-            match self.checks.iter().rfind(is_final) {
-                Some(check) => (!check.is_conclusive()).then(|| check.doubt()),
+        self.nodes
+            .iter()
+            .find_map(|node| match self.final_checks(node).next_back() {
+                Some(check) => (!check.is_conclusive() && !self.shows_damage(check)).then(|| check.doubt()),
                 None => Some(format!("The integrity check did not run on {node} at the end.")),
-            }
-        })
+            })
     }
 
     fn describe_passes(&self) -> String {

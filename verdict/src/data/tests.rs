@@ -20,14 +20,14 @@ fn verdicts(stored: &Json) -> Vec<Verdict> {
     verdicts.chain(gaps.iter().map(|_| Unknown)).collect()
 }
 
-/// Each check is `NODE RESPONDER OCCASION RESULT [TEXT]`.
+/// Each check is `NODE RESPONDER OCCASION RESULT [TEXT]`. They are 3 s apart, and the limit is 10 s.
 fn integrity(checks: &[&str]) -> Json {
-    let checks = checks.iter().map(|line| {
+    let checks = checks.iter().zip(0..).map(|(line, index)| {
         let words: Vec<&str> = line.splitn(5, ' ').collect();
         json!({"node": words[0], "responder": words[1], "occasion": words[2], "result": words[3],
-            "output": {"text": words.get(4).unwrap_or(&"")}})
+            "began_ns": index * 3 * SECOND, "output": {"text": words.get(4).unwrap_or(&"")}})
     });
-    json!({"integrity": {"nodes": ["n1", "n2"], "checks": Vec::from_iter(checks)}})
+    json!({"integrity": {"nodes": ["n1", "n2"], "limit_ns": 10 * SECOND, "checks": Vec::from_iter(checks)}})
 }
 
 /// Each round is its second, and a word for each of two replicas: a letter for each item, or `!` for an error. The limit is 10 s.
@@ -54,6 +54,7 @@ fn replicas(rounds: &[(u64, &str)]) -> Json {
 #[rustfmt::skip]
 fn cases() -> Vec<(Json, Vec<Verdict>)> {
     let (n1, n2) = ("n1 n1 end intact", "n2 n2 end intact");
+    let omitted = "n2 n2 end no-result bad page";
     vec![
         (json!({}), vec![]),
         (integrity(&[n1, n2]), vec![Valid]),
@@ -67,6 +68,10 @@ fn cases() -> Vec<(Json, Vec<Verdict>)> {
         (integrity(&["n2 n2 restart damaged bad page on n2", n1, n2]), vec![Invalid]),
         (integrity(&[n1, "n2 n2 end damaged"]), vec![Invalid]),
         (integrity(&["n2 n2 end damaged bad page"]), vec![Invalid, Unknown]),
+        (integrity(&[n1, omitted, omitted, omitted]), vec![Invalid]),
+        (integrity(&[n1, omitted, omitted]), vec![Unknown]),
+        (integrity(&[n1, omitted, omitted, omitted, n2]), vec![Unknown]),
+        (integrity(&[n1, omitted, "n2 n2 end no-result running", omitted]), vec![Unknown]),
         (replicas(&[(0, "ab ba")]), vec![Valid]),
         (replicas(&[(0, "ab a"), (9, "ab a"), (11, "ab ab")]), vec![Valid]),
         (replicas(&[(0, " ")]), vec![Unknown]),

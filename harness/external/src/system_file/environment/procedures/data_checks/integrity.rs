@@ -146,18 +146,31 @@ pub(super) fn watch(
         }
         std::thread::sleep(POLL_INTERVAL);
     }
-    let (deadline, mut nodes) = (Instant::now() + limit, Vec::new());
-    for subject in subjects {
+    let is_undamaged = |subject: &&Subject| {
         let index = subject.index;
-        while steps.call(move |cluster| cluster.programs.get(index).is_damaged) != Ok(true) {
+        steps.call(move |cluster| cluster.programs.get(index).is_damaged) != Ok(true)
+    };
+    let (deadline, mut open) = (Instant::now() + limit, Vec::from_iter(subjects));
+    // The nodes take turns, so that each has the whole limit.
+    loop {
+        open.retain(|subject| {
+            let index = subject.index;
             let may_retry = steps
                 .call(move |cluster| !cluster.data_checks.is_cancelled && cluster.programs.is_running(index));
-            if concludes(subject, Occasion::End) || may_retry != Ok(true) || Instant::now() >= deadline {
-                nodes.push(subject.name.clone());
-                break;
-            }
-            std::thread::sleep(RETRY_PAUSE);
+            is_undamaged(subject) && !concludes(subject, Occasion::End) && may_retry == Ok(true)
+        });
+        if open.is_empty() || Instant::now() >= deadline {
+            break;
         }
+        std::thread::sleep(RETRY_PAUSE);
     }
-    Integrity { nodes, checks }
+    Integrity {
+        nodes: subjects
+            .iter()
+            .filter(is_undamaged)
+            .map(|subject| subject.name.clone())
+            .collect(),
+        limit_ns: limit.as_nanos() as u64,
+        checks,
+    }
 }

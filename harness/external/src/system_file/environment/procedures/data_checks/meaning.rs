@@ -32,7 +32,7 @@ fn fields_of(expression: &Expression) -> Vec<&'static str> {
 
 /// An error means that the check did not run, unless the expression says otherwise or the response also has a negative result.
 fn classify(expression: &Expression, reply: &Reply) -> Result<IntegrityResult, String> {
-    use IntegrityResult::{Ambiguous, Damaged, Intact, NotRun};
+    use IntegrityResult::{Ambiguous, Damaged, Intact, NoResult, NotRun};
     let holds = |reply: &Reply| {
         expression
             .evaluate(&answer_context(reply))
@@ -63,8 +63,7 @@ fn classify(expression: &Expression, reply: &Reply) -> Result<IntegrityResult, S
             _ => Ambiguous,
         }
     } else if lacks_result && !reads_errors && !finds_sign() {
-        // The check may still be running, or the server may omit fields that are false.
-        Ambiguous
+        NoResult
     } else {
         Damaged
     })
@@ -175,7 +174,7 @@ pub(super) fn state(expression: Option<&Expression>, mut reply: Reply) -> Result
 
 #[cfg(test)]
 mod tests {
-    use IntegrityResult::{Ambiguous, Damaged, Intact, NotRun};
+    use IntegrityResult::{Ambiguous, Damaged, Intact, NoResult, NotRun};
 
     use super::*;
 
@@ -198,7 +197,7 @@ mod tests {
         ("json.ok", 200, r#"{"ok": false, "error": "bad page"}"#, Ambiguous),
         ("json['ok']", 500, r#"{"ok": false}"#, Ambiguous),
         ("json.ok", 1, r#"{"ok": false}"#, Ambiguous),
-        ("json.ok", 200, r#"{"state": "running"}"#, Ambiguous),
+        ("json.ok", 200, r#"{"state": "running"}"#, NoResult),
         ("json.ok", 200, r#"{"error": "busy"}"#, NotRun),
         ("json.ok", 503, r#"{"ok": false, "error": "busy"}"#, NotRun),
         ("json == []", 200, r#"{"error": "busy"}"#, NotRun),
