@@ -238,3 +238,23 @@ fn the_entries_of_a_list_keep_their_meaning_in_any_order() {
         assert_eq!(found.ok(), entries, "{name}");
     }
 }
+
+#[test]
+fn a_busy_server_differs_from_one_with_another_error() {
+    let (address, _) = server(&[
+        "-BUSY a script\r\n",
+        "-LOADING data\r\n",
+        "-ERR bad checksum\r\n",
+        "",
+    ]);
+    let mut client = client();
+    for expected in [
+        Contact::Busy,
+        Contact::Busy,
+        Contact::Responded,
+        Contact::NotStated,
+    ] {
+        ask(&mut *client, format!("redis://{address}"), "GET k");
+        assert_eq!(client.last_contact(), expected);
+    }
+}

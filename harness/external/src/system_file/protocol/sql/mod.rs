@@ -18,11 +18,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::{Complete, Connection, Contact, Destination, Exchange, Reply, Table, first_value};
 use statements::{Dialect, Kind};
 
-/// The SQLSTATE classes for connections, rollbacks, resources, locks and cancellations, and MySQL's codes for the same.
-const TEMPORARY_CODES: [&str; 13] = [
-    "08", "40", "53", "55", "57", "1040", "1047", "1053", "1317", "1205", "1213", "1969", "3024",
-];
-
 /// How long the cancellation of a statement may take.
 const CANCEL_LIMIT: Duration = Duration::from_secs(2);
 
@@ -145,7 +140,7 @@ impl<S: Session> SqlClient<S> {
             }),
         ) = (next, &exchange)
         {
-            let is_temporary = TEMPORARY_CODES.iter().any(|code| error.starts_with(code));
+            let is_temporary = is_temporary(S::DIALECT, error.split(' ').next().unwrap_or_default());
             self.contact = if is_temporary {
                 Contact::Busy
             } else {
@@ -286,6 +281,18 @@ async fn carry_out<S: Session>(
     )
 }
 
+/// Whether an error is about a connection, a rollback, a resource, a lock or a cancellation.
+fn is_temporary(dialect: Dialect, code: &str) -> bool {
+    match dialect {
+        Dialect::Postgres => matches!(code.get(..2), Some("08" | "40" | "53" | "55" | "57")),
+        // Galera returns 1047 until a node has joined. 1969 and 3024 are the statement timeouts of MariaDB and MySQL.
+        Dialect::MySql => matches!(
+            code,
+            "1040" | "1047" | "1053" | "1205" | "1213" | "1317" | "1969" | "3024"
+        ),
+    }
+}
+
 fn build_reply(tables: Vec<Table>, results_at_commit: Option<usize>, extent: Extent) -> Reply {
     let values: Vec<Json> = tables.iter().map(|table| first_value(table)).collect();
     let reply = Reply::of_values(&values);
@@ -353,6 +360,24 @@ mod tests {
             let exchange = client.read_all(&Destination::default(), request, Duration::from_secs(60));
             assert!(matches!(exchange, Exchange::Answered(reply) if reply.code == "XX002"));
             assert!(client.open.is_none(), "each check has a session of its own");
+        }
+    }
+
+    #[test]
+    fn temporary_errors_are_known_by_their_code() {
+        for (code, contact) in [
+            ("40001", Contact::Busy),
+            ("57014", Contact::Busy),
+            ("XX001", Contact::Responded),
+            ("1205", Contact::Responded),
+        ] {
+            let mut client = SqlClient::<Scripted>::new();
+            client.exchange(
+                &Destination::default(),
+                &format!("SELECT 1 /*{code}*/"),
+                Duration::from_secs(60),
+            );
+            assert_eq!(client.last_contact(), contact, "{code}");
         }
     }
 
