@@ -133,10 +133,10 @@ impl SummaryFields {
         }
     }
 
-    fn require(&mut self, run: &Observations, is_about_recovery: bool) {
+    fn require(&mut self, run: &Observations, needs_complete_run: bool) {
         for rule in REQUIREMENTS
             .iter()
-            .filter(|rule| rule.is_about_recovery == is_about_recovery)
+            .filter(|rule| rule.needs_complete_run == needs_complete_run)
         {
             let missing = (rule.missing)(run).into_iter();
             self.coverage

@@ -21,8 +21,9 @@ use crate::traces::{Election, MutantSeen, ViolationRecord};
 
 /// What a run observed. Nothing in it is excused or left out; [`decide`](crate::decide) says what it proves. The default is that
 /// of a history that was checked without a run.
+///
+/// A file must have these fields, or one without `failures` would pass. A field that is added later needs `#[serde(default)]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Observations {
     /// What the rules need to know of the test.
     pub test: TestFacts,

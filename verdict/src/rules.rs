@@ -266,7 +266,7 @@ pub(crate) struct Requirement {
     needs: &'static str,
     pub gap: GapKind,
     /// Whether it applies only to an external system, and only if no failure or interruption explains what is missing.
-    pub is_about_recovery: bool,
+    pub needs_complete_run: bool,
     /// What is missing.
     pub missing: fn(&Observations) -> Vec<String>,
 }
@@ -275,7 +275,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 5] = [
     Requirement {
         needs: "At most about a tenth of a function's responses are unreadable, and none because of a mistake in the system file.",
         gap: GapKind::UnreadableResponses,
-        is_about_recovery: false,
+        needs_complete_run: false,
         missing: |run| {
             let lines = run.unreadable.iter().filter_map(|(f, responses)| {
                 let successes = run.coverage.functions.get(f).map_or(0, |counts| counts.ok);
@@ -290,7 +290,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 5] = [
     Requirement {
         needs: "Each node with undamaged data was ready, and served a probe or rejected it as a healthy follower does.",
         gap: GapKind::RecoveryNotShown,
-        is_about_recovery: true,
+        needs_complete_run: true,
         missing: |run| {
             let has_recovered = |node: &Node| {
                 run.recovery
@@ -308,16 +308,16 @@ pub(crate) static REQUIREMENTS: [Requirement; 5] = [
     Requirement {
         needs: "All final reads succeeded.",
         gap: GapKind::CutShort,
-        is_about_recovery: true,
+        needs_complete_run: true,
         missing: |run| Vec::from_iter(reason(!run.has_final_reads, "the final reads are incomplete")),
     },
     Requirement {
         needs: "If all nodes served reads at the same time in the main phase, none failed all its final reads.",
         gap: GapKind::RecoveryNotShown,
-        is_about_recovery: true,
+        needs_complete_run: false,
         missing: |run| {
             let requests = &run.requests;
-            let lines = nodes_of(run).filter_map(|node| {
+            let lines = nodes_of(run).filter(|_| run.has_final_reads).filter_map(|node| {
                 let read = requests.last(Stage::FinalRead, node)?;
                 let has_served = requests.successes(Stage::FinalRead).any(|one| one.node == node);
                 (requests.followers_reject && requests.was_served_everywhere(read) && !has_served)
@@ -329,7 +329,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 5] = [
     Requirement {
         needs: "The cluster accepted a write after the final reads, if the workload writes.",
         gap: GapKind::RecoveryNotShown,
-        is_about_recovery: true,
+        needs_complete_run: true,
         missing: |run| {
             let is_shown = run.accepted_write && run.requests.successes(Stage::LastWrite).next().is_some();
             Vec::from_iter(reason(

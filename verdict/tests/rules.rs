@@ -38,11 +38,15 @@ fn add(run: &mut Observations, stage: Stage, node: u16, ending: Ending) {
 
 /// Two nodes that recovered.
 fn healthy() -> Observations {
-    let stored = json!({
+    let fields = json!({
         "test": {"nodes": 2, "is_external": true, "recovery_limit_ms": LIMIT_MS},
         "recovery": [{"node": "n1", "after": 1, "evidence": "served"}, {"node": "n2", "after": 1, "evidence": "served"}],
         "has_final_reads": true, "tried_write": true, "accepted_write": true,
     });
+    let mut stored = json!(Observations::default());
+    for (name, value) in fields.as_object().unwrap() {
+        stored[name] = value.clone();
+    }
     let mut run = serde_json::from_value(stored).unwrap();
     for stage in [Stage::Main, Stage::Recovery, Stage::FinalRead, Stage::LastWrite] {
         for node in [1, 2] {
@@ -135,6 +139,12 @@ fn overload(run: &mut Observations) {
         late_ms: 0,
         took_ms: 100,
     });
+}
+
+fn unread_node(run: &mut Observations) {
+    fail(run, Stage::FinalRead, 2);
+    run.requests.followers_reject = true;
+    run.requests.served_everywhere.insert(("read".to_owned(), 0));
 }
 
 fn control(run: &mut Observations) {
@@ -253,11 +263,7 @@ fn a_claim_whose_evidence_is_removed_is_unknown() {
         |run| run.requests.exchanges.retain(|one| one.stage != Stage::LastWrite),
         |run| run.has_final_reads = false,
         |run| run.accepted_write = false,
-        |run| {
-            fail(run, Stage::FinalRead, 2);
-            run.requests.followers_reject = true;
-            run.requests.served_everywhere.insert(("read".to_owned(), 0));
-        },
+        unread_node,
     ];
     for (index, removal) in removals.into_iter().enumerate() {
         assert_eq!(verdict(&[removal]).outcome, RunOutcome::Unknown, "{index}");
@@ -266,6 +272,26 @@ fn a_claim_whose_evidence_is_removed_is_unknown() {
         decide(&healthy(), Default::default()).outcome,
         RunOutcome::Unknown
     );
+}
+
+#[test]
+fn a_file_that_lacks_a_section_is_not_read_as_a_run_without_failures() {
+    let stored = json!(observe(&[crash]));
+    for (name, _) in stored
+        .as_object()
+        .unwrap()
+        .iter()
+        .filter(|(_, value)| !value.is_null())
+    {
+        let mut less = stored.clone();
+        less.as_object_mut().unwrap().remove(name);
+        assert!(serde_json::from_value::<Observations>(less).is_err(), "{name}");
+    }
+}
+
+#[test]
+fn a_crash_which_a_hunt_may_know_does_not_hide_an_unread_node() {
+    assert_eq!(verdict(&[unread_node, crash]).coverage.missing.len(), 1);
 }
 
 #[test]

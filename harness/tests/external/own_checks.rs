@@ -15,6 +15,10 @@ pub fn trials() -> Vec<Trial> {
         )
         .with_ignored_flag(!READS_BUFFERS),
         Trial::test(
+            "own checks: output that goes elsewhere is no evidence",
+            redirected,
+        ),
+        Trial::test(
             "own checks: a crash does not excuse a panic at the restart",
             restart,
         ),
@@ -88,6 +92,14 @@ fn unflushed_line() -> Result<(), Failed> {
     let before = "(echo panicked in a buffer; exec sleep 600) | cut -c 1-99 &";
     let verdict = run(before, "fail_on_log = 'panicked'", "", 1)?;
     assert_eq!(verdict["anomalies"][0]["signature"], "panicked in a buffer");
+    Ok(())
+}
+
+fn redirected() -> Result<(), Failed> {
+    for before in ["exec >/dev/null 2>&1", "exec >log"] {
+        let verdict = run(before, "fail_on_log = 'panicked'", "", 2)?;
+        assert_eq!(verdict_of(&verdict, "logs"), Some("unknown"), "{before}");
+    }
     Ok(())
 }
 

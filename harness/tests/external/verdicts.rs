@@ -26,6 +26,8 @@ pub fn trials() -> Vec<Trial> {
         trial("unreadable responses make the verdict unknown", unreadable),
         in_python("inferred offsets prove no violation", inferred_offsets),
         in_python("a stalled control node excuses a timeout", stalled),
+        in_python("a driver's failed assertion is a violation", asserting_driver),
+        trial("a run with a truncated history is not valid", truncated),
     ]
 }
 
@@ -80,6 +82,37 @@ fn rejecting_followers() -> Result<(), Failed> {
         assert!(!output.contains(" term"), "{output}");
     }
     Ok(())
+}
+
+fn asserting_driver() -> Result<(), Failed> {
+    let function = "    if op['f'] == 'write':
+        state[op['key']] = op['value']
+    return {'ok': True, 'value': state.get(op['key'])}
+import os
+path = os.environ['ANTITHESIS_SDK_LOCAL_OUTPUT']
+print(f'Assertion output will be sent to: \"{path}\"\\n')
+fields = dict(assert_type='always', message='sorted', condition=False, hit=True, must_hit=True)
+print(json.dumps({'antithesis_assert': fields}), file=open(path, 'w'), flush=True)";
+    let folder = scripted("['read', 'write']", function, "")?;
+    let file = std::fs::read_to_string(folder.path().join("mykv.toml"))?;
+    write(
+        folder.path(),
+        &file.replace("[node]", "[node]\nassertions = true"),
+    )?;
+    test(&folder, &[], 1, &["An assertion failed on driver"]).map(drop)
+}
+
+fn truncated() -> Result<(), Failed> {
+    let folder = store("none", "")?;
+    test(&folder, &["-w", "register"], 0, &[])?;
+    let path = folder.path().join("results/runs/latest/history.jsonl");
+    let history = std::fs::read_to_string(&path)?;
+    std::fs::write(path, String::from_iter(history.split_inclusive('\n').take(50)))?;
+    expect(
+        perjury(folder.path(), &["check", "latest"])?,
+        2,
+        &["the history has only"],
+    )
 }
 
 fn stale_set() -> Result<(), Failed> {

@@ -26,6 +26,7 @@ use perjury_results::{RunFolder, TestRecord, VerdictRecord};
 use perjury_runner::exit;
 use perjury_verdict::{Checked, Observations, decide, redecide};
 use perjury_workloads::recorded::{Choices, WorkloadModel};
+use perjury_workloads::{Gap, GapKind};
 
 use super::{CommandError, Outcome, ci, environments, generals};
 use args::CheckArgs;
@@ -391,6 +392,11 @@ impl<'a> CheckSettings<'a> {
             false => Vec::new(),
         });
         let verdict = if let Some(seen) = run.observations().map_err(CommandError::from)? {
+            let (read, recorded) = (reading.history.operations.len() as u64, seen.operations);
+            if read < recorded {
+                let message = format!("the history has only {read} of the run's {recorded} operations");
+                history.gaps.push(Gap::new(GapKind::CutShort, message));
+            }
             Some(decide(&seen, history.clone()).to_record(&seen, &record.id, began.elapsed()))
         } else {
             let stored = run.verdict().map_err(CommandError::from)?;
