@@ -61,7 +61,8 @@ pub fn count_run(
     let failures: Vec<_> = verdict.failures().into_iter().chain(hidden).map(count).collect();
     let mut excused: Vec<(CountedFailure, ExcuseKind)> = Vec::new();
     for (failure, why) in verdict.excused_failures() {
-        let failure = count(failure);
+        let mut failure = count(failure);
+        failure.description = format!("{}; {}", failure.description.trim_end_matches('.'), why.reason);
         let mut listed = failures.iter().chain(excused.iter().map(|(one, _)| one));
         if !failure.is_known && listed.all(|one| one.kind != failure.kind) {
             excused.push((failure, why.excuse));

@@ -409,11 +409,12 @@ impl Tally {
     }
 }
 
-/// A report without its times, ids and node names. Source locations such as `wal.rs:88` stay.
+/// A report without its times, ids, node names and line in the log. Source locations such as `wal.rs:88` stay.
 fn stable_words(report: &str) -> String {
     let is_location = |word: &str| {
         let extension = word.split_once(':').and_then(|(file, _)| file.rsplit_once('.'));
-        extension.is_some_and(|(_, extension)| extension.chars().all(char::is_alphabetic))
+        extension
+            .is_some_and(|(_, extension)| extension != "log" && extension.chars().all(char::is_alphabetic))
     };
     let words = report.split_whitespace();
     words

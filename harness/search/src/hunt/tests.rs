@@ -44,7 +44,7 @@ fn crashes(signatures: &[&str]) -> Value {
     let crash = |one: &&str| {
         json!({
             "at": 1, "node": "n1", "kind": "crash", "reason": format!("n1 said {one}"), "signature": one,
-            "former_signature": one.starts_with("signal").then_some(""),
+            "former_signature": (!one.starts_with("panic")).then_some(""),
         })
     };
     json!({"outcome": "invalid", "system_failures": Vec::from_iter(signatures.iter().map(crash))})
@@ -247,6 +247,17 @@ fn former_kinds_match_whole_entries_and_former_baselines() {
 }
 
 #[test]
+fn a_former_baseline_of_a_signal_does_not_cover_an_exit_code() {
+    let exit = &verdict(&crashes(&["exit code 3"])).failures()[0];
+    let covers = |headline| {
+        Baseline::new(baseline(0, "node crashed", headline), "kv.toml")
+            .unwrap()
+            .contains(exit)
+    };
+    assert!(covers("it exited with code 3") && !covers("it was killed by signal 11"));
+}
+
+#[test]
 fn the_baseline_of_another_system_is_rejected() {
     assert!(Baseline::new(baseline(0, "outage", ""), "etcd").is_err());
 }
@@ -267,6 +278,7 @@ fn an_excused_failure_is_repeated_once_with_less_load() {
         assert!(second.rate < first.rate && second.load.value_size < first.load.value_size);
         assert_eq!((record.failed, record.excused.len()), (failed, open));
         assert_eq!(text.matches("excused: did not recover: 1 run").count(), open);
+        assert_eq!(text.matches("n1 is silent; busy").count(), open);
         assert!(record.excused.iter().all(|group| group.folder.is_some()));
         assert!(
             record
@@ -318,11 +330,14 @@ fn reports_in_the_logs_of_valid_runs_are_named() {
     let (record, text, _) = hunt(
         &[],
         1,
-        &[7, 81].map(|pid| json!({"log_reports": [format!("data race (pid={pid})")]})),
+        &[7, 81].map(|pid| json!({"log_reports": [format!("n{pid}.log:{pid}: data race (pid={pid})")]})),
     );
     assert_eq!(
         (record.exit_code, &*text),
-        (exit::VALID, "in the logs of 2 runs: data race (pid=7)\n")
+        (
+            exit::VALID,
+            "in the logs of 2 runs: n7.log:7: data race (pid=7)\n"
+        )
     );
 }
 
