@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use perjury_checker::Verdict;
+
 use crate::evidence::Evidence;
 use crate::github::escape_markdown;
 use crate::{counterexample, words};
@@ -9,12 +11,31 @@ use crate::{counterexample, words};
 const MAX_LINE_CHARS: usize = 500;
 const MAX_COUNTEREXAMPLE_LINES: usize = 10;
 
-/// Renders the version, the steps, the expected and the observed behaviour. `command` reads `plan` from `plan.json`.
-pub fn render(evidence: &Evidence, plan: &str, command: &str, rate: &str) -> String {
+/// Renders the version, the steps, the expected and the observed behaviour for one kind of failure. `command` reads `plan` from `plan.json`.
+pub fn render(evidence: &Evidence, kind: &str, plan: &str, command: &str, rate: &str) -> String {
     let mut out = String::new();
     // Writing to a string cannot fail.
-    let _ = write(&mut out, evidence, plan, command, rate);
+    let _ = write(&mut out, evidence, kind, plan, command, rate);
     out
+}
+
+/// One line about the run's failure of this kind, which need not be its first.
+pub fn headline(evidence: &Evidence, kind: &str) -> String {
+    describe_secondary(evidence, kind).unwrap_or_else(|| evidence.headline())
+}
+
+/// `None` if the run's own headline is about this kind.
+fn describe_secondary(evidence: &Evidence, kind: &str) -> Option<String> {
+    let failures = evidence.verdict.as_ref()?.failures();
+    let is_general = |own: &str| own.split_once(": ").is_some_and(|(general, _)| general == kind);
+    match failures
+        .iter()
+        .position(|one| one.is_named(kind) || is_general(&one.kind))
+    {
+        Some(0) => None,
+        Some(index) => Some(failures[index].description.clone()),
+        None => Some(format!("The run shows \"{kind}\" behind another anomaly.")),
+    }
 }
 
 /// One line for each fault, on the clock of the history.
@@ -36,12 +57,19 @@ pub fn fault_steps(evidence: &Evidence) -> Vec<String> {
     steps.collect()
 }
 
-fn write(out: &mut String, evidence: &Evidence, plan: &str, command: &str, rate: &str) -> std::fmt::Result {
+fn write(
+    out: &mut String,
+    evidence: &Evidence,
+    kind: &str,
+    plan: &str,
+    command: &str,
+    rate: &str,
+) -> std::fmt::Result {
     let test = &evidence.test;
     let text = |text: &str| escape_markdown(&words::sanitize(text, MAX_LINE_CHARS));
     let file = test.system_file.as_ref();
     let system = text(file.map_or(test.system.as_str(), |file| file.name()));
-    writeln!(out, "## {system}: {}\n", text(&evidence.headline()))?;
+    writeln!(out, "## {system}: {}\n", text(&headline(evidence, kind)))?;
     let version = match file.map(|file| file.version.as_deref()) {
         Some(Some(version)) => text(version),
         Some(None) => "not recorded; add `version` under `[node]` in the system file".to_owned(),
@@ -69,7 +97,11 @@ fn write(out: &mut String, evidence: &Evidence, plan: &str, command: &str, rate:
     for (number, step) in (2..).zip(fault_steps(evidence).into_iter().chain([last])) {
         writeln!(out, "{number}. {}", text(&step))?;
     }
-    let violation = evidence.verdict.as_ref().and_then(|verdict| verdict.violation());
+    let (secondary, property) = (describe_secondary(evidence, kind), kind.split(": ").next());
+    let findings = evidence.verdict.iter().flat_map(|verdict| &verdict.findings);
+    let violation = findings
+        .filter(|one| one.verdict == Verdict::Invalid)
+        .find(|one| secondary.is_none() || Some(&*one.property) == property);
     let expected = match violation {
         Some(finding) => test
             .claim()
@@ -81,10 +113,16 @@ fn write(out: &mut String, evidence: &Evidence, plan: &str, command: &str, rate:
         "\n### Expected\n\n{}.\n\n### Observed\n",
         text(&words::capitalize(&expected))
     )?;
+    // A finding's sentence and first counterexample may be about another of its anomalies.
+    let violation = violation.filter(|one| {
+        secondary
+            .as_ref()
+            .is_none_or(|line| *line == words::first_line(&one.sentence))
+    });
     writeln!(
         out,
         "{}\n",
-        text(&violation.map_or_else(|| evidence.headline(), |finding| finding.sentence.clone()))
+        text(&violation.map_or_else(|| headline(evidence, kind), |finding| finding.sentence.clone()))
     )?;
     let story = violation
         .map(|finding| counterexample::counterexample_lines(finding, test))

@@ -22,6 +22,7 @@ pub fn trials() -> Vec<Trial> {
         Trial::test("known failures: only new ones fail a hunt", only_new_ones_fail),
         Trial::test("known failures: mistakes in [hunt] are reported", mistakes),
         Trial::test("hunt: the number of nodes varies", sizes),
+        Trial::test("hunt: one without faults continues with a new seed", continued),
     ]
 }
 
@@ -110,7 +111,11 @@ fn only_new_ones_fail() -> Result<(), Failed> {
     expect(
         shrink("node crashed: panic twice")?,
         0,
-        &["shrinking \"node crashed: panic twice\"", "1 of 1 run"],
+        &[
+            "shrinking \"node crashed: panic twice\"",
+            "1 of 1 run",
+            "exited with code 1",
+        ],
     )
 }
 
@@ -136,5 +141,20 @@ fn sizes() -> Result<(), Failed> {
     let (_, output) = perjury(folder.path(), &Vec::from_iter(line.split(' ')))?;
     let started = [1, 2, 3].map(|size| folder.path().join(format!("size-{size}")).exists());
     assert_eq!(started, [true, true, false], "{output}");
+    Ok(())
+}
+
+fn continued() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    write(folder.path(), &described("none")?)?;
+    let line = "hunt --system ./mykv.toml --seed 1 -t 1s -w register -n none --runs 1 --continue";
+    let seed = || -> Result<String, Failed> {
+        let (_, output) = perjury(folder.path(), &Vec::from_iter(line.split(' ')))?;
+        let run = output
+            .lines()
+            .find_map(|line| line.split_once(", register under"));
+        Ok(run.ok_or(&output)?.0.to_owned())
+    };
+    assert_ne!(seed()?, seed()?);
     Ok(())
 }

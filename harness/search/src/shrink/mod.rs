@@ -190,6 +190,7 @@ pub fn shrink(
         let example = shrunk.example.as_ref().unwrap_or(evidence);
         let text = bug_report::render(
             example,
+            &shrunk.kind,
             &plan_json(&shrunk.best)?,
             &portable_command,
             &shrunk.rate(),

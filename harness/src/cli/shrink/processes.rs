@@ -110,7 +110,10 @@ fn report(shrunk: &Shrunk, original: &Evidence, options: &Options, as_json: bool
     } else {
         let example = shrunk.example.as_ref().unwrap_or(original);
         let mut lines = bug_report::fault_steps(example);
-        lines.extend([example.headline(), format!("reproduced: {}", shrunk.rate())]);
+        lines.extend([
+            bug_report::headline(example, kind),
+            format!("reproduced: {}", shrunk.rate()),
+        ]);
         lines.push(format!("plan: {}", plan.display()));
         lines.push(format!("bug report: {}", text_file.display()));
         lines.extend(
