@@ -4,13 +4,13 @@ use std::fmt::Write;
 
 use anstyle::{AnsiColor, Style};
 use perjury_checker::{Finding, Verdict, Witness};
+use perjury_verdict::{RunOutcome, VerdictRecord};
 
 use crate::evidence::Evidence;
 use crate::folder::RunFolder;
 use crate::headline::{self, Badge, Headline};
 use crate::record::TestRecord;
 use crate::{availability, causes, counterexample, words};
-use perjury_verdict::{RunOutcome, VerdictRecord};
 
 /// Options of [`render_summary_with`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::{History, Outcome, Value};
 use perjury_nemesis::Node;
-use perjury_verdict::{ClusterView, FaultRecord, Notice, Phase};
+use perjury_verdict::{ClusterView, FaultRecord, Notice, Phase, VerdictRecord};
 
 use crate::agreement::AgreementRecord;
 use crate::gossip::GossipRecord;
@@ -12,7 +12,6 @@ use crate::likelihood::LikelihoodRecord;
 use crate::messages::StoredMessages;
 use crate::record::TestRecord;
 use crate::times::operation_times;
-use perjury_verdict::VerdictRecord;
 
 /// Everything that was recorded about a run.
 #[derive(Clone, Debug)]

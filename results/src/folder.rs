@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use perjury_nemesis::Node;
-use perjury_verdict::{FaultRecord, Notice, Observations};
+use perjury_verdict::{FaultRecord, Notice, Observations, RunOutcome, VerdictRecord};
 
 use crate::agreement::AgreementRecord;
 use crate::error::StoreError;
@@ -19,7 +19,6 @@ use crate::layout::{
 };
 use crate::likelihood::LikelihoodRecord;
 use crate::record::{SCHEMA, TestRecord};
-use perjury_verdict::{RunOutcome, VerdictRecord};
 
 /// How many bytes at the end of each node's log a report reads.
 const LOG_TAIL_BYTES: u64 = 256 * 1024;

@@ -2,13 +2,13 @@
 
 use perjury_checker::transactions::{IsolationLevel, Phenomenon};
 use perjury_checker::{Finding, Verdict, Witness};
+use perjury_verdict::{RunOutcome, SystemFailure, VerdictRecord};
 use perjury_workloads::kafka;
 
 use crate::evidence::Evidence;
 use crate::loss::Loss;
 use crate::witness::{culprit, violation_of};
 use crate::words;
-use perjury_verdict::{RunOutcome, SystemFailure, VerdictRecord};
 
 /// The maximum length of the text that a headline and its details are taken from.
 pub(crate) const MAX_HEADLINE_CHARS: usize = 1_000;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use perjury_checker::words::abridge;
 use perjury_checker::{Finding, Verdict};
+use perjury_verdict::{RunOutcome, VerdictRecord};
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::evidence::Evidence;
@@ -15,7 +16,6 @@ use crate::headline::Headline;
 use crate::record::TestRecord;
 use crate::{availability, causes};
 use crate::{counterexample, headline, words};
-use perjury_verdict::{RunOutcome, VerdictRecord};
 
 /// The maximum length of a description.
 const MAX_DESCRIPTION_CHARS: usize = 8_000;

@@ -7,14 +7,13 @@ use std::ops::Range;
 use std::path::Path;
 
 use perjury_nemesis::Node;
-use perjury_verdict::{Fate, Message, Messages};
+use perjury_verdict::{Fate, Message, Messages, VerdictRecord};
 use serde::{Deserialize, Serialize};
 
 use crate::error::StoreError;
 use crate::files::LineWriter;
 use crate::record::SCHEMA;
 use crate::witness::focus_time;
-use perjury_verdict::VerdictRecord;
 
 /// The most messages that are stored; about 2 MB at 30 bytes each.
 const MAX_MESSAGES: usize = 60_000;

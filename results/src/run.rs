@@ -6,14 +6,13 @@ use std::path::PathBuf;
 use perjury_checker::Event;
 use perjury_checker::formats::{add_header, write_event};
 use perjury_nemesis::Node;
-use perjury_verdict::{FaultRecord, Messages, Notice, Observations, SCHEMA};
+use perjury_verdict::{FaultRecord, Messages, Notice, Observations, SCHEMA, VerdictRecord};
 
 use crate::error::StoreError;
 use crate::files::{LineWriter, write_json};
 use crate::folder::RunFolder;
 use crate::layout::{CLUSTER, FAULTS, HISTORY, MESSAGES, NODES, OBSERVATIONS, RunLock, TEST, VERDICT};
 use crate::record::TestRecord;
-use perjury_verdict::VerdictRecord;
 
 /// Writes the runner's notices to disk as they arrive, so that the history can still be checked if the control node is
 /// killed. Holds the run's lock.

@@ -10,12 +10,12 @@ use perjury_checker::words::duration;
 use perjury_nemesis::paced::{DWELL_MS, QUIET_MS, Until};
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_verdict::requests::{Ending, Exchange};
+use perjury_verdict::{Availability, MissedFailover, ObservedFailover};
 use perjury_workloads::{Coverage, Failovers, Gap, GapKind};
 
 use crate::clients::OpenOperation;
 use crate::options::{External, Failover, MS};
 use crate::step::Answer;
-use perjury_verdict::{Availability, MissedFailover, ObservedFailover};
 
 /// A node is presumed to lead once it has accepted this many writes in a row.
 const STREAK: u32 = 20;

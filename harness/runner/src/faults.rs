@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::EventKind;
 use perjury_nemesis::{Fault, Link, Node, Plan, PlanStep, ResolvedFault, Situation, StepKind, describe};
+use perjury_verdict::{HarnessError, HarnessErrorKind};
 
 use crate::coverage::CoverageCounter;
 use crate::record::HistoryRecorder;
 use crate::step::{Action, FaultEffect, FaultRecord, Notice};
-use perjury_verdict::{HarnessError, HarnessErrorKind};
 
 /// The number of attempts to heal a fault, unless it removed a node.
 const HEAL_TRIES: u32 = 3;

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 
 use perjury_checker::{Function, Key, Value};
 use perjury_nemesis::Node;
+use perjury_verdict::Failure;
 use perjury_workloads::{Call, Workload};
 
 use crate::clients::OpenOperation;
 use crate::options::{External, MS};
 use crate::timers::{Timer, Timers};
-use perjury_verdict::Failure;
 
 /// The number of final calls that are sent to every node.
 const READ_EVERYWHERE: usize = 8;

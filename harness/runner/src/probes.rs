@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use perjury_checker::{Function, Key, Value};
 use perjury_nemesis::Node;
+use perjury_verdict::RecoveryEvidence;
 use perjury_workloads::Call;
 
 use crate::step::Answer;
-use perjury_verdict::RecoveryEvidence;
 
 /// The key that probes read. No workload uses it, and probes are not part of the history.
 pub const PROBE_KEY: &str = "probe";

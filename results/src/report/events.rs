@@ -6,13 +6,13 @@ use perjury_checker::verdict::StoryLine;
 use perjury_checker::words::{Timing, error_suffix, predicate};
 use perjury_checker::{Function, Operation, Outcome, Value, Witness};
 use perjury_nemesis::Node;
+use perjury_verdict::TracedStep;
 
 use super::logs::Logs;
 use crate::evidence::Evidence;
 use crate::times::{TimeFormat, operation_times};
 use crate::witness::{distance_from_cause, time_span, violation_of};
 use crate::{names, words};
-use perjury_verdict::TracedStep;
 
 /// The most faults and leader changes that are listed; the rest are counted.
 const MAX_CONTEXT_SENTENCES: usize = 12;

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use askama::Template;
+use perjury_verdict::{RunOutcome, VerdictRecord};
 
 use super::hunt;
 use super::page::{STYLE, render_page, security_policy};
@@ -13,7 +14,6 @@ use crate::headline::Badge;
 use crate::hunt::HuntFolder;
 use crate::store::{ListedRun, RunStore};
 use crate::{StoreError, headline, words};
-use perjury_verdict::{RunOutcome, VerdictRecord};
 
 const SCRIPT: &str = include_str!("../../assets/store.js");
 

@@ -1,13 +1,12 @@
 //! The report's tables: results, coverage, recovery, faults and configuration.
 
 use perjury_checker::Verdict;
-use perjury_verdict::FaultRecord;
+use perjury_verdict::{FaultRecord, VerdictRecord};
 
 use super::charts::format_moment;
 use super::timeline::phase_name;
 use crate::evidence::Evidence;
 use crate::{headline, words};
-use perjury_verdict::VerdictRecord;
 
 /// The most rows in the table of faults.
 const MAX_FAULTS: usize = 500;

@@ -10,6 +10,7 @@
 
 use perjury_nemesis::Node;
 use perjury_verdict::requests::Stage;
+use perjury_verdict::{Failure, HarnessError, HarnessErrorKind};
 use perjury_workloads::GapKind;
 
 use super::recovery::WriteCheck;
@@ -18,8 +19,6 @@ use crate::options::MS;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Notice, Phase};
 use crate::timers::Timer;
-use perjury_verdict::Failure;
-use perjury_verdict::{HarnessError, HarnessErrorKind};
 
 /// The pause before an unavailable node is probed again, in thousandths of the request timeout (taken as at least a
 /// second).

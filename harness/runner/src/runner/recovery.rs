@@ -11,6 +11,7 @@ use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Outcome, Value};
 use perjury_nemesis::Node;
 use perjury_verdict::requests::{Ending, Stage};
+use perjury_verdict::{Failure, Recovery, RecoveryEvidence};
 use perjury_workloads::{Call, GapKind};
 
 use crate::clients::{OpenOperation, Purpose};
@@ -21,7 +22,6 @@ use crate::record::OperationResult;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, DRIVER_TIMEOUT, Notice, Phase, Receipt};
 use crate::timers::Timer;
-use perjury_verdict::{Failure, Recovery, RecoveryEvidence};
 
 /// How long a damaged node gets to recover. After that, the final reads go to the others.
 const DAMAGED_GRACE_MS: u64 = 5_000;
