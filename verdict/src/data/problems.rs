@@ -14,6 +14,8 @@ use super::quote;
 const SUMMARY_WORDS: &str = "check clean count database detected error errors fail failed false found healthy in intact \
     integrity issue issues main ok passed problem problems result status success total valid were";
 
+const FLAG_WORDS: [&str; 6] = ["clean", "consistent", "healthy", "intact", "ok", "valid"];
+
 /// How many letters of a long problem identify it in an output that was cut.
 const IDENTIFYING_LETTERS: usize = 50;
 
@@ -138,9 +140,12 @@ impl HealthyOutput {
     }
 
     fn contains(&self, entry: &Entry) -> bool {
+        let signature = entry.signature();
+        // A count or a duration may fall to zero, but not a flag such as `index_ok`.
+        let is_flag = signature.split(' ').any(|word| FLAG_WORDS.contains(&word));
         self.0
-            .get(&entry.signature())
-            .is_some_and(|zeros| entry.zeros() >= *zeros)
+            .get(&signature)
+            .is_some_and(|zeros| entry.zeros() == *zeros || entry.zeros() > *zeros && !is_flag)
     }
 }
 

@@ -163,6 +163,10 @@ fn each_problem_is_an_anomaly_whose_description_quotes_no_other() {
             "fsck 1.2\nok",
             "fsck 1.2\nErrors:\n  page 1 leaked\n  row 7 missing\n---\n2 errors found",
         ),
+        (
+            "leaked: 0\nmissing_ok: 1\ntook: 1",
+            "leaked: 3\nmissing_ok: 0\ntook: 0",
+        ),
         ("0 leaked\n0 torn\n0 missing", "3 leaked\n0 torn\n1 missing"),
         (
             "[]",

@@ -118,6 +118,11 @@ fn is_fatal_message(line: &str) -> bool {
     ];
     contains_any(line, &["FATAL", "PANIC"]) && has_word(&["fatal", "panic"])
         || contains_any(&lower, &levels)
+        // glog, and the C++ runtime.
+        || contains_any(line, &["] Check failed: ", "  what():  "])
+        || lower.split_once("panic: ").is_some_and(|(before, _)| !before.trim_end_matches([' ', '_', '-']).ends_with(char::is_alphabetic))
+        // Only a source location keeps its colon in a signature.
+        || has_word(&["assert", "assertion", "fatal", "panic"]) && signature_of_report(&[line]).contains(':')
         || crash_position(&[line]).is_some()
             && has_word(&[
                 "error",
@@ -224,7 +229,20 @@ impl End<'_> {
     /// Whether a line outside of the reports says why the process ended.
     fn explains(&self, index: usize, cause: &[Report]) -> bool {
         let line = self.lines[index];
-        if index < self.first_recent || Self::is_in(&self.reports, index) || !is_fatal_message(line) {
+        let precedes_abort = index + 1 == self.lines.len()
+            && self.has_signal(&ABORT_SIGNALS)
+            && crash_position(&[line]).is_some();
+        let was_survived = || {
+            let own = signature_of_report(&[line]);
+            self.lines[..self.first_recent]
+                .iter()
+                .any(|earlier| signature_of_report(&[earlier]) == own)
+        };
+        if index < self.first_recent
+            || Self::is_in(&self.reports, index)
+            || !(is_fatal_message(line) || precedes_abort)
+            || was_survived()
+        {
             return false;
         }
         match cause
@@ -262,8 +280,21 @@ impl End<'_> {
         let own: Vec<&str> = (0..self.lines.len())
             .map(|index| if is_own(index) { self.lines[index] } else { "" })
             .collect();
-        let start = crash_position(&own).or(cause.first().map(|report| report.lines.start))?;
-        Some(self.signature_at(start))
+        let start = crash_position(&own).or(own.iter().position(|line| !line.is_empty()))?;
+        let parts = [start]
+            .into_iter()
+            .chain(self.end_of_chain(cause).filter(|end| *end > start));
+        Some(Vec::from_iter(parts.map(|index| self.signature_at(index))).join(" "))
+    }
+
+    /// The first line of the last exception in a chain. Different errors may share the first.
+    fn end_of_chain(&self, cause: &[Report]) -> Option<usize> {
+        (cause.first()?.lines.start..cause.last()?.lines.end)
+            .rev()
+            .find_map(|index| match self.lines[index] {
+                line if line.starts_with("Caused by: ") => Some(index),
+                line => line.contains(" above exception").then_some(index + 1),
+            })
     }
 
     /// The signature of a crash without a report.

@@ -41,9 +41,7 @@ fn ordinary_crashes() -> Vec<(Ending, String)> {
             "Traceback (most recent call last):\n  File \"node.py\", line 7, in serve\n    step()\n{error}\n"
         )
     };
-    let chained = "\nDuring handling of the above exception, another exception occurred:\n\n";
-    let java = "java.lang.IllegalStateException: gap\n\tat kv.Log.append(Log.java:12)\nCaused by: java.io.IOException\n\t\
-        at kv.Disk.write(Disk.java:5)\n\t... 1 more\n";
+    let java = "java.lang.IllegalStateException: gap\n\tat kv.Log.append(Log.java:12)\n";
     vec![
         (Ending::Code(101), rust.to_owned()),
         (Ending::Code(1), format!("{rust}FATAL: shutting down\n")),
@@ -63,10 +61,6 @@ fn ordinary_crashes() -> Vec<(Ending, String)> {
             format!("{{\"level\":\"panic\",\"msg\":\"lost log\"}}\npanic: lost log\n{stack}"),
         ),
         (Ending::Code(1), python("AssertionError")),
-        (
-            Ending::Code(1),
-            python("KeyError: 'k1'") + chained + &python("ValueError"),
-        ),
         (Ending::Code(1), format!("Exception in thread \"main\" {java}")),
         (
             Ending::Code(1),
@@ -175,6 +169,43 @@ fn a_last_fatal_message_names_the_crash_unless_it_follows_from_the_report() {
     ] {
         assert_eq!(name(last), name(""), "{last}");
     }
+}
+
+#[test]
+fn different_causes_have_different_names_and_keep_their_released_ones() {
+    let python = "Traceback (most recent call last):\n  File \"db.py\", line 7, in get\n";
+    let chained = format!(
+        "{python}KeyError\n\nDuring handling of the above exception, another exception occurred:\n\n{python}CAUSE"
+    );
+    let java = "Exception in thread \"main\" kv.StartException\n\tat kv.Main.main(Main.java:9)\nCaused by: CAUSE\n\t... 1 more";
+    for (ending, output) in [
+        (Ending::Code(1), &*chained),
+        (Ending::Code(1), java),
+        (Ending::Code(1), "[n1] panic: CAUSE\nshutting down"),
+        (signal("SIGABRT"), "kv panic (CAUSE)"),
+        (signal("SIGSEGV"), "ASSERT pager.c:269: CAUSE\nbye"),
+        (
+            signal("SIGABRT"),
+            "F1230 10:00:00.1 7 pager.cc:269] Check failed: CAUSE\n*** stack trace ***",
+        ),
+        (
+            signal("SIGABRT"),
+            "terminate called after throwing an instance of 'std::runtime_error'\n  what():  CAUSE",
+        ),
+    ] {
+        let name = CrashName::of(&ending, "", output);
+        let own = name.signature.unwrap();
+        assert!(own.contains("CAUSE"), "{output}: {own}");
+        assert_eq!(
+            name.former_signature.unwrap_or(own),
+            crash_signature(output).unwrap_or_default()
+        );
+    }
+    let survived = "[n1] panic: pinned\n";
+    assert_eq!(
+        signature(&signal("SIGABRT"), survived, survived),
+        "signal SIGABRT"
+    );
 }
 
 #[test]
