@@ -2,7 +2,7 @@
 //!
 //! The text of an error is never interpreted. It is only compared with the errors of the healthy cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_nemesis::Node;
 use serde::{Deserialize, Serialize};
@@ -14,6 +14,9 @@ const PROMPT_NS: u64 = 250 * MS;
 
 /// The words at the start of a response that identify its error. The rest may name a leader or a request.
 const IDENTIFYING_WORDS: usize = 3;
+
+/// Parts of the names of the JSON fields that hold an error's message.
+const MESSAGE_FIELDS: [&str; 6] = ["err", "message", "msg", "reason", "code", "detail"];
 
 /// Beyond this many entries in one stage, errors that differ only in their text share an entry.
 const MAX_ENTRIES: usize = 500;
@@ -136,15 +139,33 @@ impl Exchange {
         self.fastest_ns.saturating_sub(50 * MS) / 3 <= other.fastest_ns
     }
 
-    /// The words of the error, with a leading status code but without names, addresses and other numbers. A client library
-    /// may begin all its errors alike, so the whole text counts unless it is known to be a response.
+    /// The part of the error that identifies it. A client library may begin all its errors alike, so the whole text counts
+    /// unless it is known to be a response.
+    fn error_start(&self) -> Vec<&str> {
+        let words = self.error.split_whitespace();
+        if !self.has_response() {
+            return words.collect();
+        }
+        // A JSON body may have been truncated, so it is not parsed.
+        let parts = Vec::from_iter(self.error.split('"'));
+        let messages = parts.windows(3).filter(|field| {
+            field[1].trim() == ":"
+                && MESSAGE_FIELDS
+                    .iter()
+                    .any(|name| field[0].to_lowercase().contains(name))
+        });
+        let starts = Vec::from_iter(
+            messages.flat_map(|field| field[2].split_whitespace().take(IDENTIFYING_WORDS - 1)),
+        );
+        match starts.is_empty() {
+            true => words.take(IDENTIFYING_WORDS).collect(),
+            false => parts[0].split_whitespace().chain(starts).collect(),
+        }
+    }
+
+    /// Its words, with a leading status code but without names, addresses and other numbers.
     fn error_words(&self) -> impl Iterator<Item = &str> {
-        let limit = if self.has_response() {
-            IDENTIFYING_WORDS
-        } else {
-            usize::MAX
-        };
-        let words = self.error.split_whitespace().take(limit).enumerate();
+        let words = self.error_start().into_iter().enumerate();
         words.flat_map(|(index, word)| {
             let word = word.trim_matches(|letter: char| !letter.is_alphanumeric());
             let is_status = index < IDENTIFYING_WORDS && word.len() == 3 && word.parse::<u16>().is_ok();
@@ -160,12 +181,17 @@ impl Exchange {
             || self.ending == Ending::Fail && pairs.peek().is_some() && pairs.all(|(a, b)| a == b)
     }
 
+    /// Whether it is a rejection that differs from `other` at most in its message.
+    fn has_form_of(&self, other: &Exchange) -> bool {
+        let status = |one: &Exchange| one.error_words().find_map(|word| word.parse::<u16>().ok());
+        self.may_be_rejection()
+            && (self.ending, self.contact, status(self)) == (other.ending, other.contact, status(other))
+            && (self.has_response() || self.is_as_fast_as(other))
+    }
+
     /// Whether it is the same rejection as `other`.
     pub(crate) fn repeats(&self, other: &Exchange) -> bool {
-        self.may_be_rejection()
-            && (self.ending, self.contact) == (other.ending, other.contact)
-            && self.has_error_of(other)
-            && (self.has_response() || self.is_as_fast_as(other))
+        self.has_form_of(other) && self.has_error_of(other)
     }
 }
 
@@ -177,10 +203,12 @@ pub struct Requests {
     pub exchanges: Vec<Exchange>,
     /// Whether some nodes rejected the probe at the start, and all never served it at the same time.
     pub followers_reject: bool,
-    /// The functions that all nodes served at the same time, each with the index of its request.
+    /// The functions that all nodes served at the same time, each with the index of its request. Reads of absent keys do not count.
     pub served_everywhere: BTreeSet<(String, usize)>,
-    /// The same for those that a node rejected before any fault, and before it had served one.
-    pub rejected_from_start: BTreeSet<(String, usize)>,
+    /// The rejections that a node gave before any fault, and before it had served such a request. One of each form.
+    pub early_rejections: Vec<Exchange>,
+    /// The final reads that last failed at a node, and not as at a healthy follower, each with the time of its first failure.
+    pub failing_reads: BTreeMap<Node, BTreeMap<String, u64>>,
 }
 
 impl Requests {
@@ -233,16 +261,43 @@ impl Requests {
             .max_by_key(|one| one.last_at)
     }
 
-    /// Whether healthy nodes reject this request too, as followers do if only the leader serves it.
-    pub fn is_rejected_when_healthy(&self, request: &Exchange) -> bool {
-        let key = request.f.clone().map(|f| (f, request.variant));
-        let mut healthy = self.of(Stage::Healthy);
-        request.may_be_rejection() && key.is_some_and(|key| self.rejected_from_start.contains(&key))
-            || healthy.any(|other| request.is_same_request(other) && request.repeats(other))
+    /// Adds a request from before any fault to the early rejections, if it is one.
+    pub fn note_early(&mut self, new: &Exchange) {
+        let is_new = matches!(new.ending, Ending::Fail | Ending::Info)
+            && new.is_likely_rejection()
+            && !self
+                .earlier_successes()
+                .any(|old| old.node == new.node && old.is_same_request(new))
+            && !self.is_early_rejection(new);
+        self.early_rejections.extend(is_new.then(|| new.clone()));
+    }
+
+    fn is_early_rejection(&self, request: &Exchange) -> bool {
+        self.early_rejections
+            .iter()
+            .any(|early| request.is_same_request(early) && request.has_form_of(early))
+    }
+
+    /// Whether a final read failed as it would at a healthy follower.
+    pub fn is_rejected_when_healthy(&self, read: &Exchange) -> bool {
+        let probe = self
+            .last(Stage::Control, read.node)
+            .filter(|_| self.followers_reject);
+        let is_familiar = self
+            .of(Stage::Healthy)
+            .chain(probe)
+            .any(|other| read.repeats(other));
+        if !self.was_served_everywhere(read) {
+            return is_familiar || self.is_early_rejection(read);
+        }
+        // Its followers serve some keys only. This one has to show that it still does.
+        self.followers_reject
+            && is_familiar
+            && self.successes(Stage::FinalRead).any(|one| one.node == read.node)
     }
 
     /// Whether all nodes served this request at the same time.
-    pub fn was_served_everywhere(&self, request: &Exchange) -> bool {
+    fn was_served_everywhere(&self, request: &Exchange) -> bool {
         let mut served = self.served_everywhere.iter();
         served.any(|(f, variant)| request.f.as_ref() == Some(f) && request.variant == *variant)
     }
@@ -273,6 +328,23 @@ impl Requests {
             .min_by_key(|one| one.fastest_ns)
             .is_some_and(|best| probe.is_as_fast_as(best));
         // A refused connection is quick too, and `ready` may use another port.
-        is_familiar && (passed_ready_check || is_quick)
+        (is_familiar || self.has_new_hint(probe)) && (passed_ready_check || is_quick)
+    }
+
+    /// Whether a definite failure begins like a healthy rejection, and another node gives it too, as after a change of leader.
+    fn has_new_hint(&self, probe: &Exchange) -> bool {
+        let begins_like = |other: &Exchange| {
+            probe.has_form_of(other)
+                && probe
+                    .error_words()
+                    .take(IDENTIFYING_WORDS)
+                    .eq(other.error_words().take(IDENTIFYING_WORDS))
+        };
+        let others = self.of(Stage::Recovery).filter(|other| other.node != probe.node);
+        probe.ending == Ending::Fail
+            && self.of(Stage::Healthy).any(begins_like)
+            && others
+                .filter_map(|other| self.last(Stage::Recovery, other.node))
+                .any(|other| probe.repeats(other))
     }
 }

@@ -312,16 +312,20 @@ pub(crate) static REQUIREMENTS: [Requirement; 5] = [
         missing: |run| Vec::from_iter(reason(!run.has_final_reads, "the final reads are incomplete")),
     },
     Requirement {
-        needs: "If all nodes served reads at the same time in the main phase, none failed all its final reads.",
+        needs: "No final read had to go to another node, except after the rejection of a healthy follower.",
         gap: GapKind::RecoveryNotShown,
         needs_complete_run: false,
         missing: |run| {
             let requests = &run.requests;
             let lines = nodes_of(run).filter(|_| run.has_final_reads).filter_map(|node| {
-                let read = requests.last(Stage::FinalRead, node)?;
-                let has_served = requests.successes(Stage::FinalRead).any(|one| one.node == node);
-                (requests.followers_reject && requests.was_served_everywhere(read) && !has_served)
-                    .then(|| format!("{node} served reads before, but no final read: {}", read.error))
+                let (read, _) = requests.failing_reads.get(&node)?.first_key_value()?;
+                let failed = requests
+                    .of(Stage::FinalRead)
+                    .filter(|one| one.node == node && one.ending != Ending::Ok);
+                let error = failed.max_by_key(|one| one.count).map_or("", |one| &one.error);
+                Some(format!(
+                    "the final read of {read} kept failing at {node}: {error}"
+                ))
             });
             lines.collect()
         },

@@ -143,8 +143,9 @@ fn overload(run: &mut Observations) {
 
 fn unread_node(run: &mut Observations) {
     fail(run, Stage::FinalRead, 2);
-    run.requests.followers_reject = true;
-    run.requests.served_everywhere.insert(("read".to_owned(), 0));
+    run.requests
+        .failing_reads
+        .insert(Node(2), [("k1".to_owned(), 0)].into());
 }
 
 fn control(run: &mut Observations) {

@@ -36,6 +36,12 @@ impl Baseline {
         false
     }
 
+    /// Whether the last response to this request ended a round without errors.
+    pub(crate) fn has_ended_round(&self, exchange: &Exchange) -> bool {
+        let state = self.rounds.get(&(exchange.f.clone(), exchange.variant));
+        state.is_some_and(|(rounds, served)| *rounds > 0 && served.is_empty())
+    }
+
     pub(crate) fn on_completed(&mut self, operation: &Operation) {
         let Some(key) = &operation.key else { return };
         if operation.f != Function::Read {

@@ -7,7 +7,7 @@ use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_nemesis::Node;
 use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
 
-use crate::clients::Purpose;
+use crate::clients::{OpenOperation, Purpose};
 use crate::options::MS;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Phase, Receipt};
@@ -112,6 +112,12 @@ impl Runner {
             watch.on_answer(&exchange, open, answer);
         }
         let is_like_probe = self.probes_with_writes() && open.call.value != Value::Nil;
+        // A follower may know that a key is absent, and reject all other reads.
+        let is_empty =
+            |value: &Value| *value == Value::Nil || matches!(value, Value::List(items) if items.is_empty());
+        if f == "read" && matches!(answer, Answer::Ok { value, .. } if is_empty(value)) {
+            return self.seen.requests.record(exchange);
+        }
         self.record_exchange(exchange, is_like_probe);
     }
 
@@ -150,20 +156,14 @@ impl Runner {
                 }
             }
         }
-        let requests = &mut self.seen.requests;
-        if self.phase == Phase::Main
-            && self.faults.records().is_empty()
-            && matches!(exchange.ending, Ending::Fail | Ending::Info)
-            && exchange.is_likely_rejection()
-            && !requests
-                .earlier_successes()
-                .any(|one| one.node == exchange.node && one.is_same_request(&exchange))
-        {
-            requests
-                .rejected_from_start
-                .extend(exchange.f.clone().map(|f| (f, exchange.variant)));
+        if self.phase == Phase::Main && self.faults.records().is_empty() {
+            self.seen.requests.note_early(&exchange);
+            // The remaining rounds should precede the first fault.
+            if exchange.f.is_none() && self.baseline.has_ended_round(&exchange) {
+                self.next_round_ns = self.now_ns;
+            }
         }
-        requests.record(exchange);
+        self.seen.requests.record(exchange);
     }
 
     fn is_undisturbed(&self) -> bool {
@@ -249,18 +249,31 @@ impl Runner {
         }
     }
 
-    /// Whether a final read that has just failed at a node goes to the next one, because that node need not serve it.
-    pub(crate) fn may_pass_on(&self, node: Node) -> bool {
-        let requests = &self.seen.requests;
+    /// Records the end of a final read. Returns whether it failed, and goes to the next node.
+    pub(crate) fn end_final_read(&mut self, open: &OpenOperation, has_succeeded: bool) -> bool {
+        let (requests, node) = (&mut self.seen.requests, open.first_node);
         let Some(read) = requests.last(Stage::FinalRead, node) else {
             return false;
         };
-        if !requests.was_served_everywhere(read) {
-            return requests.followers_reject || requests.is_rejected_when_healthy(read);
+        let has_recovered = self
+            .recovery
+            .iter()
+            .any(|one| one.node == node && one.after.is_some());
+        let may_move = !has_succeeded
+            && (requests.is_rejected_when_healthy(read) || requests.followers_reject && !has_recovered);
+        // A transaction has no key.
+        let name = match &*open.call.key {
+            "" => open.call.value.to_string(),
+            key => key.to_owned(),
+        };
+        let failing = requests.failing_reads.entry(node).or_default();
+        if has_succeeded || may_move {
+            failing.remove(&name);
+            return may_move;
         }
-        // Its followers serve some keys only. This one gets time to show that it still does.
-        requests.followers_reject
-            && (requests.successes(Stage::FinalRead).any(|one| one.node == node)
-                || self.now_ns >= self.phase_began_ns() + self.options.recovery_limit_ms * MS / 2)
+        failing.entry(name).or_insert(self.now_ns);
+        // The error may be a rejection that was not seen before. The other nodes get the rest of the time.
+        let half_ns = self.options.recovery_limit_ms * MS / 2;
+        requests.followers_reject && failing.values().any(|since_ns| self.now_ns >= since_ns + half_ns)
     }
 }

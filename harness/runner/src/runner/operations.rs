@@ -150,9 +150,10 @@ impl Runner {
             self.final_reads
                 .on_success(&open, lag, self.now_ns, &mut self.timers);
             self.final_reads.continue_with(next.map(|call| (open.node, call)));
+            self.end_final_read(&open, true);
         } else if is_final {
             // The leader may have changed.
-            let moves = self.may_pass_on(open.first_node) || self.damaged.contains(&open.node);
+            let moves = self.end_final_read(&open, false) || self.damaged.contains(&open.node);
             let node = if moves {
                 Node(open.node.0 % self.options.nodes + 1)
             } else {

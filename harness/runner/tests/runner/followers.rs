@@ -1,5 +1,7 @@
 //! Recovery is compared with the healthy cluster, whatever the words of its errors.
 
+use std::cell::Cell;
+
 use perjury_nemesis::{Node, stream};
 use perjury_runner::{Answer, Attempt, Failure, PROBE_KEY, Receipt, exit};
 use perjury_verdict::load::LoadSample;
@@ -60,10 +62,12 @@ fn followers_may_serve_only_the_probe() {
 
 #[test]
 fn a_node_that_was_slow_to_start_is_no_follower() {
-    let code = exit_code(|now_ms, attempt| {
-        (attempt.node == Node(2) && !(1_100..HEALED_MS).contains(&now_ms)).then(rejected)
-    });
-    assert_eq!(code, exit::VIOLATION);
+    for started_ms in [1_100, 1_700] {
+        let code = exit_code(|now_ms, attempt| {
+            (attempt.node == Node(2) && !(started_ms..HEALED_MS).contains(&now_ms)).then(rejected)
+        });
+        assert_eq!(code, exit::VIOLATION, "{started_ms}");
+    }
 }
 
 #[test]
@@ -220,4 +224,97 @@ fn followers_that_serve_only_the_probe_may_name_a_new_leader() {
         (attempt.node != Node(leader) && !is_probe(attempt)).then(|| unknown(error))
     });
     assert_eq!(code, exit::VALID);
+}
+
+#[test]
+fn an_early_rejection_does_not_explain_another_error() {
+    let run = |broken_ms| {
+        let reads = Cell::new(0);
+        exit_code(|now_ms, attempt| {
+            if attempt.node != Node(1) || is_probe(attempt) || attempt.call.writes() {
+                None
+            } else if now_ms > broken_ms {
+                Some(unknown("500 bad checksum"))
+            } else {
+                (reads.replace(reads.get() + 1) % 2 == 0).then(|| unknown("429"))
+            }
+        })
+    };
+    assert_eq!([run(u64::MAX), run(HEALED_MS)], [exit::VALID, exit::VIOLATION]);
+}
+
+#[test]
+fn a_follower_that_serves_reads_may_fail_one_key_only_for_a_while() {
+    let run = |repaired_ms| {
+        exit_code(|now_ms, attempt| {
+            let is_broken = (END_MS..repaired_ms).contains(&now_ms) && &*attempt.call.key == "k1";
+            let error = if is_probe(attempt) {
+                Some("503")
+            } else {
+                is_broken.then_some("500")
+            };
+            error.filter(|_| attempt.node == Node(2)).map(unknown)
+        })
+    };
+    assert_eq!([run(END_MS + 2_000), run(u64::MAX)], [exit::VALID, exit::UNKNOWN]);
+}
+
+#[test]
+fn followers_may_serve_only_absent_keys() {
+    let scenario = Scenario {
+        empty_until_ms: HEALED_MS,
+        ..Scenario::default()
+    };
+    let finished = scenario.run(|now_ms, attempt| {
+        let has_data = now_ms >= HEALED_MS && !is_probe(attempt);
+        (attempt.node != Node(1) && (attempt.call.writes() || has_data)).then(|| unknown("503"))
+    });
+    assert_eq!(verdict_of(&finished).exit_code, exit::VALID);
+}
+
+#[test]
+fn a_json_error_is_compared_by_its_message() {
+    for (body, later, expected) in [
+        (r#"500 {"ok": false, "error": "X"}"#, "corrupt", exit::UNKNOWN),
+        (
+            r#"500 {"status": "error", "message": "X", "trace": "…"#,
+            "corrupt",
+            exit::UNKNOWN,
+        ),
+        (r#"503 {"error":"not_leader","leader":"X"}"#, "beta", exit::VALID),
+    ] {
+        let code = exit_code(|now_ms, attempt| {
+            let word = if now_ms < HEALED_MS { "alpha" } else { later };
+            (attempt.node != Node(1)).then(|| unknown(&body.replace('X', word)))
+        });
+        assert_eq!(code, expected, "{body}");
+    }
+}
+
+#[test]
+fn followers_behind_an_older_driver_may_agree_on_a_new_leader() {
+    let run = |later: [&str; 2]| {
+        let finished = Scenario::default().run_with(|now_ms, attempt| {
+            let error = match usize::from(attempt.node.0) {
+                1 => return (success(), Receipt::default(), 1),
+                _ if now_ms < HEALED_MS => "not leader, try alpha",
+                node => later[node - 2],
+            };
+            (
+                Answer::Unavailable {
+                    error: error.into(),
+                    leader: None,
+                },
+                Receipt::default(),
+                1,
+            )
+        });
+        verdict_of(&finished).exit_code
+    };
+    assert_eq!(run(["not leader, try beta"; 2]), exit::VALID);
+    assert_eq!(
+        run(["not leader, try beta", "not leader, try alpha"]),
+        exit::UNKNOWN
+    );
+    assert_eq!(run(["no route to host"; 2]), exit::UNKNOWN);
 }

@@ -25,6 +25,8 @@ pub struct Scenario {
     pub inputs: Vec<(u64, Input)>,
     /// When the control node does not run.
     pub stall_ms: Range<u64>,
+    /// Until when the reads of a register find no value.
+    pub empty_until_ms: u64,
 }
 
 impl Default for Scenario {
@@ -39,6 +41,7 @@ impl Default for Scenario {
             heal_ms: 2_000,
             inputs: Vec::new(),
             stall_ms: 0..0,
+            empty_until_ms: 0,
         }
     }
 }
@@ -109,7 +112,14 @@ impl Scenario {
                 let result = Ok(FaultEffect::new(true, String::new()));
                 let (at_ns, input) = match action {
                     Action::Send(attempt) => {
-                        let (answer, receipt, took_ms) = respond(now_ns / MS, &attempt);
+                        let (mut answer, receipt, took_ms) = respond(now_ns / MS, &attempt);
+                        if let Answer::Ok { value, .. } = &mut answer
+                            && self.workload == "register"
+                            && !attempt.call.writes()
+                            && now_ns / MS >= self.empty_until_ms
+                        {
+                            *value = Value::Int(1);
+                        }
                         let attempt = attempt.id;
                         (
                             now_ns + took_ms * MS,
