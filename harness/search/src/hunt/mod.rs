@@ -136,7 +136,10 @@ impl Examined {
             // The run's own headline is about its known failure.
             (RunClass::HarnessError, Some(error), _) if !run.failures.is_empty() => error.clone(),
             // It may have no room for the reason.
-            (RunClass::Unknown, _, Some(gap)) => format!("Coverage was too low: {gap}"),
+            (RunClass::Unknown, _, Some(gap)) if run.excused.is_empty() => {
+                format!("Coverage was too low: {gap}")
+            }
+            (RunClass::Unknown, _, Some(gap)) => format!("The evidence is inconclusive: {gap}"),
             _ => self
                 .evidence
                 .as_ref()
