@@ -144,8 +144,8 @@ pub(crate) fn first_value(rows: &[Vec<serde_json::Value>]) -> serde_json::Value 
 pub enum Complete {
     /// One for each SQL statement that returns rows.
     Tables(Vec<Table>),
-    /// One for each command that reads. The elements of a list keep their meaning in any order.
-    Values(Vec<serde_json::Value>),
+    /// A list whose elements keep their meaning in any order.
+    Entries(serde_json::Value),
 }
 
 /// The server that a response came from.

@@ -110,7 +110,7 @@ impl Connection for Redis {
             && let Some(command) = commands::parse(request).and_then(|mut commands| commands.pop())
         {
             match command.entries(list) {
-                Ok(entries) => reply.complete = Some(Box::new(Complete::Values(vec![entries]))),
+                Ok(entries) => reply.complete = Some(Box::new(Complete::Entries(entries))),
                 Err(why) => return Exchange::Unknown(why),
             }
         }

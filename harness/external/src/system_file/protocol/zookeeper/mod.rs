@@ -23,7 +23,7 @@ mod wire;
 
 use std::time::{Duration, Instant};
 
-use super::{Complete, Connection, Contact, Destination, Exchange, Reply, Settings};
+use super::{Connection, Contact, Destination, Exchange, Reply, Settings};
 use crate::system_file::syntax::split_unquoted;
 use session::{NoAnswer, Session};
 use wire::{Answer, Command, ErrorCode};
@@ -62,33 +62,11 @@ impl From<NoAnswer> for RequestError {
 }
 
 impl Connection for ZooKeeper {
-    fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
-        self.send_all(to, request, limit, |_| {})
-    }
-
     fn last_contact(&self) -> Contact {
         self.contact
     }
 
-    fn read_all(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
-        let mut values = Vec::new();
-        let mut exchange = self.send_all(to, request, limit, |read| values.push(read.value()));
-        if let Exchange::Answered(reply) = &mut exchange {
-            reply.complete = Some(Box::new(Complete::Values(values)));
-        }
-        exchange
-    }
-}
-
-impl ZooKeeper {
-    /// Sends the commands of a request, and returns the last response.
-    fn send_all(
-        &mut self,
-        to: &Destination,
-        request: &str,
-        limit: Duration,
-        mut on_read: impl FnMut(&Reply),
-    ) -> Exchange {
+    fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
         let deadline = Instant::now() + limit;
         let commands: Result<Vec<CommandLine>, String> =
             split_unquoted(request.trim().trim_end_matches(';'), ';')
@@ -117,9 +95,6 @@ impl ZooKeeper {
                 }
                 Err(RequestError::Refused(code)) => return Exchange::Unknown(code.to_string()),
                 Err(RequestError::Lost(lost)) => return Exchange::Unknown(lost.why),
-            }
-            if matches!(line.verb, Verb::Get | Verb::List) {
-                on_read(&reply);
             }
             changed |= line.is_write();
         }

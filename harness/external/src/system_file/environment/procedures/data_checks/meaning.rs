@@ -63,7 +63,12 @@ fn classify(expression: &Expression, reply: &Reply) -> Result<IntegrityResult, S
             _ => Ambiguous,
         }
     } else if lacks_result && !reads_errors && !finds_sign() {
-        NoResult
+        // Anything but an empty object or a list of problems may say that the check is still running.
+        let is_list = |value: &Json| value.as_array().is_some_and(|items| !items.is_empty());
+        match &reply.json {
+            Json::Object(fields) if fields.is_empty() || fields.values().any(is_list) => NoResult,
+            _ => Ambiguous,
+        }
     } else {
         Damaged
     })
@@ -154,8 +159,13 @@ pub(super) fn state(expression: Option<&Expression>, mut reply: Reply) -> Result
             reply = Reply::of_values(&values);
             values
         }
-        Some(Complete::Values(values)) => values,
-        None => vec![reply.value()],
+        // The response as it came has an order of its own, and its fields are apart from their values.
+        Some(Complete::Entries(entries))
+            if expression.is_none_or(|one| matches!(one.source().trim(), "json" | "text")) =>
+        {
+            return Ok(items_of(entries));
+        }
+        _ => vec![reply.value()],
     };
     if let Some(expression) = expression {
         let selected = expression.evaluate(&answer_context(&reply))?;
@@ -197,7 +207,9 @@ mod tests {
         ("json.ok", 200, r#"{"ok": false, "error": "bad page"}"#, Ambiguous),
         ("json['ok']", 500, r#"{"ok": false}"#, Ambiguous),
         ("json.ok", 1, r#"{"ok": false}"#, Ambiguous),
-        ("json.ok", 200, r#"{"state": "running"}"#, NoResult),
+        ("json.ok", 200, r#"{"state": "running"}"#, Ambiguous),
+        ("json.ok", 200, r#"{"problems": ["bad page"]}"#, NoResult),
+        ("json.ok", 200, "{}", NoResult),
         ("json.ok", 200, r#"{"error": "busy"}"#, NotRun),
         ("json.ok", 503, r#"{"ok": false, "error": "busy"}"#, NotRun),
         ("json == []", 200, r#"{"error": "busy"}"#, NotRun),
@@ -246,6 +258,20 @@ mod tests {
             let (result, output) = integrity(&expression(source), &sql(tables)).expect("a result");
             assert_eq!(result, failed.map_or(Intact, |_| Damaged), "{source}");
             assert_eq!(output.rows, failed.as_slice());
+        }
+    }
+
+    #[test]
+    fn an_expression_for_the_whole_response_keeps_its_entries() {
+        let reply = Reply {
+            complete: Some(Box::new(Complete::Entries(serde_json::json!([["a", 1]])))),
+            ..Reply::of_values(&["a".into(), 1.into()])
+        };
+        for (source, item) in [("json", r#"["a",1]"#), ("text", r#"["a",1]"#), ("json[1]", "1")] {
+            assert_eq!(
+                state(Some(&expression(source)), reply.clone()),
+                Ok(vec![item.to_owned()])
+            );
         }
     }
 
