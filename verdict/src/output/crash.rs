@@ -30,19 +30,11 @@ const CONSEQUENCES: [&str; 8] = [
 ];
 
 /// Text in a fatal message which shows that it follows from the report before it.
-const SHUTDOWN_WORDS: [&str; 12] = [
-    "abort",
-    "crash",
-    "died",
-    "exception",
-    "exit",
-    "panic",
-    "shut",
-    "stop",
-    "task",
-    "terminat",
-    "thread",
-    "worker",
+const REFERENCES: [&str; 7] = ["crash", "died", "exception", "panic", "task", "thread", "worker"];
+
+/// The stems of words that name no cause in such a message.
+const SHUTDOWN_WORDS: [&str; 11] = [
+    "abort", "down", "error", "exit", "node", "now", "process", "server", "shut", "stop", "terminat",
 ];
 
 /// How a process ended.
@@ -204,8 +196,11 @@ impl End<'_> {
             .filter(|_| report.format != Format::Panic);
         last.is_some_and(|last| {
             let message = last.rsplit(": ").next().unwrap_or(last);
+            let words = signature_of_report(&[last]).to_lowercase();
+            let mut causes = words.rsplit(' ').take_while(|word| *word != "fatal");
             is_fatal_message(last)
-                && !contains_any(&last.to_lowercase(), &SHUTDOWN_WORDS)
+                && !contains_any(&words, &REFERENCES)
+                && causes.any(|word| !contains_any(word, &SHUTDOWN_WORDS))
                 && !self.mentions(report.lines.clone(), &[message])
         })
     }

@@ -157,10 +157,10 @@ fn a_slow_exit_keeps_a_report_that_is_always_fatal() {
 #[test]
 fn a_last_fatal_message_names_the_crash_unless_it_follows_from_the_report() {
     let name = |last| CrashName::of(&Ending::Code(3), "", &format!("{KNOWN}{last}"));
-    let other = name("restarted\nFATAL: bad checksum\n");
+    let other = name("restarted\nFATAL: bad checksum, exiting\n");
     assert_eq!(
         (other.signature.as_deref(), other.former_signature),
-        (Some("FATAL bad checksum"), None)
+        (Some("FATAL bad checksum exiting"), None)
     );
     for last in [
         "FATAL: a worker panicked",
