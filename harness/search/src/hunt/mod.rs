@@ -345,7 +345,11 @@ impl Hunt<'_> {
     ) -> (RunLine, Result<()>) {
         let (headline, mut line, scratch) = (run.headline(), run.line, run.scratch);
         let (test, result) = (&scratch.run.test, line.describe(&headline));
-        let faults = test.nemesis.join(",");
+        let faults = if test.nemesis.is_empty() {
+            "none".to_owned()
+        } else {
+            test.nemesis.join(",")
+        };
         listener(Event::Note(format!(
             "seed {}, {} under {faults}: {result}",
             test.seed, test.workload
