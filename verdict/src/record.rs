@@ -301,6 +301,7 @@ pub enum ExcuseKind {
     BlockingRead,
     SameWhenHealthy,
     NeverWorked,
+    LeaderReads,
     DamagedData,
     NodeNotTried,
     LegalRejection,

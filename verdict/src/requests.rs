@@ -288,7 +288,11 @@ impl Requests {
             .chain(probe)
             .any(|other| read.repeats(other));
         if !self.was_served_everywhere(read) {
-            return is_familiar || self.is_early_rejection(read);
+            // The node's probes show its current rejection. Without them, the message may have changed with the leader.
+            let rejects_probes = self
+                .last(Stage::Recovery, read.node)
+                .is_some_and(|one| one.f.is_none() && one.may_be_rejection());
+            return is_familiar || !rejects_probes && self.is_early_rejection(read);
         }
         // Its followers serve some keys only. This one has to show that it still does.
         self.followers_reject
@@ -297,7 +301,7 @@ impl Requests {
     }
 
     /// Whether all nodes served this request at the same time.
-    fn was_served_everywhere(&self, request: &Exchange) -> bool {
+    pub(crate) fn was_served_everywhere(&self, request: &Exchange) -> bool {
         let mut served = self.served_everywhere.iter();
         served.any(|(f, variant)| request.f.as_ref() == Some(f) && request.variant == *variant)
     }

@@ -41,7 +41,7 @@ pub(crate) struct Excuse {
 const NOT_SHOWN: Effect = Effect::Gap(GapKind::RecoveryNotShown);
 
 /// The first that applies is used.
-static EXCUSES: [Excuse; 16] = [
+static EXCUSES: [Excuse; 17] = [
     Excuse {
         kind: ExcuseKind::SafetyOnly,
         covers: &[NotReady, Probe, FinalReads, LastWrite],
@@ -173,6 +173,22 @@ static EXCUSES: [Excuse; 16] = [
             reason(
                 it.all_attempts(never_worked),
                 "that request never succeeded there before either",
+            )
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::LeaderReads,
+        covers: &[FinalReads],
+        when: "All nodes but one reject the request, and they never all served it at the same time.",
+        effect: NOT_SHOWN,
+        applies: |it| {
+            let requests = &it.run.requests;
+            reason(
+                it.last_attempts().count() + 1 == usize::from(it.run.test.nodes)
+                    && it.all_attempts(|one| {
+                        one.is_likely_rejection() && !requests.was_served_everywhere(one)
+                    }),
+                "only the leader may serve that request, and no follower rejected it before the first fault",
             )
         },
     },

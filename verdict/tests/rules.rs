@@ -190,6 +190,7 @@ const CASES: &[(ExcuseKind, Change, Change)] = {
             control(run);
         }),
         (NeverWorked, reads, |run| fail(run, Stage::Main, 1)),
+        (LeaderReads, reads, |run| run.test.nodes = 3),
         (DamagedData, write, |run| run.damaged = [Node(2)].into()),
         (NodeNotTried, write, |run| run.test.nodes = 3),
         (LegalRejection, write, |run| {

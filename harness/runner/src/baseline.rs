@@ -14,6 +14,8 @@ const ROUNDS: u32 = 3;
 pub(crate) struct Baseline {
     /// For each request: the complete rounds since its last error, and the nodes that have served in the current one.
     rounds: BTreeMap<(Option<String>, usize), (u32, BTreeSet<Node>)>,
+    /// The nodes that have served a read of a value themselves while no fault was active.
+    pub(crate) readers: BTreeSet<Node>,
     /// Whether reads return lists, which grow.
     reads_lists: bool,
     /// The keys that were read after their last write.

@@ -27,6 +27,21 @@ const MAX_REPROBES: u32 = 2;
 /// The time between two rounds of probes, during the main phase and during final reads that fail.
 const ROUND_INTERVAL_NS: u64 = 250 * MS;
 
+/// The function under which transactions without a write are recorded.
+pub(super) const READ_ONLY_TXN: &str = "read-only txn";
+
+/// Whether a request was a read that found no value.
+fn found_nothing(f: &str, result: &Value) -> bool {
+    match (f, result) {
+        ("read", Value::Nil) => true,
+        ("read", Value::List(items)) => items.is_empty(),
+        (READ_ONLY_TXN, Value::List(steps)) => steps.iter().all(|step| {
+            matches!(step, Value::List(step) if step.last().is_some_and(|read| found_nothing("read", read)))
+        }),
+        _ => false,
+    }
+}
+
 /// A probe that awaits its response.
 #[derive(Debug)]
 pub(crate) struct OpenProbe {
@@ -100,7 +115,7 @@ impl Runner {
         };
         let f = match open.call.f.name() {
             // Followers may serve these and no others.
-            "txn" if !open.call.writes() => "read-only txn",
+            "txn" if !open.call.writes() => READ_ONLY_TXN,
             name => name,
         };
         let exchange = Exchange {
@@ -113,10 +128,15 @@ impl Runner {
         }
         let is_like_probe = self.probes_with_writes() && open.call.value != Value::Nil;
         // A follower may know that a key is absent, and reject all other reads.
-        let is_empty =
-            |value: &Value| *value == Value::Nil || matches!(value, Value::List(items) if items.is_empty());
-        if f == "read" && matches!(answer, Answer::Ok { value, .. } if is_empty(value)) {
+        if matches!(answer, Answer::Ok { value, .. } if found_nothing(f, value)) {
             return self.seen.requests.record(exchange);
+        }
+        if matches!(f, "read" | READ_ONLY_TXN)
+            && exchange.ending == Ending::Ok
+            && exchange.responder.is_none()
+            && self.is_undisturbed()
+        {
+            self.baseline.readers.insert(asked);
         }
         self.record_exchange(exchange, is_like_probe);
     }

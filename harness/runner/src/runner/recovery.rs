@@ -14,6 +14,7 @@ use perjury_verdict::requests::{Ending, Stage};
 use perjury_verdict::{Failure, Recovery, RecoveryEvidence};
 use perjury_workloads::{Call, GapKind};
 
+use super::exchanges::READ_ONLY_TXN;
 use crate::clients::{OpenOperation, Purpose};
 use crate::final_reads::FinalReads;
 use crate::options::MS;
@@ -130,8 +131,18 @@ impl Runner {
         self.end_all("unanswered", out);
         let requests = &self.seen.requests;
         // Followers may reject the probe only because its key is absent.
-        let all_read = requests.served_everywhere.iter().any(|(f, _)| f == "read");
-        let is_follower = |node| requests.may_be_follower(node) && !all_read;
+        let all_read = requests
+            .served_everywhere
+            .iter()
+            .any(|(f, _)| f == "read" || f == READ_ONLY_TXN);
+        let has_led = |node| {
+            requests
+                .exchanges
+                .iter()
+                .any(|one| one.node == node && one.f.is_none() && one.ending == Ending::Ok)
+        };
+        let reads = |node| all_read || self.baseline.readers.contains(&node) && !has_led(node);
+        let is_follower = |node| requests.may_be_follower(node) && !reads(node);
         let mut nodes = self.live_nodes();
         // A damaged node's responses must be correct, even if it is not ready.
         nodes.retain(|node| {

@@ -46,12 +46,23 @@ fn a_cluster_in_which_all_nodes_are_followers_has_not_recovered() {
 
 #[test]
 fn followers_may_reject_absent_keys_but_not_all_keys_if_they_served_some_before() {
-    let run = |broken_ms| {
-        exit_code(|now_ms, attempt| {
-            (attempt.node != Node(1) && (is_probe(attempt) || now_ms > broken_ms)).then(|| unknown("503"))
-        })
-    };
-    assert_eq!([run(u64::MAX), run(END_MS)], [exit::VALID, exit::UNKNOWN]);
+    for workload in ["register", "txn-append"] {
+        let run = |broken_ms| {
+            let finished = Scenario {
+                workload,
+                ..Scenario::default()
+            }
+            .run(|now_ms, attempt| {
+                (attempt.node != Node(1) && (is_probe(attempt) || now_ms > broken_ms)).then(|| unknown("503"))
+            });
+            verdict_of(&finished).exit_code
+        };
+        assert_eq!(
+            [run(u64::MAX), run(END_MS)],
+            [exit::VALID, exit::UNKNOWN],
+            "{workload}"
+        );
+    }
 }
 
 #[test]
@@ -317,4 +328,18 @@ fn followers_behind_an_older_driver_may_agree_on_a_new_leader() {
         exit::UNKNOWN
     );
     assert_eq!(run(["no route to host"; 2]), exit::UNKNOWN);
+}
+
+#[test]
+fn a_follower_that_served_reads_gets_final_reads_although_another_never_did() {
+    let run = |broken_ms| {
+        exit_code(|now_ms, attempt| match attempt.node.0 {
+            1 => None,
+            2 if !is_probe(attempt) && &*attempt.call.key != "k0" => {
+                (now_ms > broken_ms).then(|| unknown("500 bad checksum"))
+            }
+            _ => Some(unknown("500 not leader")),
+        })
+    };
+    assert_eq!([run(u64::MAX), run(END_MS)], [exit::VALID, exit::UNKNOWN]);
 }
