@@ -99,6 +99,10 @@ fn is_fatal_message(line: &str) -> bool {
     let lower = line.to_lowercase();
     let words = || lower.split(|letter: char| !letter.is_alphanumeric() && !"_-".contains(letter));
     let has_word = |wanted: &[&str]| words().any(|word| wanted.contains(&word));
+    let ends_with_word = |text: &str| {
+        text.trim_end_matches([' ', '_', '-'])
+            .ends_with(char::is_alphabetic)
+    };
     let levels = [
         "\"panic\",",
         "\"fatal\",",
@@ -112,7 +116,7 @@ fn is_fatal_message(line: &str) -> bool {
         || contains_any(&lower, &levels)
         // glog, and the C++ runtime.
         || contains_any(line, &["] Check failed: ", "  what():  "])
-        || lower.split_once("panic: ").is_some_and(|(before, _)| !before.trim_end_matches([' ', '_', '-']).ends_with(char::is_alphabetic))
+        || lower.split_once("panic: ").is_some_and(|(before, _)| !ends_with_word(before))
         // Only a source location keeps its colon in a signature.
         || has_word(&["assert", "assertion", "fatal", "panic"]) && signature_of_report(&[line]).contains(':')
         || crash_position(&[line]).is_some()

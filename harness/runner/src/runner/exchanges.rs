@@ -286,12 +286,16 @@ impl Runner {
             "" => open.call.value.to_string(),
             key => key.to_owned(),
         };
-        let failing = requests.failing_reads.entry(node).or_default();
+        let since_ns = requests
+            .failing_reads
+            .get_mut(&node)
+            .and_then(|failing| failing.remove(&name));
         if has_succeeded || may_move {
-            failing.remove(&name);
             return may_move;
         }
-        failing.entry(name).or_insert(self.now_ns);
+        // After a redirect, it is retried at the node that responded.
+        let failing = requests.failing_reads.entry(open.node).or_default();
+        failing.entry(name).or_insert(since_ns.unwrap_or(self.now_ns));
         // The error may be a rejection that was not seen before. The other nodes get the rest of the time.
         let half_ns = self.options.recovery_limit_ms * MS / 2;
         requests.followers_reject && failing.values().any(|since_ns| self.now_ns >= since_ns + half_ns)

@@ -343,3 +343,16 @@ fn a_follower_that_served_reads_gets_final_reads_although_another_never_did() {
     };
     assert_eq!([run(u64::MAX), run(END_MS)], [exit::VALID, exit::UNKNOWN]);
 }
+
+#[test]
+fn a_redirected_final_read_may_succeed_at_its_responder_later() {
+    let finished = Scenario::default().run_with(|now_ms, attempt| {
+        let fails = (END_MS..END_MS + 1_000).contains(&now_ms) && !is_probe(attempt);
+        let receipt = Receipt {
+            responder: Some(Node(1)),
+            ..Receipt::default()
+        };
+        (if fails { unknown("500") } else { success() }, receipt, 1)
+    });
+    assert_eq!(verdict_of(&finished).exit_code, exit::VALID);
+}
