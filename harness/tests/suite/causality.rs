@@ -1,4 +1,4 @@
-//! On real processes, cause stands before effect in what a run leaves behind.
+//! In a run on real processes, causes are timestamped before their effects.
 
 use std::process::Command;
 

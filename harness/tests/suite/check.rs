@@ -1,4 +1,4 @@
-//! `perjury check` as a user meets it: files, folders, several at once, reports, limits.
+//! `perjury check` end to end: files, folders, multiple inputs, reports and limits.
 
 mod fields;
 mod messaging;
@@ -20,19 +20,19 @@ fn perjury(folder: &Path, arguments: &str) -> Command {
     command
 }
 
-fn told(output: &Output) -> String {
+fn printed(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
 #[track_caller]
-fn ends_with(command: &mut Command, code: i32, words: &[&str]) -> String {
+fn assert_exit(command: &mut Command, code: i32, words: &[&str]) -> String {
     let output = command.output().expect("perjury runs");
-    let told = told(&output);
-    assert_eq!(output.status.code(), Some(code), "{told}");
+    let printed = printed(&output);
+    assert_eq!(output.status.code(), Some(code), "{printed}");
     for word in words {
-        assert!(told.contains(word), "{word:?} is missing from\n{told}");
+        assert!(printed.contains(word), "{word:?} is missing from\n{printed}");
     }
-    told
+    printed
 }
 
 const WRITES: &str =
@@ -45,28 +45,28 @@ fn read(value: u64) -> String {
 }
 
 #[test]
-fn a_folder_of_jepsen_is_taken_for_its_history() {
+fn jepsen_store_folder_resolves_to_its_history_file() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let run = folder.path().join("run");
     std::fs::create_dir(&run).expect("a folder");
-    ends_with(
+    assert_exit(
         &mut perjury(folder.path(), "check run"),
         254,
         &["neither test.json nor history.edn"],
     );
     std::fs::write(run.join("test.jepsen"), b"JEPSEN\0\x01").expect("written");
-    ends_with(
+    assert_exit(
         &mut perjury(folder.path(), "check run"),
         254,
         &["test.jepsen", "history.edn"],
     );
-    ends_with(
+    assert_exit(
         &mut perjury(folder.path(), "check run/test.jepsen"),
         254,
         &["history.edn"],
     );
     std::fs::write(run.join("history.edn"), read(3)).expect("written");
-    ends_with(
+    assert_exit(
         &mut perjury(folder.path(), "check run"),
         1,
         &["reading history.edn", "phantom"],
@@ -74,18 +74,18 @@ fn a_folder_of_jepsen_is_taken_for_its_history() {
 }
 
 #[test]
-fn of_several_files_the_worst_verdict_wins() {
+fn worst_verdict_of_several_files_sets_the_exit_code() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     for (name, text) in [("good", read(4)), ("bad", read(3)), ("odd", "what?".to_owned())] {
         std::fs::write(folder.path().join(name), text).expect("written");
     }
-    ends_with(
+    assert_exit(
         &mut perjury(folder.path(), "check good good"),
         0,
         &["linearizability: valid"],
     );
-    ends_with(&mut perjury(folder.path(), "check good odd"), 254, &["odd:1:"]);
-    ends_with(
+    assert_exit(&mut perjury(folder.path(), "check good odd"), 254, &["odd:1:"]);
+    assert_exit(
         &mut perjury(folder.path(), "check odd bad good"),
         1,
         &["linearizability: invalid"],
@@ -107,11 +107,11 @@ fn of_several_files_the_worst_verdict_wins() {
 }
 
 #[test]
-fn what_is_judged_can_be_kept_as_a_run_and_shown_beside_a_job() {
+fn check_writes_a_stored_run_a_report_and_a_job_summary() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     std::fs::write(folder.path().join("bad.edn"), read(3)).expect("written");
     let mut check = perjury(folder.path(), "check bad.edn --store runs --report page.html");
-    let told = ends_with(
+    let printed = assert_exit(
         check
             .env("GITHUB_ACTIONS", "true")
             .env("GITHUB_STEP_SUMMARY", "summary.md"),
@@ -120,12 +120,12 @@ fn what_is_judged_can_be_kept_as_a_run_and_shown_beside_a_job() {
     );
     let here = |name: &str| {
         std::fs::read_to_string(folder.path().join(name))
-            .unwrap_or_else(|error| panic!("{name}: {error}\n{told}"))
+            .unwrap_or_else(|error| panic!("{name}: {error}\n{printed}"))
     };
     assert!(here("summary.md").contains("INVALID"));
     assert!(!here("summary.md").contains("healthy"), "no system was observed");
     assert!(here("runs/latest/junit.xml").contains("read by client 1"));
-    ends_with(
+    assert_exit(
         &mut perjury(folder.path(), "check bad.edn --store bad.edn/runs"),
         1,
         &["phantom", "error: bad.edn/runs"],
@@ -138,13 +138,13 @@ fn what_is_judged_can_be_kept_as_a_run_and_shown_beside_a_job() {
         here("runs/latest/junit.xml").contains("perjury")
             && here("runs/latest/junit.xml").contains("check bad.edn")
     );
-    ends_with(
+    assert_exit(
         &mut perjury(folder.path(), "show latest --store runs"),
         0,
         &["INVALID"],
     );
     for again in ["runs/latest/history.jsonl", "runs/latest"] {
-        ends_with(
+        assert_exit(
             &mut perjury(folder.path(), &format!("check {again}")),
             1,
             &["phantom"],
@@ -159,17 +159,17 @@ fn a_history_that_does_not_fit_into_memory_is_unknown() {
     if !Path::new("/proc/self/status").exists() {
         return;
     }
-    ends_with(
+    assert_exit(
         &mut perjury(folder.path(), "check good --memory-limit 1M"),
         2,
         &["--memory-limit"],
     );
-    ends_with(
+    assert_exit(
         &mut perjury(folder.path(), "check good --memory-limit 1G"),
         0,
         &[],
     );
-    ends_with(
+    assert_exit(
         &mut perjury(folder.path(), "check good --memory-limit much"),
         254,
         &["500M"],
@@ -178,30 +178,30 @@ fn a_history_that_does_not_fit_into_memory_is_unknown() {
 
 #[test]
 #[ignore = "needs Python 3"]
-fn the_recorder_of_the_manual_writes_what_is_read() {
+fn example_recorder_writes_a_valid_history() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let recorder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/recorder.py");
     let recorded = Command::new("python3").arg(recorder).output().expect("Python 3");
-    assert!(recorded.status.success(), "{}", told(&recorded));
+    assert!(recorded.status.success(), "{}", printed(&recorded));
     std::fs::write(folder.path().join("history.jsonl"), &recorded.stdout).expect("written");
-    ends_with(
+    assert_exit(
         &mut perjury(folder.path(), "check history.jsonl"),
         0,
         &["1000 operations", "model register"],
     );
 }
 
-/// The files in `released/` were written by release 0.1.0, and are never written anew.
+/// The files in `released/` were written by release 0.1.0 and must never be regenerated.
 #[test]
-fn what_the_first_release_stored_still_opens() {
+fn runs_stored_by_the_first_release_stay_readable() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/.");
-    ends_with(
+    assert_exit(
         Command::new("cp").arg("-R").arg(released).arg(folder.path()),
         0,
         &[],
     );
-    for (arguments, code, said) in [
+    for (arguments, code, expected) in [
         ("show ./run", 0, "54 ok, 0 fail, 0 indeterminate; 1 fault"),
         ("check ./run", 1, "a stale read"),
         ("report ./run", 0, "report.html"),
@@ -215,6 +215,6 @@ fn what_the_first_release_stored_still_opens() {
         ("replay run/plan.json", 1, "linearizable reads"),
         ("replay shrunk.json", 1, "linearizable reads"),
     ] {
-        ends_with(&mut perjury(folder.path(), arguments), code, &[said]);
+        assert_exit(&mut perjury(folder.path(), arguments), code, &[expected]);
     }
 }

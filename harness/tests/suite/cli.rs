@@ -1,4 +1,4 @@
-//! The program as its users use it: arguments in, exit code and two streams out.
+//! The command line end to end: arguments, exit code, stdout and stderr.
 
 use std::io::Write;
 use std::path::Path;
@@ -18,7 +18,7 @@ fn perjury_reading(folder: &Path, arguments: &[&str], input: &[u8]) -> Output {
         .spawn()
         .expect("perjury starts");
     let mut stdin = child.stdin.take().expect("a pipe");
-    // It may end before it has read everything.
+    // The process may exit before it has read all input.
     let _ = stdin.write_all(input);
     drop(stdin);
     child.wait_with_output().expect("perjury ends")
@@ -28,56 +28,59 @@ pub fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Runs it in an empty folder and checks the exit code and that standard error has these words.
+/// Runs `perjury` in an empty folder. Expects exit code 254, `words` on stderr, and no new files.
 #[track_caller]
-fn refuses(arguments: &[&str], words: &[&str]) {
+fn assert_usage_error(arguments: &[&str], words: &[&str]) {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let output = perjury(folder.path(), arguments);
-    let told = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(254), "{arguments:?}: {told}");
+    let printed = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(254), "{arguments:?}: {printed}");
     assert!(output.stdout.is_empty(), "errors go to standard error");
     for word in words {
-        assert!(told.contains(word), "{arguments:?} should say {word:?}: {told}");
+        assert!(
+            printed.contains(word),
+            "{arguments:?} should say {word:?}: {printed}"
+        );
     }
     let left: Vec<_> = std::fs::read_dir(folder.path()).expect("the folder").collect();
     assert!(left.is_empty(), "wrong usage leaves nothing behind: {left:?}");
 }
 
 #[test]
-fn wrong_usage_is_254_and_names_the_mend() {
-    refuses(&[], &["Usage"]);
-    refuses(&["test", "--nemesys", "kill"], &["--nemesis"]);
-    refuses(
+fn usage_errors_exit_254_with_a_hint() {
+    assert_usage_error(&[], &["Usage"]);
+    assert_usage_error(&["test", "--nemesys", "kill"], &["--nemesis"]);
+    assert_usage_error(
         &["test", "--nemesis", "partitoin"],
         &["did you mean \"partition\""],
     );
-    refuses(&["test", "--workload", "queues"], &["register"]);
-    refuses(&["test", "--system", "mykv"], &["raft"]);
-    refuses(&["test", "--nodes", "0"], &["--nodes"]);
-    refuses(&["test", "--time-limit", "soon"], &["30s"]);
-    refuses(&["test", "--mutant", "raft/no-such-bug"], &["no-such-bug"]);
-    refuses(&["test", "--mutant", "zab/whatever"], &["--system zab"]);
-    refuses(&["test", "--set", "heartbeat"], &["NAME=VALUE"]);
-    refuses(&["test", "--set", "heart-beat=1"], &["heartbeat-ms"]);
-    refuses(&["test", "--plan", "nowhere.json"], &["nowhere.json"]);
-    refuses(&["test", "--name", "../elsewhere"], &["invalid --name"]);
-    refuses(&["check", "nowhere.jsonl"], &["nowhere.jsonl"]);
-    refuses(&["check", "-", "--model", "quantum"], &["cas-register"]);
-    refuses(&["check", "-", "--format", "xml"], &["jsonl"]);
-    refuses(&["check", "-"], &["-:1: the input is empty"]);
-    refuses(&["generate", "--model", "bank"], &["unknown model", "set"]);
-    refuses(
+    assert_usage_error(&["test", "--workload", "queues"], &["register"]);
+    assert_usage_error(&["test", "--system", "mykv"], &["raft"]);
+    assert_usage_error(&["test", "--nodes", "0"], &["--nodes"]);
+    assert_usage_error(&["test", "--time-limit", "soon"], &["30s"]);
+    assert_usage_error(&["test", "--mutant", "raft/no-such-bug"], &["no-such-bug"]);
+    assert_usage_error(&["test", "--mutant", "zab/whatever"], &["--system zab"]);
+    assert_usage_error(&["test", "--set", "heartbeat"], &["NAME=VALUE"]);
+    assert_usage_error(&["test", "--set", "heart-beat=1"], &["heartbeat-ms"]);
+    assert_usage_error(&["test", "--plan", "nowhere.json"], &["nowhere.json"]);
+    assert_usage_error(&["test", "--name", "../elsewhere"], &["invalid --name"]);
+    assert_usage_error(&["check", "nowhere.jsonl"], &["nowhere.jsonl"]);
+    assert_usage_error(&["check", "-", "--model", "quantum"], &["cas-register"]);
+    assert_usage_error(&["check", "-", "--format", "xml"], &["jsonl"]);
+    assert_usage_error(&["check", "-"], &["-:1: the input is empty"]);
+    assert_usage_error(&["generate", "--model", "bank"], &["unknown model", "set"]);
+    assert_usage_error(
         &["generate", "--model", "unique-ids", "--values", "3"],
         &["--values"],
     );
-    refuses(&["generate", "--format", "xml"], &["jsonl"]);
-    refuses(&["generate", "--plant", "typo"], &["stale-read, lost-write"]);
-    refuses(
+    assert_usage_error(&["generate", "--format", "xml"], &["jsonl"]);
+    assert_usage_error(&["generate", "--plant", "typo"], &["stale-read, lost-write"]);
+    assert_usage_error(
         &["generate", "--model", "mutex", "--plant", "phantom"],
         &["double-grant"],
     );
-    refuses(&["generate", "--unknown", "7"], &["5%"]);
-    refuses(
+    assert_usage_error(&["generate", "--unknown", "7"], &["5%"]);
+    assert_usage_error(
         &[
             "generate",
             "--model",
@@ -89,9 +92,9 @@ fn wrong_usage_is_254_and_names_the_mend() {
         ],
         &["--format kv-log cannot represent"],
     );
-    refuses(&["generate", "--keys", "2", "--format", "etcd-log"], &["--keys"]);
-    refuses(&["generate", "--output", "no/such/folder"], &["no/such/folder"]);
-    refuses(&["show"], &["no run"]);
+    assert_usage_error(&["generate", "--keys", "2", "--format", "etcd-log"], &["--keys"]);
+    assert_usage_error(&["generate", "--output", "no/such/folder"], &["no/such/folder"]);
+    assert_usage_error(&["show"], &["no run"]);
 }
 
 #[test]
@@ -111,7 +114,7 @@ fn help_shows_an_example_for_each_command() {
 }
 
 #[test]
-fn exploring_says_whether_all_was_seen_and_shows_the_way_to_what_breaks() {
+fn explore_reports_completeness_and_violations() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let explore = |more: &[&str]| {
         let arguments = [&["explore", "--nodes", "2", "--operations", "write"], more].concat();
@@ -125,15 +128,15 @@ fn exploring_says_whether_all_was_seen_and_shows_the_way_to_what_breaks() {
     assert!(text(&cut.stdout).contains("not every state was visited"));
     let broken = explore(&["--mutant", "raft/vote-not-durable", "--crashes", "1", "--json"]);
     assert_eq!(broken.status.code(), Some(1), "{}", text(&broken.stderr));
-    let told: serde_json::Value = serde_json::from_slice(&broken.stdout).expect("one JSON object");
-    assert_eq!(told["violation"]["property"], "R-I7");
-    refuses(&["explore", "--set", "prevote=on"], &["does not model time"]);
-    refuses(&["explore", "--nodes", "9"], &["1..=5"]);
-    refuses(&["explore", "--operations", "delete"], &["append"]);
+    let printed: serde_json::Value = serde_json::from_slice(&broken.stdout).expect("one JSON object");
+    assert_eq!(printed["violation"]["property"], "R-I7");
+    assert_usage_error(&["explore", "--set", "prevote=on"], &["does not model time"]);
+    assert_usage_error(&["explore", "--nodes", "9"], &["1..=5"]);
+    assert_usage_error(&["explore", "--operations", "delete"], &["append"]);
 }
 
 #[test]
-fn every_list_has_something_and_json_is_json() {
+fn every_list_is_non_empty_and_has_valid_json_output() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     for what in [
         "systems",
@@ -156,7 +159,7 @@ fn every_list_has_something_and_json_is_json() {
 }
 
 #[test]
-fn a_made_history_is_valid_and_a_planted_lie_is_found() {
+fn generated_history_is_valid_unless_an_anomaly_is_planted() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let good = perjury(folder.path(), &["generate", "--operations", "300", "--seed", "5"]);
     let verdict = perjury_reading(
@@ -194,7 +197,7 @@ fn a_made_history_is_valid_and_a_planted_lie_is_found() {
 }
 
 #[test]
-fn every_format_that_is_written_is_checked_alike() {
+fn verdict_is_the_same_in_every_generated_format() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let run = |arguments: &str| {
         let arguments: Vec<&str> = arguments.split_whitespace().collect();
@@ -210,15 +213,15 @@ fn every_format_that_is_written_is_checked_alike() {
     ] {
         let checked = if format == "kv-log" { "key-value" } else { model };
         for (plant, code) in [("", 0), ("--plant lost-write", 1)] {
-            let made = run(&format!(
+            let generated = run(&format!(
                 "generate --model {model} --format {format} --unknown 5% --seed 3 --operations 200 --output h {plant}"
             ));
-            assert_eq!(made.0, Some(0), "{}", made.1);
+            assert_eq!(generated.0, Some(0), "{}", generated.1);
             let verdict = run(&format!("check h --model {checked}"));
             assert_eq!(verdict.0, Some(code), "{format} {plant}: {}", verdict.1);
         }
     }
-    // What a read of nil and the initial value mean is for the user to say.
+    // With an initial value, a nil read is ambiguous unless the user specifies its meaning.
     let edn = "{:process 0, :type :invoke, :f :read} {:process 0, :type :ok, :f :read, :value nil}";
     std::fs::write(folder.path().join("h"), edn).expect("written");
     for (meaning, code) in [("", 2), ("--nil-read unknown", 0), ("--nil-read absent", 1)] {
@@ -228,9 +231,9 @@ fn every_format_that_is_written_is_checked_alike() {
 }
 
 #[test]
-fn a_valid_history_shows_its_order_and_an_invalid_one_why_there_is_none() {
+fn witness_shows_a_linearization_or_why_none_exists() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let made = |more: &[&str]| {
+    let generated = |more: &[&str]| {
         let arguments = [
             &["generate", "--operations", "60", "--seed", "5", "--keys", "2"],
             more,
@@ -242,7 +245,7 @@ fn a_valid_history_shows_its_order_and_an_invalid_one_why_there_is_none() {
         let arguments = [&["check", "-", "--model", "register"], more].concat();
         perjury_reading(folder.path(), &arguments, input)
     };
-    let good = made(&[]);
+    let good = generated(&[]);
     let shown = text(&check(&["--witness"], &good).stdout);
     assert!(
         shown.contains("A legal order of the operations on k1:"),
@@ -260,14 +263,14 @@ fn a_valid_history_shows_its_order_and_an_invalid_one_why_there_is_none() {
     let shown = text(&check(&[], &good).stdout);
     assert!(!shown.contains("A legal order"), "{shown}");
 
-    let bad = check(&["--witness"], &made(&["--plant", "stale-read"]));
+    let bad = check(&["--witness"], &generated(&["--plant", "stale-read"]));
     assert_eq!(bad.status.code(), Some(1));
     let shown = text(&bad.stdout);
     assert!(shown.contains("cannot be next: the value is"), "{shown}");
 }
 
 #[test]
-fn a_history_that_was_cut_short_is_checked_and_a_damaged_one_is_refused_with_its_line() {
+fn truncated_history_is_checked_and_corrupt_one_is_rejected_with_a_line_number() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let history = perjury(folder.path(), &["generate", "--operations", "50", "--seed", "9"]).stdout;
     let file = folder.path().join("history.jsonl");
@@ -289,7 +292,7 @@ fn a_history_that_was_cut_short_is_checked_and_a_damaged_one_is_refused_with_its
 }
 
 #[test]
-fn a_reader_that_goes_away_is_no_error() {
+fn closed_stdout_is_not_an_error() {
     let mut child = Command::new(env!("CARGO_BIN_EXE_perjury"))
         .args(["generate", "--operations", "100000", "--seed", "1"])
         .stdout(Stdio::piped())
@@ -307,7 +310,7 @@ fn a_reader_that_goes_away_is_no_error() {
 }
 
 #[test]
-fn a_test_leaves_a_run_behind_that_can_be_shown_checked_replayed_and_pruned() {
+fn stored_run_can_be_checked_shown_listed_and_pruned() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let arguments = [
         "test",
@@ -328,11 +331,16 @@ fn a_test_leaves_a_run_behind_that_can_be_shown_checked_replayed_and_pruned() {
         "--json",
     ];
     let output = perjury(folder.path(), &arguments);
-    let told = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(0), "{told}\n{}", text(&output.stdout));
+    let printed = text(&output.stderr);
+    assert_eq!(
+        output.status.code(),
+        Some(0),
+        "{printed}\n{}",
+        text(&output.stdout)
+    );
     assert!(
-        told.starts_with("run "),
-        "the run's id and its seed come first: {told}"
+        printed.starts_with("run "),
+        "the run's id and its seed come first: {printed}"
     );
     let summary: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
     assert_eq!(summary["verdict"]["outcome"], "valid");
@@ -371,27 +379,27 @@ fn a_test_leaves_a_run_behind_that_can_be_shown_checked_replayed_and_pruned() {
 }
 
 #[test]
-fn a_file_of_defaults_is_obeyed_and_a_wrong_one_refused_with_its_line() {
+fn config_file_sets_defaults_and_errors_name_the_line() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     std::fs::write(folder.path().join("perjury.toml"), "[generate]\noperations = 7\n").expect("written");
-    let made = perjury(folder.path(), &["generate", "--seed", "1"]);
-    let invocations = text(&made.stdout)
+    let generated = perjury(folder.path(), &["generate", "--seed", "1"]);
+    let invocations = text(&generated.stdout)
         .lines()
         .filter(|line| line.contains("\"invoke\""))
         .count();
     assert_eq!(invocations, 7);
     std::fs::write(folder.path().join("perjury.toml"), "[generate]\noperation = 7\n").expect("written");
-    let refused = perjury(folder.path(), &["generate", "--seed", "1"]);
-    assert_eq!(refused.status.code(), Some(254));
+    let rejected = perjury(folder.path(), &["generate", "--seed", "1"]);
+    assert_eq!(rejected.status.code(), Some(254));
     assert!(
-        text(&refused.stderr).contains("perjury.toml:2"),
+        text(&rejected.stderr).contains("perjury.toml:2"),
         "{}",
-        text(&refused.stderr)
+        text(&rejected.stderr)
     );
 }
 
 #[test]
-fn the_environment_is_obeyed_and_a_wrong_value_in_it_refused_by_its_name() {
+fn environment_sets_options_and_errors_name_the_variable() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let with = |variable: &str, value: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_perjury"));
@@ -399,12 +407,12 @@ fn the_environment_is_obeyed_and_a_wrong_value_in_it_refused_by_its_name() {
         command.current_dir(folder.path()).env(variable, value);
         command.output().expect("perjury runs")
     };
-    let refused = with("PERJURY_NODES", "many");
-    assert_eq!(refused.status.code(), Some(254));
+    let rejected = with("PERJURY_NODES", "many");
+    assert_eq!(rejected.status.code(), Some(254));
     assert!(
-        text(&refused.stderr).contains("PERJURY_NODES"),
+        text(&rejected.stderr).contains("PERJURY_NODES"),
         "{}",
-        text(&refused.stderr)
+        text(&rejected.stderr)
     );
     for (flag, json) in [("1", true), ("true", true), ("0", false), ("", false)] {
         let output = with("PERJURY_JSON", flag);
@@ -414,7 +422,7 @@ fn the_environment_is_obeyed_and_a_wrong_value_in_it_refused_by_its_name() {
 }
 
 #[test]
-fn the_rerun_command_has_the_sizes_of_quorums() {
+fn rerun_command_includes_quorum_sizes() {
     let folder = tempfile::tempdir().expect("a directory");
     let given = "--system nwr --n 3 --w 2 --r 2 --set reads=abd --env sim --time-limit 1s --seed 1";
     let arguments: Vec<&str> = ["test"].into_iter().chain(given.split(' ')).collect();
@@ -431,7 +439,7 @@ fn the_rerun_command_has_the_sizes_of_quorums() {
 }
 
 #[test]
-fn a_store_is_judged_by_what_is_expected_of_it_instead_of_what_it_promises() {
+fn expect_overrides_the_guarantee_of_the_system() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let tested = |quorums: &str, more: &[&str]| {
         let test = [
@@ -454,37 +462,38 @@ fn a_store_is_judged_by_what_is_expected_of_it_instead_of_what_it_promises() {
     };
     let expected = ["--expect", "linearizable"];
     assert_eq!(tested("n=2,w=1,r=1", &[]).0, Some(0));
-    let (code, told) = tested("n=2,w=1,r=1", &expected);
-    assert_eq!(code, Some(1), "{told}");
+    let (code, printed) = tested("n=2,w=1,r=1", &expected);
+    assert_eq!(code, Some(1), "{printed}");
     assert!(
-        told.contains("registers are linearizable (requested with --expect)"),
-        "{told}"
+        printed.contains("registers are linearizable (requested with --expect)"),
+        "{printed}"
     );
     let again = perjury(folder.path(), &["check", "results/runs/latest"]);
     assert_eq!(again.status.code(), Some(1));
-    // Clients saw nothing wrong here. That fewer replicas took part than a linearizable store would need proves nothing.
+    // Clients saw no anomaly here. Quorums that are too small for linearizability are not a violation by
+    // themselves.
     let healthy =
         "test --system nwr --set n=3,w=1,r=2 --env sim --time-limit 2s --seed 1 --expect linearizable";
     let output = perjury(folder.path(), &healthy.split(' ').collect::<Vec<_>>());
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
-    let (code, told) = tested("n=3,w=1,r=2", &["--expect", "regular"]);
-    assert_eq!(code, Some(1), "{told}");
+    let (code, printed) = tested("n=3,w=1,r=2", &["--expect", "regular"]);
+    assert_eq!(code, Some(1), "{printed}");
 }
 
 #[test]
-fn the_report_of_a_simulated_store_of_quorums_holds_visibility_against_what_is_predicted() {
+fn simulated_nwr_report_compares_visibility_with_the_wars_prediction() {
     let folder = tempfile::tempdir().expect("a directory");
     let given = "--system nwr --n 3 --w 1 --r 1 --env sim --time-limit 2s --seed 1";
     let arguments: Vec<&str> = ["test"].into_iter().chain(given.split(' ')).collect();
     let run = perjury(folder.path(), &arguments);
     let report = std::fs::read_to_string(folder.path().join("results/runs/latest/report.html"));
     let report = report.unwrap_or_else(|error| panic!("{error}: {}", text(&run.stderr)));
-    for told in [
+    for printed in [
         "the WARS prediction",
         "class=\"line predicted\"",
         "predicted at exactly this delay",
     ] {
-        assert!(report.contains(told), "{told}");
+        assert!(report.contains(printed), "{printed}");
     }
 }
 
@@ -510,9 +519,9 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
     let found = &hunted["found"][0];
     let run = found["run"].as_str().expect("the run's id");
     let identical = |output: Output| {
-        let told = text(&output.stderr);
-        assert_eq!(output.status.code(), Some(1), "{told}");
-        assert!(told.contains("bit-identical"), "{told}");
+        let printed = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{printed}");
+        assert!(printed.contains("bit-identical"), "{printed}");
     };
     identical(perjury(folder.path(), &["replay", run]));
     let words = found["again"].as_str().expect("a command");
@@ -543,12 +552,16 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
         &["test", "--plan", "small.json", "--env", "sim"],
     );
     assert_eq!(planned.status.code(), Some(1), "{}", text(&planned.stderr));
-    // Real processes do the same, step by step.
-    let led = perjury(elsewhere.path(), &["test", "--plan", "small.json"]);
-    let told = text(&led.stderr);
-    assert_eq!(led.status.code(), Some(1), "{told}");
-    assert!(told.contains("steps, all as in the simulation"), "{told}");
-    assert!(text(&led.stdout).contains("R-I7"), "{}", text(&led.stdout));
+    // Real processes reproduce the failure in lockstep.
+    let lockstep = perjury(elsewhere.path(), &["test", "--plan", "small.json"]);
+    let printed = text(&lockstep.stderr);
+    assert_eq!(lockstep.status.code(), Some(1), "{printed}");
+    assert!(printed.contains("steps, all as in the simulation"), "{printed}");
+    assert!(
+        text(&lockstep.stdout).contains("R-I7"),
+        "{}",
+        text(&lockstep.stdout)
+    );
     let likely = perjury(
         folder.path(),
         &["likelihood", run, "--moments", "2", "--branches", "3", "--json"],
@@ -563,15 +576,15 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
         folder.path(),
         &["likelihood", run, "--moments", "1", "--branches", "1"],
     );
-    let told = text(&likely.stdout);
-    let report = told
+    let printed = text(&likely.stdout);
+    let report = printed
         .lines()
         .find_map(|line| line.strip_prefix("chart added to "))
         .expect("a report");
     let report = std::fs::read_to_string(folder.path().join(report)).expect("the report");
     assert!(report.contains("Probability of the failure"));
 
-    // A file that was damaged on its way is refused where the damage is.
+    // A corrupt plan is rejected with the line number.
     let plan = std::fs::read_to_string(small).expect("the file");
     let damaged = plan.replacen("\"setup\": {", "\"setup\": {\n\"nonsense\": 1,", 1);
     let line = 1 + damaged
@@ -584,12 +597,12 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
         &["test", "--plan", "damaged.json"],
         &["shrink", "damaged.json"],
     ] {
-        let refused = perjury(elsewhere.path(), arguments);
-        let told = text(&refused.stderr);
-        assert_eq!(refused.status.code(), Some(254), "{told}");
+        let rejected = perjury(elsewhere.path(), arguments);
+        let printed = text(&rejected.stderr);
+        assert_eq!(rejected.status.code(), Some(254), "{printed}");
         assert!(
-            told.contains("damaged.json") && told.contains(&format!("line {line}")),
-            "{told}"
+            printed.contains("damaged.json") && printed.contains(&format!("line {line}")),
+            "{printed}"
         );
     }
 }

@@ -1,5 +1,5 @@
-//! What a client concludes from servers that misbehave. An operation that may have happened must never be recorded
-//! as one that surely did not.
+//! How the client classifies responses from faulty servers. An operation that may have taken effect must never be
+//! recorded as a definite failure.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -60,8 +60,8 @@ impl Client {
         }
     }
 
-    /// Writes 7 to x and waits for what comes of it.
-    fn ask(&mut self, address: SocketAddr, limit: Duration) -> (RequestEnd, Answer) {
+    /// Writes 7 to x and waits for the outcome.
+    fn send_write(&mut self, address: SocketAddr, limit: Duration) -> (RequestEnd, Answer) {
         let call = Call {
             f: Function::Write,
             key: "x".into(),
@@ -92,7 +92,7 @@ impl Client {
         }
     }
 
-    /// Lets the client take notice of what happened meanwhile.
+    /// Processes pending socket events.
     fn idle(&mut self) {
         let mut events = Events::with_capacity(16);
         self.poll
@@ -104,8 +104,8 @@ impl Client {
     }
 }
 
-fn ask(address: SocketAddr) -> (RequestEnd, Answer) {
-    Client::new().ask(address, Duration::from_millis(300))
+fn send_write(address: SocketAddr) -> (RequestEnd, Answer) {
+    Client::new().send_write(address, Duration::from_millis(300))
 }
 
 fn is_unknown(answer: &Answer) -> bool {
@@ -113,17 +113,17 @@ fn is_unknown(answer: &Answer) -> bool {
 }
 
 #[test]
-fn a_refused_connection_surely_did_nothing() {
+fn refused_connection_is_a_definite_failure() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");
     drop(listener);
-    let (end, answer) = ask(address);
+    let (end, answer) = send_write(address);
     assert_eq!(end, RequestEnd::NotSent("connection-refused"));
     assert!(matches!(answer, Answer::Unavailable { .. }));
 }
 
 #[test]
-fn what_breaks_after_a_byte_was_sent_is_unknown() {
+fn failure_after_sending_is_indeterminate() {
     type Handler = Box<dyn FnMut(TcpStream) + Send>;
     let handlers: [(&str, Handler); 10] = [
         ("closes without reading", Box::new(drop)),
@@ -194,13 +194,13 @@ fn what_breaks_after_a_byte_was_sent_is_unknown() {
         ),
     ];
     for (name, handle) in handlers {
-        let (end, answer) = ask(server(handle));
+        let (end, answer) = send_write(server(handle));
         assert!(is_unknown(&answer), "a server that {name}: {end:?}, {answer:?}");
     }
 }
 
 #[test]
-fn an_answer_in_single_bytes_is_an_answer() {
+fn response_sent_byte_by_byte_is_reassembled() {
     let address = server(|mut stream| {
         read_request(&mut stream);
         let _ = stream.set_nodelay(true);
@@ -209,7 +209,7 @@ fn an_answer_in_single_bytes_is_an_answer() {
         }
         std::thread::sleep(Duration::from_millis(100));
     });
-    let (_, answer) = ask(address);
+    let (_, answer) = send_write(address);
     assert_eq!(
         answer,
         Answer::Ok {
@@ -222,7 +222,7 @@ fn an_answer_in_single_bytes_is_an_answer() {
 }
 
 #[test]
-fn the_answer_to_a_request_that_timed_out_is_not_taken_for_the_answer_to_the_next() {
+fn late_response_is_not_matched_to_the_next_request() {
     let mut first = true;
     let address = server(move |mut stream| {
         read_request(&mut stream);
@@ -235,9 +235,9 @@ fn the_answer_to_a_request_that_timed_out_is_not_taken_for_the_answer_to_the_nex
         std::thread::sleep(Duration::from_millis(100));
     });
     let mut client = Client::new();
-    let (end, _) = client.ask(address, Duration::from_millis(50));
+    let (end, _) = client.send_write(address, Duration::from_millis(50));
     assert_eq!(end, RequestEnd::TimedOut);
-    let (_, answer) = client.ask(address, Duration::from_secs(5));
+    let (_, answer) = client.send_write(address, Duration::from_secs(5));
     assert!(matches!(answer, Answer::Unavailable { .. }), "{answer:?}");
 }
 
@@ -249,24 +249,24 @@ fn a_connection_that_was_closed_while_idle_is_replaced() {
     });
     let mut client = Client::new();
     for _ in 0..3 {
-        let (_, answer) = client.ask(address, Duration::from_secs(5));
+        let (_, answer) = client.send_write(address, Duration::from_secs(5));
         assert!(matches!(answer, Answer::Ok { .. }), "{answer:?}");
         client.idle();
     }
 }
 
 #[test]
-fn a_second_answer_that_nobody_asked_for_ends_the_connection() {
+fn unsolicited_response_closes_the_connection() {
     let address = server(|mut stream| {
         read_request(&mut stream);
         let twice = answer("200", OK) + &answer("200", OK);
         let _ = stream.write_all(twice.as_bytes());
-        // If the client used the connection again, it would take the second answer for its own.
+        // If the client reused the connection, it would match the extra response to its next request.
         std::thread::sleep(Duration::from_millis(100));
     });
     let mut client = Client::new();
     for _ in 0..2 {
-        let (_, answer) = client.ask(address, Duration::from_secs(5));
+        let (_, answer) = client.send_write(address, Duration::from_secs(5));
         assert!(matches!(answer, Answer::Ok { .. }), "{answer:?}");
     }
 }

@@ -23,7 +23,7 @@ fn print(arguments: &[&str], columns: u16) -> String {
     String::from_utf8(output.stdout).expect("text")
 }
 
-/// What `perjury list` says of a kind of thing, as a table in Markdown.
+/// The output of `perjury list KIND` as a Markdown table.
 fn table(kind: &str) -> String {
     let text = print(&["list", kind, "--json"], 100);
     let first = text.lines().next().expect("a line");
@@ -48,7 +48,7 @@ fn table(kind: &str) -> String {
     table
 }
 
-/// The page with each such table as it is now.
+/// The page with its tables regenerated.
 fn current(page: &str) -> String {
     let mut parts = page.split(BEGIN);
     let mut current = parts.next().unwrap_or_default().to_owned();
@@ -80,7 +80,7 @@ fn assert_current(path: &Path, current: &str) {
 }
 
 #[test]
-fn tables_on_the_pages_are_what_the_program_prints() {
+fn reference_tables_match_perjury_list() {
     let mut tables = 0;
     for entry in std::fs::read_dir(reference()).expect("the pages") {
         let path = entry.expect("an entry").path();
@@ -94,7 +94,7 @@ fn tables_on_the_pages_are_what_the_program_prints() {
 }
 
 #[test]
-fn the_page_on_verdicts_has_the_rules_of_the_program() {
+fn verdicts_page_matches_the_rules() {
     let path = reference().join("verdicts.md");
     let page = std::fs::read_to_string(&path).expect("the page");
     let marker = "<!-- Generated from verdict/src/rules.rs. -->\n\n";

@@ -1,4 +1,4 @@
-//! Real processes, driven as a test drives them.
+//! The process environment: real nodes under load and faults.
 
 use crate::support;
 
@@ -120,7 +120,7 @@ fn clocks_are_skewed_and_processes_paused() {
 }
 
 #[test]
-fn killed_nodes_lose_what_they_had_not_synced_and_start_again() {
+fn nodes_restart_after_each_kind_of_crash() {
     assert_effect_and_heal(&[
         ResolvedFault::Kill {
             nodes: nodes(&[1]),
@@ -138,7 +138,7 @@ fn killed_nodes_lose_what_they_had_not_synced_and_start_again() {
 }
 
 #[test]
-fn disks_are_slow_full_and_rotten_and_repaired() {
+fn disk_faults_take_effect_and_heal() {
     let disk = |numbers: &[u16], defect| ResolvedFault::Disk {
         nodes: nodes(numbers),
         defect,
@@ -184,7 +184,7 @@ fn a_disk_stays_slow_while_its_node_is_killed_and_started_again() {
 }
 
 #[test]
-fn every_node_can_leave_and_join_again_the_leader_too() {
+fn every_node_including_the_leader_can_leave_and_rejoin() {
     assert_effect_and_heal(&[
         ResolvedFault::Leave { nodes: nodes(&[1]) },
         ResolvedFault::Leave { nodes: nodes(&[2]) },
@@ -192,8 +192,8 @@ fn every_node_can_leave_and_join_again_the_leader_too() {
     ]);
 }
 
-/// What a node answers to a request over a connection of its own; nothing if it does not.
-fn asked(address: SocketAddr, request: &str) -> String {
+/// Sends a request on a new connection. Returns the response, or an empty string if there is none.
+fn send_request(address: SocketAddr, request: &str) -> String {
     let mut answer = String::new();
     if let Ok(mut stream) = TcpStream::connect(address) {
         let _ = stream.set_read_timeout(Some(Duration::from_secs(1)));
@@ -203,23 +203,23 @@ fn asked(address: SocketAddr, request: &str) -> String {
     answer
 }
 
-/// Waits until n1 and n2 take these for the voters.
+/// Waits until n1 and n2 report these voters.
 fn await_voters(addresses: &[(Node, SocketAddr)], voters: &str) {
     let request = "GET /status HTTP/1.1\r\nHost: n\r\nConnection: close\r\n\r\n";
-    let shown = |(_, address): &(Node, SocketAddr)| asked(*address, request).contains(voters);
+    let shown = |(_, address): &(Node, SocketAddr)| send_request(*address, request).contains(voters);
     let begin = Instant::now();
     while !addresses.iter().take(2).all(shown) {
         assert!(
             begin.elapsed() < Duration::from_secs(20),
-            "they do not show {voters}"
+            "n1 and n2 do not report {voters}"
         );
         thread::sleep(Duration::from_millis(20));
     }
 }
 
-/// A request to leave may be carried out after its node was seen to be a member, and the fault was taken for healed.
+/// A leave request can take effect late, after the node was seen as a member and the fault was considered healed.
 #[test]
-fn a_member_that_is_missing_when_everything_is_healed_is_asked_back() {
+fn missing_member_is_re_added_during_recovery() {
     let folder = tempfile::tempdir().expect("a directory");
     let environment = ProcessEnvironment::start(config("raft", 3, folder.path())).expect("it starts");
     let addresses = environment.addresses();
@@ -232,9 +232,9 @@ fn a_member_that_is_missing_when_everything_is_healed_is_asked_back() {
         let begin = Instant::now();
         while !addresses
             .iter()
-            .any(|(_, address)| asked(*address, &request).starts_with("HTTP/1.1 200"))
+            .any(|(_, address)| send_request(*address, &request).starts_with("HTTP/1.1 200"))
         {
-            assert!(begin.elapsed() < Duration::from_secs(20), "it does not leave");
+            assert!(begin.elapsed() < Duration::from_secs(20), "n3 did not leave");
             thread::sleep(Duration::from_millis(20));
         }
         await_voters(&addresses, r#""voters":[1,2]"#);
@@ -242,11 +242,11 @@ fn a_member_that_is_missing_when_everything_is_healed_is_asked_back() {
     });
     let mut closed = Closed::new(2, 3, vec![(3_000, Todo::Recover), (6_000, Todo::Finish)]);
     closed.run(environment);
-    watcher.join().expect("it left, and was asked back");
+    watcher.join().expect("n3 leaves and rejoins");
 }
 
 #[test]
-fn a_node_that_finds_its_log_damaged_is_reported_dead_with_the_reason() {
+fn node_with_a_corrupt_log_is_reported_dead_with_the_reason() {
     let folder = tempfile::tempdir().expect("a directory");
     let data = folder.path().to_owned();
     let todo = vec![
@@ -306,17 +306,17 @@ fn traces_of_a_killed_node_reach_the_file() {
 }
 
 #[test]
-fn what_was_written_while_the_disk_was_busy_does_not_wait_for_something_else_to_happen() {
+fn records_written_during_a_sync_are_synced_without_another_event() {
     let folder = tempfile::tempdir().expect("a directory");
-    // A lone client of write-once registers: each ballot is a chain of records, and nothing else wakes a node before the
-    // ballot is given up.
+    // With one client on write-once registers, each ballot writes a chain of records, and no other event wakes a
+    // node before the ballot times out.
     let mut config = config("basic-paxos", 3, folder.path());
-    let given_up_after = Duration::from_secs(4);
-    let given_up_ms = given_up_after.as_millis().to_string();
+    let ballot_timeout = Duration::from_secs(4);
+    let ballot_timeout_ms = ballot_timeout.as_millis().to_string();
     config
         .setup
         .settings
-        .insert("ballot-timeout-ms".to_owned(), given_up_ms);
+        .insert("ballot-timeout-ms".to_owned(), ballot_timeout_ms);
     config
         .setup
         .settings
@@ -344,7 +344,7 @@ fn what_was_written_while_the_disk_was_busy_does_not_wait_for_something_else_to_
         let end = one.completion.at.map_or(u64::MAX, |at| at.time);
         Duration::from_nanos(end - one.invoked.time)
     };
-    let waited = operations.iter().filter(|one| took(one) >= given_up_after);
+    let waited = operations.iter().filter(|one| took(one) >= ballot_timeout);
     assert_eq!(waited.count(), 0, "of {}", operations.len());
     assert!(operations.len() > 20, "{}", operations.len());
 }

@@ -1,4 +1,4 @@
-//! What a run proved stays proved, whatever goes wrong around it.
+//! Harness errors, such as unwritable output, never hide a proven violation.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -8,8 +8,8 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-/// A run in which a read lies at once.
-const LIES: [&str; 10] = [
+/// A test that quickly produces a stale read.
+const INVALID_TEST: [&str; 10] = [
     "test",
     "--env",
     "sim",
@@ -22,8 +22,8 @@ const LIES: [&str; 10] = [
     "--nodes=3",
 ];
 
-/// A campaign that finds something at once.
-const FINDS: [&str; 7] = [
+/// A hunt that quickly finds a violation.
+const FAILING_HUNT: [&str; 7] = [
     "hunt",
     "--mutant",
     "raft/double-vote",
@@ -45,7 +45,7 @@ fn perjury(folder: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-fn told(output: &Output) -> String {
+fn text(output: &Output) -> String {
     format!(
         "{}{}",
         String::from_utf8_lossy(&output.stdout),
@@ -54,46 +54,46 @@ fn told(output: &Output) -> String {
 }
 
 #[track_caller]
-fn ends_with(command: &mut Command, code: i32) -> String {
+fn assert_exit(command: &mut Command, code: i32) -> String {
     let output = command.output().expect("perjury runs");
-    let told = told(&output);
-    assert_eq!(output.status.code(), Some(code), "{told}");
-    told
+    let text = text(&output);
+    assert_eq!(output.status.code(), Some(code), "{text}");
+    text
 }
 
 #[test]
-fn a_violation_is_told_though_its_summary_cannot_be_written() {
+fn violation_is_reported_when_the_summary_is_unwritable() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut lying = perjury(folder.path(), &LIES);
-    lying.env("GITHUB_STEP_SUMMARY", folder.path().join("nowhere/summary.md"));
-    let told = ends_with(&mut lying, 1);
+    let mut invalid = perjury(folder.path(), &INVALID_TEST);
+    invalid.env("GITHUB_STEP_SUMMARY", folder.path().join("nowhere/summary.md"));
+    let text = assert_exit(&mut invalid, 1);
     assert!(
-        told.contains("INVALID") && told.contains("nowhere/summary.md"),
-        "{told}"
+        text.contains("INVALID") && text.contains("nowhere/summary.md"),
+        "{text}"
     );
 }
 
 #[test]
-fn a_violation_is_told_though_its_run_cannot_be_kept() {
+fn violation_is_reported_when_the_store_is_unwritable() {
     let folder = tempfile::tempdir().expect("a folder");
     std::fs::write(folder.path().join("file"), "no folder").expect("written");
-    let hunt = [&FINDS[..], &["--store", "file/runs"]].concat();
-    let told = ends_with(&mut perjury(folder.path(), &hunt), 1);
+    let hunt = [&FAILING_HUNT[..], &["--store", "file/runs"]].concat();
+    let text = assert_exit(&mut perjury(folder.path(), &hunt), 1);
     assert!(
-        told.contains("  rerun: ") && told.contains("cannot store the run"),
-        "{told}"
+        text.contains("  rerun: ") && text.contains("cannot store the run"),
+        "{text}"
     );
 }
 
 #[test]
-fn commands_that_are_printed_look_where_the_runs_are() {
+fn suggested_commands_include_the_store_option() {
     let folder = tempfile::tempdir().expect("a folder");
-    let hunt = [&FINDS[..], &["--store", "my runs"]].concat();
-    let told = ends_with(&mut perjury(folder.path(), &hunt), 1);
-    let smaller = told.lines().find(|line| line.contains("shrink: "));
+    let hunt = [&FAILING_HUNT[..], &["--store", "my runs"]].concat();
+    let text = assert_exit(&mut perjury(folder.path(), &hunt), 1);
+    let shrink_line = text.lines().find(|line| line.contains("shrink: "));
     assert!(
-        smaller.is_some_and(|line| line.ends_with("--store 'my runs'")),
-        "{told}"
+        shrink_line.is_some_and(|line| line.ends_with("--store 'my runs'")),
+        "{text}"
     );
 }
 
@@ -105,7 +105,7 @@ fn closed_pipe() -> Stdio {
 #[test]
 fn closed_output_does_not_change_the_exit_code() {
     let folder = tempfile::tempdir().expect("a folder");
-    let (test, hunt) = (LIES.join(" "), FINDS.join(" "));
+    let (test, hunt) = (INVALID_TEST.join(" "), FAILING_HUNT.join(" "));
     for (line, code) in [
         (&*test, 1),
         ("check results/runs/latest results/runs/latest/history.jsonl", 1),
@@ -140,14 +140,18 @@ fn closed_output_does_not_change_the_exit_code() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn output_on_a_full_disk_is_an_error_that_a_violation_outranks() {
+fn full_stdout_exits_255_unless_there_is_a_violation() {
     let folder = tempfile::tempdir().expect("a folder");
-    for (words, code) in [(&LIES[..], 1), (&["check", "latest"], 1), (&["show"], 255)] {
+    for (words, code) in [
+        (&INVALID_TEST[..], 1),
+        (&["check", "latest"], 1),
+        (&["show"], 255),
+    ] {
         let full = std::fs::File::options()
             .write(true)
             .open("/dev/full")
             .expect("/dev/full");
-        let printed = ends_with(perjury(folder.path(), words).stdout(full), code);
+        let printed = assert_exit(perjury(folder.path(), words).stdout(full), code);
         assert!(printed.contains("cannot write to standard output"), "{printed}");
     }
 }
@@ -159,7 +163,7 @@ fn a_run_has_the_same_verdict_in_every_command_and_file() {
     let run = |line: &str, code| {
         let words = shlex::split(line).expect("a command");
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        ends_with(&mut perjury(folder.path(), &words), code)
+        assert_exit(&mut perjury(folder.path(), &words), code)
     };
     let read = |file: &str| std::fs::read_to_string(folder.path().join(file)).expect(file);
     let dies = r#"read l; echo '{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}'
@@ -231,9 +235,9 @@ fn a_run_has_the_same_verdict_in_every_command_and_file() {
 }
 
 #[test]
-fn a_stored_run_is_judged_again_by_what_was_promised_to_its_clients() {
+fn stored_run_is_rechecked_against_its_own_guarantee() {
     let runs: [&[&str]; 4] = [
-        // A store of which less is promised than of a register.
+        // A store with a guarantee weaker than linearizability.
         &[
             "--system",
             "nwr",
@@ -262,18 +266,18 @@ fn a_stored_run_is_judged_again_by_what_was_promised_to_its_clients() {
             run,
         ]
         .concat();
-        ends_with(&mut perjury(folder.path(), &test), 0);
-        let told = ends_with(&mut perjury(folder.path(), &["check", "results/runs/latest"]), 0);
-        assert!(told.contains(": valid. "), "{told}");
+        assert_exit(&mut perjury(folder.path(), &test), 0);
+        let text = assert_exit(&mut perjury(folder.path(), &["check", "results/runs/latest"]), 0);
+        assert!(text.contains(": valid. "), "{text}");
     }
     let folder = tempfile::tempdir().expect("a folder");
-    ends_with(&mut perjury(folder.path(), &LIES), 1);
-    let told = ends_with(&mut perjury(folder.path(), &["check", "results/runs/latest"]), 1);
-    assert!(told.contains("linearizability: invalid"), "{told}");
+    assert_exit(&mut perjury(folder.path(), &INVALID_TEST), 1);
+    let text = assert_exit(&mut perjury(folder.path(), &["check", "results/runs/latest"]), 1);
+    assert!(text.contains("linearizability: invalid"), "{text}");
 }
 
 #[test]
-fn a_simulated_run_that_is_interrupted_is_judged_by_what_there_is() {
+fn interrupted_simulation_exits_130_and_keeps_its_history() {
     let folder = tempfile::tempdir().expect("a folder");
     let long = ["test", "--env", "sim", "--time-limit", "20h", "--seed", "1"];
     let child = perjury(folder.path(), &long).spawn().expect("it starts");
@@ -281,11 +285,11 @@ fn a_simulated_run_that_is_interrupted_is_judged_by_what_there_is() {
     thread::sleep(Duration::from_secs(2));
     kill(process, Signal::SIGINT).expect("it is there");
     let output = child.wait_with_output().expect("it ends");
-    let told = told(&output);
-    assert_eq!(output.status.code(), Some(130), "{told}");
+    let text = text(&output);
+    assert_eq!(output.status.code(), Some(130), "{text}");
     let history = std::fs::read_to_string(folder.path().join("results/runs/latest/history.jsonl"));
     assert!(
         history.is_ok_and(|history| history.lines().count() > 100),
-        "{told}"
+        "{text}"
     );
 }

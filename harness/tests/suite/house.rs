@@ -1,4 +1,4 @@
-//! The rules of the house that no compiler checks: which crate may know of which, and habits.
+//! Project rules that the compiler does not check: dependencies between crates, and coding conventions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ fn root() -> PathBuf {
 }
 
 /// Each crate's folder, and the other crates that it may depend on.
-const STANDS_ON: [(&str, &str); 17] = [
+const ALLOWED_DEPENDENCIES: [(&str, &str); 17] = [
     ("checker", ""),
     ("nemesis", ""),
     ("nemesis/inject", "nemesis"),
@@ -97,16 +97,16 @@ fn dependencies(folder: &str) -> Vec<String> {
 
 #[test]
 fn dependencies_point_one_way() {
-    let allowed: BTreeMap<_, _> = STANDS_ON.into_iter().collect();
-    for (folder, may) in &allowed {
+    let allowed: BTreeMap<_, _> = ALLOWED_DEPENDENCIES.into_iter().collect();
+    for (folder, permitted) in &allowed {
         for name in dependencies(folder) {
-            if let Some(room) = name.strip_prefix("perjury-") {
+            if let Some(dependency) = name.strip_prefix("perjury-") {
                 assert!(
-                    may.split(' ').any(|name| name == room),
-                    "{folder} must not know of {room}"
+                    permitted.split(' ').any(|name| name == dependency),
+                    "{folder} must not depend on {dependency}"
                 );
             }
-            assert_ne!(name, "perjury", "nothing stands on the harness");
+            assert_ne!(name, "perjury", "no crate may depend on the harness");
         }
     }
     let manifest = std::fs::read_to_string(root().join("Cargo.toml")).expect("the workspace's manifest");
@@ -116,13 +116,13 @@ fn dependencies_point_one_way() {
         let member = member.as_str().expect("a folder");
         assert!(
             allowed.contains_key(member) || member.starts_with("examples/"),
-            "say in this test what {member} stands on"
+            "add {member} to ALLOWED_DEPENDENCIES"
         );
     }
 }
 
 #[test]
-fn what_decides_does_no_io() {
+fn pure_crates_have_no_io_dependencies() {
     for folder in WITHOUT_IO {
         for name in dependencies(folder) {
             assert!(
@@ -149,10 +149,10 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
 }
 
 #[test]
-fn a_file_holds_one_subject() {
-    const LONGEST: usize = 600;
+fn files_have_at_most_600_lines() {
+    const MAX_LINES: usize = 600;
     let mut files = Vec::new();
-    for (folder, _) in STANDS_ON {
+    for (folder, _) in ALLOWED_DEPENDENCIES {
         sources(&root().join(folder), &mut files);
     }
     assert!(files.len() > 50, "the walk found only {} files", files.len());
@@ -163,18 +163,18 @@ fn a_file_holds_one_subject() {
                 .expect("a source file")
                 .lines()
                 .count();
-            (lines > LONGEST).then(|| format!("{} has {lines} lines", file.display()))
+            (lines > MAX_LINES).then(|| format!("{} has {lines} lines", file.display()))
         })
         .collect();
     assert!(
         long.is_empty(),
-        "past {LONGEST} lines a file has two subjects: {long:#?}"
+        "split these files, which exceed {MAX_LINES} lines: {long:#?}"
     );
 }
 
 #[test]
-fn what_decides_takes_time_and_chance_as_inputs() {
-    // Tests and benchmarks may look at a clock; clippy.toml bans the calls in code, this bans the types too.
+fn pure_crates_use_no_io_clock_or_global_rng() {
+    // Only `src`: tests and benchmarks may read a clock. clippy.toml bans the calls; this also bans the types.
     const BANNED: [&str; 5] = ["std::fs", "std::net", "std::process", "thread_rng", "SystemTime"];
     let mut files = Vec::new();
     for folder in WITHOUT_IO {
@@ -189,8 +189,8 @@ fn what_decides_takes_time_and_chance_as_inputs() {
 }
 
 #[test]
-fn every_crate_but_the_public_ones_says_that_it_is_internal() {
-    for (folder, _) in STANDS_ON {
+fn internal_crates_are_documented_as_internal() {
+    for (folder, _) in ALLOWED_DEPENDENCIES {
         let page = std::fs::read_to_string(root().join(folder).join("src/lib.rs")).expect("a library");
         assert_eq!(
             page.contains("This crate is internal"),
@@ -226,8 +226,8 @@ fn imported_modules(text: &str, prefix: &str) -> Vec<String> {
 }
 
 #[test]
-fn modules_import_each_other_in_no_cycle() {
-    let crates = STANDS_ON.map(|(folder, _)| (format!("{folder}/src"), "crate::"));
+fn module_imports_are_acyclic() {
+    let crates = ALLOWED_DEPENDENCIES.map(|(folder, _)| (format!("{folder}/src"), "crate::"));
     let modules = [
         ("harness/src/api", "crate::api::"),
         ("harness/src/cli", "crate::cli::"),
@@ -254,7 +254,7 @@ fn modules_import_each_other_in_no_cycle() {
         }
         imports.retain(|(from, to)| from != to);
         found += imports.len();
-        // Imports are peeled off at both ends until only cycles are left.
+        // Remove the edges of sources and sinks until only cycles remain.
         for _ in 0..imports.len() {
             let (importers, imported): (BTreeSet<_>, BTreeSet<_>) = imports.iter().cloned().unzip();
             imports.retain(|(from, to)| imported.contains(from) && importers.contains(to));
@@ -265,7 +265,7 @@ fn modules_import_each_other_in_no_cycle() {
 }
 
 #[test]
-fn commands_print_through_the_handle_that_cannot_fail() {
+fn commands_print_only_through_cli_stdout() {
     let mut files = Vec::new();
     sources(&root().join("harness/src/cli"), &mut files);
     for file in files.iter().filter(|file| !file.ends_with("stdout.rs")) {
@@ -281,7 +281,7 @@ fn commands_print_through_the_handle_that_cannot_fail() {
 }
 
 #[test]
-fn the_engine_and_its_environments_leave_printing_to_their_callers() {
+fn engine_and_environments_do_not_print() {
     let mut files = Vec::new();
     for folder in [
         "harness/engine",
@@ -291,7 +291,7 @@ fn the_engine_and_its_environments_leave_printing_to_their_callers() {
     ] {
         sources(&root().join(folder), &mut files);
     }
-    // The built-in driver is a process of its own, whose output is its protocol.
+    // The built-in driver is a separate process that speaks the driver protocol on stdout.
     for file in files.iter().filter(|file| !file.ends_with("built_in.rs")) {
         let text = std::fs::read_to_string(file).expect("a source file");
         for banned in ["println!(", "io::stderr()", "io::stdout()", "clap::"] {

@@ -1,4 +1,4 @@
-//! Real processes, led in step through what was simulated.
+//! Lockstep replay of a simulated run on real processes.
 
 use crate::size::size;
 use crate::support;
@@ -12,22 +12,23 @@ use perjury_simulator::{Lockstep, LockstepEvent, RunOptions, Setup, Swarm};
 use perjury_systems::registry::SYSTEMS;
 use support::config;
 
-/// Events of a run that processes are led through.
+/// Maximum number of events to replay.
 const EVENTS: u64 = 1_500;
 
-/// A drawn run of a system, as far as it is wanted.
-fn drawn(system: &str, seed: u64) -> Setup {
+/// A random setup for `system`, limited to [`EVENTS`] events.
+fn random_setup(system: &str, seed: u64) -> Setup {
     let mut base = Setup::new(system, "cas", Options::default());
-    // A process that restarts with next to no log finds segments that the simulation has released already.
+    // Snapshot rarely: a process that restarts with a nearly empty log finds segments that the simulation has
+    // already released.
     base.settings
         .insert("snapshot-every".to_owned(), "1000".to_owned());
     let swarm = Swarm::new(base);
-    let mut setup = swarm.draw_setup(seed).expect("it can be drawn");
+    let mut setup = swarm.draw_setup(seed).expect("a setup");
     setup.max_events = EVENTS;
     setup
 }
 
-fn lead(
+fn replay(
     setup: &Setup,
     lockstep: Lockstep,
     mut runner: Runner,
@@ -48,15 +49,15 @@ fn lead(
         &mut |now, input, actions| runner.step(now, input, actions),
         &mut |_| {},
     );
-    (summary.led.expect("it was led"), runner.finish())
+    (summary.led.expect("a lockstep result"), runner.finish())
 }
 
 #[test]
-fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
+fn processes_match_the_simulation_in_every_turn() {
     let mut kills = 0;
     for system in SYSTEMS.iter().take(size(2, SYSTEMS.len())) {
         for seed in [1, 2] {
-            let setup = drawn(system.name, seed);
+            let setup = random_setup(system.name, seed);
             let simulated = perjury_simulator::run(&setup, &RunOptions::default()).expect("it can be run");
             let (lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
             kills += lockstep
@@ -66,7 +67,7 @@ fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
                 .filter(|(_, event)| matches!(event, LockstepEvent::Kill { .. }))
                 .count();
             let (turns, obstacle) = (lockstep.log.count_turns(), lockstep.log.obstacle);
-            let (led, finished) = lead(&setup, lockstep, runner, false);
+            let (led, finished) = replay(&setup, lockstep, runner, false);
             let named = format!("{}, seed {seed}", system.name);
             let all = LockstepResult {
                 turns,
@@ -83,8 +84,8 @@ fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
 }
 
 #[test]
-fn the_first_turn_that_comes_out_otherwise_is_named() {
-    let setup = drawn("raft", 1);
+fn first_diverging_turn_is_reported() {
+    let setup = random_setup("raft", 1);
     let (mut lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
     let turns = lockstep
         .log
@@ -97,17 +98,17 @@ fn the_first_turn_that_comes_out_otherwise_is_named() {
     for turn in turns.skip(40) {
         turn.effect ^= 1;
     }
-    let (led, _) = lead(&setup, lockstep, runner, false);
-    let difference = led.difference.expect("there is one");
+    let (led, _) = replay(&setup, lockstep, runner, false);
+    let difference = led.difference.expect("a divergence");
     assert!(difference.starts_with("turn 41 ("), "{difference}");
     assert_eq!(led.stopped, None);
 }
 
 #[test]
-fn who_interrupts_it_is_not_told_that_the_harness_failed() {
-    let setup = drawn("raft", 1);
+fn interrupt_is_not_a_harness_error() {
+    let setup = random_setup("raft", 1);
     let (lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
-    let (led, finished) = lead(&setup, lockstep, runner, true);
+    let (led, finished) = replay(&setup, lockstep, runner, true);
     assert_eq!(led, LockstepResult::default());
     assert!(finished.interrupted && finished.harness_errors.is_empty());
 }

@@ -1,9 +1,9 @@
-//! The options of `perjury matrix` that decide what a score means.
+//! The options of `perjury matrix` that affect the score.
 
 use crate::cli::{perjury, text};
 
 #[test]
-fn a_matrix_without_hints_uses_neither_a_mutant_s_settings_nor_its_schedules() {
+fn no_hints_disables_mutant_settings_and_directed_schedules() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let matrix = |more: &str| {
         let command = format!("matrix --campaigns 1 --runs 2 --seed 1 --no-black-box --json --only {more}");

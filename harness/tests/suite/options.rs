@@ -1,4 +1,4 @@
-//! Options reach the stored spec as they were meant, and the output says where they came from.
+//! Options reach the stored spec, and the output names their source.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Whatever happens to the control node, nothing of it stays.
+//! However the control node dies, it leaves no processes, ports or data directories behind.
 
 use crate::support;
 
@@ -15,10 +15,10 @@ use support::{Closed, Todo, config};
 /// Where the control process puts its files.
 const FOLDER: &str = "PERJURY_TEST_FOLDER";
 
-/// Whether it shall panic instead of going on.
+/// If set, the control process panics on the first response.
 const PANIC: &str = "PERJURY_TEST_PANIC";
 
-/// Not a test: what the tests below start as the control process, and kill.
+/// Not a test: the control process that the tests below start and kill.
 #[test]
 #[ignore = "it is started by the tests of this file"]
 fn control_process() {
@@ -29,12 +29,12 @@ fn control_process() {
     for (_, address) in environment.addresses() {
         println!("address {address}");
     }
-    let frozen = ResolvedFault::Pause {
+    let pause = ResolvedFault::Pause {
         nodes: [Node(2)].into(),
     };
-    let mut closed = Closed::new(3, 3, vec![(0, Todo::Inject(1, frozen)), (60_000, Todo::Finish)]);
+    let mut closed = Closed::new(3, 3, vec![(0, Todo::Inject(1, pause)), (60_000, Todo::Finish)]);
     if std::env::var_os(PANIC).is_some() {
-        closed.listener = Some(Box::new(|_| panic!("as the test wants it")));
+        closed.listener = Some(Box::new(|_| panic!("deliberate panic")));
     }
     println!("ready");
     closed.run(environment);
@@ -65,7 +65,7 @@ fn start_control(folder: &Path, panic: bool) -> (Child, Vec<SocketAddr>) {
     (control, addresses)
 }
 
-/// Waits until nobody listens and no data directory is there.
+/// Waits until all ports are closed and all data directories are removed.
 fn assert_all_gone(folder: &Path, addresses: &[SocketAddr]) {
     let begin = Instant::now();
     loop {
@@ -91,10 +91,10 @@ fn assert_all_gone(folder: &Path, addresses: &[SocketAddr]) {
 }
 
 #[test]
-fn a_control_node_that_is_killed_leaves_no_process_no_port_and_no_directory() {
+fn killed_control_node_leaves_no_orphans() {
     let folder = tempfile::tempdir().expect("a directory");
     let (mut control, addresses) = start_control(folder.path(), false);
-    // Long enough that a node is frozen: it cannot notice by itself that the control node is gone.
+    // Wait until n2 is paused, and so cannot notice that the control node died.
     std::thread::sleep(Duration::from_millis(500));
     control.kill().expect("killed");
     control.wait().expect("gone");
@@ -102,7 +102,7 @@ fn a_control_node_that_is_killed_leaves_no_process_no_port_and_no_directory() {
 }
 
 #[test]
-fn a_control_node_that_panics_leaves_nothing_either() {
+fn panicking_control_node_leaves_no_orphans() {
     let folder = tempfile::tempdir().expect("a directory");
     let (mut control, addresses) = start_control(folder.path(), true);
     assert!(!control.wait().expect("gone").success());

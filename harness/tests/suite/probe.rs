@@ -1,4 +1,4 @@
-//! `perjury probe` as its users use it.
+//! `perjury probe` end to end.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -12,13 +12,13 @@ fn perjury(folder: &Path, arguments: &[&str]) -> Output {
 }
 
 #[test]
-fn a_probe_says_whether_a_store_is_consistent_or_available() {
+fn probe_classifies_a_store_as_cp_or_ap() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let probe = |more: &[&str]| {
         let arguments = [&["probe", "--phase", "2s", "--seed", "1", "--json"], more].concat();
         let output = perjury(folder.path(), &arguments);
-        let told: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
-        (output.status.code(), told["probed"]["kind"].clone())
+        let printed: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
+        (output.status.code(), printed["probed"]["kind"].clone())
     };
     assert_eq!(probe(&[]), (Some(0), "cp".into()));
     let eventual = ["--system", "nwr", "--set", "n=5,w=1,r=1"];
@@ -33,21 +33,21 @@ fn a_probe_says_whether_a_store_is_consistent_or_available() {
         probe(&["--system", "gossip", "--max-staleness", "20s"]),
         (Some(0), "ap".into())
     );
-    for (wrong, mend) in [
+    for (wrong, hint) in [
         (&["probe", "--nodes", "2"][..], "3..=15"),
         (&["probe", "--system", "all", "--set", "a=b"], "--system"),
         (&["probe", "--phase", "10ms"], "2s"),
         (&["test", "--nodes", "100"], "--env sim"),
     ] {
         let output = perjury(folder.path(), wrong);
-        let told = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(254), "{told}");
-        assert!(told.contains(mend), "{told}");
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(254), "{printed}");
+        assert!(printed.contains(hint), "{printed}");
     }
 }
 
 #[test]
-fn the_table_of_all_systems_is_the_expected_one() {
+fn every_bundled_system_has_the_expected_classification() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let output = perjury(
         folder.path(),
@@ -56,7 +56,7 @@ fn the_table_of_all_systems_is_the_expected_one() {
         ],
     );
     let table = String::from_utf8_lossy(&output.stdout);
-    // This includes that every planted bug among them is called broken.
+    // Exit code 0 also requires that every mutant is classified as broken.
     assert_eq!(output.status.code(), Some(0), "{table}");
     for (system, kind) in [
         ("raft", "CP"),
@@ -85,7 +85,7 @@ fn the_table_of_all_systems_is_the_expected_one() {
 }
 
 #[test]
-fn the_report_of_gossip_draws_spread_and_beliefs() {
+fn gossip_report_shows_dissemination_and_failure_detection() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let output = perjury(
         folder.path(),
@@ -93,15 +93,15 @@ fn the_report_of_gossip_draws_spread_and_beliefs() {
             "probe", "--system", "gossip", "--rate", "50", "--seed", "1", "--json",
         ],
     );
-    let told: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
-    let run = folder.path().join(told["folder"].as_str().expect("a path"));
+    let printed: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
+    let run = folder.path().join(printed["folder"].as_str().expect("a path"));
     let report = std::fs::read_to_string(run.join("report.html")).expect("a report");
-    for drawn in [
+    for expected in [
         "reached 5 of 5 nodes in",
         "n1 was considered dead by n3",
         "n3 was suspected by n1",
     ] {
-        assert!(report.contains(drawn), "{drawn}");
+        assert!(report.contains(expected), "{expected}");
     }
     assert!(!report.contains("n3 was considered dead by n1") && !report.contains("spread partial"));
 }

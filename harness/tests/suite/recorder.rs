@@ -72,7 +72,7 @@ fn a_client_may_have_several_operations_in_progress() {
 }
 
 #[test]
-fn a_mismatch_is_evidence() {
+fn wrong_cas_mismatch_is_a_violation() {
     let verdict = verdict_of(|recorder| {
         recorder
             .invoke(0, Operation::write("x", 1))
@@ -88,7 +88,7 @@ fn a_mismatch_is_evidence() {
 }
 
 #[test]
-fn write_skew_is_detected_and_its_serial_twin_passes() {
+fn write_skew_is_invalid_and_a_serial_execution_is_valid() {
     let skew = |second_reads: Value| {
         verdict_of(|recorder| {
             let txn = |read: &str, write: &str| Operation::Txn {

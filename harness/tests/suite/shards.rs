@@ -1,4 +1,4 @@
-//! Campaigns in shards, each a process, against the same campaign in one.
+//! Merged shards give the same result as the unsharded campaign.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -20,7 +20,7 @@ impl Machine {
         Machine(tempfile::tempdir().expect("a folder"))
     }
 
-    /// Runs a command line; words with `=` before the command are variables.
+    /// Runs a command line. Leading `NAME=VALUE` words are environment variables.
     fn run(&self, line: &str) -> Printed {
         let output = Command::new(env!("CARGO_BIN_EXE_perjury"))
             .env_clear()
@@ -54,7 +54,8 @@ impl Machine {
     }
 }
 
-/// Removes what differs between two runs of one command, and rounds away the last digit of numbers that were parsed twice.
+/// Removes fields that vary between runs, and rounds floats, whose last digit can change when they are parsed
+/// twice.
 fn normalize(value: &mut Value) {
     match value {
         Value::Object(fields) => {
@@ -69,7 +70,7 @@ fn normalize(value: &mut Value) {
     }
 }
 
-/// Returns the JSON lines that both printed.
+/// Runs `line` with and without shards, and returns the JSON lines, which must be equal.
 #[track_caller]
 fn assert_same_in_shards(line: &str, shards: u32) -> Value {
     let machine = Machine::new();

@@ -1,4 +1,5 @@
-//! Traitors from the command line: what is refused, and that controls fail with the lie in their report.
+//! Byzantine nodes on the command line: invalid options, and unsafe setups whose reports must show the forged
+//! message.
 
 use std::process::Command;
 
@@ -18,7 +19,7 @@ fn check(arguments: &str, code: i32, words: &str) {
 }
 
 #[test]
-fn traitors_that_cannot_be_or_cannot_be_tolerated_are_refused() {
+fn invalid_or_too_many_byzantine_nodes_are_rejected() {
     check("--system raft", 254, "--unsafe");
     check("--system pbft --nodes 3", 254, "requires 4 nodes");
     check("--system pbft --traitor n1,n2", 254, "requires 7 nodes");
@@ -35,7 +36,7 @@ fn traitors_that_cannot_be_or_cannot_be_tolerated_are_refused() {
 }
 
 #[test]
-fn a_cluster_whose_traitor_leaves_no_node_to_spare_need_not_serve_during_faults() {
+fn availability_is_not_required_when_a_byzantine_node_uses_up_the_fault_budget() {
     check(
         "--system pbft --nodes 4 --traitor n4=silent --nemesis partition-leader --rate 20",
         0,
@@ -44,7 +45,7 @@ fn a_cluster_whose_traitor_leaves_no_node_to_spare_need_not_serve_during_faults(
 }
 
 #[test]
-fn the_command_that_repeats_a_run_names_its_traitors() {
+fn rerun_command_includes_the_byzantine_nodes() {
     check(
         "--system pbft --nodes 4 --traitor n1=equivocate,n2=equivocate --time-limit 3s --unsafe",
         1,
@@ -53,7 +54,7 @@ fn the_command_that_repeats_a_run_names_its_traitors() {
 }
 
 #[test]
-fn one_traitor_breaks_raft_and_the_story_has_the_lie() {
+fn one_byzantine_node_breaks_raft_and_the_trace_shows_its_messages() {
     check(
         "--system raft --nodes 3 --traitor n1=mixed --time-limit 3s --unsafe",
         1,

@@ -1,4 +1,4 @@
-//! Transactions on the command line: files of others, the levels that can be asked for, and a run with its report.
+//! Transactions on the command line: external histories, isolation levels and reports.
 
 use std::fs;
 use std::path::Path;
@@ -28,12 +28,12 @@ fn perjury(folder: &Path, arguments: &str) -> Output {
     command.output().expect("the program can be started")
 }
 
-fn both(output: &Output) -> String {
+fn printed(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
 #[test]
-fn files_are_recognised_and_judged_at_the_level_that_is_asked_for() {
+fn model_is_detected_and_checked_at_the_requested_isolation_level() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     for (name, text) in [
         ("skew.jsonl", WRITE_SKEW),
@@ -42,7 +42,7 @@ fn files_are_recognised_and_judged_at_the_level_that_is_asked_for() {
     ] {
         fs::write(folder.path().join(name), text).expect("written");
     }
-    for (arguments, code, said) in [
+    for (arguments, code, expected) in [
         ("skew.jsonl", 1, "write skew (G2-item)"),
         (
             "skew.jsonl --isolation serializable",
@@ -74,27 +74,30 @@ fn files_are_recognised_and_judged_at_the_level_that_is_asked_for() {
         ("skew.jsonl --initial 3", 254, "--initial"),
     ] {
         let output = perjury(folder.path(), &format!("check {arguments}"));
-        let text = both(&output);
+        let text = printed(&output);
         assert_eq!(output.status.code(), Some(code), "{arguments}: {text}");
-        assert!(text.contains(said), "{arguments}: {text}");
+        assert!(text.contains(expected), "{arguments}: {text}");
     }
 }
 
 #[test]
-fn a_run_that_breaks_isolation_is_told_in_its_report_and_judged_again() {
+fn isolation_violation_appears_in_the_report_and_on_recheck() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let run = "test --env sim --workload txn-append --mutant raft/read-local-at-any-node --time-limit 5s --txn-length 3 \
                --reads 60% --seed 7 --stop-on-violation";
     let output = perjury(folder.path(), run);
-    assert_eq!(output.status.code(), Some(1), "{}", both(&output));
+    assert_eq!(output.status.code(), Some(1), "{}", printed(&output));
     let run = folder.path().join("results/runs/latest");
     let report = fs::read_to_string(run.join("report.html")).expect("a report");
-    assert!(report.contains("<figure class=\"ring\">"), "no ring is drawn");
+    assert!(
+        report.contains("<figure class=\"ring\">"),
+        "the report has no cycle diagram"
+    );
     let again = perjury(folder.path(), &format!("check {}", run.display()));
-    assert_eq!(again.status.code(), Some(1), "{}", both(&again));
+    assert_eq!(again.status.code(), Some(1), "{}", printed(&again));
     let weaker = format!("check {} --isolation read-uncommitted", run.display());
     let weaker = perjury(folder.path(), &weaker);
-    assert_eq!(weaker.status.code(), Some(0), "{}", both(&weaker));
+    assert_eq!(weaker.status.code(), Some(0), "{}", printed(&weaker));
 }
 
 /// An append, and a later read that returns `list`. The read begins at `begin`.
@@ -108,13 +111,13 @@ fn append_then_read(list: &str, begin: u64) -> String {
     )
 }
 
-/// A report needs the whole history, and so another reader than the verdict alone.
+/// A report needs the whole history, so it uses a different parser than a plain check.
 #[test]
 fn the_verdict_is_the_same_with_and_without_a_report() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let stale = append_then_read("[]", 30);
     let completions: Vec<&str> = stale.lines().skip(1).step_by(2).collect();
-    for (text, options, code, said) in [
+    for (text, options, code, expected) in [
         (FORK.to_owned(), "", 1, "format edn · model long-fork"),
         (append_then_read("[7.0]", 30), "", 0, "model list-append"),
         (
@@ -165,28 +168,28 @@ fn the_verdict_is_the_same_with_and_without_a_report() {
         fs::write(folder.path().join("history"), &text).expect("written");
         for report in ["", "--report page.html"] {
             let output = perjury(folder.path(), &format!("check history {options} {report}"));
-            let context = format!("{options} {report}\n{text}\n{}", both(&output));
+            let context = format!("{options} {report}\n{text}\n{}", printed(&output));
             assert_eq!(output.status.code(), Some(code), "{context}");
-            assert!(both(&output).contains(said), "{context}");
+            assert!(printed(&output).contains(expected), "{context}");
         }
     }
 }
 
 #[test]
-fn the_report_of_a_write_skew_explains_it_with_steps_in_their_own_order() {
+fn write_skew_report_lists_steps_in_program_order() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     fs::write(folder.path().join("skew.jsonl"), WRITE_SKEW).expect("written");
     perjury(folder.path(), "check skew.jsonl --report page.html --store runs");
     for page in ["page.html", "runs/latest/report.html"] {
         let page = fs::read_to_string(folder.path().join(page)).expect("a report");
-        for said in [
+        for expected in [
             "read ann = [], then appended 1 to bob",
             "read bob = [], then appended 1 to ann",
             "T2 comes before T1",
             "SERIALIZABLE must abort",
             "Client 1",
         ] {
-            assert!(page.contains(said), "{said}");
+            assert!(page.contains(expected), "{expected}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Fields with other names, and formats without real time.
 
-use super::{ends_with, perjury};
+use super::{assert_exit, perjury};
 
 #[test]
 fn fields_are_mapped_ignored_or_listed() {
@@ -28,7 +28,7 @@ fn fields_are_mapped_ignored_or_listed() {
         ("h.edn", 0, r#"process "c1" is 1 · fields not used: "host""#),
         ("h.edn --field key=nowhere", 254, "no such field"),
     ] {
-        ends_with(
+        assert_exit(
             &mut perjury(folder.path(), &format!("check {arguments}")),
             code,
             &[words],
@@ -37,13 +37,13 @@ fn fields_are_mapped_ignored_or_listed() {
 }
 
 #[test]
-fn a_history_without_real_time_is_checked_by_its_sessions_also_after_it_was_stored() {
+fn history_without_real_time_is_checked_by_session_order_even_when_stored() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     for (name, session, code) in [("apart", 1, 0), ("together", 0, 1)] {
         let file = format!("w(0,1,0,0)\nr(0,0,{session},1)\n");
         std::fs::write(folder.path().join(name), file).expect("a file");
         let check = |arguments: &str, code, word| {
-            ends_with(
+            assert_exit(
                 &mut perjury(folder.path(), &format!("check {arguments}")),
                 code,
                 &[word],

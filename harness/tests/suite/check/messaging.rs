@@ -1,7 +1,7 @@
 //! Logs, watches, queues and locks from other recorders, the results of updates, and the header of a run's history.
 
 use super::models::expect;
-use super::{ends_with, perjury};
+use super::{assert_exit, perjury};
 
 #[test]
 fn a_consumer_may_start_after_a_message_only_if_a_poll_can_have_consumed_it() {
@@ -50,7 +50,7 @@ fn a_consumer_may_start_after_a_message_only_if_a_poll_can_have_consumed_it() {
 }
 
 #[test]
-fn a_result_that_repeats_the_message_is_not_taken_for_its_offset() {
+fn result_that_echoes_the_message_is_not_an_offset() {
     expect(&[
         (
             "0 write 101 > 5; 0 write 102 > 6; 1 watch 5 > [[6 102]]",
@@ -77,7 +77,7 @@ fn a_result_that_repeats_the_message_is_not_taken_for_its_offset() {
 }
 
 #[test]
-fn a_lock_is_checked_by_what_the_history_says_of_holders_and_tokens() {
+fn lock_model_is_inferred_from_holders_and_tokens() {
     let turns = |first: &str, second: &str| {
         format!("0 acquire nil > {first}; 0 release nil; 1 acquire nil > {second}; 1 release nil")
     };
@@ -256,7 +256,7 @@ fn the_results_of_updates_are_used_or_reported_as_unused() {
 }
 
 #[test]
-fn a_transaction_completes_with_the_steps_that_it_was_invoked_with() {
+fn transaction_completion_must_match_its_invocation() {
     let after = |completed| {
         format!(
             "0 txn [[:w 1 5]]; 1 txn [[:r 1 nil]] > [[:r 1 5]]; 1 txn [[:w 2 6] [:r 1 nil]] > {completed}"
@@ -327,10 +327,11 @@ fn sets_and_queues_need_evidence_of_their_updates() {
 }
 
 #[test]
-fn a_copy_of_a_history_is_checked_as_its_run_was() {
+fn copied_history_is_checked_with_the_workload_in_its_header() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let run =
-        |arguments: &str, code, said: &[&str]| ends_with(&mut perjury(folder.path(), arguments), code, said);
+    let run = |arguments: &str, code, expected: &[&str]| {
+        assert_exit(&mut perjury(folder.path(), arguments), code, expected)
+    };
     let copy = |change: &dyn Fn(String) -> String| {
         let history =
             std::fs::read_to_string(folder.path().join("runs/latest/history.jsonl")).expect("a history");

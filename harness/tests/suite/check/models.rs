@@ -1,6 +1,6 @@
-//! Models and their detection: nothing is skipped, and nothing is valid that was not checked.
+//! Models and their detection: no operation is skipped, and an unchecked history is never valid.
 
-use super::{ends_with, perjury};
+use super::{assert_exit, perjury};
 
 /// A history in EDN. Operations are separated by `;` and run one after the other. Each is `PROCESS FUNCTION ARGUMENT`,
 /// then `>` (ok), `?` (info) or `!` (fail) with the result; without these, it succeeds and repeats its argument.
@@ -36,7 +36,7 @@ pub fn expect(cases: &[(&str, &str, i32, &str)]) {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let file = folder.path().join("history.edn");
     let mut failures = Vec::new();
-    for &(operations, options, code, said) in cases {
+    for &(operations, options, code, expected) in cases {
         std::fs::write(&file, history(operations)).expect("written");
         let check = |source: &str| perjury(folder.path(), &format!("check {source} {options}"));
         let mut ways = [
@@ -49,14 +49,13 @@ pub fn expect(cases: &[(&str, &str, i32, &str)]) {
         ways[1].env("GITHUB_STEP_SUMMARY", "summary.md");
         ways[3].stdin(std::fs::File::open(&file).expect("opened"));
         let outputs = ways.map(|mut way| way.output().expect("perjury runs"));
-        let wrong = outputs
-            .iter()
-            .enumerate()
-            .find(|(_, output)| output.status.code() != Some(code) || !super::told(output).contains(said));
+        let wrong = outputs.iter().enumerate().find(|(_, output)| {
+            output.status.code() != Some(code) || !super::printed(output).contains(expected)
+        });
         if let Some((way, output)) = wrong {
-            let (status, told) = (output.status, super::told(output));
+            let (status, printed) = (output.status, super::printed(output));
             failures.push(format!(
-                "{operations} {options}\nway {way}: {status}, not {code} with {said:?}\n{told}"
+                "{operations} {options}\nway {way}: {status}, not {code} with {expected:?}\n{printed}"
             ));
         }
     }
@@ -64,7 +63,7 @@ pub fn expect(cases: &[(&str, &str, i32, &str)]) {
 }
 
 #[test]
-fn the_names_of_transactions_do_not_weaken_the_check() {
+fn transaction_function_names_do_not_weaken_the_check() {
     let fractured = "0 write [[:w 1 5] [:w 2 6]]; 1 read [[:r 1 nil] [:r 2 nil]] > [[:r 1 5] [:r 2 nil]]";
     let read = |result| format!("0 write [[:w 1 5]]; 1 read [[:r 1 nil] [:r 2 nil]] > {result}");
     let (fresh, stale) = (read("[[:r 1 5] [:r 2 nil]]"), read("[[:r 1 nil] [:r 2 nil]]"));
@@ -90,7 +89,7 @@ fn the_names_of_transactions_do_not_weaken_the_check() {
 }
 
 #[test]
-fn operations_among_transactions_are_not_skipped() {
+fn non_transactional_operations_are_not_skipped() {
     let with = |other| format!("0 txn [[:w 1 5]]; {other}; 1 txn [[:r 1 nil]] > [[:r 1 5]]");
     expect(&[
         (&with("2 read nil > 9"), "", 2, "not a transaction"),
@@ -218,9 +217,11 @@ fn an_option_without_an_effect_is_an_error() {
 }
 
 #[test]
-fn a_stored_run_takes_no_options_of_files() {
+fn stored_run_rejects_file_only_options() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let run = |arguments: &str, code, said| ends_with(&mut perjury(folder.path(), arguments), code, &[said]);
+    let run = |arguments: &str, code, expected| {
+        assert_exit(&mut perjury(folder.path(), arguments), code, &[expected])
+    };
     run("test --system om --nodes 4 --seed 1", 0, "VALID");
     run("check latest", 0, "valid");
     run("check latest --store again --report page.html", 0, "saved in");
@@ -326,7 +327,7 @@ fn drains_and_batches_account_for_every_message() {
 }
 
 #[test]
-fn every_read_of_a_bank_is_added_up() {
+fn every_bank_read_is_checked_against_the_total() {
     let bank = |first, second| {
         format!("0 read nil > {first}; 0 transfer {{:from 0, :to 1, :amount 5}}; 1 read nil > {second}")
     };
@@ -370,7 +371,7 @@ fn every_read_of_a_bank_is_added_up() {
 }
 
 #[test]
-fn eventually_consistent_sets_and_counters_are_checked_in_the_end() {
+fn eventually_consistent_sets_and_counters_are_checked_by_final_reads() {
     let counter = |last| format!("0 add 2; 1 read nil > 0; 0 add 3; 2 read nil > 2; {last}");
     expect(&[
         (

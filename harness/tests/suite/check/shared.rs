@@ -1,8 +1,8 @@
-//! Small histories with known exit codes. They lie outside the repository, in the folder that `PERJURY_HISTORIES` names.
+//! Small histories with known exit codes, kept outside the repository in the folder `PERJURY_HISTORIES`.
 
 use std::path::PathBuf;
 
-use super::{perjury, told};
+use super::{perjury, printed};
 
 #[test]
 #[ignore = "needs PERJURY_HISTORIES; .ci/run runs it where that folder exists"]
@@ -41,14 +41,14 @@ fn check_cases(name: &str) {
         let junit = std::fs::read_to_string(scratch.path().join("runs/latest/junit.xml")).unwrap_or_default();
         if !codes.split(',').any(|allowed| allowed == code)
             || stored.expect("perjury runs").status != plain.status
-            || told(&plain)
+            || printed(&plain)
                 .lines()
                 .any(|line| line.trim_start().starts_with("::"))
             || junit.contains(['\u{fffe}', '\u{ffff}'])
         {
             failures.push(format!(
                 "{file}: exit code {code}, expected {codes}\n{}",
-                told(&plain)
+                printed(&plain)
             ));
         }
     }

@@ -1,7 +1,7 @@
-//! Text from a history stays text: on the terminal, in a CI log, in JUnit XML and in the report.
+//! Strings from a history are escaped on the terminal, in a CI log, in JUnit XML and in the report.
 
 use super::models::history;
-use super::{perjury, told};
+use super::{perjury, printed};
 use crate::size::size;
 
 /// Histories with a violation or an error that quotes `TEXT`.
@@ -18,7 +18,7 @@ const TEMPLATES: [&str; 10] = [
     "0 FUNCTION 1",
 ];
 
-/// Everything that `check` and `show` print or write for people, by name.
+/// Every human-readable output of `check` and `show`, by name.
 fn outputs(template: &str, text: &str, file: &str) -> Vec<(&'static str, String)> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let quoted = serde_json::to_string(text).expect("a string");
@@ -31,14 +31,14 @@ fn outputs(template: &str, text: &str, file: &str) -> Vec<(&'static str, String)
     check
         .env("GITHUB_ACTIONS", "true")
         .env("GITHUB_STEP_SUMMARY", "summary.md");
-    let checked = told(&check.output().expect("perjury runs"));
+    let checked = printed(&check.output().expect("perjury runs"));
     let shown = perjury(folder.path(), "show latest --store runs").output();
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).expect(&checked);
     vec![
         ("summary", read("summary.md")),
         ("junit", read("runs/latest/junit.xml")),
         ("report", read("runs/latest/report.html")),
-        ("show", told(&shown.expect("perjury runs"))),
+        ("show", printed(&shown.expect("perjury runs"))),
         ("check", checked),
     ]
 }

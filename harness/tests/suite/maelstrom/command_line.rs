@@ -21,7 +21,7 @@ fn latest(folder: &Path, file: &str) -> String {
     std::fs::read_to_string(folder.join("results/runs/latest").join(file)).expect(file)
 }
 
-/// The latest test, without what differs between two runs of it.
+/// The latest `test.json`, without the fields that vary between runs.
 fn latest_test(folder: &Path) -> Value {
     let mut test: Value = serde_json::from_str(&latest(folder, "test.json")).expect("JSON");
     for field in ["id", "started_at", "overload"] {
@@ -32,7 +32,7 @@ fn latest_test(folder: &Path) -> Value {
 
 #[test]
 #[ignore = "needs Python 3"]
-fn options_take_effect_and_are_repeated() {
+fn options_take_effect_and_survive_rerun_and_replay() {
     let folder = folder();
     let line = "test -w broadcast --bin 'my node' quirks.py none --nodes n1,n2,n3 --time-limit 2 --rate 40.5 --latency 20 \
                 --latency-dist uniform --topology line --concurrency 2n --availability 0.5 --log-stderr --log-net-send \
@@ -70,7 +70,7 @@ fn options_take_effect_and_are_repeated() {
 
 #[test]
 #[ignore = "needs Python 3"]
-fn transactions_have_the_shape_and_the_model_that_were_asked_for() {
+fn transaction_shape_and_consistency_model_options_take_effect() {
     let folder = folder();
     let line = "test -w txn-rw-register --bin 'my node' node.py alone --node-count 2 --time-limit 2 --key-count 2 \
                 --max-txn-length 2 --max-writes-per-key 3 --nemesis partition --nemesis-interval 0.4 --seed 1";
@@ -115,7 +115,7 @@ fn a_rate_of_zero_sends_no_requests() {
 
 #[test]
 #[ignore = "needs Python 3"]
-fn what_cannot_be_done_is_rejected_with_its_reason() {
+fn invalid_and_unsupported_options_are_rejected_with_a_reason() {
     let folder = folder();
     for (options, reason) in [
         ("--bin nowhere", "--bin nowhere: No such file"),

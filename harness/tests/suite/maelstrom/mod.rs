@@ -1,4 +1,4 @@
-//! Nodes that speak Maelstrom's protocol, right and wrong ones, as their authors would test them.
+//! End-to-end tests of correct and faulty Maelstrom nodes.
 
 mod command_line;
 mod replies;
@@ -6,7 +6,7 @@ mod replies;
 use std::path::Path;
 use std::process::Command;
 
-/// Runs a test with a node of `node.py`, or with a file under `examples/`; its exit code and what it printed.
+/// Tests a node from `node.py` or a file under `examples/`. Returns the exit code and the output.
 fn test(node: &str, workload: &str, more: &[&str]) -> (i32, String) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let program = match node.strip_suffix(".py") {
@@ -40,29 +40,29 @@ fn test(node: &str, workload: &str, more: &[&str]) -> (i32, String) {
         .arg(store.path())
         .output()
         .expect("the program runs");
-    let said = [output.stdout, output.stderr].concat();
+    let printed = [output.stdout, output.stderr].concat();
     (
         output.status.code().unwrap_or(-1),
-        String::from_utf8_lossy(&said).into_owned(),
+        String::from_utf8_lossy(&printed).into_owned(),
     )
 }
 
 #[track_caller]
-fn ends(node: &str, workload: &str, more: &[&str], code: i32, words: &str) {
-    let (ended, said) = test(node, workload, more);
-    assert_eq!(ended, code, "{node} {workload}: {said}");
+fn assert_exit(node: &str, workload: &str, more: &[&str], code: i32, words: &str) {
+    let (exit_code, printed) = test(node, workload, more);
+    assert_eq!(exit_code, code, "{node} {workload}: {printed}");
     assert!(
-        said.contains(words),
-        "{node} {workload} says nothing of {words:?}: {said}"
+        printed.contains(words),
+        "{node} {workload} does not print {words:?}: {printed}"
     );
 }
 
 #[test]
 #[ignore = "needs Python 3"]
-fn right_nodes_pass() {
-    ends("echo", "echo", &[], 0, "VALID");
-    ends("ids", "unique-ids", &["--nemesis", "partition"], 0, "VALID");
-    ends(
+fn correct_nodes_pass() {
+    assert_exit("echo", "echo", &[], 0, "VALID");
+    assert_exit("ids", "unique-ids", &["--nemesis", "partition"], 0, "VALID");
+    assert_exit(
         "lin-kv",
         "lin-kv",
         &["--nemesis", "partition,pause"],
@@ -73,19 +73,19 @@ fn right_nodes_pass() {
 
 #[test]
 #[ignore = "needs Python 3"]
-fn wrong_nodes_are_convicted() {
-    ends("echo-forgets", "echo", &[], 1, "and received");
-    ends("ids-by-number", "unique-ids", &[], 1, "INVALID");
-    ends("alone", "lin-kv", &[], 1, "not linearizable");
-    ends("seq-kv", "lin-kv", &[], 1, "not linearizable");
+fn faulty_nodes_are_detected() {
+    assert_exit("echo-forgets", "echo", &[], 1, "and received");
+    assert_exit("ids-by-number", "unique-ids", &[], 1, "INVALID");
+    assert_exit("alone", "lin-kv", &[], 1, "not linearizable");
+    assert_exit("seq-kv", "lin-kv", &[], 1, "not linearizable");
 }
 
 #[test]
 #[ignore = "needs Python 3"]
-fn a_message_that_is_told_once_is_lost_and_one_that_is_told_again_is_not() {
+fn broadcast_loses_messages_unless_it_retries() {
     let cut = ["--nemesis", "partition,packets", "--interval", "300ms"];
-    ends("broadcast.py", "broadcast", &cut, 1, "lost");
-    ends(
+    assert_exit("broadcast.py", "broadcast", &cut, 1, "lost");
+    assert_exit(
         "broadcast_again.py",
         "broadcast",
         &cut,
@@ -93,29 +93,29 @@ fn a_message_that_is_told_once_is_lost_and_one_that_is_told_again_is_not() {
         "messages between nodes per operation",
     );
     let crash = ["--nemesis", "kill", "--interval", "1s"];
-    ends("broadcast_again.py", "broadcast", &crash, 0, "VALID");
+    assert_exit("broadcast_again.py", "broadcast", &crash, 0, "VALID");
 }
 
 #[test]
 #[ignore = "needs Python 3"]
 fn logs_pass_with_n0_as_their_leader_and_fail_without_one() {
-    ends("leader", "kafka", &[], 0, "with none skipped");
-    ends("alone", "kafka", &[], 1, "Inconsistent offset");
+    assert_exit("leader", "kafka", &[], 0, "with none skipped");
+    assert_exit("alone", "kafka", &[], 1, "Inconsistent offset");
 }
 
 #[test]
 #[ignore = "needs Python 3"]
-fn transactions_are_judged_at_the_level_that_was_asked_for() {
-    ends("leader", "txn-list-append", &[], 0, "VALID");
-    ends("alone", "txn-rw-register", &[], 1, "INVALID");
-    ends(
+fn transactions_are_checked_at_the_requested_isolation_level() {
+    assert_exit("leader", "txn-list-append", &[], 0, "VALID");
+    assert_exit("alone", "txn-rw-register", &[], 1, "INVALID");
+    assert_exit(
         "alone",
         "txn-rw-register",
         &["--set=isolation=read-committed"],
         0,
         "VALID",
     );
-    ends(
+    assert_exit(
         "echo",
         "echo",
         &["--set=isolation=read-committed"],
@@ -132,28 +132,28 @@ fn missing_and_malformed_replies_are_named() {
         "--nemesis=partition",
         "--interval=300ms",
     ];
-    ends("leader", "txn-rw-register", &total, 1, "operations were served");
-    ends("garbles", "txn-list-append", &[], 2, "txn_ok lacks `txn`");
+    assert_exit("leader", "txn-rw-register", &total, 1, "operations were served");
+    assert_exit("garbles", "txn-list-append", &[], 2, "txn_ok lacks `txn`");
 }
 
 #[test]
 #[ignore = "needs Python 3"]
-fn efficiency_can_be_asked_for() {
+fn messages_per_op_limit_is_enforced() {
     let few = ["--set", "messages-per-op=0.1"];
-    ends("broadcast.py", "broadcast", &few, 1, "above the limit of 0.1");
+    assert_exit("broadcast.py", "broadcast", &few, 1, "above the limit of 0.1");
 }
 
 #[test]
 #[ignore = "needs Python 3"]
-fn what_is_no_message_is_said_with_the_mend() {
-    ends("talks", "echo", &[], 255, "belongs on standard error");
-    ends("echo", "cas", &[], 254, "unknown Maelstrom workload");
-    ends(
+fn stray_output_and_usage_errors_come_with_a_hint() {
+    assert_exit("talks", "echo", &[], 255, "belongs on standard error");
+    assert_exit("echo", "cas", &[], 254, "unknown Maelstrom workload");
+    assert_exit(
         "echo",
         "echo",
         &["--nemesis", "clock"],
         254,
         "--maelstrom supports only",
     );
-    ends("echo", "echo", &["--set", "latency=3"], 254, "latency-ms");
+    assert_exit("echo", "echo", &["--set", "latency=3"], 254, "latency-ms");
 }

@@ -86,7 +86,7 @@ fn the_verdict_shows_the_whole_traceback() {
 #[test]
 #[ignore = "needs Python 3"]
 fn a_malformed_reply_is_the_headline() {
-    for (habit, expected, quoted) in [
+    for (quirk, expected, quoted) in [
         ("strings", "`messages` as a list of integers", r#""messages": [""#),
         ("wrong-type", "the type read_ok", r#""type": "read""#),
         ("unmatched-init", "`in_reply_to`", r#""type": "init_ok""#),
@@ -98,19 +98,19 @@ fn a_malformed_reply_is_the_headline() {
         ),
     ] {
         let out = verdict(
-            &format!("quirks.py {habit}"),
+            &format!("quirks.py {quirk}"),
             "-w broadcast --nodes 1 --set settle-ms=100",
             2,
         );
         let headline = out.lines().next().unwrap_or_default();
         assert!(
             headline.contains("Malformed reply from n1 (n0 in messages)"),
-            "{habit}: {out}"
+            "{quirk}: {out}"
         );
         for part in [expected, quoted] {
             assert!(
                 out.lines().take(2).any(|line| line.contains(part)),
-                "{habit}: {out}"
+                "{quirk}: {out}"
             );
         }
     }

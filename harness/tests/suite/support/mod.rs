@@ -1,5 +1,5 @@
-//! A runner as small as can be: clients that ask the next thing as soon as they have an answer.
-#![allow(dead_code)] // Each test uses what it needs of it.
+//! A minimal runner with closed-loop clients.
+#![allow(dead_code)] // Each user needs only some of the helpers.
 
 use std::path::{Path, PathBuf};
 
@@ -17,7 +17,7 @@ pub fn config(system: &str, nodes: u16, folder: &Path) -> ClusterConfig {
     config
 }
 
-/// What a run of [`Closed`] saw.
+/// The results of a [`Closed`] run.
 #[derive(Debug, Default)]
 pub struct Tally {
     pub ok: u64,
@@ -32,19 +32,19 @@ pub struct Tally {
     pub died: Vec<(Node, String)>,
 }
 
-/// Something to do at a time.
+/// A scheduled action.
 #[derive(Clone, Debug)]
 pub enum Todo {
     Inject(u32, ResolvedFault),
     Heal(u32),
     /// Flip a bit in the first record of every log of n2 below this folder.
     Damage(PathBuf),
-    /// Every node is to serve from now on.
+    /// Enter the recovery phase.
     Recover,
     Finish,
 }
 
-/// Is told of every answer.
+/// Called with every response.
 pub type Listener = Box<dyn FnMut(&Answer)>;
 
 /// Clients in a closed loop, with faults at fixed times.
@@ -53,11 +53,11 @@ pub struct Closed {
     pub nodes: u16,
     pub todo: Vec<(u64, Todo)>,
     pub timeout_ms: u64,
-    /// The node that each client asks next.
+    /// The target of each client's next request.
     pub targets: Vec<Node>,
     pub next_id: u64,
     pub tally: Tally,
-    /// Finish once so many faults were healed; 0 for never.
+    /// Finish after this many faults have healed; 0 for never.
     pub finish_when_healed: usize,
     pub listener: Option<Listener>,
     owners: Vec<(u64, usize)>,
@@ -85,7 +85,7 @@ impl Closed {
         }
     }
 
-    /// Runs it.
+    /// Drives the environment until [`Todo::Finish`].
     pub fn run(&mut self, environment: ProcessEnvironment) -> Summary {
         environment.run(
             &mut |now, input, actions| self.step(now, input, actions),
@@ -93,7 +93,7 @@ impl Closed {
         )
     }
 
-    fn ask(&mut self, client: usize, actions: &mut Vec<Action>) {
+    fn send_request(&mut self, client: usize, actions: &mut Vec<Action>) {
         self.next_id += 1;
         let id = self.next_id;
         self.owners[client] = (id, client);
@@ -124,7 +124,7 @@ impl Closed {
         match input {
             Input::Started => {
                 for client in 0..self.clients {
-                    self.ask(client, actions);
+                    self.send_request(client, actions);
                 }
             }
             Input::Answer { attempt, answer } => {
@@ -135,7 +135,7 @@ impl Closed {
                     .owners
                     .iter()
                     .find(|(id, _)| *id == attempt)
-                    .expect("it was asked")
+                    .expect("a pending request")
                     .1;
                 match &answer {
                     Answer::Ok { .. } => {
@@ -163,7 +163,7 @@ impl Closed {
                 if refused {
                     self.waiting.push((now + 10_000_000, client));
                 } else if !self.stopping {
-                    self.ask(client, actions);
+                    self.send_request(client, actions);
                 }
             }
             Input::Woke => {}
@@ -171,7 +171,7 @@ impl Closed {
             Input::Healed { id, result } => {
                 self.tally.healed.push((id, result));
                 if self.tally.healed.len() == self.finish_when_healed {
-                    // A moment for what may still come of it.
+                    // Allow time for late effects, such as a node that dies after its restart.
                     self.todo = vec![(now / 1_000_000 + 300, Todo::Finish)];
                 }
             }
@@ -186,7 +186,7 @@ impl Closed {
             .collect();
         self.waiting.retain(|(at, _)| *at > now);
         for client in due {
-            self.ask(client, actions);
+            self.send_request(client, actions);
         }
         let next = self.todo.first().map(|(at, _)| at * 1_000_000);
         if let Some(at) = self.waiting.iter().map(|(at, _)| *at).chain(next).min() {
