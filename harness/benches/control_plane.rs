@@ -1,10 +1,9 @@
-//! How much the control node can do, and what it takes: `cargo bench -p perjury --bench control_plane -- [SECONDS]`.
+//! Throughput and cost of the control node: `cargo bench -p perjury --bench control_plane -- [SECONDS]`.
 //!
-//! Each line is one run without faults, with everything that a test does while it runs: the runner, the clients, the
-//! links, the history on disk. Clients ask as fast as they get answers. "control" is the control node's share of the
-//! processor time that the run took, "µs/op" the processor time of the control node and of all nodes together for one
-//! operation: these hold on a busy machine, too, while "ops/s" wants an idle one. Memory is what the control node grew
-//! by for every million operations that it recorded.
+//! Each row is one fault-free run with closed-loop clients, including the runner, the links and writing the
+//! history. "control" is the control node's share of the CPU time. "µs/op" is the CPU time per operation of the
+//! control node and of all nodes. Both are reliable on a busy machine, whereas "ops/s" needs an idle one. Memory is
+//! the control node's growth per million recorded operations.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -55,11 +54,11 @@ const CASES: &[Case] = &[
     },
 ];
 
-/// A first run that is not counted: the allocator and the machine warm up.
+/// Length of an unmeasured first run, which warms up the allocator and the machine.
 const WARM_UP_MS: u64 = 1000;
 
 #[derive(Default)]
-struct Seen {
+struct RunStats {
     recorded: u64,
     ok: u64,
     main_began: Option<u64>,
@@ -109,14 +108,14 @@ fn measure(case: &Case, time_limit_ms: u64, print: bool) {
     config.program = Some(PathBuf::from(env!("CARGO_BIN_EXE_perjury")));
 
     let before = (
-        used(UsageWho::RUSAGE_SELF),
-        used(UsageWho::RUSAGE_CHILDREN),
+        cpu_time(UsageWho::RUSAGE_SELF),
+        cpu_time(UsageWho::RUSAGE_CHILDREN),
         resident_bytes(),
     );
     let environment = ProcessEnvironment::start(config).expect("the cluster starts");
     let started = began.elapsed();
     let running = Instant::now();
-    let mut seen = Seen::default();
+    let mut seen = RunStats::default();
     environment.run(
         &mut |now, input, out| runner.step(now, input, out),
         &mut |notice| {
@@ -126,8 +125,8 @@ fn measure(case: &Case, time_limit_ms: u64, print: bool) {
     );
     let wall = running.elapsed().as_secs_f64();
     let grown = resident_bytes().saturating_sub(before.2);
-    let control = used(UsageWho::RUSAGE_SELF) - before.0;
-    let nodes = used(UsageWho::RUSAGE_CHILDREN) - before.1;
+    let control = cpu_time(UsageWho::RUSAGE_SELF) - before.0;
+    let nodes = cpu_time(UsageWho::RUSAGE_CHILDREN) - before.1;
     drop(runner.finish());
     if !print {
         return;
@@ -152,7 +151,7 @@ fn measure(case: &Case, time_limit_ms: u64, print: bool) {
     );
 }
 
-impl Seen {
+impl RunStats {
     fn take(&mut self, notice: &Notice) {
         use perjury_checker::EventKind;
         match notice {
@@ -166,7 +165,7 @@ impl Seen {
             } => self.main_ended = Some(*at),
             Notice::Event(event) if event.kind != EventKind::Invoke => {
                 self.recorded += 1;
-                // A compare-and-set that compared and differed was answered, too.
+                // A compare-and-set mismatch also counts as served.
                 if event.kind == EventKind::Ok || event.observed.is_some() {
                     self.ok += 1;
                     self.first_ok_ns.get_or_insert(event.time);
@@ -221,16 +220,16 @@ fn record(case: &Case, options: &Options) -> TestRecord {
     }
 }
 
-/// Processor time, in user and kernel mode.
-fn used(who: UsageWho) -> Duration {
-    let usage: Usage = getrusage(who).expect("it is known");
+/// User plus system CPU time.
+fn cpu_time(who: UsageWho) -> Duration {
+    let usage: Usage = getrusage(who).expect("resource usage");
     [usage.user_time(), usage.system_time()]
         .iter()
         .map(|time| Duration::new(time.tv_sec() as u64, time.tv_usec() as u32 * 1000))
         .sum()
 }
 
-/// Memory that is in use now; elsewhere than on Linux, the most that ever was.
+/// The current resident set size on Linux, and its peak elsewhere.
 fn resident_bytes() -> u64 {
     let pages = std::fs::read_to_string("/proc/self/statm")
         .ok()

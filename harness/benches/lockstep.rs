@@ -1,11 +1,10 @@
 //! Which failures of the simulator real processes reproduce: `cargo bench -p perjury --bench lockstep --profile release --
 //! RUNS NAME…`.
 //!
-//! Each planted bug whose name contains one of the NAMEs (all of Raft's, if none is given) is hunted in simulation, from
-//! seed 1 for at most RUNS runs (500, if not given); what was found is made small; and real processes are led through that
-//! in step, with `perjury test --plan`. A line tells whether they break the same property, and how that is known: from
-//! what clients saw (`history`), from what the nodes wrote down (`traces`), or only because every node was in the state of
-//! the simulated one after every turn (`states`).
+//! For each mutant whose name contains a NAME (default: all Raft mutants), hunts in simulation from seed 1 for at
+//! most RUNS runs (default: 500), shrinks the failure, and replays it in lockstep on real processes with `perjury
+//! test --plan`. Each row says whether they violate the same property, and on what evidence: the client `history`,
+//! the nodes' `traces`, or only their `states`, which matched the simulation after every turn.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -16,14 +15,14 @@ use perjury_simulator::{
 };
 use perjury_systems::registry::SYSTEMS;
 
-/// What is hunted if nothing is said.
+/// Default number of runs per mutant.
 const RUNS: u64 = 500;
 
-/// How a run of real processes compares with the failure that they were led through.
-enum Came {
-    /// They break the property; how that is known.
+/// Whether real processes reproduced a simulated failure.
+enum Reproduction {
+    /// They violated the same property. Holds the kind of evidence.
     Same(String),
-    /// They do not, or could not be led through it.
+    /// They did not, or the replay failed. Holds the reason.
     Not(String),
 }
 
@@ -80,15 +79,15 @@ fn main() {
             };
             let outcome = run(&case.setup, &case.run_options()).expect("it can be run");
             case.expected = Some(ExpectedOutcome::of(&outcome));
-            let (told, came) = led(folder.path(), &case, &small.property);
-            let words = match &came {
-                Came::Same(how) => format!("the same, by {how}"),
-                Came::Not(why) => format!("NOT the same: {why}"),
+            let (printed, reproduction) = replay(folder.path(), &case, &small.property);
+            let words = match &reproduction {
+                Reproduction::Same(how) => format!("the same, by {how}"),
+                Reproduction::Not(why) => format!("NOT the same: {why}"),
             };
-            println!("{:44} {:24} {told}: {words}", mutant.name, small.property);
-            match came {
-                Came::Same(how) => same.push(how),
-                Came::Not(_) => not += 1,
+            println!("{:44} {:24} {printed}: {words}", mutant.name, small.property);
+            match reproduction {
+                Reproduction::Same(how) => same.push(how),
+                Reproduction::Not(_) => not += 1,
             }
         }
     }
@@ -104,8 +103,8 @@ fn main() {
     );
 }
 
-/// Leads real processes through a run. Gives what was said of the turns, and what came of it.
-fn led(folder: &Path, case: &ReplayCase, property: &str) -> (String, Came) {
+/// Replays a case on real processes. Returns the lockstep status line and the result.
+fn replay(folder: &Path, case: &ReplayCase, property: &str) -> (String, Reproduction) {
     let file = folder.join("small.json");
     std::fs::write(&file, serde_json::to_vec(case).expect("JSON")).expect("it is written");
     let output = Command::new(env!("CARGO_BIN_EXE_perjury"))
@@ -116,14 +115,14 @@ fn led(folder: &Path, case: &ReplayCase, property: &str) -> (String, Came) {
         .stdin(Stdio::null())
         .output()
         .expect("it runs");
-    let told = String::from_utf8_lossy(&output.stderr);
-    let turns = told
+    let printed = String::from_utf8_lossy(&output.stderr);
+    let turns = printed
         .lines()
         .find(|line| line.contains(" turns, ") || line.contains("the processes did not"))
         .unwrap_or("not led")
         .to_owned();
     let Ok(verdict) = serde_json::from_slice::<serde_json::Value>(&output.stdout) else {
-        return (turns, Came::Not(told.into_owned()));
+        return (turns, Reproduction::Not(printed.into_owned()));
     };
     let verdict = &verdict["verdict"];
     let invalid = verdict["findings"]
@@ -135,14 +134,14 @@ fn led(folder: &Path, case: &ReplayCase, property: &str) -> (String, Came) {
     for finding in invalid {
         let text = |field: &str| finding[field].as_str().unwrap_or_default().to_owned();
         let (named, sentence, method) = (text("property"), text("sentence"), text("method"));
-        // Invariants are one property in a verdict; the sentence names the one that broke.
+        // A verdict has one property for all invariants; its sentence names the violated one.
         if named == property || sentence.contains(&format!("{property} (")) {
             let how = match method.split(' ').next() {
                 Some("states") => "states",
                 Some("traces") => "traces",
                 _ => "history",
             };
-            return (turns, Came::Same(how.to_owned()));
+            return (turns, Reproduction::Same(how.to_owned()));
         }
         others.push(sentence);
     }
@@ -154,7 +153,7 @@ fn led(folder: &Path, case: &ReplayCase, property: &str) -> (String, Came) {
         "final-reads-failed",
     ];
     if failures > 0 && by_runner.contains(&property) {
-        return (turns, Came::Same("history".to_owned()));
+        return (turns, Reproduction::Same("history".to_owned()));
     }
-    (turns, Came::Not(others.join(" ")))
+    (turns, Reproduction::Not(others.join(" ")))
 }

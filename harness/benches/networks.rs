@@ -1,9 +1,8 @@
-//! What the network between the nodes of somebody's own system costs, while nothing is broken:
+//! Fault-free overhead of each network backend for external systems:
 //! `cargo bench -p perjury --bench networks -- [SECONDS]`.
 //!
-//! Two systems of three nodes, with ten clients that ask as fast as they get answers: etcd, if it is installed, and a
-//! store whose first node answers from memory, and the others by asking it. "control" is the share of the processor
-//! time that the runner, the clients and the network took.
+//! Runs two three-node systems with ten closed-loop clients: etcd, if installed, and an in-memory store whose other
+//! nodes forward to the first. "control" is the share of CPU time used by the runner, the clients and the network.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::{BufRead, BufReader, Write};
@@ -27,7 +26,7 @@ use perjury_inject::subprocess;
 use perjury_nemesis::Plan;
 use perjury_runner::{Notice, Options, Phase, Runner};
 
-/// The first argument of a node of the store.
+/// The first argument that makes this program run as a store node.
 const STORE: &str = "store";
 
 const NODES: u16 = 3;
@@ -50,11 +49,11 @@ fn main() -> ExitCode {
     println!("|---|---|---|---|---|---|");
     let none = BTreeMap::new();
     let memory =
-        SystemFile::parse("memory.toml", Path::new("/"), &system_file(), &none).expect("a good description");
-    let etcd = systems::open("etcd", &none, true).expect("a good description");
-    for described in [memory, etcd] {
-        if !described.missing_programs().is_empty() {
-            println!("{} is not installed", described.name);
+        SystemFile::parse("memory.toml", Path::new("/"), &system_file(), &none).expect("a valid system file");
+    let etcd = systems::open("etcd", &none, true).expect("a valid system file");
+    for system in [memory, etcd] {
+        if !system.missing_programs().is_empty() {
+            println!("{} is not installed", system.name);
             continue;
         }
         for kind in [
@@ -63,7 +62,7 @@ fn main() -> ExitCode {
             NetworkKind::Namespaces,
         ] {
             match net::start(kind, NODES, 1) {
-                Ok(net) => measure(&described, net, kind, seconds * 1000),
+                Ok(net) => measure(&system, net, kind, seconds * 1000),
                 Err(why) => println!("no {}: {why}", kind.name()),
             }
         }
@@ -71,17 +70,17 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// What is seen of a run.
-struct Seen {
+/// The measurements of one run.
+struct RunStats {
     began: u64,
     ended: u64,
     open: HashMap<String, u64>,
     latencies: Histogram<u64>,
-    /// Processor time of the clients' process, which is a child as the nodes are.
+    /// CPU time of the driver process, which `RUSAGE_CHILDREN` counts together with the nodes.
     clients: Duration,
 }
 
-fn measure(described: &SystemFile, net: Box<dyn net::Net>, kind: NetworkKind, time_limit_ms: u64) {
+fn measure(system: &SystemFile, net: Box<dyn net::Net>, kind: NetworkKind, time_limit_ms: u64) {
     let folder = tempfile::tempdir().expect("a directory");
     let options = Options {
         nodes: NODES,
@@ -95,10 +94,13 @@ fn measure(described: &SystemFile, net: Box<dyn net::Net>, kind: NetworkKind, ti
     let workload =
         perjury_workloads::build("register", &perjury_workloads::Options::default()).expect("a workload");
     let mut runner = Runner::new(options, workload, Plan::default()).expect("a runner");
-    let config = ExternalConfig::new(described.clone(), NODES, folder.path().to_owned());
-    let before = (used(UsageWho::RUSAGE_SELF), used(UsageWho::RUSAGE_CHILDREN));
+    let config = ExternalConfig::new(system.clone(), NODES, folder.path().to_owned());
+    let before = (
+        cpu_time(UsageWho::RUSAGE_SELF),
+        cpu_time(UsageWho::RUSAGE_CHILDREN),
+    );
     let cluster = ExternalCluster::start(config, net).expect("the cluster starts");
-    let mut seen = Seen {
+    let mut seen = RunStats {
         began: 0,
         ended: 0,
         open: HashMap::new(),
@@ -109,13 +111,13 @@ fn measure(described: &SystemFile, net: Box<dyn net::Net>, kind: NetworkKind, ti
         &mut |now, input, out| runner.step(now, input, out),
         &mut |notice| seen.take(notice),
     );
-    let own = used(UsageWho::RUSAGE_SELF) - before.0;
-    let children = used(UsageWho::RUSAGE_CHILDREN) - before.1;
+    let own = cpu_time(UsageWho::RUSAGE_SELF) - before.0;
+    let children = cpu_time(UsageWho::RUSAGE_CHILDREN) - before.1;
     let all = (own + children).as_secs_f64();
     let within = |quantile| seen.latencies.value_at_quantile(quantile) as f64 / 1e6;
     println!(
         "| {} | {} | {:.0} | {:.1} ms | {:.0} ms | {:.0} % |",
-        described.name,
+        system.name,
         kind.name(),
         seen.latencies.len() as f64 / Duration::from_nanos(seen.ended - seen.began).as_secs_f64(),
         within(0.5),
@@ -124,7 +126,7 @@ fn measure(described: &SystemFile, net: Box<dyn net::Net>, kind: NetworkKind, ti
     );
 }
 
-impl Seen {
+impl RunStats {
     fn take(&mut self, notice: &Notice) {
         match notice {
             Notice::Phase {
@@ -153,25 +155,25 @@ impl Seen {
     }
 }
 
-/// Processor time, in user and kernel mode.
-fn used(who: UsageWho) -> Duration {
-    let usage = getrusage(who).expect("it is known");
+/// User plus system CPU time.
+fn cpu_time(who: UsageWho) -> Duration {
+    let usage = getrusage(who).expect("resource usage");
     [usage.user_time(), usage.system_time()]
         .iter()
         .map(|time| Duration::new(time.tv_sec() as u64, time.tv_usec() as u32 * 1000))
         .sum()
 }
 
-/// The same of the process that speaks for the clients.
+/// CPU time of the driver process.
 fn clients() -> Duration {
-    let all = processes::list_descendants(std::process::id()).expect("they are known");
+    let all = processes::list_descendants(std::process::id()).expect("the child processes");
     let ticks = all.into_iter().filter_map(|process| {
         let words = std::fs::read_to_string(format!("/proc/{process}/cmdline")).ok()?;
-        let speaks = words.split('\0').nth(1) == Some(subprocess::CLIENTS);
+        let is_driver = words.split('\0').nth(1) == Some(subprocess::CLIENTS);
         let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
         let fields: Vec<&str> = stat.rsplit(')').next()?.split_whitespace().collect();
         let number = |place: usize| fields.get(place)?.parse::<u64>().ok();
-        speaks.then_some(number(11)? + number(12)?)
+        is_driver.then_some(number(11)? + number(12)?)
     });
     // The kernel counts hundredths of a second here.
     Duration::from_millis(ticks.sum::<u64>() * 10)
@@ -190,11 +192,11 @@ write = "PUT /{{{{ key }}}} {{{{ value }}}}"
     )
 }
 
-/// Values, and their connection to the first node for those who have none.
+/// The leader's data.
 #[derive(Default)]
 struct Values(Mutex<HashMap<String, String>>);
 
-/// Runs a node until it is killed. The first one is called at the port at which it listens.
+/// Runs a node until it is killed. It is the leader if `listen` and `leader` have the same last octet and port.
 fn serve(listen: &str, leader: &str) {
     let listener = TcpListener::bind(listen).expect("the port is free");
     let values = Arc::new(Values::default());
@@ -256,7 +258,7 @@ impl Values {
     }
 }
 
-/// The first line of a message by HTTP, and its body; none at the end of the connection.
+/// Reads an HTTP message and returns its start line and body, or `None` at end of stream.
 fn message(reader: &mut impl BufRead) -> std::io::Result<Option<(String, String)>> {
     let mut lines = Vec::new();
     loop {

@@ -1,22 +1,22 @@
 //! The bundled systems side by side: `cargo bench -p perjury --bench systems -- [SECONDS]`.
 //!
-//! The first table is the same on every machine: in simulation, where nothing breaks and one client asks one thing after the
-//! other, so many messages between nodes and so many fsyncs follow from each operation, those apart that come without any
-//! (heartbeats). Beside them stands what the protocol takes in theory among N nodes:
+//! The first table is simulated, so it is the same on every machine. It gives the messages between nodes and the
+//! fsyncs per operation, with one sequential client and no faults, minus idle traffic such as heartbeats. Beside
+//! them are the theoretical costs for N nodes:
 //!
 //! | system | write: messages | fsyncs | read: messages | fsyncs | |
 //! |---|---|---|---|---|---|
 //! | raft | 2(N−1) | N | 2(N−1) + 2a | 0 | append and reply; a round of heartbeats confirms a read, and a follower asks for it |
 //! | paxos | 3(N−1) | N | 2(N−1) | 0 | accept, accepted, commit; a round of heartbeats confirms a read |
-//! | basic-paxos | (N+4)(N−1) | 3N+1 | 2(N−1) | N+1 | prepare, promise, accept, accepted to all, chosen: for every register anew; to read one that nobody has written takes the promises |
+//! | basic-paxos | (N+4)(N−1) | 3N+1 | 2(N−1) | N+1 | prepare, promise, accept, accepted to all, chosen: per register; reading an unwritten one needs phase 1 |
 //! | zab | 3(N−1) + a | N | 2(N−1) + 2a | 0 | propose, ack, commit; a follower forwards, and asks the leader before it reads |
-//! | nwr | 4(2+a) | 3 | 2(2+a) | 0 | three replicas of a key tell their versions, and store; any node coordinates |
+//! | nwr | 4(2+a) | 3 | 2(2+a) | 0 | three replicas of a key report their versions, then store; any node coordinates |
 //!
-//! where a is the share of the operations that went to another node than the leader, or than the key's replicas. What is
-//! beyond that are messages that were sent again because a timer went off while the first answer was under way.
+//! where a is the fraction of operations sent to a node that is not the leader, or not a replica of the key. Any
+//! excess is retransmissions: a timer fired while the first response was in flight.
 //!
-//! The second table is of three real processes on loopback, for SECONDS each: with one client, for the latency of an
-//! operation, and with many, for the throughput. It wants a machine that does nothing else.
+//! The second table measures three real processes on loopback, for SECONDS each: latency with one client, and
+//! throughput with many. It needs an idle machine.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -30,14 +30,14 @@ use perjury_simulator::{RunOptions, Setup, run};
 use perjury_systems::ring::{CorrectPlacement, Ring};
 use perjury_systems::{NodeId, nwr};
 
-/// A system, and what it takes in theory.
+/// A system and its theoretical costs.
 struct System {
     name: &'static str,
     workload: &'static str,
-    /// Messages and fsyncs of a write, and of a read: among so many nodes, if such a share of the operations goes to a node
-    /// that has to pass them on.
+    /// Messages and fsyncs per write and per read, given the node count and the forwarded fractions of writes and
+    /// reads.
     theory: fn(f64, [f64; 2]) -> [(f64, f64); 2],
-    /// Whom an operation on a key concerns, if not the leader.
+    /// The replicas of a key, in a leaderless system.
     replicas: Option<fn(&str, u16) -> Vec<NodeId>>,
 }
 
@@ -45,7 +45,7 @@ const SYSTEMS: &[System] = &[
     System {
         name: "raft",
         workload: "register",
-        theory: |n, [_, away]| [(2.0 * (n - 1.0), n), (2.0 * (n - 1.0) + 2.0 * away, 0.0)],
+        theory: |n, [_, forwarded]| [(2.0 * (n - 1.0), n), (2.0 * (n - 1.0) + 2.0 * forwarded, 0.0)],
         replicas: None,
     },
     System {
@@ -63,10 +63,10 @@ const SYSTEMS: &[System] = &[
     System {
         name: "zab",
         workload: "register",
-        theory: |n, [away, reads_away]| {
+        theory: |n, [forwarded, forwarded_reads]| {
             [
-                (3.0 * (n - 1.0) + away, n),
-                (2.0 * (n - 1.0) + 2.0 * reads_away, 0.0),
+                (3.0 * (n - 1.0) + forwarded, n),
+                (2.0 * (n - 1.0) + 2.0 * forwarded_reads, 0.0),
             ]
         },
         replicas: None,
@@ -74,7 +74,12 @@ const SYSTEMS: &[System] = &[
     System {
         name: "nwr",
         workload: "register",
-        theory: |_, [away, reads_away]| [(4.0 * (2.0 + away), 3.0), (2.0 * (2.0 + reads_away), 0.0)],
+        theory: |_, [forwarded, forwarded_reads]| {
+            [
+                (4.0 * (2.0 + forwarded), 3.0),
+                (2.0 * (2.0 + forwarded_reads), 0.0),
+            ]
+        },
         replicas: Some(|key, nodes| {
             let settings = nwr::Settings::parse(&BTreeMap::new()).expect("the usual settings");
             let members: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
@@ -109,13 +114,13 @@ fn main() {
     for system in SYSTEMS {
         let (_, alone) = measured(system, 1, seconds);
         let (rate, together) = measured(system, CLIENTS, seconds);
-        let [alone, together] = [alone, together].map(|took| took.map(|us| told(&us)).join(" | "));
+        let [alone, together] = [alone, together].map(|took| took.map(|us| format_latency(&us)).join(" | "));
         println!("| {} | {alone} | {rate:.0} | {together} |", system.name);
     }
 }
 
-/// The median and the 99th percentile of some times in microseconds, in ascending order.
-fn told(took_us: &[u64]) -> String {
+/// Formats the median and the 99th percentile of sorted latencies.
+fn format_latency(took_us: &[u64]) -> String {
     let at = |share: f64| {
         let place = (took_us.len() as f64 * share) as usize;
         took_us.get(place).copied().unwrap_or(0) as f64 / 1e3
@@ -123,12 +128,12 @@ fn told(took_us: &[u64]) -> String {
     format!("{:.1}, {:.0} ms", at(0.5), at(0.99))
 }
 
-/// Messages and fsyncs that follow from operations.
+/// Messages and fsyncs caused by operations.
 #[derive(Clone, Copy, Default)]
 struct Costs {
     operations: f64,
-    /// Those of them that went to a node that has to pass them on.
-    away: f64,
+    /// Operations that their node had to forward.
+    forwarded: f64,
     messages: f64,
     syncs: f64,
 }
@@ -136,7 +141,7 @@ struct Costs {
 impl Costs {
     fn of_each(self) -> [f64; 3] {
         let each = self.operations.max(1.0);
-        [self.messages / each, self.syncs / each, self.away / each]
+        [self.messages / each, self.syncs / each, self.forwarded / each]
     }
 }
 
@@ -153,17 +158,17 @@ fn print_costs(system: &System, nodes: u16) {
             &mut writes
         };
         sum.operations += 1.0;
-        sum.away += costs.away;
+        sum.forwarded += costs.forwarded;
         sum.messages += costs.messages - seconds * rest.1 / rest.0;
         sum.syncs += costs.syncs - seconds * rest.2 / rest.0;
     }
     let measured = [writes, reads].map(Costs::of_each);
-    let theory = (system.theory)(f64::from(nodes), measured.map(|[.., away]| away));
+    let theory = (system.theory)(f64::from(nodes), measured.map(|[.., forwarded]| forwarded));
     let cells: Vec<String> = measured
         .iter()
         .zip(theory)
         .map(|([messages, syncs, _], (messages_in_theory, syncs_in_theory))| {
-            // Nothing but noise is below zero.
+            // Subtracting the idle rate can leave a slightly negative value.
             let syncs = syncs.max(0.0);
             format!("{messages:.2} ({messages_in_theory:.2}) | {syncs:.2} ({syncs_in_theory:.0})")
         })
@@ -171,7 +176,7 @@ fn print_costs(system: &System, nodes: u16) {
     println!("| {} | {nodes} | {} |", system.name, cells.join(" | "));
 }
 
-/// For each operation: what it was, how many seconds passed until the next one, and the messages and fsyncs in them.
+/// For each successful operation: its function, the seconds until the next one, and the costs in that interval.
 fn simulated(system: &System, nodes: u16, rate: f64) -> Vec<(Function, f64, Costs)> {
     let options = Options {
         nodes,
@@ -182,7 +187,7 @@ fn simulated(system: &System, nodes: u16, rate: f64) -> Vec<(Function, f64, Cost
         ..Options::default()
     };
     let mut setup = Setup::new(system.name, system.workload, options);
-    // A register that is decided costs nothing any more.
+    // Use a new key for each operation, since a decided register costs nothing.
     setup.workload.ops_per_key = (system.workload == "once").then_some(1);
     let wanted = RunOptions {
         messages: true,
@@ -225,14 +230,14 @@ fn simulated(system: &System, nodes: u16, rate: f64) -> Vec<(Function, f64, Cost
     let done = windows.filter(|(operation, _)| operation.completion.outcome == Outcome::Ok);
     done.map(|(operation, end)| {
         let began = operation.invoked.time;
-        let asked = operation.node.as_deref().expect("it was sent to a node");
-        let concerned = match (system.replicas, &operation.key) {
-            (Some(replicas), Some(key)) => replicas(key, nodes).iter().any(|node| node.to_string() == asked),
-            _ => leader.as_deref() == Some(asked),
+        let target = operation.node.as_deref().expect("it was sent to a node");
+        let is_local = match (system.replicas, &operation.key) {
+            (Some(replicas), Some(key)) => replicas(key, nodes).iter().any(|node| node.to_string() == target),
+            _ => leader.as_deref() == Some(target),
         };
         let costs = Costs {
             operations: 1.0,
-            away: f64::from(u8::from(!concerned)),
+            forwarded: f64::from(u8::from(!is_local)),
             messages: within(&messages, began, end),
             syncs: within(&syncs, began, end),
         };
@@ -241,7 +246,7 @@ fn simulated(system: &System, nodes: u16, rate: f64) -> Vec<(Function, f64, Cost
     .collect()
 }
 
-/// Operations a second, and how long writes and reads took, in microseconds, in ascending order.
+/// Returns operations per second, and the sorted write and read latencies in microseconds.
 fn measured(system: &System, clients: usize, seconds: u64) -> (f64, [Vec<u64>; 2]) {
     let folder = tempfile::tempdir().expect("a directory");
     let options = Options {

@@ -1,4 +1,4 @@
-//! What is checked.
+//! The browser tests of the run report, and the list of all browser tests.
 
 use serde_json::json;
 
@@ -11,25 +11,22 @@ pub const ALL: &[(&str, Check)] = &[
         "every kind of run has its parts, fetches nothing and logs nothing",
         every_kind,
     ),
-    ("no violation of accessibility, light and dark", accessible),
+    ("no accessibility violations in light or dark mode", accessible),
     ("the timeline zooms, moves and fits", zoom_and_move),
     ("operations are selected by mouse and keys", select),
-    ("anomalies are jumped to", jump),
-    ("operations are found", search),
-    ("a span of time filters everything else", filter),
-    ("links of the story lead to what they name", links),
-    ("quorums that failed to meet are drawn and told", quorums),
+    ("n and p jump between anomalies", jump),
+    ("search finds operations", search),
+    ("a selected time range filters the other sections", filter),
+    ("counterexample links lead to their targets", links),
+    ("disjoint quorums are drawn and explained", quorums),
     ("messages are drawn, filtered, selected and listed", messages),
-    (
-        "the scatter shows one kind of operation alone",
-        kinds_of_operations,
-    ),
-    ("all keys are told", help),
+    ("the scatter plot filters by operation kind", kinds_of_operations),
+    ("help lists the keyboard shortcuts", help),
     ("the command can be copied", copy),
     ("light and dark follow the system", dark),
-    ("it prints whole", print),
+    ("printing includes collapsed sections", print),
     (
-        "without scripts the verdict, the story and the tables are there",
+        "without scripts the verdict, the counterexample and the tables are shown",
         without_scripts,
     ),
     ("a narrow window does not cut anything off", narrow),
@@ -51,8 +48,8 @@ fn open(page: &mut Page<'_>, kind: &str) {
     page.settle();
 }
 
-/// Nothing was fetched, no error was logged.
-pub fn clean(page: &mut Page<'_>, what: &str) {
+/// Asserts that the page fetched nothing and logged no error.
+pub fn assert_clean(page: &mut Page<'_>, what: &str) {
     let problems = page.problems();
     assert!(problems.is_empty(), "{what}: {problems:#?}");
 }
@@ -61,7 +58,7 @@ fn every_kind(page: &mut Page<'_>) {
     for kind in KINDS {
         page.media("screen", "light");
         open(page, kind.name);
-        clean(page, kind.name);
+        assert_clean(page, kind.name);
         assert_eq!(page.text("#verdict-word"), kind.word, "{}", kind.name);
         let sections = kind.sections.concat();
         for section in &sections {
@@ -76,7 +73,7 @@ fn every_kind(page: &mut Page<'_>) {
         if has_story {
             assert!(
                 page.count("ol.story li.lie, ol.story li.breach") > 0,
-                "{} has no lie",
+                "{} shows no violation",
                 kind.name
             );
         }
@@ -109,7 +106,7 @@ fn accessible(page: &mut Page<'_>) {
         for scheme in ["light", "dark"] {
             page.media("screen", scheme);
             open(page, kind.name);
-            // Folded parts are not looked at unless they are open.
+            // axe-core skips collapsed sections.
             page.eval("document.querySelectorAll('details').forEach((part) => { part.open = true; })");
             page.eval(&axe);
             let violations = page.eval(
@@ -131,7 +128,10 @@ fn zoom_and_move(page: &mut Page<'_>) {
     let middle = page.place("#timeline-app .stage canvas:last-child");
     let before = span(page);
     let passes = "canvas.dispatchEvent(new WheelEvent('wheel', { deltaY: -240, cancelable: true }))";
-    assert!(page.holds(passes), "who only scrolls by is not caught");
+    assert!(
+        page.holds(passes),
+        "an unfocused timeline must not capture the wheel"
+    );
     assert_eq!(span(page), before);
     page.click_at(middle);
     page.wheel(middle, -240.0);
@@ -140,7 +140,7 @@ fn zoom_and_move(page: &mut Page<'_>) {
     let from = page.eval("view.from").as_f64().expect("a number");
     page.drag(middle, (middle.0 - 150.0, middle.1), 0);
     let moved = page.eval("view.from").as_f64().expect("a number");
-    assert!(moved > from, "dragging to the left shows what is later");
+    assert!(moved > from, "dragging to the left pans forward in time");
     page.key("+");
     assert!(span(page) < closer);
     page.key("ArrowLeft");
@@ -152,12 +152,12 @@ fn zoom_and_move(page: &mut Page<'_>) {
     page.key("o");
     page.key("k");
     assert!(page.holds("mode === 'keys' && lanes === data.keys.length"));
-    clean(page, "zooming");
+    assert_clean(page, "zooming");
 }
 
 fn select(page: &mut Page<'_>) {
     open(page, "stale-read");
-    // So close that no other operation lies on the same pixels.
+    // Zoom in until no other operation shares its pixels.
     page.eval("showSpan(ops.t[selected], ops.t[selected] + ops.d[selected])");
     page.settle();
     let selected = "#timeline-app .details h3";
@@ -166,19 +166,19 @@ fn select(page: &mut Page<'_>) {
         return [now.x + (from + Math.min(to, width)) / 2, now.y + top + tall / 2, edge.x]; })()";
     let place = page.eval(box_of);
     let place = (place[0].as_f64().expect("x"), place[1].as_f64().expect("y"));
-    let lie = page.text(selected);
+    let anomaly = page.text(selected);
     page.eval("select(-1)");
     page.settle();
     assert_eq!(page.text(selected), "Select an operation");
     page.click_at(place);
-    assert_eq!(page.text(selected), lie);
+    assert_eq!(page.text(selected), anomaly);
     page.key(".");
-    assert_ne!(page.text(selected), lie);
+    assert_ne!(page.text(selected), anomaly);
     page.key(",");
-    assert_eq!(page.text(selected), lie);
+    assert_eq!(page.text(selected), anomaly);
     page.key("Escape");
     assert_eq!(page.text(selected), "Select an operation");
-    clean(page, "selecting");
+    assert_clean(page, "selecting");
 }
 
 fn jump(page: &mut Page<'_>) {
@@ -197,20 +197,21 @@ fn jump(page: &mut Page<'_>) {
         page.text("#timeline-app .details")
             .contains("result violates the model")
     );
-    // The lie is in view, and so are the messages around it.
+    // The anomaly is in view, and so are the messages around it.
     page.wait("postVisible.length > 0");
-    clean(page, "jumping");
+    assert_clean(page, "jumping");
 }
 
 fn quorums(page: &mut Page<'_>) {
     open(page, "quorum-violation");
-    // What stands on top is what the story tells and the counterexample draws.
-    let lie = page.text("#case-1 .argument p");
+    // The banner describes the same anomaly as the first counterexample.
+    let anomaly = page.text("#case-1 .argument p");
     assert!(
-        page.text("#verdict .banner").contains(lie.trim_end_matches('.')),
-        "{lie}"
+        page.text("#verdict .banner")
+            .contains(anomaly.trim_end_matches('.')),
+        "{anomaly}"
     );
-    // For each of the two operations every replica has its dot, and the table says the same.
+    // The diagram has a row per operation and a dot per replica, and the table agrees with it.
     assert_eq!(page.count("#quorums svg.quorum:first-of-type text.row-label"), 2);
     assert!(page.count("#quorums circle.counted") > 0);
     assert!(page.text("#quorums").contains("The quorums do not intersect"));
@@ -219,10 +220,10 @@ fn quorums(page: &mut Page<'_>) {
         page.text("#quorums")
             .contains("random quorums of N=3, W=3, R=1 predict 0.0 %")
     );
-    // Nobody leads such a store.
+    // The store is leaderless.
     assert_eq!(page.count("#counterexample g.leader"), 0);
     assert!(!page.text("body").contains("leader n"));
-    clean(page, "quorums");
+    assert_clean(page, "quorums");
 }
 
 fn search(page: &mut Page<'_>) {
@@ -236,7 +237,7 @@ fn search(page: &mut Page<'_>) {
     assert!(page.holds("matches.has(selected)"));
     page.key("Escape");
     assert!(page.holds("matches === null && document.activeElement === canvas"));
-    clean(page, "searching");
+    assert_clean(page, "searching");
 }
 
 fn filter(page: &mut Page<'_>) {
@@ -263,7 +264,7 @@ fn filter(page: &mut Page<'_>) {
     page.wait(&format!("span.from !== {from}"));
     page.key("Escape");
     page.wait("span === null");
-    clean(page, "filtering");
+    assert_clean(page, "filtering");
 }
 
 fn links(page: &mut Page<'_>) {
@@ -280,14 +281,14 @@ fn links(page: &mut Page<'_>) {
     page.wait("document.querySelector('#faults tr.flash')");
     page.click(&format!("#{target} a[data-op]"));
     assert!(page.holds("document.activeElement === canvas && selected >= 0"));
-    clean(page, "following links");
+    assert_clean(page, "following links");
 }
 
 fn messages(page: &mut Page<'_>) {
     open(page, "stale-read");
     assert!(page.holds(&format!("{PAINTED}(postCanvas)")));
     let all = page.eval("postVisible.length").as_u64().expect("a number");
-    assert!(all > 20, "{all} messages around the lie");
+    assert!(all > 20, "{all} messages around the anomaly");
     assert!(
         page.text("#messages-app .found")
             .starts_with(&format!("{all} in view"))
@@ -335,17 +336,14 @@ fn messages(page: &mut Page<'_>) {
         let cell = format!(
             "[...document.querySelectorAll('#messages table:last-of-type tr')].some((row) => Number(row.cells[{column}]?.textContent.replaceAll(',', '')) > 0)"
         );
-        assert!(
-            page.holds(&cell),
-            "every fate was met, also that of column {column}"
-        );
+        assert!(page.holds(&cell), "no message has the outcome in column {column}");
     }
     open(page, "processes");
     assert!(
         page.holds("post.f.includes(1) && post.f.includes(2)"),
-        "the link proxies tell of drops and delays"
+        "the link proxies report drops and delays"
     );
-    clean(page, "messages");
+    assert_clean(page, "messages");
 }
 
 fn kinds_of_operations(page: &mut Page<'_>) {
@@ -357,7 +355,7 @@ fn kinds_of_operations(page: &mut Page<'_>) {
     assert!(page.holds(&format!(
         "document.querySelector('{shown}').dataset.kind === 'write'"
     )));
-    clean(page, "kinds");
+    assert_clean(page, "kinds");
 }
 
 fn help(page: &mut Page<'_>) {
@@ -374,7 +372,7 @@ fn help(page: &mut Page<'_>) {
     }
     page.key("Escape");
     assert!(page.holds("!help.open"));
-    clean(page, "help");
+    assert_clean(page, "help");
 }
 
 fn copy(page: &mut Page<'_>) {
@@ -383,26 +381,26 @@ fn copy(page: &mut Page<'_>) {
     page.click("button[data-copy]");
     page.wait("document.querySelector('button[data-copy]').textContent !== 'Copy'");
     page.wait("document.querySelector('button[data-copy]').textContent === 'Copy'");
-    clean(page, "copying");
+    assert_clean(page, "copying");
 }
 
 fn dark(page: &mut Page<'_>) {
-    let mut looks = Vec::new();
+    let mut colours = Vec::new();
     for scheme in ["light", "dark"] {
         page.media("screen", scheme);
         open(page, "stale-read");
-        looks.push((
+        colours.push((
             page.eval("getComputedStyle(document.body).backgroundColor"),
             page.eval("colours.panel"),
         ));
         page.picture(&picture(&format!("report-{scheme}")), false);
     }
-    assert_ne!(looks[0].0, looks[1].0);
-    assert_ne!(looks[0].1, looks[1].1, "the canvas follows too");
-    // Also while the page is open.
+    assert_ne!(colours[0].0, colours[1].0);
+    assert_ne!(colours[0].1, colours[1].1, "the canvas follows too");
+    // The scheme also switches without a reload.
     page.media("screen", "light");
-    assert_eq!(page.eval("colours.panel"), looks[0].1);
-    clean(page, "dark");
+    assert_eq!(page.eval("colours.panel"), colours[0].1);
+    assert_clean(page, "dark");
 }
 
 fn print(page: &mut Page<'_>) {
@@ -427,13 +425,13 @@ fn print(page: &mut Page<'_>) {
         );
     }
     page.media("screen", "light");
-    clean(page, "printing");
+    assert_clean(page, "printing");
 }
 
 fn without_scripts(page: &mut Page<'_>) {
     page.scripts(false);
     page.open_file(&Runs::get().report("stale-read"));
-    // Scripts of the page are off; what asks here is not part of it.
+    // DevTools can still evaluate expressions while the page's scripts are disabled.
     let text = page.eval("document.body.innerText");
     let text = text.as_str().expect("a text");
     for part in [
@@ -452,10 +450,10 @@ fn without_scripts(page: &mut Page<'_>) {
     ));
     assert!(
         page.holds("document.querySelector('button[data-copy]').hidden"),
-        "what does nothing is not shown"
+        "the copy button is hidden without scripts"
     );
     page.scripts(true);
-    clean(page, "without scripts");
+    assert_clean(page, "without scripts");
 }
 
 fn narrow(page: &mut Page<'_>) {
@@ -472,7 +470,7 @@ fn narrow(page: &mut Page<'_>) {
         page.picture(&picture(&format!("report-narrow-{kind}")), true);
     }
     page.size(1280, 900);
-    clean(page, "narrow");
+    assert_clean(page, "narrow");
 }
 
 const HOSTILE: &str =
@@ -482,7 +480,7 @@ fn hostile(page: &mut Page<'_>) {
     let quoted = json!(HOSTILE).to_string();
     let (_copy, report) = Runs::get().changed("stale-read", |file, text| {
         let mut bytes = match file {
-            // Every key, wherever it stands: whichever the lie that is shown first is about.
+            // Replace every key, since the first counterexample may be on any of them.
             "history.jsonl" | "verdict.json" => (0..10)
                 .fold(text, |text, key| {
                     let hostile = json!(format!("{HOSTILE}{key}")).to_string();
@@ -501,7 +499,7 @@ fn hostile(page: &mut Page<'_>) {
     });
     page.open_file(&report);
     page.settle();
-    clean(page, "hostile values");
+    assert_clean(page, "hostile values");
     assert_ne!(page.eval("document.title"), json!("taken"));
     assert_eq!(page.count("img, svg[onload], body b:not(.fate b)"), 0);
     assert!(
@@ -511,5 +509,5 @@ fn hostile(page: &mut Page<'_>) {
     assert!(page.text("#timeline-app .details").contains("</script>"));
     let bytes = std::fs::metadata(&report).expect("the report").len();
     assert!(bytes < 5_000_000, "{bytes} bytes");
-    clean(page, "hostile values, selected");
+    assert_clean(page, "hostile values, selected");
 }

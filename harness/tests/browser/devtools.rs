@@ -13,8 +13,8 @@ use tempfile::TempDir;
 use tungstenite::protocol::WebSocketConfig;
 use tungstenite::{Message, WebSocket};
 
-/// How long the browser may take for anything.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Timeout for any response from the browser.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Where Chromium is: `PERJURY_CHROMIUM`, or one of its usual names on the path.
 pub fn chromium() -> Option<PathBuf> {
@@ -29,12 +29,12 @@ pub fn chromium() -> Option<PathBuf> {
         .find(|candidate| candidate.is_file())
 }
 
-/// A browser of its own, with a fresh profile; it ends when this is dropped.
+/// A browser process with a fresh profile, killed on drop.
 pub struct Browser {
     child: Child,
     socket: WebSocket<TcpStream>,
     next: u64,
-    /// What the browser told without having been asked.
+    /// Protocol events received so far.
     events: VecDeque<Value>,
     _profile: TempDir,
 }
@@ -75,7 +75,7 @@ impl Browser {
             .map_while(Result::ok)
             .find_map(|line| Some(line.strip_prefix("DevTools listening on ")?.to_owned()))
             .expect("Chromium says where it listens");
-        // What else it says is of no interest, but has to be read.
+        // Drain stderr, so that Chromium does not block on a full pipe.
         std::thread::spawn(move || lines.map_while(Result::ok).for_each(drop));
         let host = address
             .trim_start_matches("ws://")
@@ -83,7 +83,7 @@ impl Browser {
             .next()
             .expect("a host");
         let stream = TcpStream::connect(host).expect("Chromium listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a limit");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a limit");
         let config = WebSocketConfig::default()
             .max_message_size(None)
             .max_frame_size(None);
@@ -153,7 +153,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -174,12 +174,16 @@ impl Page<'_> {
         self.browser.call(Some(&self.session.clone()), method, params)
     }
 
-    /// Opens an address and waits until it is loaded; gives the time that took.
+    /// Opens a URL and returns its load time.
     pub fn open(&mut self, url: &str) -> Duration {
         self.browser.events.clear();
         let began = Instant::now();
-        let went = self.call("Page.navigate", json!({ "url": url }));
-        assert!(went["errorText"].is_null(), "{url}: {}", went["errorText"]);
+        let navigation = self.call("Page.navigate", json!({ "url": url }));
+        assert!(
+            navigation["errorText"].is_null(),
+            "{url}: {}",
+            navigation["errorText"]
+        );
         let session = json!(self.session);
         while !self
             .browser
@@ -199,7 +203,7 @@ impl Page<'_> {
         self.open(&format!("file://{}", path.display()))
     }
 
-    /// What an expression of JavaScript comes to; a promise is awaited.
+    /// Evaluates a JavaScript expression, awaiting it if it is a promise.
     pub fn eval(&mut self, script: &str) -> Value {
         let mut result = self.call(
             "Runtime.evaluate",
@@ -220,14 +224,14 @@ impl Page<'_> {
 
     /// Waits until an expression is true.
     pub fn wait(&mut self, script: &str) {
-        let deadline = Instant::now() + PATIENCE / 4;
+        let deadline = Instant::now() + TIMEOUT / 4;
         while !self.holds(script) {
-            assert!(Instant::now() < deadline, "this does not become true: {script}");
+            assert!(Instant::now() < deadline, "timed out waiting for: {script}");
             std::thread::sleep(Duration::from_millis(20));
         }
     }
 
-    /// Lets everything be drawn that waits for it.
+    /// Waits for pending redraws.
     pub fn settle(&mut self) {
         self.eval("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(1))))");
     }
@@ -251,13 +255,13 @@ impl Page<'_> {
     pub fn problems(&mut self) -> Vec<String> {
         self.settle();
         let session = json!(self.session);
-        let of_mine = self
+        let events_of_tab = self
             .browser
             .events
             .iter()
             .filter(|event| event["sessionId"] == session);
         let mut documents = 0;
-        of_mine
+        events_of_tab
             .filter_map(|event| {
                 let params = &event["params"];
                 match event["method"].as_str()? {
@@ -392,7 +396,7 @@ impl Page<'_> {
         );
     }
 
-    /// Takes a picture of what is in the window, or of the whole page.
+    /// Saves a screenshot of the viewport or the whole page.
     pub fn picture(&mut self, path: &Path, whole: bool) {
         let mut params = json!({ "format": "png", "captureBeyondViewport": whole });
         if whole {

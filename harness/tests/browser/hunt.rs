@@ -3,7 +3,7 @@
 use perjury_results::hunt::{HuntFolder, HuntRecord, RunGroup};
 use serde_json::json;
 
-use crate::checks::clean;
+use crate::checks::assert_clean;
 use crate::devtools::Page;
 use crate::runs::{Runs, Server};
 use crate::{axe, picture};
@@ -39,7 +39,7 @@ fn record(runs: &Runs) -> HuntRecord {
 fn follow(page: &mut Page<'_>, selector: &str) {
     let url = page.eval(&format!("document.querySelector('{selector}').href"));
     page.open(url.as_str().expect("a link"));
-    clean(page, selector);
+    assert_clean(page, selector);
 }
 
 pub fn leads_to_the_report(page: &mut Page<'_>) {
@@ -48,7 +48,7 @@ pub fn leads_to_the_report(page: &mut Page<'_>) {
     hunt.write(&record(runs)).expect("a page");
     page.size(390, 844);
     page.open_file(&hunt.page_path());
-    clean(page, "a hunt");
+    assert_clean(page, "a hunt");
     assert!(page.holds("document.getElementById('next').getBoundingClientRect().bottom <= 844"));
     assert_eq!(
         page.text("#findings-1-Accept"),

@@ -1,8 +1,8 @@
-//! The report in a real browser: every part is there, everything can be worked with, nothing is fetched, no error
-//! is logged, and an accessibility checker finds nothing.
+//! The report in a real browser: all sections are present, the controls work, nothing is fetched, no error is
+//! logged, and there are no accessibility violations.
 //!
-//! It needs Chromium and axe-core; `.ci/browser` makes both ready. Without them the tests are skipped, and say so;
-//! under `CI=true` they fail instead. Pictures of all reports are left in cargo's `target/tmp`.
+//! The tests need Chromium and axe-core, which `.ci/browser` sets up. Without them they are skipped with a message,
+//! or fail under `CI=true`. Screenshots of all reports are saved in cargo's `target/tmp`.
 
 mod checks;
 mod devtools;
@@ -21,12 +21,12 @@ use libtest_mimic::{Arguments, Failed, Trial};
 /// A test with a tab of its own.
 type Check = fn(&mut Page<'_>);
 
-/// The source of axe-core, where there is one.
+/// The source of axe-core, if it is installed.
 pub fn axe() -> Option<String> {
     std::fs::read_to_string(std::env::var_os("PERJURY_AXE")?).ok()
 }
 
-/// Where pictures go.
+/// The path for a screenshot.
 pub fn picture(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.png"))
 }

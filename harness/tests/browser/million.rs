@@ -1,15 +1,15 @@
-//! What a report of a million operations costs.
+//! Performance of a report with a million operations.
 
 use std::time::Duration;
 
 use serde_json::json;
 
-use crate::checks::clean;
+use crate::checks::assert_clean;
 use crate::devtools::Page;
 use crate::runs::Runs;
 
-/// The times of writing, opening and panning a report of a million operations. They are printed, not judged: the
-/// machine may be busy.
+/// Times writing, opening and panning the report. The times are printed rather than held to tight limits, because
+/// the machine may be busy.
 pub fn million(page: &mut Page<'_>) {
     const OPERATIONS: usize = 1_000_000;
     let began = std::time::Instant::now();
@@ -53,11 +53,11 @@ pub fn million(page: &mut Page<'_>) {
         ms(4),
     );
     assert!(bytes < 5_000_000, "{bytes} bytes");
-    clean(page, "a million operations");
+    assert_clean(page, "a million operations");
     assert!(opened < Duration::from_secs(60));
 }
 
-/// A history of so many operations: the same one over and over, each copy with clients and times of its own.
+/// Repeats `history` until it has at least `operations` operations, shifting each copy's processes and times.
 fn repeated(history: &str, operations: usize) -> String {
     let lines: Vec<serde_json::Value> = history
         .lines()
@@ -74,7 +74,7 @@ fn repeated(history: &str, operations: usize) -> String {
         .max()
         .unwrap_or(0)
         + 1_000_000;
-    // A multiple of the clients, so that they keep their lanes.
+    // A multiple of the client count, so that each client keeps its lane.
     let processes = lines.iter().filter_map(clients).max().unwrap_or(0) / 10 * 10 + 10;
     let mut text = String::new();
     let mut index = 0_u64;

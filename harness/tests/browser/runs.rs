@@ -1,4 +1,4 @@
-//! Real runs of several kinds, made by the program, and what their reports must say.
+//! Fixture runs produced by `perjury test`, and the expected contents of their reports.
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
@@ -8,12 +8,12 @@ use std::sync::OnceLock;
 
 use tempfile::TempDir;
 
-/// A kind of run, and how to come by it.
+/// A fixture run: its command line and expected result.
 pub struct Kind {
     pub name: &'static str,
     pub arguments: &'static str,
     pub exit: i32,
-    /// The word that stands above its report.
+    /// The verdict in the report's heading.
     pub word: &'static str,
     /// Sections that its report must have.
     pub sections: &'static [&'static [&'static str]],
@@ -28,9 +28,9 @@ const ALL: &[&str] = &[
     "faults",
     "facts",
 ];
-const LIE: &[&str] = &["story", "counterexample"];
+const VIOLATION: &[&str] = &["story", "counterexample"];
 
-/// Runs of every kind; those in simulation take no time.
+/// All fixture runs. Most are simulated, for speed.
 pub const KINDS: &[Kind] = &[
     Kind {
         name: "valid",
@@ -45,7 +45,7 @@ pub const KINDS: &[Kind] = &[
                     --time-limit 10s --interval 2s --seed 2",
         exit: 1,
         word: "invalid",
-        sections: &[ALL, LIE],
+        sections: &[ALL, VIOLATION],
     },
     Kind {
         name: "lost-write",
@@ -53,7 +53,7 @@ pub const KINDS: &[Kind] = &[
                     --time-limit 10s --interval 2s --seed 1",
         exit: 1,
         word: "invalid",
-        sections: &[ALL, LIE],
+        sections: &[ALL, VIOLATION],
     },
     Kind {
         name: "quorum-violation",
@@ -61,7 +61,7 @@ pub const KINDS: &[Kind] = &[
                     --nemesis partition --time-limit 10s --interval 2s --seed 2",
         exit: 1,
         word: "invalid",
-        sections: &[ALL, LIE, &["quorums"]],
+        sections: &[ALL, VIOLATION, &["quorums"]],
     },
     Kind {
         name: "broken-invariant",
@@ -91,9 +91,9 @@ pub const KINDS: &[Kind] = &[
                     --time-limit 5s --interval 2s --seed 1",
         exit: 1,
         word: "invalid",
-        sections: &[ALL, LIE],
+        sections: &[ALL, VIOLATION],
     },
-    // Its nodes' data would have to go to a folder that is not there: the cluster cannot start, nothing is recorded.
+    // `TMPDIR` points to a missing folder, so the cluster cannot start and nothing is recorded.
     Kind {
         name: "harness-failure",
         arguments: "--nemesis partition --time-limit 1s --seed 1",
@@ -108,7 +108,7 @@ pub struct Runs {
     folder: TempDir,
 }
 
-/// The program, without the settings of whoever runs the tests.
+/// A `perjury` command that inherits no settings from the environment.
 pub fn perjury() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_perjury"));
     for (name, _) in std::env::vars_os() {
@@ -121,7 +121,7 @@ pub fn perjury() -> Command {
 }
 
 impl Runs {
-    /// The runs, made when they are first asked for.
+    /// The runs, created on first use.
     pub fn get() -> &'static Self {
         static RUNS: OnceLock<Runs> = OnceLock::new();
         RUNS.get_or_init(|| {
@@ -151,7 +151,7 @@ impl Runs {
         self.run(name).join("report.html")
     }
 
-    /// A copy of a run in which `change` changed every text, with its report written anew.
+    /// Copies a run, passing each file through `change`, and regenerates its report.
     pub fn changed(&self, name: &str, change: impl Fn(&str, String) -> Vec<u8>) -> (TempDir, PathBuf) {
         let copy = tempfile::tempdir().expect("a folder");
         let target = copy.path().join("20260101T000000.000Z-changed");
@@ -215,15 +215,14 @@ fn make(kind: &Kind, store: &Path) {
     );
 }
 
-/// A program that serves a store on loopback until this is dropped.
+/// A `perjury serve` process on loopback, killed on drop.
 pub struct Server {
     child: Child,
-    /// Where it is.
     pub url: String,
 }
 
 impl Server {
-    /// Starts it, at any port that is free.
+    /// Starts the server on a free port.
     pub fn start(arguments: &[&OsStr]) -> Self {
         let mut command = perjury();
         command.args(["serve", "--port", "0"]).args(arguments);
@@ -235,7 +234,7 @@ impl Server {
         let mut url = String::new();
         BufReader::new(child.stdout.take().expect("its output"))
             .read_line(&mut url)
-            .expect("it says where it is");
+            .expect("the server prints its URL");
         Server {
             child,
             url: url.trim_end().to_owned(),
@@ -245,7 +244,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

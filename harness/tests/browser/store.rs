@@ -1,4 +1,4 @@
-//! The store as a page.
+//! The pages of `perjury serve`.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -6,12 +6,12 @@ use std::net::TcpStream;
 use perjury_results::{NODE_DATA, RunFolder};
 use serde_json::json;
 
-use crate::checks::clean;
+use crate::checks::assert_clean;
 use crate::devtools::Page;
 use crate::runs::{KINDS, Runs, Server};
 use crate::{axe, picture};
 
-/// The store as a page, of a program that serves it while this runs.
+/// Checks the run list, the comparison, the matrix and a served report.
 pub fn served(page: &mut Page<'_>) {
     let runs = Runs::get();
     let matrix = runs.store().join("matrix.jsonl");
@@ -27,7 +27,7 @@ pub fn served(page: &mut Page<'_>) {
         matrix.as_os_str(),
     ]);
     page.open(&server.url);
-    clean(page, "the store");
+    assert_clean(page, "the store");
     assert_eq!(page.count("#runs tbody tr"), KINDS.len() as u64);
     let first = "document.querySelector('#runs tbody tr').cells[1].textContent.trim()";
     page.eval(
@@ -53,20 +53,20 @@ pub fn served(page: &mut Page<'_>) {
     assert_eq!(
         page.count("#runs input:checked"),
         2,
-        "a third tick takes the first one back"
+        "selecting a third run deselects the first"
     );
-    let went = page.eval(
+    let query = page.eval(
         "[...document.querySelectorAll('#runs input:checked')].map((box) => `run=${box.value}`).join('&')",
     );
     page.open(&format!(
         "{}compare?{}",
         server.url,
-        went.as_str().expect("a query")
+        query.as_str().expect("a query")
     ));
-    clean(page, "two runs");
+    assert_clean(page, "two runs");
     assert!(page.text("table").contains("≠ differs"));
     page.open(&format!("{}matrix", server.url));
-    clean(page, "the matrix");
+    assert_clean(page, "the matrix");
     assert!(page.text("table").contains("raft/<b>"));
     let id = runs.run("stale-read");
     let id = id
@@ -77,7 +77,7 @@ pub fn served(page: &mut Page<'_>) {
         .1
         .to_owned();
     page.open(&format!("{}runs/{id}/report.html", server.url));
-    clean(page, "a report that is served");
+    assert_clean(page, "a report that is served");
     assert_eq!(page.text("#verdict-word"), "invalid");
     let zip = page.eval(&format!(
         "fetch('/runs/{id}/run.zip').then((answer) => answer.status, (error) => 'refused')"

@@ -30,7 +30,7 @@ pub fn text(bytes: &[u8]) -> String {
 
 /// Runs `perjury` in an empty folder. Expects exit code 254, `words` on stderr, and no new files.
 #[track_caller]
-fn assert_usage_error(arguments: &[&str], words: &[&str]) {
+fn rejects(arguments: &[&str], words: &[&str]) {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let output = perjury(folder.path(), arguments);
     let printed = text(&output.stderr);
@@ -48,39 +48,39 @@ fn assert_usage_error(arguments: &[&str], words: &[&str]) {
 
 #[test]
 fn usage_errors_exit_254_with_a_hint() {
-    assert_usage_error(&[], &["Usage"]);
-    assert_usage_error(&["test", "--nemesys", "kill"], &["--nemesis"]);
-    assert_usage_error(
+    rejects(&[], &["Usage"]);
+    rejects(&["test", "--nemesys", "kill"], &["--nemesis"]);
+    rejects(
         &["test", "--nemesis", "partitoin"],
         &["did you mean \"partition\""],
     );
-    assert_usage_error(&["test", "--workload", "queues"], &["register"]);
-    assert_usage_error(&["test", "--system", "mykv"], &["raft"]);
-    assert_usage_error(&["test", "--nodes", "0"], &["--nodes"]);
-    assert_usage_error(&["test", "--time-limit", "soon"], &["30s"]);
-    assert_usage_error(&["test", "--mutant", "raft/no-such-bug"], &["no-such-bug"]);
-    assert_usage_error(&["test", "--mutant", "zab/whatever"], &["--system zab"]);
-    assert_usage_error(&["test", "--set", "heartbeat"], &["NAME=VALUE"]);
-    assert_usage_error(&["test", "--set", "heart-beat=1"], &["heartbeat-ms"]);
-    assert_usage_error(&["test", "--plan", "nowhere.json"], &["nowhere.json"]);
-    assert_usage_error(&["test", "--name", "../elsewhere"], &["invalid --name"]);
-    assert_usage_error(&["check", "nowhere.jsonl"], &["nowhere.jsonl"]);
-    assert_usage_error(&["check", "-", "--model", "quantum"], &["cas-register"]);
-    assert_usage_error(&["check", "-", "--format", "xml"], &["jsonl"]);
-    assert_usage_error(&["check", "-"], &["-:1: the input is empty"]);
-    assert_usage_error(&["generate", "--model", "bank"], &["unknown model", "set"]);
-    assert_usage_error(
+    rejects(&["test", "--workload", "queues"], &["register"]);
+    rejects(&["test", "--system", "mykv"], &["raft"]);
+    rejects(&["test", "--nodes", "0"], &["--nodes"]);
+    rejects(&["test", "--time-limit", "soon"], &["30s"]);
+    rejects(&["test", "--mutant", "raft/no-such-bug"], &["no-such-bug"]);
+    rejects(&["test", "--mutant", "zab/whatever"], &["--system zab"]);
+    rejects(&["test", "--set", "heartbeat"], &["NAME=VALUE"]);
+    rejects(&["test", "--set", "heart-beat=1"], &["heartbeat-ms"]);
+    rejects(&["test", "--plan", "nowhere.json"], &["nowhere.json"]);
+    rejects(&["test", "--name", "../elsewhere"], &["invalid --name"]);
+    rejects(&["check", "nowhere.jsonl"], &["nowhere.jsonl"]);
+    rejects(&["check", "-", "--model", "quantum"], &["cas-register"]);
+    rejects(&["check", "-", "--format", "xml"], &["jsonl"]);
+    rejects(&["check", "-"], &["-:1: the input is empty"]);
+    rejects(&["generate", "--model", "bank"], &["unknown model", "set"]);
+    rejects(
         &["generate", "--model", "unique-ids", "--values", "3"],
         &["--values"],
     );
-    assert_usage_error(&["generate", "--format", "xml"], &["jsonl"]);
-    assert_usage_error(&["generate", "--plant", "typo"], &["stale-read, lost-write"]);
-    assert_usage_error(
+    rejects(&["generate", "--format", "xml"], &["jsonl"]);
+    rejects(&["generate", "--plant", "typo"], &["stale-read, lost-write"]);
+    rejects(
         &["generate", "--model", "mutex", "--plant", "phantom"],
         &["double-grant"],
     );
-    assert_usage_error(&["generate", "--unknown", "7"], &["5%"]);
-    assert_usage_error(
+    rejects(&["generate", "--unknown", "7"], &["5%"]);
+    rejects(
         &[
             "generate",
             "--model",
@@ -92,9 +92,9 @@ fn usage_errors_exit_254_with_a_hint() {
         ],
         &["--format kv-log cannot represent"],
     );
-    assert_usage_error(&["generate", "--keys", "2", "--format", "etcd-log"], &["--keys"]);
-    assert_usage_error(&["generate", "--output", "no/such/folder"], &["no/such/folder"]);
-    assert_usage_error(&["show"], &["no run"]);
+    rejects(&["generate", "--keys", "2", "--format", "etcd-log"], &["--keys"]);
+    rejects(&["generate", "--output", "no/such/folder"], &["no/such/folder"]);
+    rejects(&["show"], &["no run"]);
 }
 
 #[test]
@@ -130,9 +130,9 @@ fn explore_reports_completeness_and_violations() {
     assert_eq!(broken.status.code(), Some(1), "{}", text(&broken.stderr));
     let printed: serde_json::Value = serde_json::from_slice(&broken.stdout).expect("one JSON object");
     assert_eq!(printed["violation"]["property"], "R-I7");
-    assert_usage_error(&["explore", "--set", "prevote=on"], &["does not model time"]);
-    assert_usage_error(&["explore", "--nodes", "9"], &["1..=5"]);
-    assert_usage_error(&["explore", "--operations", "delete"], &["append"]);
+    rejects(&["explore", "--set", "prevote=on"], &["does not model time"]);
+    rejects(&["explore", "--nodes", "9"], &["1..=5"]);
+    rejects(&["explore", "--operations", "delete"], &["append"]);
 }
 
 #[test]

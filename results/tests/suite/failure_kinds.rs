@@ -14,7 +14,7 @@ fn released(story: &str) -> VerdictRecord {
 }
 
 #[test]
-fn a_released_run_has_the_kind_of_a_new_run_whatever_its_wording() {
+fn old_and_new_runs_have_the_same_failure_kind_regardless_of_wording() {
     let old = released("stale-read-of-a-deposed-leader");
     assert_eq!(old.anomalies[0].kind, AnomalyKind::StaleRead);
     let mut new = (*old).clone();
@@ -23,7 +23,7 @@ fn a_released_run_has_the_kind_of_a_new_run_whatever_its_wording() {
 }
 
 #[test]
-fn signatures_separate_failures_but_not_from_a_run_that_has_none() {
+fn signatures_distinguish_failures_and_a_missing_one_matches_any() {
     let kinds = |signature: Option<&str>| {
         let mut verdict = (*released("stale-read-of-a-deposed-leader")).clone();
         verdict.findings[0].property = "logs".to_owned();

@@ -187,7 +187,7 @@ fn thousands_of_functions_are_summarized() {
 }
 
 #[test]
-fn markup_in_a_record_stays_text() {
+fn markup_in_a_record_is_escaped() {
     let (_dir, store) = store();
     let text = "`<xmp>`\"<xmp>";
     let group =
@@ -242,7 +242,7 @@ fn pruning_keeps_a_running_hunt_and_the_runs_that_remaining_hunts_link_to() {
 }
 
 #[test]
-fn the_page_names_what_stays_open() {
+fn page_lists_excused_unchecked_and_hidden_results() {
     let record = HuntRecord {
         excused: vec![group("open 1", None)],
         unchecked: [("open 2".to_owned(), 1)].into(),

@@ -15,7 +15,7 @@ use perjury_verdict::{Fate, FaultRecord, Message};
 use crate::samples::{self, SECOND, Sample, run};
 use crate::size::size;
 
-/// Writes a report where a person can look at it, and returns it.
+/// Renders a report, and saves a copy for manual inspection.
 fn written(name: &str, evidence: &Evidence) -> String {
     let page = report::render(evidence).expect("the template renders");
     let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.html"));
@@ -185,7 +185,7 @@ fn a_harness_error_comes_first() {
     });
     let page = written("harness", &evidence);
     let body = &page[page.find("<tbody>").expect("a table")..];
-    let harness_error = body.find("the proxy of n1").expect("the trouble");
+    let harness_error = body.find("the proxy of n1").expect("the harness error");
     assert!(harness_error < body.find("linearizability").expect("the property"));
 }
 
@@ -305,7 +305,7 @@ fn hostile_values_are_escaped() {
 }
 
 #[test]
-fn a_megabyte_of_text_is_cut() {
+fn megabyte_values_are_truncated() {
     let mut evidence = run(&Sample {
         operations: 2_000,
         lie: false,
@@ -410,7 +410,7 @@ fn the_failure_probability_is_drawn_if_it_was_estimated() {
     });
     let page = written("likelihood", &evidence);
     assert!(page.contains("in 15 % of the branches at 4.000 s, and in 85 % at 5.000 s"));
-    assert!(page.contains("n1 &#60;is&#62; cut off"), "it is text");
+    assert!(page.contains("n1 &#60;is&#62; cut off"), "markup is escaped");
     // An index that is out of range must not prevent the chart.
     if let Some(LikelihoodRecord {
         decisive: Some(decisive),
@@ -544,7 +544,7 @@ fn a_valid_run_lists_invariants_as_a_property_of_their_own() {
 }
 
 #[test]
-fn a_node_that_is_no_replica_is_shown_as_a_stand_in() {
+fn sloppy_quorum_fallback_node_is_labelled() {
     let mut evidence = run(&Sample {
         lie: true,
         ..Sample::default()

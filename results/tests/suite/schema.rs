@@ -118,12 +118,12 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
         problems: Vec::new(),
         met: BTreeSet::new(),
     };
-    let mut lying = run(&Sample {
+    let mut invalid = run(&Sample {
         operations: 3_000,
         lie: true,
         ..Sample::default()
     });
-    edit(&mut lying.verdict, |verdict| {
+    edit(&mut invalid.verdict, |verdict| {
         verdict.mutant = Some(MutantSeen::default());
         verdict.coverage.failovers = Some(Default::default());
         let leader = (Node(1), 1);
@@ -144,7 +144,7 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
             .iter_mut()
             .flat_map(|finding| &mut finding.witnesses);
         let order = orders.flat_map(|witness| &mut witness.orders).next();
-        order.expect("a lie has orders").start = Some(7.into());
+        order.expect("a counterexample has orders").start = Some(7.into());
         for node in [None, Some(Node(1))] {
             verdict.system_failures.push(SystemFailure {
                 at: 1,
@@ -183,7 +183,7 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
     edit(&mut plain.verdict, |verdict| {
         verdict.recovery = None;
     });
-    for evidence in [lying, plain, samples::invariant_broken()] {
+    for evidence in [invalid, plain, samples::invariant_broken()] {
         let verdict = serde_json::to_value(evidence.verdict.expect("a verdict")).expect("it is JSON");
         comparison.compare(&verdict, &schema, "verdict");
     }
@@ -218,10 +218,10 @@ fn a_field_that_the_schema_does_not_know_is_noticed() {
 }
 
 #[test]
-fn an_invariant_violation_that_the_first_release_stored_as_sentences_is_read_as_data() {
+fn first_release_invariant_violation_is_migrated_from_sentences() {
     let evidence = samples::invariant_broken();
     let mut fields = (*evidence.verdict.expect("a verdict")).clone();
-    let invariant_violation = fields.invariant_violation.take().expect("a breach");
+    let invariant_violation = fields.invariant_violation.take().expect("an invariant violation");
     let verdict = crate::stored::verdict(&fields);
     let dir = tempfile::tempdir().expect("a directory");
     let writer = perjury_results::RunStore::at(dir.path()).create(&evidence.test);

@@ -121,7 +121,7 @@ fn a_run_whose_control_node_was_killed_can_still_be_read() {
 }
 
 #[test]
-fn an_event_that_is_not_flushed_is_lost_and_nothing_else() {
+fn only_unflushed_events_are_lost() {
     let (_dir, store) = store();
     let mut writer = store.create(&test(3, 0)).expect("a new run");
     let events = samples::history(&sample(3));
@@ -150,7 +150,7 @@ fn invalid_unicode_ends_the_history_at_its_line() {
 }
 
 #[test]
-fn runs_are_found_by_whatever_a_person_types() {
+fn runs_are_found_by_name_id_prefix_or_path() {
     let (_dir, store) = store();
     let tests: Vec<_> = (0..3).map(|number| test(10 + number, number as i64)).collect();
     for test in &tests {

@@ -57,21 +57,21 @@ fn the_counterexamples_of_mutants_match_their_snapshots() {
     for folder in folders {
         let evidence = RunFolder::at(&folder).read_evidence().expect("a run");
         let page = report::render(&evidence).expect("a page");
-        let told = text(part(&page, "<ol class=\"story\">", "</ol>"))
+        let rendered = text(part(&page, "<ol class=\"story\">", "</ol>"))
             + &text(part(&page, "<div class=\"argument\">", "</div>"));
-        for link in told.split("](#").skip(1) {
+        for link in rendered.split("](#").skip(1) {
             let target = link.split(')').next().unwrap_or_default();
             assert!(
                 page.contains(&format!("id=\"{target}\"")),
-                "{}: nothing is called {target}",
+                "{}: no element has the id {target}",
                 folder.display()
             );
         }
         let file = folder.join("story.txt");
         if std::env::var_os("PERJURY_ACCEPT").is_some() {
-            std::fs::write(&file, &told).expect("it is written");
+            std::fs::write(&file, &rendered).expect("it is written");
         }
         let reviewed = std::fs::read_to_string(&file).expect("a reviewed story");
-        assert_eq!(told, reviewed, "{}", folder.display());
+        assert_eq!(rendered, reviewed, "{}", folder.display());
     }
 }

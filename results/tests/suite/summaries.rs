@@ -101,7 +101,7 @@ fn an_overload_is_the_headline_and_not_the_empty_history_that_it_caused() {
 }
 
 #[test]
-fn a_report_in_a_log_is_named_in_every_summary_of_a_valid_run() {
+fn sanitizer_report_appears_in_every_summary_of_a_valid_run() {
     let mut evidence = run(&Sample::default());
     edit(&mut evidence.verdict, |verdict| {
         verdict.log_reports.push("ThreadSanitizer\x1b[2J".to_owned())

@@ -10,7 +10,7 @@ use perjury_verdict::FaultRecord;
 
 use crate::samples::{self, Sample, run};
 
-fn lying() -> Sample {
+fn invalid_sample() -> Sample {
     Sample {
         operations: 3_000,
         lie: true,
@@ -20,7 +20,7 @@ fn lying() -> Sample {
 
 #[test]
 fn a_violation_is_understood_without_colour() {
-    let text = console::render_summary(&run(&lying()), None, false);
+    let text = console::render_summary(&run(&invalid_sample()), None, false);
     assert!(!text.contains('\u{1b}'));
     for part in [
         "✗ INVALID",
@@ -36,12 +36,12 @@ fn a_violation_is_understood_without_colour() {
         text.trim_end().ends_with("--mutant raft/read-local-at-leader"),
         "{text}"
     );
-    assert!(console::render_summary(&run(&lying()), None, true).contains('\u{1b}'));
+    assert!(console::render_summary(&run(&invalid_sample()), None, true).contains('\u{1b}'));
 }
 
 #[test]
 fn output_of_the_system_cannot_control_the_terminal() {
-    let mut evidence = run(&lying());
+    let mut evidence = run(&invalid_sample());
     edit(&mut evidence.verdict, |verdict| {
         verdict.findings[0].sentence = "\u{1b}[2J\u{7}\u{202e}gone\r\nValid".to_owned();
         verdict.findings[0].witnesses[0].story = vec!["\u{1b}]0;owned\u{7}".to_owned()];
@@ -65,7 +65,7 @@ fn junit_distinguishes_a_violation_from_an_unknown_verdict() {
         [0, 0, 0]
     );
 
-    let invalid = junit::render(&run(&lying()));
+    let invalid = junit::render(&run(&invalid_sample()));
     assert_eq!(counts(&invalid), [1, 0, 0], "{invalid}");
     assert!(
         invalid.contains("name=\"seed\"") && invalid.contains("name=\"command\""),
@@ -117,7 +117,7 @@ fn junit_distinguishes_a_violation_from_an_unknown_verdict() {
 
 #[test]
 fn a_job_summary_names_the_violation_and_escapes_its_cells() {
-    let mut evidence = run(&lying());
+    let mut evidence = run(&invalid_sample());
     let text = github::render_summary(&evidence);
     for part in [
         "### ✗ INVALID",
@@ -144,7 +144,7 @@ fn a_job_summary_names_the_violation_and_escapes_its_cells() {
 
 #[test]
 fn the_number_of_saved_witnesses_is_not_reported_as_the_number_of_violations() {
-    let mut evidence = run(&lying());
+    let mut evidence = run(&invalid_sample());
     edit(&mut evidence.verdict, |verdict| {
         let finding = &mut verdict.findings[0];
         finding.sentence = "13 of 57 keys are not linearizable.".to_owned();
@@ -166,7 +166,7 @@ fn the_number_of_saved_witnesses_is_not_reported_as_the_number_of_violations() {
 
 #[test]
 fn a_fault_names_its_kind_once_and_is_truncated_between_parts() {
-    let mut evidence = run(&lying());
+    let mut evidence = run(&invalid_sample());
     let cut = evidence.faults[0].clone();
     let everywhere = |fault: ResolvedFault, kind: &str, description: String| FaultRecord {
         fault,
@@ -230,7 +230,7 @@ fn a_headline_is_capitalized_unless_it_begins_with_a_node_name() {
 
 #[test]
 fn mutant_counts_use_singular_and_plural() {
-    let mut evidence = run(&lying());
+    let mut evidence = run(&invalid_sample());
     edit(&mut evidence.verdict, |verdict| {
         verdict.mutant = Some(MutantSeen {
             reached: 1,
@@ -245,29 +245,29 @@ fn mutant_counts_use_singular_and_plural() {
 }
 
 #[test]
-fn annotations_stay_on_their_line_and_say_how_to_run_it_again() {
-    let mut evidence = run(&lying());
+fn annotations_are_single_lines_with_the_rerun_command() {
+    let mut evidence = run(&invalid_sample());
     evidence.test.name = "a,b:c%\n::error::no".to_owned();
     edit(&mut evidence.verdict, |verdict| {
         verdict.findings[0].sentence = "It lied\r\n::warning::100 % sure".to_owned();
         verdict.harness_errors = (0..20).map(|number| format!("trouble {number}")).collect();
     });
 
-    let told = github::render_annotations(&evidence);
+    let annotations = github::render_annotations(&evidence);
 
-    let lines: Vec<&str> = told.lines().collect();
-    assert_eq!(lines.len(), 10, "{told}");
+    let lines: Vec<&str> = annotations.lines().collect();
+    assert_eq!(lines.len(), 10, "{annotations}");
     assert!(
         lines
             .iter()
             .all(|line| line.starts_with("::error title=a%2Cb%3Ac%25")),
-        "{told}"
+        "{annotations}"
     );
     assert!(
         lines.iter().all(|line| line.contains("%0ARerun: perjury test")),
-        "{told}"
+        "{annotations}"
     );
-    assert!(!told.contains('\r'), "{told:?}");
+    assert!(!annotations.contains('\r'), "{annotations:?}");
 }
 
 #[test]
@@ -287,7 +287,7 @@ fn a_valid_run_has_no_annotations_and_an_unknown_verdict_warns() {
 
 #[test]
 fn a_trace_has_every_operation_and_fault_within_the_run() {
-    let evidence = run(&lying());
+    let evidence = run(&invalid_sample());
     let mut out = Vec::new();
     trace::write(&evidence, &mut out).expect("it is written");
 
@@ -316,7 +316,7 @@ fn a_trace_has_every_operation_and_fault_within_the_run() {
 
 #[test]
 fn a_long_sentence_is_printed_once() {
-    for evidence in [run(&lying()), samples::invariant_broken()] {
+    for evidence in [run(&invalid_sample()), samples::invariant_broken()] {
         let verdict = evidence.verdict.as_ref().expect("a verdict");
         let finding = verdict.violation().expect("a violation");
         let text = console::render_summary(&evidence, None, false);

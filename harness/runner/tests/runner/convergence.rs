@@ -179,7 +179,7 @@ fn replicas_that_overtake_each_other_have_not_diverged() {
 }
 
 #[test]
-fn a_replica_that_starts_again_from_nothing_has_not_diverged() {
+fn replica_that_resyncs_from_scratch_has_not_diverged() {
     // With a backlog of 30, the replica lacks whole keys, whose reads do not change when it starts again.
     for (backlog, restarts) in [(4, &[13][..]), (30, &[13]), (4, &[13, 60])] {
         let applied = |node, second, length: u64| match restarts.iter().rfind(|at| **at <= second) {

@@ -31,7 +31,7 @@ struct System {
     redirects: bool,
     /// If set, standbys serve reads that are this old.
     lag_ms: Option<u64>,
-    /// How many times slower than the primary those apply writes.
+    /// How many times slower than the primary the standbys apply writes.
     slowdown: u64,
     interrupt_ms: Option<u64>,
     /// A standby that stops responding after the first second.
@@ -77,7 +77,7 @@ impl Cluster {
             .is_some_and(|since_ns| now_ns >= since_ns + self.system.timeout_ms * MS)
     }
 
-    /// Promotes a standby if it is time. It has nothing that the old primary accepted while it was isolated.
+    /// Promotes a standby once the timeout has passed. Writes that the isolated primary accepted are lost.
     fn fail_over(&mut self, now_ns: u64) -> bool {
         let successor = (1..=NODES)
             .map(Node)
@@ -249,7 +249,7 @@ fn run(
     (finished.summarize(&Default::default()), realized)
 }
 
-/// With default timing.
+/// Runs partitions with the default pacing for external systems.
 fn partitioned(system: System, seed: u64) -> (Summary, (PacedPlan, u64)) {
     let (nemesis, options) = (
         "partition".parse().expect("known"),
@@ -265,7 +265,7 @@ fn partitioned(system: System, seed: u64) -> (Summary, (PacedPlan, u64)) {
     (summary, realized.expect("the plan has waits"))
 }
 
-/// With the short faults of bundled systems.
+/// Runs the short partitions that bundled systems get.
 fn briefly_partitioned(system: System) -> Summary {
     let (nemesis, options) = (
         "partition".parse().expect("known"),
@@ -290,8 +290,8 @@ fn without_faults(system: System) -> Summary {
 
 #[test]
 fn default_faults_outlast_every_stock_timeout() {
-    let habits = [(true, false), (true, true), (false, false), (false, true)];
-    for (seed, (reports_leader, forwards)) in (0..).zip(habits).take(size(1, habits.len())) {
+    let variants = [(true, false), (true, true), (false, false), (false, true)];
+    for (seed, (reports_leader, forwards)) in (0..).zip(variants).take(size(1, variants.len())) {
         for (timeout_ms, asynchronous) in [
             (1_000, true),
             (10_000, false),
@@ -373,7 +373,7 @@ fn the_recorded_plan_repeats_the_run_without_waits() {
 }
 
 #[test]
-fn a_run_is_not_sufficient_if_the_system_had_no_time_to_react() {
+fn coverage_is_insufficient_if_faults_end_before_the_system_reacts() {
     let lossy = System {
         asynchronous: true,
         ..SYNCHRONOUS

@@ -1,4 +1,4 @@
-//! Recovery is compared with the healthy cluster, whatever the words of its errors.
+//! Recovery is assessed against the healthy cluster's behaviour, regardless of how errors are worded.
 
 use std::cell::Cell;
 
@@ -12,7 +12,7 @@ use rand::seq::SliceRandom;
 use crate::scenario::{END_MS, Scenario, rejected, success, unknown, verdict_of};
 use crate::size::size;
 
-/// When all faults are healed, also if the start waited for followers.
+/// A time by which all faults are healed, even if startup waited for followers.
 const HEALED_MS: u64 = 3_500;
 
 fn exit_code(error: impl Fn(u64, &Attempt) -> Option<Answer>) -> u8 {
@@ -45,7 +45,7 @@ fn a_cluster_in_which_all_nodes_are_followers_has_not_recovered() {
 }
 
 #[test]
-fn followers_may_reject_absent_keys_but_not_all_keys_if_they_served_some_before() {
+fn follower_that_stops_serving_existing_keys_makes_the_verdict_unknown() {
     for workload in ["register", "txn-append"] {
         let run = |broken_ms| {
             let finished = Scenario {
@@ -72,7 +72,7 @@ fn followers_may_serve_only_the_probe() {
 }
 
 #[test]
-fn a_node_that_was_slow_to_start_is_no_follower() {
+fn slow_starting_node_is_not_mistaken_for_a_follower() {
     for started_ms in [1_100, 1_700] {
         let code = exit_code(|now_ms, attempt| {
             (attempt.node == Node(2) && !(started_ms..HEALED_MS).contains(&now_ms)).then(rejected)
@@ -184,7 +184,7 @@ fn a_stall_of_the_control_node_extends_the_deadline() {
 }
 
 #[test]
-fn each_equivalent_write_that_worked_has_to_work_again() {
+fn every_write_variant_that_worked_must_recover() {
     let run = |broken_ms| {
         let finished = Scenario::default().run_with(|now_ms, attempt| {
             let variant = if attempt.call.writes() {
@@ -216,7 +216,7 @@ fn each_equivalent_write_that_worked_has_to_work_again() {
 }
 
 #[test]
-fn a_rejected_write_does_not_explain_a_read_that_fails_alike() {
+fn rejected_writes_do_not_excuse_reads_with_the_same_error() {
     let code = exit_code(|now_ms, attempt| {
         let is_broken = now_ms > END_MS && !is_probe(attempt);
         (attempt.node != Node(1) && (attempt.call.writes() || is_broken)).then(|| unknown("500"))
@@ -238,7 +238,7 @@ fn followers_that_serve_only_the_probe_may_name_a_new_leader() {
 }
 
 #[test]
-fn an_early_rejection_does_not_explain_another_error() {
+fn early_rejection_does_not_excuse_a_different_error() {
     let run = |broken_ms| {
         let reads = Cell::new(0);
         exit_code(|now_ms, attempt| {
@@ -331,7 +331,7 @@ fn followers_behind_an_older_driver_may_agree_on_a_new_leader() {
 }
 
 #[test]
-fn a_follower_that_served_reads_gets_final_reads_although_another_never_did() {
+fn final_reads_go_to_each_follower_that_served_reads() {
     let run = |broken_ms| {
         exit_code(|now_ms, attempt| match attempt.node.0 {
             1 => None,

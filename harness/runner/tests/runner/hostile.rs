@@ -11,7 +11,7 @@ use rand::RngExt;
 const MS: u64 = 1_000_000;
 
 /// A random input, valid or not.
-fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
+fn random_input(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
     let id = rng.random_range(0..20);
     let node = Node(rng.random_range(0..8));
     let effect = || FaultEffect {
@@ -83,7 +83,7 @@ fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
 }
 
 #[test]
-fn no_sequence_of_inputs_panics_and_time_ends_every_test() {
+fn random_inputs_never_panic_or_hang_the_runner() {
     for seed in 0..300 {
         let mut rng = stream(seed, "hostile");
         let options = Options {
@@ -105,7 +105,7 @@ fn no_sequence_of_inputs_panics_and_time_ends_every_test() {
         while !runner.is_done() {
             now_ns += rng.random_range(0..10 * MS);
             let before = now_ns.saturating_sub(rng.random_range(0..MS));
-            runner.step(before, anything(&mut rng, &attempts), &mut out);
+            runner.step(before, random_input(&mut rng, &attempts), &mut out);
             attempts.truncate(100);
             for action in out.drain(..) {
                 if let Action::Send(attempt) = action {

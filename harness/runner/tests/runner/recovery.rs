@@ -54,7 +54,7 @@ fn a_node_that_is_not_ready_has_not_recovered_although_it_serves() {
 }
 
 #[test]
-fn a_follower_has_recovered_only_if_it_rejects_as_a_healthy_one() {
+fn follower_has_recovered_only_if_its_rejection_matches_a_healthy_follower() {
     let run = |later: Answer, has_ready_check| {
         let mut scenario = Scenario::default();
         scenario.external.has_ready_check = has_ready_check;
@@ -125,7 +125,7 @@ fn a_session_stays_at_one_node_during_the_final_reads() {
 }
 
 #[test]
-fn a_silent_driver_is_no_failure_of_the_system() {
+fn driver_timeout_is_not_a_system_failure() {
     type IsSilent = fn(&Attempt) -> bool;
     let cases: [IsSilent; 3] = [
         |_| true,
@@ -143,7 +143,7 @@ fn a_silent_driver_is_no_failure_of_the_system() {
 }
 
 #[test]
-fn a_fault_that_may_remain_explains_unavailability() {
+fn possibly_unhealed_fault_excuses_unavailability() {
     let run = |input, is_down: bool| {
         let inputs = vec![(2_000, input)];
         Scenario {
@@ -201,7 +201,7 @@ fn a_queue_is_probed_with_recorded_operations() {
 }
 
 #[test]
-fn an_outage_counts_while_a_majority_is_connected_and_fails_only_a_guarantee() {
+fn outage_needs_a_connected_majority_and_fails_only_above_max_outage() {
     let run = |targets, roles: &[&[u16]], max_outage_ms| {
         let mut scenario = Scenario {
             targets,
@@ -256,7 +256,7 @@ fn an_outage_needs_attempts_at_healthy_nodes_and_may_outlast_the_main_phase() {
 }
 
 #[test]
-fn a_response_that_wrote_nothing_ends_no_outage() {
+fn only_a_successful_write_ends_an_outage() {
     let run = |workload| {
         let mut scenario = Scenario {
             workload,
@@ -285,7 +285,7 @@ fn a_response_that_wrote_nothing_ends_no_outage() {
 }
 
 #[test]
-fn a_lock_that_is_never_granted_again_is_no_accepted_write() {
+fn lock_that_is_never_granted_again_leaves_recovery_unproven() {
     let held = || Answer::Failed {
         error: PRECONDITION_FAILED.into(),
         observed: None,
@@ -324,7 +324,7 @@ fn a_queue_may_be_full_or_wait_for_messages() {
 }
 
 #[test]
-fn a_failover_that_does_not_come_is_recorded() {
+fn missed_failover_is_recorded() {
     let view = |leader| {
         Input::View(ClusterView {
             leader: Some((Node(leader), 0)),

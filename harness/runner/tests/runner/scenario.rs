@@ -23,9 +23,9 @@ pub struct Scenario {
     pub heal_ms: u64,
     /// Inputs of the environment, with their times in milliseconds.
     pub inputs: Vec<(u64, Input)>,
-    /// When the control node does not run.
+    /// The interval in which the control node is stalled.
     pub stall_ms: Range<u64>,
-    /// Until when the reads of a register find no value.
+    /// Register reads return nil until this time.
     pub empty_until_ms: u64,
 }
 

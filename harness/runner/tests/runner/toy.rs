@@ -39,11 +39,11 @@ pub struct NetworkProfile {
     pub unknown: u32,
 }
 
-pub const FAIR: NetworkProfile = NetworkProfile {
+pub const RELIABLE: NetworkProfile = NetworkProfile {
     unavailable: 0,
     unknown: 0,
 };
-pub const FOUL: NetworkProfile = NetworkProfile {
+pub const LOSSY: NetworkProfile = NetworkProfile {
     unavailable: 10,
     unknown: 4,
 };
@@ -245,15 +245,15 @@ impl Toy {
         let latency_ns = self.rng.random_range(MS / 5..2 * MS);
         let timeout_ns = self.now_ns + attempt.timeout_ms * MS;
         let (id, node) = (attempt.id, attempt.node);
-        let tell = |answer| Happening::Tell(Input::Answer { attempt: id, answer });
-        let turned_away = |error: &str, leader| {
-            tell(Answer::Unavailable {
+        let deliver = |answer| Happening::Tell(Input::Answer { attempt: id, answer });
+        let reject = |error: &str, leader| {
+            deliver(Answer::Unavailable {
                 error: error.into(),
                 leader,
             })
         };
         if self.killed(node) || self.broken.contains(&node) {
-            self.at(self.now_ns + latency_ns, turned_away("connection-refused", None));
+            self.at(self.now_ns + latency_ns, reject("connection-refused", None));
         } else if !self.connected(node) || self.rng.random_range(0..100) < self.network_profile.unknown {
             // Applied now, later, long after the timeout, or never.
             if self.connected(node) && self.rng.random_bool(0.7) {
@@ -268,7 +268,7 @@ impl Toy {
             }
             self.at(
                 timeout_ns,
-                tell(Answer::Unknown {
+                deliver(Answer::Unknown {
                     error: "timeout".into(),
                 }),
             );
@@ -277,7 +277,7 @@ impl Toy {
                 .rng
                 .random_bool(0.5)
                 .then(|| Node(self.rng.random_range(1..=self.nodes)));
-            self.at(self.now_ns + latency_ns, turned_away("not-leader", leader));
+            self.at(self.now_ns + latency_ns, reject("not-leader", leader));
         } else {
             self.at(
                 self.now_ns + latency_ns,
@@ -307,7 +307,7 @@ impl Toy {
                         result: Ok(effect),
                     }),
                 );
-                self.look();
+                self.report_view();
             }
             Action::Heal { id } => {
                 self.faults.remove(&id);
@@ -324,7 +324,7 @@ impl Toy {
                         result: Ok(effect),
                     }),
                 );
-                self.look();
+                self.report_view();
             }
             Action::Wake(at_ns) => {
                 self.wake_ns = at_ns;
@@ -336,7 +336,7 @@ impl Toy {
     }
 
     /// Reports the cluster's state, if it has changed.
-    fn look(&mut self) {
+    fn report_view(&mut self) {
         let up = (1..=self.nodes)
             .map(Node)
             .filter(|node| !self.killed(*node))
@@ -360,7 +360,7 @@ impl Toy {
         for (at_ns, input) in std::mem::take(&mut self.script) {
             self.at(at_ns, Happening::Tell(input));
         }
-        self.look();
+        self.report_view();
         self.at(0, Happening::Tell(Input::Started));
         while let Some(Reverse((at_ns, number))) = self.queue.pop() {
             self.now_ns = at_ns;
@@ -372,11 +372,11 @@ impl Toy {
                     let answer = self.store.apply(&attempt, self.bug, &mut self.rng);
                     if answered {
                         let latency_ns = self.rng.random_range(MS / 5..2 * MS);
-                        let tell = Input::Answer {
+                        let deliver = Input::Answer {
                             attempt: attempt.id,
                             answer,
                         };
-                        self.at(at_ns + latency_ns, Happening::Tell(tell));
+                        self.at(at_ns + latency_ns, Happening::Tell(deliver));
                     }
                     continue;
                 }
@@ -394,7 +394,7 @@ impl Toy {
                 return runner.finish();
             }
         }
-        panic!("the test waits for nothing and is not over: {runner:?}");
+        panic!("the runner is not done, but no event is pending: {runner:?}");
     }
 }
 
@@ -423,7 +423,7 @@ impl Default for Test {
             nemesis: "none",
             options,
             bug: Bug::None,
-            network_profile: FAIR,
+            network_profile: RELIABLE,
             values: None,
         }
     }

@@ -1,7 +1,7 @@
 //! Whole tests against a toy store: no false positives for a correct one, and every bug is detected.
 
 use crate::size::size;
-use crate::toy::{Bug, FAIR, FOUL, Test};
+use crate::toy::{Bug, LOSSY, RELIABLE, Test};
 use perjury_checker::{EventKind, History, Outcome, Process};
 use perjury_nemesis::{Node, kinds};
 use perjury_runner::{Failure, HarnessError, HarnessErrorKind, Input, Notice, Options, Phase, exit};
@@ -21,11 +21,11 @@ fn seeded(seed: u64) -> Options {
 fn a_correct_store_has_no_false_positives() {
     for workload in WORKLOADS {
         for (nemesis, network_profile) in [
-            ("none", FAIR),
-            ("none", FOUL),
-            ("partition,kill", FAIR),
-            ("all", FOUL),
-            ("swarm", FOUL),
+            ("none", RELIABLE),
+            ("none", LOSSY),
+            ("partition,kill", RELIABLE),
+            ("all", LOSSY),
+            ("swarm", LOSSY),
         ] {
             for seed in 0..size(1, 6) {
                 let test = Test {
@@ -55,7 +55,7 @@ fn a_correct_store_has_no_false_positives_with_few_values() {
                 workload,
                 nemesis: "partition",
                 options: seeded(seed),
-                network_profile: FOUL,
+                network_profile: LOSSY,
                 values: Some(3),
                 ..Test::default()
             };
@@ -93,7 +93,7 @@ fn a_buggy_store_is_detected() {
             let test = Test {
                 workload,
                 bug,
-                network_profile: FOUL,
+                network_profile: LOSSY,
                 options: seeded(*seed),
                 ..Test::default()
             };
@@ -109,7 +109,7 @@ fn the_same_seed_gives_the_same_actions() {
     let trace = |seed| {
         let test = Test {
             nemesis: "all",
-            network_profile: FOUL,
+            network_profile: LOSSY,
             options: seeded(seed),
             ..Test::default()
         };
@@ -128,7 +128,7 @@ fn the_notices_match_the_history() {
         let test = Test {
             workload,
             nemesis: "all",
-            network_profile: FOUL,
+            network_profile: LOSSY,
             ..Test::default()
         };
         let mut toy = test.toy();
@@ -150,19 +150,19 @@ fn the_notices_match_the_history() {
         );
         assert!(
             events.windows(2).all(|pair| pair[0].time <= pair[1].time),
-            "time never falls"
+            "time never decreases"
         );
         let nemesis = events.iter().filter(|event| event.process == Process::Nemesis);
         assert!(nemesis.clone().any(|event| event.kind == EventKind::Ok));
-        let heard = History::from_events(events).expect("a history");
-        assert_eq!(heard, finished.history);
+        let rebuilt = History::from_events(events).expect("a history");
+        assert_eq!(rebuilt, finished.history);
     }
 }
 
 #[test]
 fn a_process_number_is_retired_after_an_indeterminate_operation() {
     let test = Test {
-        network_profile: FOUL,
+        network_profile: LOSSY,
         ..Test::default()
     };
     let (finished, _) = test.run();
@@ -177,7 +177,7 @@ fn a_process_number_is_retired_after_an_indeterminate_operation() {
 }
 
 #[test]
-fn the_rate_is_kept() {
+fn invocation_rate_matches_the_option() {
     for rate in [50.0, 500.0] {
         let options = Options {
             rate,
@@ -213,7 +213,7 @@ fn an_interrupt_at_any_point_heals_and_ends() {
     for at_ms in (0..9_500).step_by(size(499, 97)) {
         let test = Test {
             nemesis: "all",
-            network_profile: FOUL,
+            network_profile: LOSSY,
             ..Test::default()
         };
         let mut toy = test.toy();
@@ -252,7 +252,7 @@ fn a_node_that_dies_by_itself_is_a_violation() {
         },
     ));
     let finished = toy.run(test.runner());
-    assert!(toy.now_ns < 6_000 * MS, "what is proven needs no more time");
+    assert!(toy.now_ns < 6_000 * MS, "a crash must end the run early");
     let summary = finished.summarize(&perjury_checker::Options::default());
     assert_eq!(
         (summary.exit_code, summary.outcome),

@@ -238,7 +238,7 @@ fn apply(sample: &Sample, pending: &mut [Pending]) {
     order.sort_by_key(|&position| pending[position].applied);
     let mut state = [const { Value::Nil }; 3];
     let mut stale: Option<[Value; 3]> = None;
-    let mut lied = !sample.lie;
+    let mut is_planted = !sample.lie;
     for position in order {
         let operation = &mut pending[position];
         let key = operation.key;
@@ -248,14 +248,14 @@ fn apply(sample: &Sample, pending: &mut [Pending]) {
         match operation.f {
             Function::Read => {
                 operation.result = state[key].clone();
-                if !lied
+                if !is_planted
                     && operation.invoked > 18_200 * MS
                     && let Some(stale) = &stale
                     && stale[key] != state[key]
                 {
                     operation.result = stale[key].clone();
                     operation.node = leader(sample, 17_000 * MS).0;
-                    lied = true;
+                    is_planted = true;
                 }
             }
             Function::Write => state[key] = operation.argument.clone(),
@@ -555,7 +555,7 @@ pub fn run(sample: &Sample) -> Evidence {
 }
 
 /// A run whose clients saw nothing wrong, while the nodes' traces show two leaders of one term.
-#[allow(dead_code, reason = "not every test file tells of it")]
+#[allow(dead_code, reason = "not every test file uses it")]
 pub fn invariant_broken() -> Evidence {
     let mut evidence = run(&Sample {
         operations: 3_000,

@@ -27,7 +27,7 @@ fn outputs(operations: &[(&str, &str)], check: impl Fn(&History) -> Finding) -> 
             text.push('\n');
         }
     }
-    let mut evidence = run(&lying());
+    let mut evidence = run(&invalid_sample());
     evidence.history = formats::read(text.as_bytes(), None).unwrap().history;
     edit(&mut evidence.verdict, |verdict| {
         verdict.findings = vec![check(&evidence.history)];

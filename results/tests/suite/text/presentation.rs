@@ -23,7 +23,7 @@ fn recorded(
         text += &format!(r#"{{{time}"process":{process},"type":"{kind}","f":"{f}","value":{value}}}"#);
         text.push('\n');
     }
-    let mut evidence = run(&lying());
+    let mut evidence = run(&invalid_sample());
     evidence.test.environment = TestRecord::RECORDED.to_owned();
     evidence.history = formats::read(text.as_bytes(), None).unwrap().history;
     evidence.faults.clear();
@@ -103,7 +103,7 @@ fn a_long_violation_continues_below_its_first_clause() {
 
 #[test]
 fn checker_internals_are_shown_only_on_request() {
-    let mut evidence = run(&lying());
+    let mut evidence = run(&invalid_sample());
     edit(&mut evidence.verdict, |verdict| {
         let finding = &mut verdict.findings[0];
         (finding.method, finding.operations, finding.states) = ("some-method (9)".to_owned(), 2_000, 1);
