@@ -307,10 +307,10 @@ mod tests {
                 "at least 1",
             ),
         ];
-        for (steps, position, mend) in cases {
+        for (steps, position, hint) in cases {
             let error = parse(&steps).expect_err(&steps);
             assert!(
-                error.contains(position) && error.contains(mend),
+                error.contains(position) && error.contains(hint),
                 "{steps}\n{error}"
             );
         }

@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_majorities_ring_each_node_hears_a_majority_and_none_the_same() {
+    fn majorities_ring_gives_each_node_a_distinct_majority() {
         for count in 3..=9 {
             let cut = links(&majorities_ring(&order(count)));
             let mut seen = BTreeSet::new();

@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_violation_takes_precedence_over_all_codes_and_valid_over_none() {
+    fn violation_is_the_worst_code_and_valid_the_best() {
         assert_eq!(
             worst([VALID, UNKNOWN, HARNESS, VIOLATION, INTERRUPTED]),
             VIOLATION

@@ -16,7 +16,7 @@ const LIMIT_NS: u64 = LIMIT_MS * 1_000_000;
 
 type Change = fn(&mut Observations);
 
-/// Requests that ended alike throughout a stage.
+/// Adds 100 requests with the same outcome, spread over a stage.
 fn add(run: &mut Observations, stage: Stage, node: u16, ending: Ending) {
     let is_probe = matches!(stage, Stage::Recovery | Stage::Control);
     run.requests.exchanges.push(Exchange {
@@ -292,7 +292,7 @@ fn a_file_that_lacks_a_section_is_not_read_as_a_run_without_failures() {
 }
 
 #[test]
-fn a_crash_which_a_hunt_may_know_does_not_hide_an_unread_node() {
+fn crash_does_not_hide_the_coverage_gap_of_an_unread_node() {
     assert_eq!(verdict(&[unread_node, crash]).coverage.missing.len(), 1);
 }
 
@@ -316,7 +316,7 @@ fn a_lasting_error_needs_prompt_responses_and_a_node_that_serves_other_reads() {
 }
 
 #[test]
-fn a_stall_that_was_added_to_the_deadline_excuses_only_silence() {
+fn stall_that_extended_the_deadline_excuses_only_timeouts() {
     let stall: Change = |run| {
         run.load.push(LoadSample {
             at: 0,
@@ -376,7 +376,7 @@ fn a_few_unreadable_responses_are_tolerated_unless_systematic() {
 }
 
 #[test]
-fn an_older_driver_shows_a_healthy_follower_only_with_a_familiar_error() {
+fn without_contact_info_a_follower_is_healthy_only_with_a_known_error() {
     for (error, expected) in [
         ("not leader", true),
         ("not leader, try beta", true),

@@ -120,8 +120,10 @@ mod tests {
             ("read", Value::Nil, read.into()),
         ];
         for (f, argument, result) in done {
-            history.invoke(0, 0, f, "k0", argument).expect("it is free");
-            history.complete(0, 0, Outcome::Ok, result).expect("it is busy");
+            history.invoke(0, 0, f, "k0", argument).expect("an idle process");
+            history
+                .complete(0, 0, Outcome::Ok, result)
+                .expect("a pending call");
         }
         let workload = DeleteWorkload::new(&Options {
             promise,

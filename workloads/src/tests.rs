@@ -83,27 +83,27 @@ fn values_come_from_a_small_set_on_request() {
 }
 
 /// The key of a call, without a row suffix such as the `.3` of `k0.3`.
-fn whole(call: &Call) -> &str {
+fn base_key(call: &Call) -> &str {
     call.key.split('.').next().unwrap_or_default()
 }
 
 #[test]
 fn a_key_is_replaced_after_its_share_of_operations() {
     // Skips workloads whose calls have no key, that have keys per client, or that keep their keys.
-    let filed = |entry: &&NamedWorkload| {
+    let rotates_keys = |entry: &&NamedWorkload| {
         let of_clients = matches!(entry.name, "probe" | "probe-once" | "probe-add" | "view");
         let keeps_keys = matches!(entry.name, "queue" | "watch" | "lock");
         let has_keys = |call: &Call| call.f != Function::Txn && call.f.name() != crate::kafka::LOG_TXN;
         !of_clients && !keeps_keys && has_keys(&calls(entry.name, &Options::default(), 1)[0])
     };
-    for entry in CATALOGUE.iter().filter(filed) {
+    for entry in CATALOGUE.iter().filter(rotates_keys) {
         let options = Options {
             keys: Some(2),
             ops_per_key: Some(10),
             ..Options::default()
         };
-        let drawn = calls(entry.name, &options, 200);
-        let keys: BTreeSet<&str> = drawn.iter().map(whole).collect();
+        let generated = calls(entry.name, &options, 200);
+        let keys: BTreeSet<&str> = generated.iter().map(base_key).collect();
         assert!(
             (20..=22).contains(&keys.len()),
             "{}: {} keys",
@@ -111,11 +111,11 @@ fn a_key_is_replaced_after_its_share_of_operations() {
             keys.len()
         );
         for key in keys {
-            let used = drawn.iter().filter(|call| whole(call) == key).count();
+            let used = generated.iter().filter(|call| base_key(call) == key).count();
             assert!(used <= 10, "{}: {used} operations on {key}", entry.name);
         }
-        for window in drawn.windows(10) {
-            let at_once: BTreeSet<&str> = window.iter().map(whole).collect();
+        for window in generated.windows(10) {
+            let at_once: BTreeSet<&str> = window.iter().map(base_key).collect();
             assert!(at_once.len() <= 4, "{}: few keys at a time", entry.name);
         }
     }
@@ -174,7 +174,7 @@ fn a_cas_expects_the_latest_or_the_previous_observed_value() {
     let unmoved = expects(workload.as_mut(), &mut rng);
     assert!(
         !unmoved.contains(&Value::Int(5)),
-        "another key says nothing: {unmoved:?}"
+        "a write to another key must have no effect: {unmoved:?}"
     );
 }
 
@@ -246,13 +246,13 @@ fn the_catalogue_matches_its_workloads() {
                 entry.name
             );
         }
-        let drawn: BTreeSet<String> = calls(entry.name, &Options::default(), 500)
+        let generated: BTreeSet<String> = calls(entry.name, &Options::default(), 500)
             .iter()
             .map(|call| call.f.name().to_owned())
             .collect();
         for function in workload.minimum_coverage().succeeded.keys() {
             assert!(
-                drawn.contains(function) || function == crate::lock::RELEASE,
+                generated.contains(function) || function == crate::lock::RELEASE,
                 "{} demands {function}, which it never calls",
                 entry.name
             );

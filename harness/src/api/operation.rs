@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_call_of_a_named_workload_is_an_operation_of_its_own_variant() {
+    fn built_in_calls_round_trip_through_typed_operations() {
         let mut random = perjury_nemesis::stream(1, "workload");
         for row in perjury_workloads::CATALOGUE.iter().filter(|row| {
             !row.operations().is_empty() && !["queue", "kafka-txn", "watch", "lock"].contains(&row.name)

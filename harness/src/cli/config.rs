@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_in_the_file_is_the_default_and_the_command_line_wins() {
+    fn file_sets_defaults_and_the_command_line_overrides_them() {
         with(
             "[test]\nnodes = 3\nnemesis = [\"partition\", \"kill\"]\njson = true\n",
             |command| {

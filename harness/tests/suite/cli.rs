@@ -33,14 +33,11 @@ pub fn text(bytes: &[u8]) -> String {
 fn rejects(arguments: &[&str], words: &[&str]) {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let output = perjury(folder.path(), arguments);
-    let printed = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(254), "{arguments:?}: {printed}");
+    let out = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(254), "{arguments:?}: {out}");
     assert!(output.stdout.is_empty(), "errors go to standard error");
     for word in words {
-        assert!(
-            printed.contains(word),
-            "{arguments:?} should say {word:?}: {printed}"
-        );
+        assert!(out.contains(word), "{arguments:?} should say {word:?}: {out}");
     }
     let left: Vec<_> = std::fs::read_dir(folder.path()).expect("the folder").collect();
     assert!(left.is_empty(), "wrong usage leaves nothing behind: {left:?}");
@@ -128,8 +125,8 @@ fn explore_reports_completeness_and_violations() {
     assert!(text(&cut.stdout).contains("not every state was visited"));
     let broken = explore(&["--mutant", "raft/vote-not-durable", "--crashes", "1", "--json"]);
     assert_eq!(broken.status.code(), Some(1), "{}", text(&broken.stderr));
-    let printed: serde_json::Value = serde_json::from_slice(&broken.stdout).expect("one JSON object");
-    assert_eq!(printed["violation"]["property"], "R-I7");
+    let out: serde_json::Value = serde_json::from_slice(&broken.stdout).expect("one JSON object");
+    assert_eq!(out["violation"]["property"], "R-I7");
     rejects(&["explore", "--set", "prevote=on"], &["does not model time"]);
     rejects(&["explore", "--nodes", "9"], &["1..=5"]);
     rejects(&["explore", "--operations", "delete"], &["append"]);
@@ -331,16 +328,11 @@ fn stored_run_can_be_checked_shown_listed_and_pruned() {
         "--json",
     ];
     let output = perjury(folder.path(), &arguments);
-    let printed = text(&output.stderr);
-    assert_eq!(
-        output.status.code(),
-        Some(0),
-        "{printed}\n{}",
-        text(&output.stdout)
-    );
+    let out = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(0), "{out}\n{}", text(&output.stdout));
     assert!(
-        printed.starts_with("run "),
-        "the run's id and its seed come first: {printed}"
+        out.starts_with("run "),
+        "the run's id and its seed come first: {out}"
     );
     let summary: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
     assert_eq!(summary["verdict"]["outcome"], "valid");
@@ -462,11 +454,11 @@ fn expect_overrides_the_guarantee_of_the_system() {
     };
     let expected = ["--expect", "linearizable"];
     assert_eq!(tested("n=2,w=1,r=1", &[]).0, Some(0));
-    let (code, printed) = tested("n=2,w=1,r=1", &expected);
-    assert_eq!(code, Some(1), "{printed}");
+    let (code, out) = tested("n=2,w=1,r=1", &expected);
+    assert_eq!(code, Some(1), "{out}");
     assert!(
-        printed.contains("registers are linearizable (requested with --expect)"),
-        "{printed}"
+        out.contains("registers are linearizable (requested with --expect)"),
+        "{out}"
     );
     let again = perjury(folder.path(), &["check", "results/runs/latest"]);
     assert_eq!(again.status.code(), Some(1));
@@ -476,8 +468,8 @@ fn expect_overrides_the_guarantee_of_the_system() {
         "test --system nwr --set n=3,w=1,r=2 --env sim --time-limit 2s --seed 1 --expect linearizable";
     let output = perjury(folder.path(), &healthy.split(' ').collect::<Vec<_>>());
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
-    let (code, printed) = tested("n=3,w=1,r=2", &["--expect", "regular"]);
-    assert_eq!(code, Some(1), "{printed}");
+    let (code, out) = tested("n=3,w=1,r=2", &["--expect", "regular"]);
+    assert_eq!(code, Some(1), "{out}");
 }
 
 #[test]
@@ -488,12 +480,12 @@ fn simulated_nwr_report_compares_visibility_with_the_wars_prediction() {
     let run = perjury(folder.path(), &arguments);
     let report = std::fs::read_to_string(folder.path().join("results/runs/latest/report.html"));
     let report = report.unwrap_or_else(|error| panic!("{error}: {}", text(&run.stderr)));
-    for printed in [
+    for out in [
         "the WARS prediction",
         "class=\"line predicted\"",
         "predicted at exactly this delay",
     ] {
-        assert!(report.contains(printed), "{printed}");
+        assert!(report.contains(out), "{out}");
     }
 }
 
@@ -519,9 +511,9 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
     let found = &hunted["found"][0];
     let run = found["run"].as_str().expect("the run's id");
     let identical = |output: Output| {
-        let printed = text(&output.stderr);
-        assert_eq!(output.status.code(), Some(1), "{printed}");
-        assert!(printed.contains("bit-identical"), "{printed}");
+        let out = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{out}");
+        assert!(out.contains("bit-identical"), "{out}");
     };
     identical(perjury(folder.path(), &["replay", run]));
     let words = found["again"].as_str().expect("a command");
@@ -554,9 +546,9 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
     assert_eq!(planned.status.code(), Some(1), "{}", text(&planned.stderr));
     // Real processes reproduce the failure in lockstep.
     let lockstep = perjury(elsewhere.path(), &["test", "--plan", "small.json"]);
-    let printed = text(&lockstep.stderr);
-    assert_eq!(lockstep.status.code(), Some(1), "{printed}");
-    assert!(printed.contains("steps, all as in the simulation"), "{printed}");
+    let out = text(&lockstep.stderr);
+    assert_eq!(lockstep.status.code(), Some(1), "{out}");
+    assert!(out.contains("steps, all as in the simulation"), "{out}");
     assert!(
         text(&lockstep.stdout).contains("R-I7"),
         "{}",
@@ -576,8 +568,8 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
         folder.path(),
         &["likelihood", run, "--moments", "1", "--branches", "1"],
     );
-    let printed = text(&likely.stdout);
-    let report = printed
+    let out = text(&likely.stdout);
+    let report = out
         .lines()
         .find_map(|line| line.strip_prefix("chart added to "))
         .expect("a report");
@@ -598,11 +590,11 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
         &["shrink", "damaged.json"],
     ] {
         let rejected = perjury(elsewhere.path(), arguments);
-        let printed = text(&rejected.stderr);
-        assert_eq!(rejected.status.code(), Some(254), "{printed}");
+        let out = text(&rejected.stderr);
+        assert_eq!(rejected.status.code(), Some(254), "{out}");
         assert!(
-            printed.contains("damaged.json") && printed.contains(&format!("line {line}")),
-            "{printed}"
+            out.contains("damaged.json") && out.contains(&format!("line {line}")),
+            "{out}"
         );
     }
 }

@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn a_custom_fault_keeps_a_name_that_was_free_in_earlier_releases() {
+    fn custom_fault_may_shadow_a_newer_built_in_name() {
         let name = FaultName::new("hold-kill").unwrap();
         let defined = vec![DefinedFault {
             name,

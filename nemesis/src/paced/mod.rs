@@ -385,7 +385,7 @@ mod tests {
     use crate::streams::stream;
     use crate::target::TargetClass;
 
-    fn made(name: &str, options: &Options, fill: bool, seed: u64) -> PacedPlan {
+    fn plan_for(name: &str, options: &Options, fill: bool, seed: u64) -> PacedPlan {
         let nemesis: Nemesis = name.parse().expect("known");
         let pace = Pace {
             fills_time_limit: fill,
@@ -413,7 +413,7 @@ mod tests {
         for entry in without_system_file() {
             for (nodes, seed) in (entry.least_nodes().max(2)..=7).zip(0..) {
                 for fill in [false, true] {
-                    let paced = made(entry.name, &Options::new(nodes, 300_000), fill, seed);
+                    let paced = plan_for(entry.name, &Options::new(nodes, 300_000), fill, seed);
                     paced.plan.validate(nodes).expect(entry.name);
                     for wait in &paced.waits {
                         let before = paced.plan.steps.iter().filter(|step| step.at_ms <= wait.at_ms);
@@ -437,7 +437,7 @@ mod tests {
             "pause,kill,partition",
         ] {
             for (nodes, seed) in [3, 5].into_iter().cycle().zip(0..40) {
-                let paced = made(name, &Options::new(nodes, 30_000), false, seed);
+                let paced = plan_for(name, &Options::new(nodes, 30_000), false, seed);
                 let long = long_faults(&paced);
                 for leader in (1..=nodes).map(Node) {
                     assert!(
@@ -457,7 +457,7 @@ mod tests {
     fn with_a_time_limit_every_kind_occurs_before_the_first_wait() {
         for (name, limit_ms) in [("partition,kill,pause", 10_000), ("all", 30_000)] {
             for seed in 0..200 {
-                let mut paced = made(name, &Options::new(5, limit_ms), true, seed);
+                let mut paced = plan_for(name, &Options::new(5, limit_ms), true, seed);
                 let all = paced.plan.kinds();
                 paced.plan.steps.retain(|step| step.at_ms <= paced.waits[0].at_ms);
                 assert_eq!(paced.plan.kinds(), all, "{name} with seed {seed}");
@@ -469,7 +469,7 @@ mod tests {
     fn an_explicit_target_is_kept() {
         let mut options = Options::new(3, 30_000);
         options.targets = [TargetClass::All].into();
-        let paced = made("kill", &options, false, 1);
+        let paced = plan_for("kill", &options, false, 1);
         assert!(
             paced
                 .plan

@@ -5,8 +5,8 @@ use crate::faults::catalogue::without_system_file;
 use crate::faults::disk::DiskFault;
 use crate::streams::stream;
 
-fn made(name: &str, options: &Options, seed: u64) -> Plan {
-    let nemesis: Nemesis = name.parse().expect("a name on the menu");
+fn plan_for(name: &str, options: &Options, seed: u64) -> Plan {
+    let nemesis: Nemesis = name.parse().expect("a known nemesis");
     plan(&nemesis, options, &mut stream(seed, "nemesis")).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
@@ -32,7 +32,7 @@ fn every_plan_is_valid_and_heals_all_faults_before_the_end() {
         for nodes in entry.least_nodes()..=9 {
             for limit_ms in [500, 1_000, 3_000, 10_000, 30_000, 120_000] {
                 for seed in 0..20 {
-                    let plan = made(entry.name, &Options::new(nodes, limit_ms), seed);
+                    let plan = plan_for(entry.name, &Options::new(nodes, limit_ms), seed);
                     plan.validate(nodes)
                         .unwrap_or_else(|error| panic!("{} {nodes}: {error}", entry.name));
                     assert_eq!(
@@ -60,16 +60,16 @@ fn rounds_have_fault_free_periods_between_them() {
     for entry in without_system_file() {
         for seed in 0..50 {
             let options = Options::new(5, 60_000);
-            let mut broken = spans(&made(entry.name, &options, seed));
+            let mut broken = spans(&plan_for(entry.name, &options, seed));
             broken.sort_unstable();
-            let (mut sick_ms, mut until_ms) = (0, 0);
+            let (mut faulty_ms, mut until_ms) = (0, 0);
             for (from_ms, to_ms) in broken {
-                sick_ms += to_ms.saturating_sub(until_ms.max(from_ms));
+                faulty_ms += to_ms.saturating_sub(until_ms.max(from_ms));
                 until_ms = until_ms.max(to_ms);
             }
             assert!(
-                sick_ms < 50_000,
-                "{} with seed {seed}: broken for {sick_ms} of 60000 ms",
+                faulty_ms < 50_000,
+                "{} with seed {seed}: broken for {faulty_ms} of 60000 ms",
                 entry.name
             );
         }
@@ -88,7 +88,7 @@ fn every_requested_kind_occurs() {
         let asked: BTreeSet<&str> = nemesis.parts().iter().map(|part| part.kind()).collect();
         for seed in 0..200 {
             assert_eq!(
-                made(name, &Options::new(5, limit_ms), seed).kinds(),
+                plan_for(name, &Options::new(5, limit_ms), seed).kinds(),
                 asked,
                 "{name} with seed {seed}"
             );
@@ -107,7 +107,7 @@ fn an_unsupported_fault_is_rejected_if_named_and_skipped_by_all() {
     options.supported_kinds.remove(kinds::DISK);
     assert!(error("disk", &options).is_err_and(|error| error.contains("not supported")));
     for seed in 0..20 {
-        let kinds = made("all", &options, seed).kinds();
+        let kinds = plan_for("all", &options, seed).kinds();
         assert!(!kinds.contains(kinds::DISK) && !kinds.contains(kinds::MEMBERSHIP));
     }
     options.time_limit_ms = 100;
@@ -120,9 +120,9 @@ fn all_and_swarm_skip_faults_that_must_be_named() {
     let mut options = Options::new(5, 30_000);
     let all = |options: &Options| -> Vec<Plan> {
         let seeds = 0..50;
-        seeds.map(|seed| made("swarm", options, seed)).collect()
+        seeds.map(|seed| plan_for("swarm", options, seed)).collect()
     };
-    let rots = |plan: &Plan| {
+    let flips_a_bit = |plan: &Plan| {
         let flips = |(_, fault): (u32, &Fault)| {
             matches!(
                 fault,
@@ -134,10 +134,10 @@ fn all_and_swarm_skip_faults_that_must_be_named() {
         };
         plan.faults().any(flips)
     };
-    assert!(all(&options).iter().any(rots));
+    assert!(all(&options).iter().any(flips_a_bit));
     options.unless_named = BTreeSet::from([FaultSort::DiskFlippedBit]);
-    assert!(!all(&options).iter().any(rots));
-    assert!(rots(&made("disk-flipped-bit", &options, 1)));
+    assert!(!all(&options).iter().any(flips_a_bit));
+    assert!(flips_a_bit(&plan_for("disk-flipped-bit", &options, 1)));
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn only_requested_targets_are_used() {
     use crate::target::Target;
     let mut options = Options::new(5, 30_000);
     options.targets = BTreeSet::from([TargetClass::All]);
-    for (_, fault) in made("kill", &options, 3).faults() {
+    for (_, fault) in plan_for("kill", &options, 3).faults() {
         let Fault::Kill {
             target: Target::Nodes(nodes),
             ..
@@ -156,7 +156,7 @@ fn only_requested_targets_are_used() {
         assert_eq!(nodes.len(), 5);
     }
     options.targets = BTreeSet::from([TargetClass::Leader]);
-    assert!(made("pause", &options, 3).faults().all(|(_, fault)| matches!(
+    assert!(plan_for("pause", &options, 3).faults().all(|(_, fault)| matches!(
         fault,
         Fault::Pause {
             target: Target::Leader { .. }
@@ -170,7 +170,7 @@ fn drift_stays_within_the_tolerated_rate() {
     let mut options = Options::new(5, 60_000);
     options.drift_limit_ppm = 50_000;
     for seed in 0..50 {
-        for (_, fault) in made("clock-drift", &options, seed).faults() {
+        for (_, fault) in plan_for("clock-drift", &options, seed).faults() {
             let Fault::Clock {
                 skew: ClockFault::Drift { rate_ppm },
                 ..
@@ -184,11 +184,11 @@ fn drift_stays_within_the_tolerated_rate() {
 }
 
 #[test]
-fn the_same_seed_makes_the_same_plan_and_another_seed_another() {
+fn plans_are_deterministic_and_differ_by_seed() {
     let options = Options::new(5, 30_000);
-    let plans: Vec<Plan> = (0..20).map(|seed| made("swarm", &options, seed)).collect();
+    let plans: Vec<Plan> = (0..20).map(|seed| plan_for("swarm", &options, seed)).collect();
     for (seed, plan) in (0..).zip(&plans) {
-        assert_eq!(*plan, made("swarm", &options, seed));
+        assert_eq!(*plan, plan_for("swarm", &options, seed));
     }
     assert!(plans.windows(2).all(|pair| pair[0] != pair[1]));
 }

@@ -86,7 +86,7 @@ fn cases() -> Vec<(Json, Vec<Verdict>)> {
 }
 
 #[test]
-fn observations_have_their_verdict_whatever_the_nodes_are_called() {
+fn verdicts_do_not_depend_on_node_names() {
     for (stored, expected) in cases() {
         assert_eq!(verdicts(&stored), expected, "{stored}");
         let renamed = stored.to_string().replace("n1", "zebra9").replace("n2", "ant10");
@@ -155,7 +155,7 @@ fn problems(healthy: &str, damaged: &str) -> Vec<crate::Detail> {
 }
 
 #[test]
-fn each_problem_is_an_anomaly_whose_description_quotes_no_other() {
+fn each_integrity_problem_is_a_separate_anomaly() {
     for (healthy, damaged) in [
         ("ok", "page 1 leaked\npage 2 leaked\nrow 7 missing"),
         ("ok", "page 1 leaked; row 7 missing"),
@@ -214,7 +214,7 @@ fn a_former_signature_covers_only_the_problems_that_it_was_made_from() {
 }
 
 #[test]
-fn no_number_of_problems_crowds_out_another() {
+fn all_distinct_problems_are_kept() {
     let lines = Vec::from_iter((1..=100).map(|length| format!("table {} leaks", "x".repeat(length))));
     assert_eq!(problems("ok", &lines.join("\n")).len(), 100);
 }

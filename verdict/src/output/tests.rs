@@ -97,7 +97,7 @@ fn an_ordinary_crash_keeps_its_released_signature_whatever_precedes_it() {
 }
 
 #[test]
-fn survived_output_does_not_name_a_crash() {
+fn errors_that_the_process_survived_do_not_name_its_crash() {
     let ends = [
         (signal("SIGSEGV"), "", "signal SIGSEGV"),
         (signal("SIGABRT"), "a request\n", "signal SIGABRT"),
@@ -257,7 +257,7 @@ fn panics_and_sanitizers_are_reports_and_banners_are_not() {
 }
 
 #[test]
-fn silence_is_evidence_only_if_the_buffers_were_read() {
+fn empty_log_is_valid_only_if_its_buffers_were_read() {
     let log = |lines, has_buffers| ScannedLog {
         lines,
         has_buffers,

@@ -350,7 +350,7 @@ mod tests {
         let first = (1, 1, Some(&[10][..]));
         // The event at 20 is before the revision that was rejected.
         assert_eq!(verdict(&[first, (2, 21, None)]), Verdict::Unknown);
-        // The node still had what it called compacted.
+        // The node later returned events that it had reported as compacted.
         assert_eq!(verdict(&[(0, 1, None), first, (2, 11, None)]), Verdict::Unknown);
     }
 

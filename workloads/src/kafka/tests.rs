@@ -123,7 +123,7 @@ fn explains(log: &[i64], steps: &[Step]) -> bool {
 }
 
 /// Random steps whose responses mostly come from one log.
-fn draw_steps(logs: &[[i64; OFFSETS]], rng: &mut ChaCha8Rng) -> Vec<Step> {
+fn random_steps(logs: &[[i64; OFFSETS]], rng: &mut ChaCha8Rng) -> Vec<Step> {
     let mut log = &logs[0];
     let mut message = 0;
     let step = |id| {
@@ -168,7 +168,7 @@ fn a_history_is_invalid_exactly_if_no_log_explains_it() {
     let (logs, mut rng) = (all_logs(), ChaCha8Rng::seed_from_u64(1));
     let (mut kinds, mut valid) = (BTreeSet::new(), 0);
     for _ in 0..20_000 {
-        let steps = draw_steps(&logs, &mut rng);
+        let steps = random_steps(&logs, &mut rng);
         let finding = check(&history(&steps), u64::MAX);
         let explained = logs.iter().any(|log| explains(log, &steps));
         assert_eq!(
@@ -228,7 +228,7 @@ fn a_node_must_list_a_commit_that_it_acknowledged() {
 }
 
 #[test]
-fn only_logs_with_a_message_are_polled_in_the_end() {
+fn final_polls_cover_only_non_empty_logs() {
     let mut kafka = Kafka::new(&Options::default());
     kafka.acknowledged.insert(("k1".into(), 7));
     assert_eq!(

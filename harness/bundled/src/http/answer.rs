@@ -84,7 +84,7 @@ mod tests {
 
     use super::*;
 
-    fn after(status: u16, body: &str) -> Answer {
+    fn classify(status: u16, body: &str) -> Answer {
         let call = Call {
             f: Function::Write,
             key: "x".into(),
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_answer_that_says_so_in_full_counts_as_definite() {
+    fn incomplete_or_unrecognized_responses_are_indeterminate() {
         for (status, body) in [
             (200, ""),
             (200, r#"{"value":1}"#),
@@ -116,26 +116,26 @@ mod tests {
             (302, ""),
         ] {
             assert!(
-                matches!(after(status, body), Answer::Unknown { .. }),
+                matches!(classify(status, body), Answer::Unknown { .. }),
                 "{status} {body}"
             );
         }
     }
 
     #[test]
-    fn a_compare_and_set_that_differed_tells_what_it_saw_also_when_that_is_nothing() {
+    fn cas_mismatch_reports_the_observed_value_even_if_nil() {
         let body = r#"{"error":"precondition-failed","observed":null,"version":0,"node":1,"term":1}"#;
         let Answer::Failed {
             observed, version, ..
-        } = after(409, body)
+        } = classify(409, body)
         else {
-            panic!("it surely failed")
+            panic!("expected a definite failure")
         };
         assert_eq!((observed, version), (Some(Value::Nil), None));
     }
 
     #[test]
-    fn a_transaction_completes_with_what_it_read_filled_in() {
+    fn transaction_completion_includes_its_read_results() {
         let part = |name: &str, value| Value::from(vec![name.into(), "x".into(), value]);
         let parts = Value::from(vec![part("append", Value::Int(1)), part("read", Value::Nil)]);
         let call = Call {
@@ -147,7 +147,7 @@ mod tests {
         let (Answer::Ok { value, .. }, None) =
             interpret_response(&call, &RequestEnd::Response { status: 200, body })
         else {
-            panic!("it happened")
+            panic!("expected a success")
         };
         let list = Value::from(vec![Value::Int(1)]);
         assert_eq!(

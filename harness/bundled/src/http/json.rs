@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_itself() {
+    fn values_survive_a_json_round_trip() {
         for text in [
             "null",
             "7",
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_store_cannot_hold_is_refused_rather_than_bent() {
+    fn unsupported_json_is_rejected_not_coerced() {
         for text in ["1.5", "true", "9223372036854775808", "{\"a\":1}"] {
             let error = serde_json::from_str::<PlainValue>(text).expect_err(text);
             assert!(error.to_string().contains("a value is null"), "{text}: {error}");
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_with_too_few_or_too_many_words_is_refused() {
+    fn malformed_transaction_steps_are_rejected() {
         for text in [
             "[[\"read\"]]",
             "[[\"write\",\"x\"]]",

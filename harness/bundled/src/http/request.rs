@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_map_to_the_interface() {
+    fn calls_map_to_http_requests() {
         let pair = Value::from(vec![Value::Nil, Value::Int(2)]);
         for (f, value, line, body) in [
             (Function::Read, Value::Nil, "GET /kv/x HTTP/1.1", ""),
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_goes_with_every_change() {
+    fn writes_carry_session_headers() {
         assert!(
             text(Function::Delete, "x", Value::Nil).contains("perjury-client: 7\r\nperjury-sequence: 3\r\n")
         );

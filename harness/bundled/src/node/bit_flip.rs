@@ -92,7 +92,7 @@ mod tests {
     use super::*;
     use perjury_systems::wal::Decoder;
 
-    /// A log of so many records, written by two incarnations.
+    /// Writes a log of `count` records, with a restart halfway.
     fn log(directory: &Path, count: u64) {
         for half in [1..=count / 2, count / 2 + 1..=count] {
             let mut store = open::<u64>(directory, Decoder::Correct).expect("no damage").store;
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_careless_ends_the_log_at_the_damage_and_goes_on_from_there() {
+    fn truncating_mutant_drops_the_log_from_the_corrupt_record_on() {
         for seed in 0..100 {
             let folder = tempfile::tempdir().expect("a directory");
             log(folder.path(), 8);
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_record_is_left_alone() {
+    fn last_record_is_never_corrupted() {
         let folder = tempfile::tempdir().expect("a directory");
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         assert!(

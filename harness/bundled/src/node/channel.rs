@@ -167,13 +167,13 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// Two ends that know each other.
+    /// Two ends that have exchanged greetings.
     fn pair() -> (Channel<u64>, Channel<u64>) {
         let (mut one, mut other) = (Channel::new(0), Channel::new(0));
         let mut out = Vec::new();
         assert!(
             other.receive_frame(one.greeting_stamp(), None, ms(0), &mut out),
-            "it does not know it"
+            "an unknown peer is greeted"
         );
         assert!(!one.receive_frame(other.greeting_stamp(), None, ms(0), &mut out));
         assert_eq!(out, [Arrival::Broken, Arrival::Broken]);
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_overtaken_or_doubled_arrives_once_and_in_order() {
+    fn reordered_and_duplicated_frames_arrive_once_and_in_order() {
         let (mut one, mut other) = pair();
         let stamps: Vec<Stamp> = (0..4).map(|_| one.next_stamp()).collect();
         let mut out: Arrived = Vec::new();
@@ -192,17 +192,17 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_that_does_not_close_breaks_the_connection_for_both() {
+    fn lasting_gap_breaks_the_connection_at_both_ends() {
         let (mut one, mut other) = pair();
         let mut out: Arrived = Vec::new();
         let (_lost, second, third) = (one.next_stamp(), one.next_stamp(), one.next_stamp());
         assert!(!other.receive_frame(second, Some(2), ms(0), &mut out));
         assert!(
             other.receive_frame(third, Some(3), ms(101), &mut out),
-            "it greets"
+            "a greeting is due"
         );
         assert_eq!(out, [Arrival::Broken]);
-        // What was sent before the other end knows is void.
+        // Frames sent before the sender learns of the break are discarded.
         assert!(other.receive_frame(one.next_stamp(), Some(4), ms(102), &mut out));
         out.clear();
         one.receive_frame(other.greeting_stamp(), None, ms(103), &mut out);
@@ -212,24 +212,24 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_was_started_again_begins_a_new_connection() {
+    fn restarted_peer_begins_a_new_connection() {
         let (mut one, _) = pair();
         let mut again: Channel<u64> = Channel::new(1);
         let mut out: Arrived = Vec::new();
         assert!(
             one.receive_frame(again.next_stamp(), Some(1), ms(5), &mut out),
-            "it greets"
+            "a greeting is due"
         );
         again.receive_frame(one.next_stamp(), Some(7), ms(6), &mut out);
         assert_eq!(out, [Arrival::Broken, Arrival::Broken, Arrival::Message(7)]);
     }
 
     #[test]
-    fn whatever_becomes_of_frames_there_is_no_gap_between_two_breaks() {
+    fn messages_within_a_connection_have_no_gaps_under_packet_faults() {
         let mut rng = ChaCha8Rng::seed_from_u64(7);
         let mut ends = [Channel::new(0), Channel::new(0)];
-        // Frames under way, by when they arrive: to whom, the stamp, the message.
-        let mut agenda: BTreeMap<(u64, u64), (usize, Stamp, Option<u64>)> = BTreeMap::new();
+        // Frames in flight by arrival time: receiver, stamp and message.
+        let mut in_flight: BTreeMap<(u64, u64), (usize, Stamp, Option<u64>)> = BTreeMap::new();
         let (mut count, mut sent, mut expects) = (0, [0; 2], [None; 2]);
         let (mut arrived, mut breaks) = (0, 0);
         for now in 0..60_000u64 {
@@ -241,19 +241,19 @@ mod tests {
                     let delay = rng.random_range(1..30);
                     count += 1;
                     if !lost {
-                        agenda.insert((now + delay, count), (1 - end, stamp, Some(sent[end])));
+                        in_flight.insert((now + delay, count), (1 - end, stamp, Some(sent[end])));
                     }
                 }
                 sent[end] += 1;
             }
-            while agenda.first_key_value().is_some_and(|((at, _), _)| *at <= now) {
-                let Some((_, (end, stamp, message))) = agenda.pop_first() else {
+            while in_flight.first_key_value().is_some_and(|((at, _), _)| *at <= now) {
+                let Some((_, (end, stamp, message))) = in_flight.pop_first() else {
                     break;
                 };
                 let mut out = Vec::new();
                 if ends[end].receive_frame(stamp, message, ms(now), &mut out) {
                     count += 1;
-                    agenda.insert((now + 1, count), (1 - end, ends[end].greeting_stamp(), None));
+                    in_flight.insert((now + 1, count), (1 - end, ends[end].greeting_stamp(), None));
                 }
                 for arrival in out {
                     match arrival {

@@ -119,7 +119,7 @@ mod tests {
     const S: fn(u64) -> Duration = Duration::from_secs;
 
     #[test]
-    fn the_monotonic_clock_never_goes_back_however_it_is_bent() {
+    fn monotonic_clock_never_decreases_under_skew() {
         let mut clock = NodeClock::new(S(0), S(100), ClockSkew::default());
         let mut last = Duration::ZERO;
         for (second, rate_ppm) in [1_000_000, -500_000, 0, -2_000_000, 40].into_iter().enumerate() {
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn healing_sets_the_wall_clock_right() {
+    fn healing_resets_the_wall_clock() {
         let mut clock = NodeClock::new(
             S(0),
             S(0),

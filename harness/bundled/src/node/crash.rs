@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_tear_comes_up_and_a_node_starts_from_each() {
+    fn every_kind_of_torn_write_occurs_and_is_recoverable() {
         let mut kinds = BTreeSet::new();
         for seed in 0..40 {
             let folder = tempfile::tempdir().expect("a temporary folder");

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kinds_of_messages_are_known_by_their_numbers() {
+    fn variant_names_are_indexed_by_wire_tag() {
         let kinds = variant_names::<raft::Message>();
         assert_eq!(kinds[..3], ["PreVote", "PreVoteReply", "Vote"]);
         let message = raft::Message::VoteReply {

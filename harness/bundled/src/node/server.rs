@@ -370,7 +370,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wish_is_understood_or_refused() {
+    fn query_options_are_parsed_or_rejected() {
         let two = RequestOptions {
             w: Some(2),
             r: Some(3),

@@ -27,7 +27,7 @@ fn segment(directory: &Path) -> PathBuf {
 }
 
 #[test]
-fn what_was_synced_is_there_after_every_restart() {
+fn synced_records_survive_every_restart() {
     let folder = tempfile::tempdir().expect("a directory");
     let mut expected = Vec::new();
     for start in 0..5 {
@@ -53,7 +53,7 @@ fn a_torn_last_write_is_cut_off_and_the_next_record_takes_its_position() {
         assert_eq!((values(&opened), opened.torn_bytes), (vec![1, 2], cut as u64));
         write(&mut opened.store, &[4]);
         assert_eq!(values(&open(folder.path())), [1, 2, 4]);
-        // As it was, for the next length.
+        // Remove the new segments before the next iteration.
         for later in Listing::read(folder.path())
             .expect("listed")
             .segments
@@ -81,7 +81,7 @@ fn a_node_never_starts_from_a_log_with_a_damaged_record_in_its_middle() {
 }
 
 #[test]
-fn an_older_segment_that_is_cut_short_or_gone_is_damage() {
+fn truncated_or_missing_older_segment_is_corruption() {
     let folder = tempfile::tempdir().expect("a directory");
     for start in 0..3 {
         write(&mut open(folder.path()).store, &[start, start]);
@@ -107,7 +107,7 @@ fn an_older_segment_that_is_cut_short_or_gone_is_damage() {
 }
 
 #[test]
-fn snapshots_share_the_order_of_records_and_replace_older_ones() {
+fn snapshots_take_an_lsn_and_replace_older_snapshots() {
     let folder = tempfile::tempdir().expect("a directory");
     let mut opened = open(folder.path());
     write(&mut opened.store, &[1, 2]);
@@ -138,7 +138,7 @@ fn a_crash_between_a_snapshot_and_its_mark_keeps_the_snapshot() {
 }
 
 #[test]
-fn a_snapshot_that_is_gone_or_damaged_is_damage() {
+fn missing_or_damaged_snapshot_is_corruption() {
     let folder = tempfile::tempdir().expect("a directory");
     let mut opened = open(folder.path());
     write(&mut opened.store, &[1, 2]);

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn an_element_is_late_until_the_last_read_that_lacks_it() {
+    fn stable_latency_ends_at_the_last_read_that_lacks_the_element() {
         let list =
             |elements: &[i64]| Value::from(elements.iter().copied().map(Value::Int).collect::<Vec<_>>());
         let read = |at: u64, elements: &[i64]| {

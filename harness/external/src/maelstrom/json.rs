@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_compared_by_meaning() {
+    fn comparison_ignores_formatting_but_not_type_or_precision() {
         for (one, other, equal) in [
             (r#"{"a":1.50,"b":2}"#, r#"{"b": 2, "a": 15e-1}"#, true),
             ("[18446744073709551616]", "[18446744073709551617]", false),

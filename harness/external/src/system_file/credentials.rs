@@ -199,7 +199,7 @@ scan = "SELECT 1"
     }
 
     #[test]
-    fn a_file_is_restored_whichever_credentials_were_recognized_when_it_was_stored() {
+    fn partly_redacted_file_is_restored_only_from_an_unchanged_original() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut stored = record(folder.path());
         let file = stored.system_file.as_mut().expect("a file");

@@ -395,7 +395,7 @@ mod tests {
             [client]
             read = "GET /{{ key }}"
         "#;
-        let system_file = SystemFile::parse("x.toml", Path::new("/"), text, &BTreeMap::new()).expect("well");
+        let system_file = SystemFile::parse("x.toml", Path::new("/"), text, &BTreeMap::new()).expect("valid");
         let layout =
             Layout::new(&system_file, 2, Path::new("/d"), &mut LoopbackNet::default()).expect("ports");
         let gate = layout.processes.iter().find(|process| process.name == "gate2");
@@ -416,7 +416,7 @@ mod tests {
             [client]
             read = "GET /{{ key }}"
         "#;
-        let system_file = SystemFile::parse("x.toml", Path::new("/"), text, &BTreeMap::new()).expect("well");
+        let system_file = SystemFile::parse("x.toml", Path::new("/"), text, &BTreeMap::new()).expect("valid");
         let layout =
             Layout::new(&system_file, 3, Path::new("/d"), &mut LoopbackNet::default()).expect("ports");
         let second = &layout.processes[1];

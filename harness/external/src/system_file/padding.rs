@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_read_of_only_the_integer_is_damaged() {
+    fn unpadded_read_result_is_marked_as_corrupt() {
         let mut steps = json!([["append", "k", 3], ["r", "k", [1, "2", pad(3, 64)]]]);
         mark_unpadded("txn", &mut steps);
         assert_eq!(
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn any_damage_gives_a_short_value_that_nobody_wrote() {
+    fn corrupt_padding_becomes_a_short_phantom_value() {
         let (one, other) = (pad(1, 4096), pad(33, 4096));
         let torn = format!("{}{}", &one[..2048], &other[2048..]);
         for damaged in [&one[..4095], &one[5..], &format!("{one}a"), &torn, "1_"] {

@@ -13,7 +13,7 @@ fn ok() -> Answer {
     }
 }
 
-fn differed() -> Answer {
+fn mismatch() -> Answer {
     Answer::Failed {
         error: PRECONDITION_FAILED.into(),
         observed: Some(5.into()),
@@ -29,7 +29,7 @@ fn invalid() -> Answer {
     }
 }
 
-fn away() -> Answer {
+fn rejected() -> Answer {
     Answer::Unavailable {
         error: "no-leader".into(),
         leader: None,
@@ -94,19 +94,19 @@ fn an_operation_fails_only_if_every_attempt_definitely_failed() {
     use Outcome::{Fail, Info, Ok};
     let cases: [(Function, bool, &[Answer], Outcome); 16] = [
         (Write, false, &[ok()], Ok),
-        (Write, false, &[away(), ok()], Ok),
-        (Write, false, &[away(), away()], Fail),
+        (Write, false, &[rejected(), ok()], Ok),
+        (Write, false, &[rejected(), rejected()], Fail),
         (Write, false, &[invalid()], Fail),
         (Write, false, &[lost(), ok()], Info),
-        (Write, false, &[away(), lost(), ok()], Info),
-        (Cas, false, &[differed()], Fail),
-        (Cas, false, &[away(), differed()], Fail),
-        (Cas, false, &[lost(), differed()], Info),
+        (Write, false, &[rejected(), lost(), ok()], Info),
+        (Cas, false, &[mismatch()], Fail),
+        (Cas, false, &[rejected(), mismatch()], Fail),
+        (Cas, false, &[lost(), mismatch()], Info),
         (Increment, true, &[lost(), ok()], Ok),
-        (Increment, true, &[lost(), away(), away()], Info),
+        (Increment, true, &[lost(), rejected(), rejected()], Info),
         (Increment, true, &[lost(), invalid()], Info),
-        (Increment, true, &[away(), lost(), lost()], Info),
-        (Cas, true, &[lost(), differed()], Fail),
+        (Increment, true, &[rejected(), lost(), lost()], Info),
+        (Cas, true, &[lost(), mismatch()], Fail),
         (Read, true, &[lost(), ok()], Ok),
         (Read, false, &[lost()], Info),
     ];
@@ -132,7 +132,10 @@ fn an_indeterminate_request_is_retried_until_resolved_or_past_its_deadline() {
             Some(NextAction::Retry(_))
         ));
         assert!(
-            matches!(client.decide_next(MS, away(), true), Some(NextAction::Retry(_))),
+            matches!(
+                client.decide_next(MS, rejected(), true),
+                Some(NextAction::Retry(_))
+            ),
             "seed {seed}"
         );
     }
@@ -143,16 +146,16 @@ fn only_a_rejected_request_gets_a_new_sequence_number() {
     let mut client = opened(Function::Increment);
     let session = |client: &Client| client.open.as_ref().and_then(|open| open.session);
     assert_eq!(session(&client), Some((0, 1)));
-    client.decide_next(0, away(), true);
+    client.decide_next(0, rejected(), true);
     assert_eq!(session(&client), Some((0, 2)));
     client.decide_next(0, lost(), true);
-    client.decide_next(0, away(), true);
+    client.decide_next(0, rejected(), true);
     assert_eq!(session(&client), Some((0, 2)));
 }
 
 #[test]
 fn a_failed_cas_keeps_its_observed_value_only_if_it_definitely_failed() {
-    assert_eq!(ending(Function::Cas, false, &[differed()]).1, Some(5.into()));
+    assert_eq!(ending(Function::Cas, false, &[mismatch()]).1, Some(5.into()));
     assert_eq!(ending(Function::Cas, true, &[lost(), invalid()]).1, None);
 }
 
@@ -231,6 +234,6 @@ fn a_final_read_of_an_external_system_is_not_passed_to_another_replica() {
     let mut client = opened(Function::Read);
     client.external = true;
     client.open.as_mut().expect("open").purpose = Purpose::FinalRead;
-    let next = client.decide_next(0, away(), false);
+    let next = client.decide_next(0, rejected(), false);
     assert!(matches!(next, Some(NextAction::End(end)) if end.node == Some(Node(1))));
 }

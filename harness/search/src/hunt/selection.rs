@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_continued_hunt_begins_with_what_is_left() {
+    fn continued_hunt_starts_with_uncovered_faults() {
         for left in ["clock", "file-error", "disk-slow"] {
             let mut coverage = choices().scope();
             coverage

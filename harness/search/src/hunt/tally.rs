@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn a_known_failure_hides_neither_a_new_one_nor_a_doubt() {
+    fn known_failure_hides_neither_a_new_failure_nor_an_unknown_verdict() {
         let code = |known: &[bool], doubt: Option<&str>| {
             let mut line = RunLine::new(1, Some("set".to_owned()), RunOutcome::Invalid);
             let failure = |is_known: &bool| CountedFailure {

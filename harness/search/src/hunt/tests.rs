@@ -1,4 +1,4 @@
-//! Hunts whose runs have given verdicts and no processes.
+//! Hunts with scripted verdicts instead of real clusters.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -203,7 +203,7 @@ fn baseline(kinds_version: u32, kind: &str, headline: &str) -> HuntRecord {
 }
 
 #[test]
-fn former_kinds_match_whole_entries_and_former_baselines() {
+fn legacy_failure_names_match_exact_known_entries_and_old_baselines() {
     let anomaly = json!({"property": "logs", "kind": "log-match", "signature": "new"});
     let mut run = crashes(&["signal SIGPIPE", "signal SIGSEGV", "panic"]);
     (run["findings"], run["anomalies"]) = (json!([finding("logs", "invalid")]), json!([anomaly]));
@@ -247,7 +247,7 @@ fn former_kinds_match_whole_entries_and_former_baselines() {
 }
 
 #[test]
-fn a_former_baseline_of_a_signal_does_not_cover_an_exit_code() {
+fn old_baseline_with_a_signal_does_not_cover_an_exit_code() {
     let exit = &verdict(&crashes(&["exit code 3"])).failures()[0];
     let covers = |headline| {
         Baseline::new(baseline(0, "node crashed", headline), "kv.toml")

@@ -449,7 +449,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_cut_keeps_the_fault_in_progress_whole() {
+    fn truncating_a_plan_keeps_the_full_duration_of_an_active_fault() {
         let case = generated(1);
         let step = case
             .plan

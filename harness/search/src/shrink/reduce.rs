@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certain_failure_shrinks_to_its_cause() {
+    fn deterministic_failure_shrinks_to_its_cause() {
         for seed in 0..20 {
             let system = shrink(seed, 1.0);
             let best = system.best.expect("it recurs");

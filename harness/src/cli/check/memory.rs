@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_read_as_people_write_them() {
+    fn sizes_with_units_are_parsed() {
         for (text, bytes) in [
             ("500M", 500 << 20),
             ("2GiB", 2 << 30),
@@ -124,14 +124,14 @@ mod tests {
     }
 
     #[test]
-    fn an_input_ends_when_the_memory_is_spent() {
+    fn reading_fails_above_the_memory_limit() {
         let mut watched = MemoryLimitedInput {
             input: &b"text"[..],
             memory: MemoryMonitor::new(Some(1)),
         };
         let mut text = String::new();
         let ended = watched.read_to_string(&mut text);
-        // Where the system does not say what is held, nothing is spent.
+        // The limit is not enforced where the OS does not report the resident size.
         assert_eq!(ended.is_err(), resident_bytes().is_some());
     }
 }

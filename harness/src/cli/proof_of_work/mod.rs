@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_has_a_line_for_each_way_to_know_the_chance() {
+    fn table_has_a_row_for_each_probability_estimate() {
         let measured = Measurement {
             percent: 10,
             undisturbed: [0.2; CONFIRMATIONS],

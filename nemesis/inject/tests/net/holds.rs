@@ -32,12 +32,12 @@ pub fn trials() -> Vec<Trial> {
             only_the_thread_at_the_function_waits,
         ),
         (
-            "holds::a_stripped_function_goes_by_its_offset",
-            a_stripped_function_goes_by_its_offset,
+            "holds::a_stripped_function_is_named_by_its_offset",
+            a_stripped_function_is_named_by_its_offset,
         ),
         (
-            "holds::pauses_and_clock_skew_work_meanwhile",
-            pauses_and_clock_skew_work_meanwhile,
+            "holds::pauses_and_clock_skew_work_during_a_hold",
+            pauses_and_clock_skew_work_during_a_hold,
         ),
         (
             "holds::a_stray_trap_or_a_dead_tracer_is_no_crash",
@@ -162,7 +162,7 @@ fn only_the_thread_at_the_function_waits() {
     }
 }
 
-fn a_stripped_function_goes_by_its_offset() {
+fn a_stripped_function_is_named_by_its_offset() {
     let unstripped = Busy::start("-fPIE -pie");
     let symbols = Command::new("nm")
         .arg("busy")
@@ -180,7 +180,7 @@ fn a_stripped_function_goes_by_its_offset() {
     busy.expect_one_thread_held();
 }
 
-fn pauses_and_clock_skew_work_meanwhile() {
+fn pauses_and_clock_skew_work_during_a_hold() {
     for function in FUNCTIONS {
         let mut busy = Busy::start("-O0");
         busy.hold(function);

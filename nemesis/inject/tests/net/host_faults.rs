@@ -28,9 +28,9 @@ pub fn trials() -> Vec<Trial> {
         ),
         where_allowed("setup_can_be_made_durable", disks, setup_can_be_made_durable),
         where_allowed(
-            "a_crash_tests_a_store_only_if_it_wrote_something",
+            "a_crash_reports_whether_the_data_directory_was_written",
             disks,
-            a_crash_tests_a_store_only_if_it_wrote_something,
+            a_crash_reports_whether_the_data_directory_was_written,
         ),
         where_allowed(
             "timed_waits_follow_the_skewed_clock",
@@ -210,7 +210,7 @@ pub fn setup_can_be_made_durable() {
     );
 }
 
-pub fn a_crash_tests_a_store_only_if_it_wrote_something() {
+pub fn a_crash_reports_whether_the_data_directory_was_written() {
     let synced = Script::start("os.fsync(write('file'))", true).crash();
     assert!(synced.was_written && synced.bytes == 0, "{synced:?}");
     let elsewhere = Script::start("write('../file')", true).crash();

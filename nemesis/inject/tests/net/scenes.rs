@@ -153,10 +153,10 @@ fn a_cut_holds_connections_and_healing_resumes_them(stage: &mut Stage) {
     assert!(stage.net.hits(7, link(1, 2)) > 0);
     assert!(stage.heal(7, 1, 2) > 0, "the cut took effect");
     stage.heal(7, 2, 1);
-    until("what waited arrives", || stage.ask(1, "read to-n2") == "during");
+    until("buffered data arrives", || stage.ask(1, "read to-n2") == "during");
 }
 
-fn a_link_is_free_when_all_its_faults_are_healed(stage: &mut Stage) {
+fn a_link_stays_cut_until_all_its_faults_are_healed(stage: &mut Stage) {
     assert_eq!(stage.open(1, 2), "open");
     stage.cut(1, 1, 2);
     stage.cut(2, 1, 2);
@@ -164,10 +164,10 @@ fn a_link_is_free_when_all_its_faults_are_healed(stage: &mut Stage) {
     assert_eq!(stage.talk(1, 2, "early"), SILENT);
     assert_eq!(stage.heal(1, 1, 2), 0, "it is healed already");
     stage.heal(2, 1, 2);
-    until("it is free", || stage.ask(1, "read to-n2") == "early");
+    until("the link is healed", || stage.ask(1, "read to-n2") == "early");
 }
 
-fn delays_delay(stage: &mut Stage) {
+fn delay_adds_latency(stage: &mut Stage) {
     assert_eq!(stage.open(1, 2), "open");
     let packets = Packets {
         delay_ms: 50,
@@ -189,7 +189,7 @@ fn delays_delay(stage: &mut Stage) {
     assert!(stage.heal(1, 1, 2) > 0);
 }
 
-fn a_node_that_is_down_refuses_and_comes_back(stage: &mut Stage) {
+fn a_killed_node_refuses_connections_until_restarted(stage: &mut Stage) {
     stage.kept[1].kill();
     until("n2 refuses", || stage.open(1, 2) == "ConnectionRefused");
     // A refused connection proves to a client that its request definitely failed. Its old connection breaks first.
@@ -226,13 +226,13 @@ fn a_daemon_belongs_to_its_node(stage: &mut Stage) {
 
 fn paused_processes_respond_after_they_resume(stage: &mut Stage) {
     assert_eq!(stage.open(1, 2), "open");
-    assert!(stage.kept[1].pause().expect("frozen") > 0);
-    assert_eq!(stage.talk(1, 2, "frozen"), SILENT);
-    stage.kept[1].resume().expect("thawed");
-    until("it goes on", || stage.ask(1, "read to-n2") == "frozen");
+    assert!(stage.kept[1].pause().expect("paused") > 0);
+    assert_eq!(stage.talk(1, 2, "paused"), SILENT);
+    stage.kept[1].resume().expect("resumed");
+    until("n2 resumes", || stage.ask(1, "read to-n2") == "paused");
 }
 
-fn one_way_silence_lets_the_other_way_pass(stage: &mut Stage) {
+fn a_one_way_cut_leaves_the_reverse_direction_open(stage: &mut Stage) {
     assert_eq!(stage.open(2, 1), "open");
     // A handshake needs both directions.
     assert_eq!(stage.talk(2, 1, "first"), "first");
@@ -243,7 +243,7 @@ fn one_way_silence_lets_the_other_way_pass(stage: &mut Stage) {
     until("the answer arrives", || stage.ask(2, "read to-n1") == "heard");
 }
 
-fn connections_around_the_proxies_are_leaks(stage: &mut Stage) {
+fn connections_that_bypass_the_proxies_are_reported(stage: &mut Stage) {
     assert_eq!(stage.open(1, 2), "open");
     assert_eq!(stage.net.leaks(), Vec::<String>::new());
     let n2 = stage.at[1].listen;
@@ -263,7 +263,7 @@ fn connections_around_the_proxies_are_leaks(stage: &mut Stage) {
     );
 }
 
-fn streams_have_no_packets_to_lose(stage: &mut Stage) {
+fn packet_loss_is_unsupported(stage: &mut Stage) {
     let packets = Packets {
         loss_percent: 5,
         ..Packets::default()
@@ -282,7 +282,7 @@ fn reports(program: &[&str]) -> Vec<Report> {
     command.args(program).stderr(Stdio::null());
     let mut kept = SupervisorHandle::new(proxies().spawn(Node(1), command).expect("started"));
     let reports = kept.reports().expect("piped");
-    // With a daemon, the pipe ends only when that does.
+    // Read only one line, because a daemon keeps the pipe open.
     let lines = BufReader::new(reports).lines().take(1);
     lines
         .map(|line| Report::parse(&line.expect("a line")).expect("a report"))
@@ -355,23 +355,23 @@ fn wall_clocks_are_skewed_and_reset(stage: &mut Stage) {
     for offset in [3600, -86_400, 7] {
         stage.kept[0]
             .send_command(clock(offset * 1000, None))
-            .expect("told");
+            .expect("sent");
         assert_eq!(report(), Report::Skewed(1));
         assert_eq!(ahead(stage, 1), offset);
-        assert_eq!(ahead(stage, 2), 0, "the others' are right");
+        assert_eq!(ahead(stage, 2), 0, "other clocks are unaffected");
     }
     let at = stage.net.address(Node(1), "daemon").expect("an address");
     assert_eq!(stage.ask(1, &format!("detach {}", at.listen)), "detached");
-    until("the daemon's clock is bent, too", || {
+    until("the daemon's clock is skewed, too", || {
         let theirs = stage.request_at(at.direct, "time").parse::<u128>();
         let ours = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         theirs.is_ok_and(|theirs| theirs > ours.expect("after 1970").as_millis() + 5_000)
     });
-    stage.kept[0].send_command(clock(60_000, Some(50))).expect("told");
+    stage.kept[0].send_command(clock(60_000, Some(50))).expect("sent");
     assert_eq!(report(), Report::Skewed(2));
     until("it flips", || ahead(stage, 1) == 0);
     until("it flips back", || ahead(stage, 1) == 60);
-    stage.kept[0].send_command(clock(0, None)).expect("told");
+    stage.kept[0].send_command(clock(0, None)).expect("sent");
     assert_eq!(report(), Report::Skewed(2));
     assert_eq!(ahead(stage, 1), 0);
 }
@@ -385,7 +385,7 @@ fn crash(commands: &str, tail: Tail) -> ((u64, u64), String) {
     command.args(["sh", "-c", &commands]);
     let mut kept = SupervisorHandle::new(proxies().spawn(Node(1), command).expect("started"));
     until("it has written", || directory.path().join("done").exists());
-    kept.send_command(SupervisorCommand::Crash(tail)).expect("told");
+    kept.send_command(SupervisorCommand::Crash(tail)).expect("sent");
     let reports = BufReader::new(kept.reports().expect("piped")).lines();
     let last = reports.last().expect("a report").expect("a line");
     match Report::parse(&last) {
@@ -394,7 +394,7 @@ fn crash(commands: &str, tail: Tail) -> ((u64, u64), String) {
     }
 }
 
-fn a_crash_forgets_what_was_not_fsynced() {
+fn a_crash_loses_unsynced_writes() {
     let written = "mkdir -p a/b; printf durable > a/b/f; sync a/b/f; mv a/b/f file; ls -la a > list";
     let (nothing, left) = crash(&format!("{written}; sync list"), Tail::Lost);
     assert_eq!((nothing, &*left), ((0, 0), "durable"));
@@ -416,7 +416,7 @@ pub fn control() -> ExitCode {
     let mut all: Vec<String> = (1..=NODES).map(|node| stage.ask(node, "pid")).collect();
     all.push(stage.request_at(at.direct, "pid"));
     all.push(stage.clients.id().to_string());
-    stage.kept[2].pause().expect("frozen");
+    stage.kept[2].pause().expect("paused");
     println!("{}", all.join(" "));
     std::thread::sleep(Duration::from_secs(60));
     ExitCode::FAILURE
@@ -473,13 +473,13 @@ pub fn trials() -> Vec<Trial> {
             a_cut_holds_connections_and_healing_resumes_them,
         ),
         (
-            "a_link_is_free_when_all_its_faults_are_healed",
-            a_link_is_free_when_all_its_faults_are_healed,
+            "a_link_stays_cut_until_all_its_faults_are_healed",
+            a_link_stays_cut_until_all_its_faults_are_healed,
         ),
-        ("delays_delay", delays_delay),
+        ("delay_adds_latency", delay_adds_latency),
         (
-            "a_node_that_is_down_refuses_and_comes_back",
-            a_node_that_is_down_refuses_and_comes_back,
+            "a_killed_node_refuses_connections_until_restarted",
+            a_killed_node_refuses_connections_until_restarted,
         ),
         ("a_daemon_belongs_to_its_node", a_daemon_belongs_to_its_node),
         (
@@ -487,8 +487,8 @@ pub fn trials() -> Vec<Trial> {
             paused_processes_respond_after_they_resume,
         ),
         (
-            "one_way_silence_lets_the_other_way_pass",
-            one_way_silence_lets_the_other_way_pass,
+            "a_one_way_cut_leaves_the_reverse_direction_open",
+            a_one_way_cut_leaves_the_reverse_direction_open,
         ),
     ];
     let proxies = || Ok(proxies());
@@ -504,14 +504,14 @@ pub fn trials() -> Vec<Trial> {
         .collect();
     trials.extend([
         trial(
-            "proxies::connections_around_the_proxies_are_leaks",
+            "proxies::connections_that_bypass_the_proxies_are_reported",
             proxies,
-            connections_around_the_proxies_are_leaks,
+            connections_that_bypass_the_proxies_are_reported,
         ),
         trial(
-            "proxies::streams_have_no_packets_to_lose",
+            "proxies::packet_loss_is_unsupported",
             proxies,
-            streams_have_no_packets_to_lose,
+            packet_loss_is_unsupported,
         ),
         trial(
             "namespaces::packets_are_lost_duplicated_and_cut",
@@ -525,9 +525,9 @@ pub fn trials() -> Vec<Trial> {
         || wall_clocks_are_skewed_and_reset(&mut Stage::new(self::proxies())),
     ));
     trials.push(where_allowed(
-        "a_crash_forgets_what_was_not_fsynced",
+        "a_crash_loses_unsynced_writes",
         allowed::disks,
-        a_crash_forgets_what_was_not_fsynced,
+        a_crash_loses_unsynced_writes,
     ));
     let alone: [(&str, fn()); 3] = [
         (

@@ -101,7 +101,7 @@ fn check(name: &str, history: &History) -> Vec<Classified> {
     )
 }
 
-/// The kinds that the first check finds, and what is behind them.
+/// The anomaly kinds that the first check finds, and the anomalies that they mask.
 fn search(name: &str, history: &History) -> (Vec<String>, Hidden) {
     let (_, anomalies) = anomaly::unzip(check(name, history));
     let properties = anomalies.iter().map(|one| &*one.property).collect();
@@ -190,7 +190,7 @@ fn a_weakened_legal_history_is_legal() {
 }
 
 #[test]
-fn what_is_not_checked_is_named() {
+fn unchecked_properties_are_reported_with_a_reason() {
     let history = history("cas", 1, |_| None);
     for (name, property, what) in [
         ("cas", "linearizability", OUT_OF_BUDGET),

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_came_before_the_beginning_counts_as_of_then() {
+    fn messages_before_the_start_get_time_zero() {
         let log = LinkMessageLog::new(&["A", "B"]);
         let link = Link {
             from: Node(1),

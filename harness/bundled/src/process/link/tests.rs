@@ -14,7 +14,7 @@ const LINK: Link = Link {
     to: Node(2),
 };
 
-/// Two nodes with the proxies between them: what goes in at n1, and what comes out at n2.
+/// A proxied link, with a sender at n1 and a receiver at n2.
 struct Wire {
     links: Links,
     sender: TcpStream,
@@ -109,7 +109,7 @@ fn without_faults_everything_passes_in_order() {
 }
 
 #[test]
-fn frames_cut_anywhere_by_the_stream_stay_whole() {
+fn fragmented_frames_are_reassembled() {
     let mut wire = wire();
     let bytes: Vec<u8> = (0..40)
         .flat_map(|number| frame(number, number as usize))
@@ -141,7 +141,7 @@ fn a_cut_drops_and_counts_every_packet_and_the_connection_survives_it() {
 }
 
 #[test]
-fn of_two_cuts_the_second_holds_when_the_first_is_healed() {
+fn link_stays_cut_until_both_overlapping_cuts_heal() {
     let mut wire = wire();
     wire.links.impair_link(1, LINK, LinkFault::Cut);
     wire.links.impair_link(2, LINK, LinkFault::Cut);
@@ -156,7 +156,7 @@ fn of_two_cuts_the_second_holds_when_the_first_is_healed() {
 }
 
 #[test]
-fn what_is_lost_and_doubled_is_exactly_what_was_counted() {
+fn loss_and_duplicate_counts_match_the_received_packets() {
     let mut wire = wire();
     let packets = Packets {
         loss_percent: 20,
@@ -194,7 +194,7 @@ fn delay_keeps_the_order_and_reordering_does_not() {
 }
 
 #[test]
-fn packets_for_a_node_that_is_down_are_lost_and_later_ones_reach_it_at_its_new_address() {
+fn packets_are_dropped_while_a_node_is_down_and_then_reach_its_new_address() {
     let mut wire = wire();
     wire.send(0..1);
     assert_eq!(wire.receive(1), [0]);

@@ -91,10 +91,10 @@ impl Dialect {
     }
 
     /// Classifies a reply as successful, definitely failed or indeterminate.
-    pub fn conclude_answer(self, call: &Call, said: &Body) -> Answer {
-        let kind = said.get("type").and_then(Json::as_str).unwrap_or_default();
+    pub fn conclude_answer(self, call: &Call, classify: &Body) -> Answer {
+        let kind = classify.get("type").and_then(Json::as_str).unwrap_or_default();
         if kind == "error" {
-            return conclude_error(self, call, said);
+            return conclude_error(self, call, classify);
         }
         let asked = self.build_request(call);
         let asked = asked.get("type").and_then(Json::as_str).unwrap_or_default();
@@ -105,16 +105,16 @@ impl Dialect {
         }
         // Requests carry only integers, so any other value in a reply was encoded wrongly.
         let field = |name: &str, fits: fn(&Value) -> bool, expected: &'static str| {
-            said.get(name).map(read).filter(fits).ok_or(expected)
+            classify.get(name).map(read).filter(fits).ok_or(expected)
         };
         // Many languages write an empty list as null.
         let or_empty = |set| if set == Value::Nil { Vec::new().into() } else { set };
         let result = match (self, asked) {
             // A probe only checks that the node is available.
             _ if &*call.key == PROBE_KEY => Ok(Value::Nil),
-            (Dialect::Kafka, _) => kafka::decode(call, said),
+            (Dialect::Kafka, _) => kafka::decode(call, classify),
             (Dialect::ListAppend | Dialect::RwRegister, _) => {
-                txn::decode(call, said, self == Dialect::ListAppend)
+                txn::decode(call, classify, self == Dialect::ListAppend)
             }
             (Dialect::Echo, _) => field("echo", |_| true, "`echo`"),
             (Dialect::UniqueIds, _) => field("id", |id| *id != Value::Nil, "`id`"),
@@ -185,11 +185,11 @@ fn unknown_answer(why: &str) -> Answer {
     }
 }
 
-fn conclude_error(dialect: Dialect, call: &Call, said: &Body) -> Answer {
-    let Some(Value::Int(code)) = said.get("code").map(read) else {
+fn conclude_error(dialect: Dialect, call: &Call, classify: &Body) -> Answer {
+    let Some(Value::Int(code)) = classify.get("code").map(read) else {
         return unknown_answer(&format!("{MALFORMED}error lacks `code` as an integer"));
     };
-    let text = said.get("text").and_then(Json::as_str).unwrap_or_default();
+    let text = classify.get("text").and_then(Json::as_str).unwrap_or_default();
     let Some(error) = definite_error(code) else {
         return unknown_answer(format!("error {code} {text}").trim_end());
     };
@@ -229,7 +229,7 @@ mod tests {
         Call { f, key, value }
     }
 
-    fn said(dialect: Dialect, call: &Call, answer: Json) -> Answer {
+    fn classify(dialect: Dialect, call: &Call, answer: Json) -> Answer {
         dialect.conclude_answer(call, answer.as_object().expect("a body"))
     }
 
@@ -286,7 +286,7 @@ mod tests {
             (&poll, json!({"1": [[2, "7"]]}), json!(null)),
         ] {
             let reply = json!({"type": format!("{}_ok", call.f), "msgs": payload, "txn": payload});
-            match said(*dialect, call, reply) {
+            match classify(*dialect, call, reply) {
                 Answer::Unknown { error } => {
                     assert!(expected.is_null() && error.starts_with(MALFORMED), "{payload}")
                 }
@@ -307,7 +307,7 @@ mod tests {
             (Dialect::LinKv, json!("3")),
             (Dialect::LinKv, json!({"value": 3})),
         ] {
-            let answer = said(
+            let answer = classify(
                 dialect,
                 &read,
                 json!({"type": "read_ok", "value": value, "messages": value}),
@@ -325,35 +325,35 @@ mod tests {
         let cas = call("cas", "k1", vec![Value::Int(1), Value::Int(2)].into());
         let lin = Dialect::LinKv;
         assert_eq!(
-            said(lin, &read, json!({"type": "read_ok", "value": 4.0})),
+            classify(lin, &read, json!({"type": "read_ok", "value": 4.0})),
             done(Value::Int(4))
         );
         assert_eq!(
-            said(lin, &read, json!({"type": "error", "code": 20})),
+            classify(lin, &read, json!({"type": "error", "code": 20})),
             done(Value::Nil)
         );
         assert_eq!(
-            said(lin, &cas, json!({"type": "error", "code": 22})),
+            classify(lin, &cas, json!({"type": "error", "code": 22})),
             definite_failure(PRECONDITION_FAILED)
         );
         assert_eq!(
-            said(lin, &cas, json!({"type": "error", "code": 20})),
+            classify(lin, &cas, json!({"type": "error", "code": 20})),
             definite_failure("key-does-not-exist")
         );
-        for tells_nothing in [
+        for ambiguous in [
             json!({"type": "error", "code": 0}),
             json!({"type": "error", "code": 13}),
             json!({"type": "error", "code": 1234, "text": "mine"}),
             json!({"type": "write_ok"}),
             json!({}),
         ] {
-            let answer = said(lin, &cas, tells_nothing.clone());
+            let answer = classify(lin, &cas, ambiguous.clone());
             assert!(
                 matches!(answer, Answer::Unknown { .. }),
-                "{tells_nothing}: {answer:?}"
+                "{ambiguous}: {answer:?}"
             );
         }
-        let busy = said(lin, &cas, json!({"type": "error", "code": 11}));
+        let busy = classify(lin, &cas, json!({"type": "error", "code": 11}));
         assert!(matches!(busy, Answer::Unavailable { .. }));
     }
 }

@@ -273,7 +273,7 @@ fn is_listening(request: &Request) -> Response {
 mod tests {
     use super::*;
 
-    /// Gets every response from this address.
+    /// A mock connection whose responses all come from this address.
     struct EndsAt(&'static str);
 
     impl Connection for EndsAt {

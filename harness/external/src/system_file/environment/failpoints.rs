@@ -285,7 +285,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_point_that_an_earlier_run_tried_with_the_same_fault_comes_later() {
+    fn points_already_tried_with_the_same_fault_are_chosen_last() {
         let failpoints = Failpoints::default();
         let points = ["held", "killed"].map(|name| Point {
             name: name.to_owned(),

@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_without_a_length_counts_unless_a_kill_overlaps_its_request() {
+    fn unframed_response_is_trusted_unless_a_kill_overlaps_its_request() {
         let kills = Kills::default();
         let (before, after) = (SystemTime::now(), SystemTime::now() + Duration::from_secs(3600));
         let counts = |unframed_since| {
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_held_body_does_not_count_if_an_exit_is_reported_after_it() {
+    fn held_response_is_distrusted_if_an_exit_is_reported_later() {
         for exits in [false, true] {
             let (kills, mut held) = (Kills::default(), HeldResponses::default());
             let arrived = Instant::now();

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn final_requests_take_turns_and_a_failed_one_is_repeated() {
+    fn final_requests_rotate_through_variants_and_repeat_a_failed_one() {
         let mut variants = Variants::default();
         let sent = [true, false, false, true, true].map(|succeeds| {
             variants.choose(&Request::default(), 2, None);

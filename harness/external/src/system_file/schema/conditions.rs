@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn false_text_is_false_in_every_position_of_a_condition() {
+    fn false_strings_are_falsy_anywhere_in_a_condition() {
         let operands = [
             "json.no",
             "json['no']",

@@ -90,7 +90,8 @@ mod tests {
 
     use super::*;
 
-    /// A table in the layout of Go 1.20 without the start of the code, the code after `prefix` other bytes, and its entries.
+    /// Returns a Go 1.20 function table with no text start address, the code after `prefix` other bytes, and the
+    /// entry offsets.
     fn program(seed: u64, prefix: usize) -> (Vec<u8>, Vec<u8>, Vec<usize>) {
         let rng = &mut perjury_nemesis::stream(seed, "go");
         let (mut text, mut entries) = (vec![0x90; prefix], Vec::new());

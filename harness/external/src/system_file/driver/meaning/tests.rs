@@ -94,7 +94,7 @@ fn every_form_of_missing_key_is_an_empty_result() {
 }
 
 #[test]
-fn the_defaults_follow_the_table() {
+fn responses_have_their_default_classification() {
     const ERROR: &str = r#"{"results":[],"error":"leadership lost"}"#;
     check(
         "",
@@ -224,7 +224,7 @@ fn ok_can_only_narrow_the_set_of_successes() {
 }
 
 #[test]
-fn an_error_that_ok_names_has_no_value_and_acknowledges_no_write() {
+fn error_accepted_by_ok_rule_has_no_value_and_acknowledges_no_write() {
     check(
         "ok = 'status in [200, 303, 400, 404]'",
         &[
@@ -291,7 +291,7 @@ fn run(client: &str, request: Request, replies: Vec<Reply>) -> Response {
 }
 
 #[test]
-fn a_setting_does_not_stand_in_for_the_missing_value_of_a_cas() {
+fn setting_named_old_does_not_replace_a_missing_cas_value() {
     let file = "[node]\nstart = 'x {{ http.listen }}'\n[client]\nread = 'GET /{{ key }}'\n\
                 cas = 'PUT /{{ key }} {{ old|default(0) }} {{ new }} {{ mode }}'";
     let settings = [("mode".to_owned(), "fast".to_owned())].into();

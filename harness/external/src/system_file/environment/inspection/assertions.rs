@@ -166,7 +166,7 @@ mod tests {
         format!("{}\n", json!({ FIELD: fields }))
     }
 
-    /// Checks one program, which wrote these files in its starts.
+    /// Checks one program that wrote these files, one per start.
     fn inspect(files: &[&str], excuse: Option<Excuse>) -> Checked {
         let folder = tempfile::tempdir().unwrap();
         let mut evidence = Evidence::default();
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn many_long_messages_stay_apart() {
+    fn long_messages_with_a_common_prefix_have_distinct_signatures() {
         let lines = (0..30).map(|rule| always(&format!("{} {rule}", "x".repeat(400)), true, false));
         let checked = inspect(&[&lines.collect::<String>()], None);
         let signatures = checked.details.iter().map(|detail| &detail.anomaly.signature);

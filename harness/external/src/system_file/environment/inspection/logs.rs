@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_whose_buffers_were_not_read_has_to_write_a_line() {
+    fn role_with_empty_logs_and_unread_buffers_is_unknown() {
         assert_eq!(verdict(&[&["started\n", ""]]), Verdict::Valid);
         assert_eq!(verdict(&[&["", ""]]), Verdict::Unknown);
         assert_eq!(verdict(&[&["started\n"], &[""]]), Verdict::Unknown);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn banners_node_names_and_known_errors_do_not_change_a_new_one() {
+    fn signature_is_independent_of_banners_node_names_and_other_errors() {
         for seed in 0..30 {
             let (known, node) = (seed, seed % 3);
             let mut parts = known_errors(known);
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn known_errors_leave_the_unrecorded_ones_unknown() {
+    fn errors_beyond_the_signature_limit_add_an_unknown_finding() {
         let known = known_errors(MAX_SIGNATURES).concat();
         let log = format!("{known}panicked anew\n");
         let verdicts = |excused| {

@@ -308,11 +308,11 @@ mod tests {
     use super::*;
 
     /// Sends a request to a server that gives each connection the next of `answers`. An empty one closes the connection.
-    fn asked(request: &str, answers: Vec<&'static str>) -> (Exchange, Vec<String>) {
+    fn send_to_mock(request: &str, answers: Vec<&'static str>) -> (Exchange, Vec<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
         let server = std::thread::spawn(move || {
-            let mut heard = Vec::new();
+            let mut received = Vec::new();
             for answer in answers {
                 let (mut stream, _) = listener.accept().expect("a client");
                 let mut reader = BufReader::new(stream.try_clone().expect("a second handle"));
@@ -330,10 +330,10 @@ mod tests {
                 }
                 let mut body = vec![0; length];
                 reader.read_exact(&mut body).expect("the body");
-                heard.push(format!("{} {}", first.trim(), String::from_utf8_lossy(&body)));
+                received.push(format!("{} {}", first.trim(), String::from_utf8_lossy(&body)));
                 stream.write_all(answer.as_bytes()).expect("the client listens");
             }
-            heard
+            received
         });
         let mut connection = open(&Settings::default()).expect("a client");
         let to = Destination {
@@ -342,15 +342,15 @@ mod tests {
             ..Destination::default()
         };
         let exchange = connection.exchange(&to, request, Duration::from_secs(20));
-        (exchange, server.join().expect("the server is well"))
+        (exchange, server.join().expect("the server does not panic"))
     }
 
     #[test]
     fn a_response_is_parsed_into_status_headers_and_json() {
         let answer =
             "HTTP/1.1 200 OK\r\nETag: 7\r\ncontent-length: 9\r\nconnection: close\r\n\r\n{\"a\":[1]}";
-        let (exchange, heard) = asked("PUT /kv/k0 a body of words", vec![answer]);
-        assert_eq!(heard, ["PUT /kv/k0 HTTP/1.1 a body of words"]);
+        let (exchange, received) = send_to_mock("PUT /kv/k0 a body of words", vec![answer]);
+        assert_eq!(received, ["PUT /kv/k0 HTTP/1.1 a body of words"]);
         let Exchange::Answered(reply) = exchange else {
             panic!("{exchange:?}")
         };
@@ -361,18 +361,18 @@ mod tests {
 
     #[test]
     fn a_connection_closed_without_a_response_is_indeterminate_and_not_retried() {
-        let (exchange, heard) = asked("PUT /kv/k0 1", vec![""]);
+        let (exchange, received) = send_to_mock("PUT /kv/k0 1", vec![""]);
         assert!(matches!(exchange, Exchange::Unknown(_)), "{exchange:?}");
-        assert_eq!(heard.len(), 1);
+        assert_eq!(received.len(), 1);
     }
 
     #[test]
     fn a_redirect_is_followed_with_method_and_body() {
         let there = "HTTP/1.1 307 Temporary Redirect\r\nlocation: /there\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
         let done = "HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n";
-        let (exchange, heard) = asked("POST /here x", vec![there, done]);
+        let (exchange, received) = send_to_mock("POST /here x", vec![there, done]);
         assert!(matches!(exchange, Exchange::Answered(_)), "{exchange:?}");
-        assert_eq!(heard, ["POST /here HTTP/1.1 x", "POST /there HTTP/1.1 x"]);
+        assert_eq!(received, ["POST /here HTTP/1.1 x", "POST /there HTTP/1.1 x"]);
     }
 
     #[test]
@@ -401,7 +401,7 @@ mod tests {
                 "error",
             ),
         ] {
-            let found = match asked("PUT /k 1", vec![format!("HTTP/1.1 {answer}").leak()]).0 {
+            let found = match send_to_mock("PUT /k 1", vec![format!("HTTP/1.1 {answer}").leak()]).0 {
                 Exchange::Answered(Reply { error: Some(_), .. }) => "error",
                 Exchange::Answered(Reply { unframed: true, .. }) => "unframed",
                 Exchange::Answered(_) => "done",

@@ -31,7 +31,7 @@ fn command(from: &mut BufReader<TcpStream>) -> Option<String> {
 fn server(answers: &'static [&str]) -> (SocketAddr, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");
-    let (asked, questions) = channel();
+    let (asked, received) = channel();
     std::thread::spawn(move || {
         let mut answers = answers.iter();
         for stream in listener.incoming() {
@@ -50,7 +50,7 @@ fn server(answers: &'static [&str]) -> (SocketAddr, Receiver<String>) {
             }
         }
     });
-    (address, questions)
+    (address, received)
 }
 
 fn ask(client: &mut dyn Connection, url: String, request: &str) -> Exchange {
@@ -106,12 +106,12 @@ fn responses_rejections_and_disconnects_are_distinguished() {
 
 #[test]
 fn a_timed_out_command_is_not_retried_and_the_next_gets_its_own_response() {
-    let (address, questions) = server(&["-", "$5\r\nfresh\r\n"]);
+    let (address, received) = server(&["-", "$5\r\nfresh\r\n"]);
     let mut client = client();
     let mut ask = |request| ask(&mut *client, format!("redis://{address}"), request);
     assert_eq!(ask("SET k0 7"), Exchange::Unknown("timeout".to_owned()));
     assert!(matches!(ask("GET k0"), Exchange::Answered(reply) if reply.text == "fresh"));
-    assert_eq!(questions.try_iter().collect::<Vec<_>>(), ["SET k0 7", "GET k0"]);
+    assert_eq!(received.try_iter().collect::<Vec<_>>(), ["SET k0 7", "GET k0"]);
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn a_refused_connection_is_a_definite_failure() {
 
 #[test]
 fn redirects_and_sentinels_map_announced_addresses_to_real_ones() {
-    let (new, questions) = server(&["+OK\r\n", "*1\r\n$6\r\nmaster\r\n", "+OK\r\n"]);
+    let (new, received) = server(&["+OK\r\n", "*1\r\n$6\r\nmaster\r\n", "+OK\r\n"]);
     let (old, _) = server(&["-MOVED 7 10.0.0.1:6379\r\n"]);
     let (sentinel, asked) = server(&["*2\r\n$8\r\n10.0.0.1\r\n$4\r\n6379\r\n", "*-1\r\n"]);
     let mut client = open(&Settings {
@@ -136,10 +136,10 @@ fn redirects_and_sentinels_map_announced_addresses_to_real_ones() {
     let moved = ask(&mut *client, format!("redis://{old}"), "SET k0 7");
     assert!(matches!(moved, Exchange::Answered(_)), "{moved:?}");
     let url = format!("redis+sentinel://{sentinel}/main");
-    let led = ask(&mut *client, url.clone(), "SET k0 8");
-    assert!(matches!(led, Exchange::Answered(_)), "{led:?}");
+    let via_sentinel = ask(&mut *client, url.clone(), "SET k0 8");
+    assert!(matches!(via_sentinel, Exchange::Answered(_)), "{via_sentinel:?}");
     assert_eq!(
-        questions.try_iter().collect::<Vec<_>>(),
+        received.try_iter().collect::<Vec<_>>(),
         ["SET k0 7", "ROLE", "SET k0 8"]
     );
     assert_eq!(
@@ -174,14 +174,14 @@ fn a_request_of_several_commands_fails_only_if_none_had_an_effect() {
         ("MULTI\nSET k 1", &[OK, QUEUED], "failed"),
     ];
     for (request, answers, expected) in cases {
-        let (address, questions) = server(answers);
+        let (address, received) = server(answers);
         let found = match ask(&mut *client(), format!("redis://{address}"), request) {
             Exchange::Answered(reply) => reply.text,
             Exchange::NotDone(_) => "failed".to_owned(),
             Exchange::Unknown(_) => "unknown".to_owned(),
         };
         assert_eq!(
-            (&*found, questions.try_iter().count()),
+            (&*found, received.try_iter().count()),
             (expected, answers.len()),
             "{request} {answers:?}"
         );
@@ -191,7 +191,7 @@ fn a_request_of_several_commands_fails_only_if_none_had_an_effect() {
 #[test]
 fn a_redirect_keeps_the_database_and_within_the_cluster_the_password() {
     for in_cluster in [true, false] {
-        let (new, questions) = server(&["+OK\r\n"; 3]);
+        let (new, received) = server(&["+OK\r\n"; 3]);
         let (old, _) = server(&["+OK\r\n", "+OK\r\n", "-MOVED 7 10.0.0.1:6379\r\n"]);
         let port = (new.to_string(), ("n2".to_owned(), "tcp".to_owned()));
         let mut client = open(&Settings {
@@ -202,14 +202,14 @@ fn a_redirect_keeps_the_database_and_within_the_cluster_the_password() {
         .expect("a client");
         ask(&mut *client, format!("redis://:pw@{old}/2"), "SET k 1");
         let expected = &["AUTH pw", "SELECT 2", "SET k 1"][usize::from(!in_cluster)..];
-        assert_eq!(questions.try_iter().collect::<Vec<_>>(), expected);
+        assert_eq!(received.try_iter().collect::<Vec<_>>(), expected);
         assert_eq!(client.last_server(), Some(&*new.to_string()));
     }
 }
 
 #[test]
 fn no_command_is_sent_to_a_replica_that_a_sentinel_reports_as_master() {
-    let (replica, questions) = server(&["*1\r\n$5\r\nslave\r\n"]);
+    let (replica, received) = server(&["*1\r\n$5\r\nslave\r\n"]);
     let (sentinel, _) = server(&["*2\r\n$8\r\n10.0.0.1\r\n$4\r\n6379\r\n"]);
     let mut client = open(&Settings {
         announced: [("10.0.0.1:6379".to_owned(), replica.to_string())].into(),
@@ -218,11 +218,11 @@ fn no_command_is_sent_to_a_replica_that_a_sentinel_reports_as_master() {
     .expect("a client");
     let outcome = ask(&mut *client, format!("redis+sentinel://{sentinel}/main"), "GET k");
     assert!(matches!(outcome, Exchange::NotDone(_)), "{outcome:?}");
-    assert_eq!(questions.try_iter().collect::<Vec<_>>(), ["ROLE"]);
+    assert_eq!(received.try_iter().collect::<Vec<_>>(), ["ROLE"]);
 }
 
 #[test]
-fn the_entries_of_a_list_keep_their_meaning_in_any_order() {
+fn list_replies_become_order_independent_entries() {
     for (name, list, entries) in [
         (
             "HGETALL",
@@ -240,7 +240,7 @@ fn the_entries_of_a_list_keep_their_meaning_in_any_order() {
 }
 
 #[test]
-fn a_busy_server_differs_from_one_with_another_error() {
+fn busy_and_loading_errors_are_classified_as_busy() {
     let (address, _) = server(&[
         "-BUSY a script\r\n",
         "-LOADING data\r\n",

@@ -97,7 +97,7 @@ impl Session for Conn {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_connection_stays_at_the_address_of_its_url() {
+    fn connection_does_not_switch_to_a_unix_socket() {
         assert!(
             !super::options("mysql://root@127.0.0.1:1/db")
                 .expect("valid")
