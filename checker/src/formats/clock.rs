@@ -19,10 +19,10 @@ pub(super) struct TimeUnit {
 }
 
 impl TimeUnit {
-    /// A time in nanoseconds; none for null and for -1, which Jepsen writes where it has none.
+    /// Parses a time into nanoseconds. Returns `None` for null and for -1, which Jepsen writes for a missing time.
     ///
     /// # Errors
-    /// If it is no time. Ignoring it would put events in an order in which they did not happen.
+    /// Fails if the time is malformed, because ignoring it could reorder events.
     #[inline]
     pub(super) fn read(&mut self, datum: Datum, line: u64) -> Result<Option<u64>, FormatError> {
         let time = match datum {
@@ -63,8 +63,8 @@ impl TimeUnit {
     }
 }
 
-/// Counts times from the second of the first operation if the clock began long before, at boot or in 1970; gives that second.
-/// Charts begin at 0, and would show such a history as one line.
+/// If the clock started long before the history (at boot or in 1970), subtracts the second of the first operation from
+/// all times and returns it. Charts start at 0, and would squeeze such a history into one line.
 pub(super) fn shift_origin(history: &mut History) -> Option<u64> {
     const LONG_BEFORE_S: u64 = 1_000;
     let first = history.operations.iter().map(|one| one.invoked.time).min()?;

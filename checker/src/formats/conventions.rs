@@ -12,7 +12,7 @@ use super::order::OrderedHistory;
 use super::record::normalize_name;
 use crate::history::{Function, Operation, Outcome, PRECONDITION_FAILED, Value};
 
-/// Names of what a compare-and-set expects, each with that of what it sets.
+/// Pairs of field names for the expected and the new value of a compare-and-set.
 const SWAPS: [(&str, &str); 9] = [
     ("old", "new"),
     ("from", "to"),
@@ -34,8 +34,8 @@ const VERSIONS: [&str; 5] = [
 const SUCCESSES: [&str; 5] = ["ok", "success", "succeeded", "acquired", "granted"];
 const FENCES: [&str; 4] = ["fence", "token", "fencing-token", "fencing_token"];
 
-/// Gives every operation the shape that models know. How many operations with unknown outcomes may have written nobody
-/// knows what is in what comes back.
+/// Converts every operation to the form that the models expect. Returns the number of indeterminate writes whose value
+/// was not recorded.
 pub(super) fn normalize_operations(sequenced: &mut OrderedHistory) -> usize {
     let operations = &mut sequenced.history.operations;
     if operations.iter().all(is_versioned) && operations.iter().any(reports_version) {
@@ -43,7 +43,7 @@ pub(super) fn normalize_operations(sequenced: &mut OrderedHistory) -> usize {
     }
     for operation in operations.iter_mut() {
         interpret_records(operation);
-        complete(operation);
+        fill_missing_argument(operation);
         match &operation.f {
             Function::Other(name) if &**name == "decrement" => {
                 operation.argument = match operation.argument {
@@ -84,8 +84,8 @@ fn lower_step_names(value: &mut Value) {
     }
 }
 
-/// Takes the word `precondition-failed` for what it is in files of others: a failure, and no evidence of a value, unless
-/// the value is there, too.
+/// Treats `precondition-failed` in an external history as a plain failure that implies nothing about the value, unless
+/// the observed value was recorded too.
 pub(super) fn distrust_errors(sequenced: &mut OrderedHistory) {
     for operation in &mut sequenced.history.operations {
         let completion = &mut operation.completion;
@@ -95,7 +95,7 @@ pub(super) fn distrust_errors(sequenced: &mut OrderedHistory) {
     }
 }
 
-/// Whether it carries `[version value]`, as far as it carries anything.
+/// Whether all of the operation's values have the form `[version value]`.
 fn is_versioned(operation: &Operation) -> bool {
     let fits = |value: &Value| match value {
         Value::Nil => operation.f == Function::Read,
@@ -119,10 +119,13 @@ fn is_versioned(operation: &Operation) -> bool {
 }
 
 fn reports_version(operation: &Operation) -> bool {
-    let told =
+    let has_version =
         |value: &Value| matches!(value, Value::List(pair) if matches!(pair.first(), Some(Value::Int(_))));
-    let asked = matches!(&operation.argument, Value::List(pair) if pair.first() == Some(&Value::Nil));
-    asked && operation.completion.outcome == Outcome::Ok && told(&operation.completion.value)
+    let invoked_without_version =
+        matches!(&operation.argument, Value::List(pair) if pair.first() == Some(&Value::Nil));
+    invoked_without_version
+        && operation.completion.outcome == Outcome::Ok
+        && has_version(&operation.completion.value)
 }
 
 fn take_version(operation: &mut Operation) {
@@ -145,7 +148,7 @@ fn take_version(operation: &mut Operation) {
     }
 }
 
-/// The field of a map, which is read as pairs in the order of their names.
+/// Looks up a field of a map, which is represented as a sorted list of pairs.
 fn find_field<'v>(map: &'v Value, wanted: &str) -> Option<&'v Value> {
     let Value::List(pairs) = map else { return None };
     pairs.iter().find_map(|pair| match pair {
@@ -170,7 +173,7 @@ fn count_fields(value: &Value) -> Option<usize> {
     }
 }
 
-/// Reads what maps say whose fields have known names.
+/// Extracts versions, fencing tokens and compare-and-set arguments from maps with known field names.
 fn interpret_records(operation: &mut Operation) {
     let completion = &mut operation.completion;
     match operation.f.name() {
@@ -212,7 +215,7 @@ fn interpret_records(operation: &mut Operation) {
     }
 }
 
-/// Whether what it is invoked with changes something.
+/// Whether the operation writes its argument.
 fn changes_state(operation: &Operation) -> bool {
     match &operation.f {
         Function::Write | Function::Cas | Function::Append | Function::Add => true,
@@ -221,8 +224,8 @@ fn changes_state(operation: &Operation) -> bool {
     }
 }
 
-/// Takes from the completion what the invocation did not know.
-fn complete(operation: &mut Operation) {
+/// Fills in a missing argument from the completion.
+fn fill_missing_argument(operation: &mut Operation) {
     let completion = &operation.completion;
     if operation.argument == Value::Nil
         && completion.outcome == Outcome::Ok
@@ -233,7 +236,7 @@ fn complete(operation: &mut Operation) {
     }
 }
 
-/// Whether it may have written what nobody knows.
+/// Whether this is an indeterminate write of an unrecorded value.
 fn is_blind(operation: &Operation) -> bool {
     operation.argument == Value::Nil
         && operation.completion.outcome == Outcome::Info

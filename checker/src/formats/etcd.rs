@@ -37,7 +37,7 @@ fn find_number(pairs: &Value, wanted: &str) -> Option<u64> {
     }
 }
 
-/// Whether a map is such an operation.
+/// Whether a map is an operation in etcd's format.
 pub(super) fn is_operation(pairs: &Value) -> bool {
     let request = find_map(pairs, "input");
     request.is_some_and(|request| find_field(request, "type").is_some())
@@ -57,10 +57,10 @@ fn value_or_hash(pairs: &Value) -> Value {
     }
 }
 
-/// Reads such operations.
+/// Reads etcd's `operations.json`.
 ///
 /// # Errors
-/// The first that is none.
+/// Fails at the first record that is not a supported operation.
 pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
     let mut operations = OperationCollector::default();
     let (mut values, mut unused) = (Values::default(), 0);
@@ -124,12 +124,12 @@ impl<'e> EtcdOperation<'e> {
         })
     }
 
-    /// Makes one operation for each key that the request touched. Each alone says less than all together, never more.
-    /// Returns whether the request was used.
+    /// Adds one operation per key that the request touched. Splitting only drops constraints, so it is sound. Returns
+    /// whether the request was used.
     fn add_request(&self, operations: &mut OperationCollector) -> Result<bool, FormatError> {
         let kind = name(self.request, "type");
         match (&*kind, find_map(self.request, &kind)) {
-            // A read of an older revision says nothing of the present.
+            // A read at an older revision does not constrain the current value.
             ("range", Some(range)) if find_number(range, "revision").unwrap_or(0) > 0 => return Ok(false),
             ("range", Some(range)) => {
                 let found = find_map(self.response, "range").unwrap_or(self.response);
@@ -161,14 +161,14 @@ impl<'e> EtcdOperation<'e> {
         let branches: &[&str] = match (self.answered, failed) {
             (true, false) => &["operationsonsuccess"],
             (true, true) => &["operationsonfailure"],
-            // Either may have been carried out.
+            // Either branch may have run.
             (false, _) => &["operationsonsuccess", "operationsonfailure"],
         };
         let results = response
             .map(|response| find_maps(response, "results"))
             .unwrap_or_default();
         for branch in branches {
-            for (place, step) in find_maps(request, branch).iter().enumerate() {
+            for (step_index, step) in find_maps(request, branch).iter().enumerate() {
                 let part = |name| find_map(step, name).unwrap_or(step);
                 match &*name(step, "type") {
                     "put-operation" | "put" => {
@@ -183,7 +183,7 @@ impl<'e> EtcdOperation<'e> {
                         self.add_effect(Function::Delete, &key, Value::Nil, operations);
                     }
                     "range-operation" | "range" => {
-                        if let Some(found) = results.get(place) {
+                        if let Some(found) = results.get(step_index) {
                             self.read(part("range"), found, operations);
                         }
                     }
@@ -194,7 +194,7 @@ impl<'e> EtcdOperation<'e> {
         Ok(())
     }
 
-    /// A deletion that nobody asked for, at some time or never.
+    /// Models lease expiry as an indeterminate delete.
     fn add_expiry(&self, key: &str, operations: &mut OperationCollector) {
         let unanswered = EtcdOperation {
             answered: false,
@@ -211,9 +211,9 @@ impl<'e> EtcdOperation<'e> {
             Some(start) => to_text(start).into_owned(),
             None => name(range, "key"),
         };
-        let one =
+        let single_key =
             name(range, "end").is_empty() && find_field(range, "withprefix") != Some(&Value::Bool(true));
-        // A response may hold the key and its value side by side, or the value and its revision in one.
+        // The value is either a direct field of the entry or nested in a map.
         for pair in find_maps(found, "kvs") {
             let version = find_number(pair, "modrevision");
             self.operation(
@@ -223,11 +223,11 @@ impl<'e> EtcdOperation<'e> {
                 (value_or_hash(pair), version),
                 operations,
             );
-            if one {
+            if single_key {
                 return;
             }
         }
-        if one {
+        if single_key {
             self.operation(Function::Read, &start, Value::Nil, (Value::Nil, None), operations);
         }
     }

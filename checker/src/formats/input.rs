@@ -6,7 +6,7 @@ use encoding_rs_io::DecodeReaderBytesBuilder;
 
 use super::{FileFormat, FormatError, ReadOptions, dbcop};
 
-/// How much of an input is looked at to tell its format, in bytes.
+/// The number of leading bytes used to detect the format.
 pub(super) const HEAD_BYTES: usize = 1 << 16;
 
 /// The mark that some editors put at the beginning of UTF-8.
@@ -18,7 +18,7 @@ pub(super) const GZIP: &[u8] = &[0x1f, 0x8b];
 /// The first bytes of Jepsen's own files.
 pub(super) const JEPSEN: &[u8] = b"JEPSEN";
 
-/// The input as UTF-8 with line feeds, and its format: the one that is given, or else the one that its beginning shows.
+/// Returns the configured or detected format, and the input as UTF-8 with LF line endings.
 pub(super) fn prepare<'i>(
     mut input: impl BufRead + 'i,
     options: &ReadOptions,
@@ -39,27 +39,27 @@ pub(super) fn prepare<'i>(
         head.drain(..BYTE_ORDER_MARK.len());
     }
     let binary = head.starts_with(JEPSEN) && head.contains(&0);
-    let returns = !head.contains(&b'\n') && head.contains(&b'\r');
-    let shown = String::from_utf8_lossy(&head);
-    let shown = match returns {
-        true => shown.replace('\r', "\n").into(),
-        false => shown,
+    let bare_cr = !head.contains(&b'\n') && head.contains(&b'\r');
+    let head_text = String::from_utf8_lossy(&head);
+    let head_text = match bare_cr {
+        true => head_text.replace('\r', "\n").into(),
+        false => head_text,
     };
     let format = match options
         .format
-        .or_else(|| FileFormat::detect_with(&shown, options))
+        .or_else(|| FileFormat::detect_with(&head_text, options))
     {
         Some(format) if !binary => format,
         _ => return Err(FormatError::undetected_format(&head)),
     };
     let text = io::Cursor::new(head).chain(rest);
-    Ok(match returns {
+    Ok(match bare_cr {
         true => (format, Box::new(BufReader::new(CarriageReturnReader(text)))),
         false => (format, Box::new(text)),
     })
 }
 
-/// A text whose lines end with a carriage return alone, as those of old Macs and of some spreadsheets do.
+/// Converts the bare CR line endings of old Macs and some spreadsheets to LF.
 struct CarriageReturnReader<R>(R);
 
 impl<R: Read> Read for CarriageReturnReader<R> {
@@ -81,7 +81,7 @@ pub(super) fn head_of(input: &mut impl BufRead) -> Result<Vec<u8>, FormatError> 
     Ok(head)
 }
 
-/// The encoding of a text in UTF-16, by its mark or, since all that a history begins with is ASCII, by its zeros.
+/// Detects UTF-16 by its byte order mark or, since histories begin with ASCII, by its zero bytes.
 fn detect_utf16(head: &[u8]) -> Option<&'static encoding_rs::Encoding> {
     match head {
         [0xff, 0xfe, ..] | [1..=127, 0, 1..=127, 0, ..] => Some(encoding_rs::UTF_16LE),

@@ -2,8 +2,8 @@
 
 use crate::history::{Event, EventKind, Process, Value};
 
-/// Whether the first event of a client is one that a run of Perjury wrote: it tells the node, and each byte is as
-/// [`write_event`] puts it. So a run's history is known wherever it was copied to.
+/// Whether a Perjury run wrote this first client event: it names a node and matches [`write_event`] byte for byte. This
+/// identifies a run's history even outside its folder.
 pub(super) fn is_of_run(event: &Event, line: &[u8]) -> bool {
     let mut written = Vec::new();
     write_event(event, &mut written);
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn every_event_is_written_as_serde_writes_it() {
+    fn write_event_matches_serde_json() {
         let plain = event(0, EventKind::Invoke);
         let odd: String = (0..0x30)
             .filter_map(char::from_u32)
@@ -232,7 +232,7 @@ mod tests {
                 serde_json::to_string(&event).expect("events are JSON") + "\n"
             );
             assert_eq!(
-                serde_json::from_str::<Event>(&text).expect("what was written is an event"),
+                serde_json::from_str::<Event>(&text).expect("the event parses back"),
                 event
             );
         }
@@ -249,11 +249,11 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_a_killed_recorder_left_is_read_up_to_the_torn_line() {
+    fn truncated_last_line_is_skipped_and_reported() {
         let text = lines(&[event(0, EventKind::Invoke), event(1, EventKind::Ok)]);
         let first = text.find('\n').expect("two lines") + 1;
         for cut in first + 1..text.len() - 1 {
-            let parsed = read(&text.as_bytes()[..cut]).expect("a torn last line is no error");
+            let parsed = read(&text.as_bytes()[..cut]).expect("a torn last line is accepted");
             assert_eq!(
                 (parsed.torn, parsed.history.operations.len()),
                 (Some(2), 1),
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_line_is_named() {
+    fn errors_report_the_malformed_line() {
         let text = lines(&[event(0, EventKind::Invoke), event(1, EventKind::Ok)]);
         for (text, line) in [
             (format!("{{\n{text}"), 1),

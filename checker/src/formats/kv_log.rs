@@ -10,7 +10,7 @@ use super::record::{Odd, read_events};
 use super::{FormatError, RawHistory, ReadOptions};
 use crate::history::{Event, EventKind, Function, Process, Value};
 
-/// Whether a text begins as such a log does. The end of the text may be missing.
+/// Whether `text`, which may be truncated, begins like a key-value log.
 pub(super) fn detect(text: &str, options: &ReadOptions) -> bool {
     let first = text.lines().next().unwrap_or_default();
     let names = |line: &str, names: [&str; 3]| names.iter().any(|name| line.contains(name));
@@ -19,17 +19,17 @@ pub(super) fn detect(text: &str, options: &ReadOptions) -> bool {
         && read(text.as_bytes(), options).is_ok()
 }
 
-/// Reads such a log.
+/// Reads a key-value log.
 ///
 /// # Errors
-/// The first line that is not an event, that cannot follow those before it, or that Porcupine does not write.
+/// Fails at the first line that is malformed, conflicts with earlier events, or is not in Porcupine's format.
 pub(super) fn read(input: impl BufRead, options: &ReadOptions) -> Result<RawHistory, FormatError> {
-    read_events(input, Syntax::Edn, options, can_hold)
+    read_events(input, Syntax::Edn, options, validate_event)
 }
 
-/// Whether the log can hold the event; otherwise what is odd about it.
-fn can_hold(event: &Event) -> Result<(), Odd> {
-    let odd = |what: String| {
+/// Checks that a key-value log can represent the event.
+fn validate_event(event: &Event) -> Result<(), Odd> {
+    let reject = |what: String| {
         let hint = "a key-value log supports get, put and append of strings; use the format edn for other \
              histories";
         Err((what, hint))
@@ -38,18 +38,18 @@ fn can_hold(event: &Event) -> Result<(), Odd> {
         return Ok(());
     }
     if !matches!(event.f, Function::Read | Function::Write | Function::Append) {
-        return odd(format!("a key-value log does not support `{}`", event.f));
+        return reject(format!("a key-value log does not support `{}`", event.f));
     }
     if event.key.is_none() {
-        return odd("this event has no key".to_owned());
+        return reject("this event has no key".to_owned());
     }
-    let tells = match event.kind {
+    let needs_value = match event.kind {
         EventKind::Invoke => event.f != Function::Read,
         EventKind::Ok => event.f == Function::Read,
         EventKind::Fail | EventKind::Info => false,
     };
-    if tells && !matches!(event.value, Value::Text(_)) {
-        return odd(format!(
+    if needs_value && !matches!(event.value, Value::Text(_)) {
+        return reject(format!(
             "`{}` has the value {}, which is not a string",
             event.f, event.value
         ));

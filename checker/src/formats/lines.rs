@@ -42,7 +42,7 @@ impl<R: BufRead> LineReader<R> {
         }
     }
 
-    /// The line at which it stands, from 1.
+    /// The current line number, from 1.
     pub(super) fn number(&self) -> u64 {
         self.number
     }

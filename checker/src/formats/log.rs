@@ -29,7 +29,7 @@ const TYPES: [(&str, EventKind); 4] = [
     (":info", EventKind::Info),
 ];
 
-/// Recorders that are killed leave whole blocks of this many bytes behind.
+/// The output of a killed recorder ends at a multiple of this size.
 const BLOCK_BYTES: u64 = 4096;
 
 /// A line's parts.
@@ -57,12 +57,12 @@ impl LogLine<'_> {
             .filter(|_| logged || self.prefix.is_empty())
     }
 
-    /// Whether it is of Jepsen's first etcd tests, in which a compare-and-set that failed had compared and differed.
-    fn is_of_etcd(&self) -> bool {
+    /// Whether the line comes from Jepsen's first etcd tests, where a failed compare-and-set means a failed comparison.
+    fn is_early_etcd(&self) -> bool {
         self.prefix.ends_with("jepsen.util -")
     }
 
-    /// The error for a line that is not read, although a client may have written it.
+    /// Returns an error if this skipped line looks like a client event.
     fn reject(&self, line: u64) -> Option<FormatError> {
         self.process.parse::<u64>().ok()?;
         let known = TYPES.iter().any(|(word, _)| word.eq_ignore_ascii_case(self.kind));
@@ -82,21 +82,20 @@ impl LogLine<'_> {
 
 const HINT: &str = "write events as PROCESS :TYPE :FUNCTION VALUE, as in Jepsen's history.txt";
 
-/// Reads the events of a log. A last line without a line break is left out if it may be half of one.
+/// Reads the events of a log. An unterminated last line is skipped if it may be truncated.
 ///
 /// # Errors
-/// The first event that is at odds with others, or whose value cannot be read; the first line of a text of which every
-/// line is skipped.
+/// Fails at the first event that conflicts with others or has a malformed value, or if no line is an event.
 pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
     let (mut values, mut processes) = (Values::default(), Processes::default());
     let mut sequence = EventCollector::default();
     let mut lines = LineReader::new(input);
     let mut torn = None;
     let (mut first_unused, mut unused) = (None, 0);
-    let mut of_etcd = false;
+    let mut early_etcd = false;
     while lines.advance()? {
-        let (line, whole) = (lines.number(), lines.has_line_break());
-        let in_blocks = lines.total().is_multiple_of(BLOCK_BYTES);
+        let (line, terminated) = (lines.number(), lines.has_line_break());
+        let at_block_boundary = lines.total().is_multiple_of(BLOCK_BYTES);
         let parts = split_line(lines.text()?);
         let Some((parts, kind)) = parts
             .as_ref()
@@ -105,7 +104,7 @@ pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
             if lines.bytes().trim_ascii().is_empty() {
                 continue;
             }
-            if !whole {
+            if !terminated {
                 torn = Some(line);
                 break;
             }
@@ -115,13 +114,13 @@ pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
             (first_unused, unused) = (first_unused.or(Some(line)), unused + 1);
             continue;
         };
-        of_etcd |= parts.is_of_etcd();
+        early_etcd |= parts.is_early_etcd();
         let name = Datum::Text(parts.process.trim_start_matches(':').as_bytes());
         let process = processes.identify(name, line)?.unwrap_or(Process::Nemesis);
         match parse_event(parts, process, kind, &mut values) {
-            Ok((_, false)) if !whole => torn = Some(line),
-            Ok(_) if !whole && in_blocks => torn = Some(line),
-            Err(_) if !whole => torn = Some(line),
+            Ok((_, false)) if !terminated => torn = Some(line),
+            Ok(_) if !terminated && at_block_boundary => torn = Some(line),
+            Err(_) if !terminated => torn = Some(line),
             Ok((event, _)) => sequence.push(RawEvent {
                 event,
                 indexed: false,
@@ -137,12 +136,12 @@ pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
         return Err(FormatError::new(line, "no line of the input is an event", HINT));
     }
     let mut raw = RawHistory::of(sequence.finish(&processes)?);
-    (raw.torn, raw.certain) = (torn, of_etcd);
+    (raw.torn, raw.certain) = (torn, early_etcd);
     (raw.notes.unused_records, raw.notes.processes) = (unused, processes.into_names());
     Ok(raw)
 }
 
-/// The event, and whether a value or an error ended it.
+/// Returns the event, and whether the line has a value or an error.
 fn parse_event(
     line: &LogLine<'_>,
     process: Process,
@@ -156,7 +155,7 @@ fn parse_event(
         Ok(b']' | b')' | b'}') | Err(ScanError::End) => ended = false,
         _ => carried = values.read(&mut scanner)?,
     }
-    // Whatever stands behind the value says why.
+    // Any datum after the value is the error.
     if let Ok(reason) = scanner.datum() {
         error = values.name(reason).unwrap_or_default();
     }
@@ -165,7 +164,7 @@ fn parse_event(
         Process::Nemesis => Function::from(f),
         Process::Client(_) => parse_function(&f),
     };
-    if line.is_of_etcd() && kind == EventKind::Fail && f == Function::Cas && error.is_none() {
+    if line.is_early_etcd() && kind == EventKind::Fail && f == Function::Cas && error.is_none() {
         error = Some(values.intern(PRECONDITION_FAILED.as_bytes())?);
     }
     let event = Event {
@@ -215,7 +214,7 @@ fn split_line(line: &str) -> Option<LogLine<'_>> {
     })
 }
 
-/// Whether the line is an event of such a log.
+/// Whether the line is an event in a Jepsen log.
 pub(super) fn is_event(line: &str) -> bool {
     split_line(line).is_some_and(|parts| parts.event_kind().is_some())
 }

@@ -9,7 +9,7 @@ use super::FormatError;
 use super::scan::{Notation, ScanError, Scanner, UNCLOSED_MAP};
 use super::values::{NOT_UTF8, Values, quote, spelling};
 
-/// The least that is read at a time. Tests use small blocks, so that these end at every kind of position.
+/// The minimum read size. Tests use small blocks to put boundaries at every kind of position.
 const BLOCK_BYTES: usize = if cfg!(test) { 7 } else { 1 << 17 };
 
 /// How maps are written.
@@ -30,7 +30,7 @@ impl Syntax {
     }
 }
 
-/// Why a map was not taken.
+/// Why a map could not be read.
 #[derive(Debug)]
 pub(super) enum Stop {
     /// At the scanner's position.
@@ -81,7 +81,7 @@ pub(super) fn for_each_map(
         let read = input.by_ref().take(wanted as u64).read_to_end(&mut buffer);
         let at_end = read.map_err(|error| FormatError::input(line, &error))? < wanted;
         let mut scanner = Scanner::new(&buffer, syntax.notation());
-        // Everything before `done` is taken.
+        // Everything before `done` has been consumed.
         let mut done = 0;
         let mut breaks = memchr::memchr_iter(b'\n', &buffer).peekable();
         let mut breaks_before =

@@ -190,7 +190,7 @@ impl FileFormat {
         }
     }
 
-    /// Tells formats of JSON apart by their first object.
+    /// Distinguishes the JSON formats by their first object.
     fn detect_json_format(objects: &str, line: &str, options: &ReadOptions) -> FileFormat {
         let first = Values::default().read(&mut Scanner::new(objects.as_bytes(), Notation::Json));
         let first = first.unwrap_or_default();
@@ -255,7 +255,7 @@ impl FileFormat {
         Err(FormatError::new(1, problem, "remove --field and --ignore-field"))
     }
 
-    /// How files of this format are meant, as far as the format says.
+    /// The model options that the format implies.
     fn options(self) -> ModelOptions {
         ModelOptions {
             initial: (self == FileFormat::KvLog).then(|| Value::from("")),
@@ -269,7 +269,7 @@ impl FileFormat {
     }
 }
 
-/// A history as a reader found it, before it is settled what its recorder meant.
+/// A history as parsed, before its recorder's conventions are applied.
 #[derive(Debug, Default)]
 struct RawHistory {
     sequenced: OrderedHistory,
@@ -277,7 +277,7 @@ struct RawHistory {
     torn: Option<u64>,
     /// Whether the file says that it is Perjury's own.
     is_native: bool,
-    /// Whether `nil` is what a read finds where nothing is, and a compare-and-set fails only if it differed.
+    /// Whether a read of `nil` means an absent key, and a failed compare-and-set means a failed comparison.
     certain: bool,
     notes: Notes,
     /// The error for a field that may hold the keys, unless these are in the values.

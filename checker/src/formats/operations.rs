@@ -17,13 +17,13 @@ use super::values::{quote, spelling};
 use super::{FormatError, RawHistory, ReadOptions};
 use crate::history::{Completion, Function, Moment, Operation, Outcome, Value};
 
-/// The client of operations that name none, until all are read.
+/// A placeholder process for operations without one, replaced at the end of the file.
 const ANONYMOUS: u64 = u64::MAX;
 
-/// Reads such records in JSON.
+/// Reads operation records from JSON.
 ///
 /// # Errors
-/// The first that is none.
+/// Fails at the first malformed record.
 pub(super) fn read(input: impl BufRead, options: &ReadOptions) -> Result<RawHistory, FormatError> {
     let mut reader = OperationReader::new(options);
     let torn = for_each_map(input, Syntax::Json, |scanner, line| {
@@ -98,7 +98,7 @@ impl<'o> OperationReader<'o> {
         };
         let (version, ok) = (version(row), outcome == Outcome::Ok && !refused);
         record.fields.account(row, &f, Phase::Whole { ok }, line)?;
-        // A read that does not say what it saw says nothing.
+        // A read without a recorded result is indeterminate.
         let outcome = match (outcome, &result) {
             (Outcome::Ok, _) if refused => Outcome::Fail,
             (Outcome::Ok, None) => Outcome::Info,
@@ -169,7 +169,7 @@ pub(super) struct OperationCollector {
 }
 
 impl OperationCollector {
-    /// Takes an operation that needs no more than its place.
+    /// Adds an operation. Its id and event indices are assigned later.
     pub(super) fn push(&mut self, operation: Operation, line: u64) {
         self.operations.push(operation);
         self.lines.push(u32::try_from(line).unwrap_or(u32::MAX));
@@ -186,7 +186,7 @@ impl OperationCollector {
     }
 
     pub(super) fn finish(mut self) -> RawHistory {
-        // Each gets a process of its own, so that nothing follows from whose it is.
+        // Each anonymous operation gets its own process, so that no session order is implied.
         let named = self.operations.iter().filter(|one| one.process != ANONYMOUS);
         let unused = named.map(|one| one.process + 1).max().unwrap_or(0);
         let anonymous = self.operations.iter_mut().filter(|one| one.process == ANONYMOUS);
@@ -197,9 +197,9 @@ impl OperationCollector {
     }
 }
 
-/// How an operation ended that ended at some time; none if the status says nothing that is known.
+/// The outcome of an operation that has an end time, or `None` if the status is not recognized.
 fn outcome_of(status: Datum, error: Datum) -> Option<Outcome> {
-    let troubled = !matches!(error, Datum::Nil | Datum::Bool(false) | Datum::Text(b""));
+    let has_error = !matches!(error, Datum::Nil | Datum::Bool(false) | Datum::Text(b""));
     Some(match status {
         Datum::Text(b"ok") => Outcome::Ok,
         Datum::Text(_) => match &*spelling(status).trim().to_ascii_lowercase() {
@@ -210,9 +210,9 @@ fn outcome_of(status: Datum, error: Datum) -> Option<Outcome> {
             _ => return None,
         },
         Datum::Bool(false) => Outcome::Info,
-        // As HTTP says it.
+        // HTTP status codes.
         Datum::Int(200..=299) => Outcome::Ok,
-        Datum::Nil | Datum::Bool(true) if troubled => Outcome::Info,
+        Datum::Nil | Datum::Bool(true) if has_error => Outcome::Info,
         Datum::Nil | Datum::Bool(true) => Outcome::Ok,
         _ => return None,
     })

@@ -35,31 +35,31 @@ impl fmt::Display for Order {
     }
 }
 
-/// An event as a file tells it, which may leave some things out.
+/// An event as recorded, possibly with missing fields.
 #[derive(Debug)]
 pub(super) struct RawEvent {
-    /// With zero where the file has no index or no time, and process 0 where it has none.
+    /// A missing index, time or process is 0.
     pub event: Event,
     pub indexed: bool,
     pub timed: bool,
-    /// Whether it says whose it is.
+    /// Whether the process was recorded.
     pub owned: bool,
-    /// Whether it says what it does. A completion need not.
+    /// Whether the function was recorded. Completions may omit it.
     pub named: bool,
     pub line: u64,
 }
 
-/// A history with what was found out about its order.
+/// A history, and how its order was determined.
 #[derive(Debug, Default)]
 pub(super) struct OrderedHistory {
     pub history: History,
     /// The line of each operation's invocation.
     pub lines: Vec<u32>,
-    /// The field that events were sorted by, if they did not stand in order.
+    /// The field that events were sorted by, if they were out of order.
     pub sorted_by: Option<Order>,
-    /// Whether there were no invocations, so that each completion was taken for an instant.
+    /// Whether the file has no invocations, so that operations were treated as instantaneous.
     pub instants: bool,
-    /// Whether nothing but the lines says what came first of events that have the same time.
+    /// Whether some events have equal times and are ordered only by their lines.
     pub ties: bool,
 }
 
@@ -69,7 +69,7 @@ impl OrderedHistory {
         self.lines.get(id).copied().unwrap_or(1).into()
     }
 
-    /// The same with everything overlapping that may have overlapped; none if the order of all events is told.
+    /// A copy in which all operations that may have overlapped do overlap. `None` if the order is unambiguous.
     pub(super) fn with_widened_windows(&self) -> Option<OrderedHistory> {
         if !self.instants && !self.ties {
             return None;
@@ -88,23 +88,23 @@ impl OrderedHistory {
     }
 }
 
-/// Takes events as they come.
+/// Builds a history from events in file order.
 #[derive(Debug, Default)]
 pub(super) struct EventCollector {
     builder: HistoryBuilder,
     /// The lines of each operation's invocation and completion.
     lines: Vec<(u32, u32)>,
     fault_lines: Vec<u32>,
-    /// What the first event had: an index, a time.
+    /// Whether the first event had an index, and whether it had a time.
     had: Option<(bool, bool)>,
     next_index: u64,
     first_time: u64,
     last_time: u64,
-    /// When something was completed last.
+    /// The time of the latest completion.
     last_end: Option<u64>,
-    /// Whether something began at the very time at which something else had ended.
+    /// Whether an invocation had the same time as the preceding completion.
     ties: bool,
-    /// All events, since one did not fit behind those before it.
+    /// All events, once one of them could not be appended directly.
     buffered: Option<Vec<RawEvent>>,
 }
 
@@ -113,7 +113,7 @@ fn narrow_line_number(line: u64) -> u32 {
 }
 
 impl EventCollector {
-    /// How many events it was given.
+    /// Whether no event has been pushed.
     pub(super) fn is_empty(&self) -> bool {
         self.had.is_none()
     }
@@ -128,7 +128,7 @@ impl EventCollector {
         }
     }
 
-    /// Takes the next event that the file has.
+    /// Adds the file's next event.
     #[inline]
     pub(super) fn push(&mut self, mut entry: RawEvent) {
         if self.had.is_none() {
@@ -175,7 +175,7 @@ impl EventCollector {
         }
     }
 
-    /// Takes the history apart again.
+    /// Moves the history built so far back into the event buffer.
     fn unpair(&mut self, (indexed, timed): (bool, bool)) {
         let History { operations, faults } = std::mem::take(&mut self.builder).finish();
         let entry = |event, line: u32| RawEvent {
@@ -201,7 +201,7 @@ impl EventCollector {
     /// The history, in order.
     ///
     /// # Errors
-    /// The first event that cannot follow those before it, with the line of the one that it is at odds with.
+    /// Fails at the first event that conflicts with earlier ones, and names both lines.
     pub(super) fn finish(mut self, processes: &Processes) -> Result<OrderedHistory, FormatError> {
         let Some(mut entries) = self.buffered.take() else {
             let by_time = self.had == Some((false, true)) && self.first_time != self.last_time;
@@ -214,10 +214,10 @@ impl EventCollector {
         };
         let order = order_of(&entries);
         if order == Order::Lines {
-            refuse_gaps(&entries, Order::Index, |entry| {
+            reject_gaps(&entries, Order::Index, |entry| {
                 entry.indexed.then_some(entry.event.index)
             })?;
-            refuse_gaps(&entries, Order::Time, |entry| {
+            reject_gaps(&entries, Order::Time, |entry| {
                 entry.timed.then_some(entry.event.time)
             })?;
         }
@@ -238,7 +238,7 @@ impl EventCollector {
             if let Some(problem) = self.builder.find_problem(&entry.event) {
                 return Err(describe_conflict(&entries, position, problem, order, processes));
             }
-            // What is left behind only tells the next ones' lines and processes.
+            // Keep a stub, so that later conflicts can report this event's line and process.
             let rest = RawEvent {
                 event: without_payload(&entry.event),
                 ..*entry
@@ -259,7 +259,7 @@ impl EventCollector {
     }
 }
 
-/// Names a completion that does not say what it completes.
+/// Copies the function from the open invocation if the completion omits it.
 fn name_completion(entry: &mut RawEvent, builder: &HistoryBuilder) {
     if let (false, Process::Client(process)) = (entry.named, entry.event.process)
         && let Some(open) = builder.open(process)
@@ -268,7 +268,6 @@ fn name_completion(entry: &mut RawEvent, builder: &HistoryBuilder) {
     }
 }
 
-/// An event without what it carries.
 fn without_payload(event: &Event) -> Event {
     Event {
         node: None,
@@ -298,8 +297,8 @@ fn order_of(entries: &[RawEvent]) -> Order {
     }
 }
 
-/// Refuses an event without a position if the others show that the lines are not in order: nothing says where it belongs.
-fn refuse_gaps(
+/// Rejects an event without an index or time if the other events are out of order, since it cannot be placed.
+fn reject_gaps(
     entries: &[RawEvent],
     order: Order,
     position: fn(&RawEvent) -> Option<u64>,
@@ -319,15 +318,15 @@ fn refuse_gaps(
     }
 }
 
-/// Whether times tell anything.
+/// Whether the events have at least two distinct times.
 fn times_differ(entries: &[RawEvent]) -> bool {
     let mut times = entries.iter().map(|entry| entry.event.time);
     times.next().is_some_and(|first| times.any(|time| time != first))
 }
 
-/// Puts events in order, and says by what if that moved any.
+/// Sorts the events. Returns `order` if any of them moved.
 fn sort(entries: &mut [RawEvent], order: Order) -> Result<Option<Order>, FormatError> {
-    // The nemesis may go without: then it stays behind what stands before it.
+    // A nemesis event without an index or time stays after its predecessor.
     let (mut last_index, mut last_time) = (0, 0);
     for entry in entries.iter_mut() {
         if order == Order::Index && !entry.indexed {
@@ -343,7 +342,7 @@ fn sort(entries: &mut [RawEvent], order: Order) -> Result<Option<Order>, FormatE
         Order::Index => entry.event.index,
         Order::Time => entry.event.time,
     };
-    let stood = entries.is_sorted_by_key(key);
+    let was_sorted = entries.is_sorted_by_key(key);
     entries.sort_by_key(key);
     if order == Order::Index {
         let mut floor = None;
@@ -363,10 +362,10 @@ fn sort(entries: &mut [RawEvent], order: Order) -> Result<Option<Order>, FormatE
             floor = entries[position].event.index.checked_add(1);
         }
     }
-    Ok((!stood).then_some(order))
+    Ok((!was_sorted).then_some(order))
 }
 
-/// Operations that were only told when they were over: each is taken for an instant of its own.
+/// Builds a history from completions alone, treating each operation as instantaneous.
 fn add_invocations(entries: Vec<RawEvent>, sorted_by: Option<Order>) -> OrderedHistory {
     let mut sequenced = OrderedHistory {
         sorted_by,
@@ -394,7 +393,7 @@ fn add_invocations(entries: Vec<RawEvent>, sorted_by: Option<Order>) -> OrderedH
     sequenced
 }
 
-/// Lets each operation begin as soon as its process was free.
+/// Moves each invocation back to the previous completion of its process.
 fn begin_early(sequenced: &mut OrderedHistory) {
     let mut free: BTreeMap<u64, u64> = BTreeMap::new();
     for operation in &mut sequenced.history.operations {
@@ -406,7 +405,7 @@ fn begin_early(sequenced: &mut OrderedHistory) {
     renumber_events(sequenced, |at, _| at.index);
 }
 
-/// Operations that tell when they began and ended, in order.
+/// Builds a history from operations with start and end times.
 pub(super) fn order_by_time(operations: Vec<Operation>, lines: Vec<u32>) -> OrderedHistory {
     let mut sequenced = OrderedHistory {
         history: History {
@@ -420,14 +419,13 @@ pub(super) fn order_by_time(operations: Vec<Operation>, lines: Vec<u32>) -> Orde
     sequenced
 }
 
-/// Where events of several clients have the same time, nothing says which came first: all invocations do, so that what
-/// may have overlapped does overlap.
+/// Puts invocations before completions with the same time, so that possibly concurrent operations overlap.
 fn overlap_at_ties(sequenced: &mut OrderedHistory) {
     renumber_events(sequenced, |at, completes| (at.time, completes));
 }
 
-/// Counts all events anew, in the order of a rank that is given for their moments and whether they complete something.
-/// What has the same rank stays in order, invocations first.
+/// Renumbers all events by `rank(moment, is_completion)`. On equal rank, invocations come first and the order is
+/// otherwise stable.
 pub(super) fn renumber_events<R: Ord>(sequenced: &mut OrderedHistory, rank: impl Fn(Moment, bool) -> R) {
     let OrderedHistory { history, lines, .. } = sequenced;
     let mut ranked: Vec<(R, bool, usize)> = Vec::with_capacity(2 * history.operations.len());
@@ -469,7 +467,7 @@ pub(super) fn renumber_events<R: Ord>(sequenced: &mut OrderedHistory, rank: impl
     }
 }
 
-/// Says which two lines are at odds.
+/// Builds an error that names the two conflicting lines.
 fn describe_conflict(
     entries: &[RawEvent],
     position: usize,

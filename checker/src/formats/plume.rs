@@ -12,7 +12,7 @@ use super::lines::LineReader;
 use super::sessions::{Sessions, Step, Transaction, number};
 use crate::history::Value;
 
-/// Comments and titles that may stand above the first step.
+/// The number of lines searched for the first step, since comments and titles may precede it.
 const MAX_PREAMBLE_LINES: usize = 20;
 
 pub(super) fn detect(text: &str) -> bool {

@@ -103,16 +103,16 @@ pub fn open_with(input: impl BufRead, options: &ReadOptions) -> Result<(Reading,
     Ok((reading, notes))
 }
 
-/// Interprets events that stand in order.
+/// Interprets events that are already ordered.
 fn interpret_events(format: FileFormat, raw: RawHistory) -> Result<Reading, FormatError> {
     let options = format.options();
     let (own, certain) = (raw.is_native || format == FileFormat::KvLog, raw.certain);
-    let said = own || certain || format == FileFormat::EtcdOperations;
+    let nil_is_absent = own || certain || format == FileFormat::EtcdOperations;
     let mut sequenced = raw.sequenced;
     let mut reading = Reading {
         format: Some(format),
         initial: options.initial,
-        nil_read: said.then_some(NilRead::Absent),
+        nil_read: nil_is_absent.then_some(NilRead::Absent),
         sorted_by: sequenced.sorted_by,
         completions_only: sequenced.instants,
         time_origin_s: clock::shift_origin(&mut sequenced.history),
@@ -147,7 +147,7 @@ fn interpret_events(format: FileFormat, raw: RawHistory) -> Result<Reading, Form
     lost_key.map_or(Ok(reading), Err)
 }
 
-/// The same without what [`open`] tells besides. Perjury's own format is taken as it stands.
+/// Like `interpret_events`, without the extra details that [`open`] returns. Perjury's own format is not translated.
 pub(super) fn parse_events(format: FileFormat, raw: RawHistory) -> Result<Parsed, FormatError> {
     let (mut sequenced, mut lost_key) = (raw.sequenced, raw.lost_key);
     if let Some(loose) = sequenced.with_widened_windows().filter(|_| sequenced.instants) {
@@ -163,7 +163,7 @@ pub(super) fn parse_events(format: FileFormat, raw: RawHistory) -> Result<Parsed
                 tuples::take_apart(&mut sequenced.history);
                 lost_key = None;
             }
-            tuples::KeyLocation::Perhaps => refuse_ambiguous_cas(&sequenced)?,
+            tuples::KeyLocation::Perhaps => reject_ambiguous_cas(&sequenced)?,
         }
         conventions::normalize_operations(&mut sequenced);
     }
@@ -184,8 +184,8 @@ pub(super) fn parse_events(format: FileFormat, raw: RawHistory) -> Result<Parsed
     })
 }
 
-/// Refuses a compare-and-set that may begin with a key, or not.
-fn refuse_ambiguous_cas(sequenced: &OrderedHistory) -> Result<(), FormatError> {
+/// Rejects a compare-and-set whose first element may or may not be a key.
+fn reject_ambiguous_cas(sequenced: &OrderedHistory) -> Result<(), FormatError> {
     let swaps = |operation: &&Operation| operation.f == Function::Cas;
     match sequenced.history.operations.iter().find(swaps) {
         None => Ok(()),

@@ -15,10 +15,10 @@ use super::values::{Values, quote, spelling, whole_number};
 use super::{FormatError, RawHistory, ReadOptions, jsonl};
 use crate::history::{Event, EventKind, Function, Key, Process, Value};
 
-/// A defect of an event, and its remedy.
+/// A problem with an event, and a hint for fixing it.
 pub(super) type Odd = (String, &'static str);
 
-/// Reads maps as events. A last one that was cut short is left out; so may be the end of the vector.
+/// Reads maps as events. A truncated last map is skipped, and the enclosing vector may be unclosed.
 ///
 /// # Errors
 /// The first datum that is not an event, that contradicts others, or that `belongs` rejects.
@@ -49,7 +49,7 @@ pub(super) fn read_events(
     })
 }
 
-/// What readers of named fields keep between records.
+/// The state that readers of named fields keep between records.
 pub(super) struct Record<'o> {
     pub fields: Fields<'o>,
     pub values: Values,
@@ -105,7 +105,7 @@ impl<'o> Record<'o> {
     }
 
     /// # Errors
-    /// If the type is missing, or a field is not what it should be.
+    /// Fails if the type is missing or a field is malformed.
     #[inline(always)]
     pub(super) fn header(&mut self, row: &Row, line: u64) -> Result<Header, FormatError> {
         let process = self.processes.identify(row.get(Role::Process), line)?;
@@ -120,7 +120,7 @@ impl<'o> Record<'o> {
             datum => u64::try_from(whole_number(datum).ok_or_else(|| unreadable_index(datum, line))?).ok(),
         };
         let time = match self.clock.read(row.get(Role::Time), line) {
-            // A time that decides no order may be anything.
+            // A malformed time is ignored if the order does not depend on it.
             Err(_) if index.is_some() || process == Some(Process::Nemesis) => None,
             time => time?,
         };
@@ -132,7 +132,7 @@ impl<'o> Record<'o> {
         })
     }
 
-    /// The function of a client's record; none if it has no name for one.
+    /// Parses the function of a client's record, or returns `None` if the datum is not a string.
     #[inline(always)]
     pub(super) fn function(&mut self, datum: Datum) -> Result<Option<Function>, ScanError> {
         Ok(Some(match datum {
@@ -237,7 +237,7 @@ impl<'o> EventReader<'o> {
     /// The event of a row.
     ///
     /// # Errors
-    /// If there is no type or, for an invocation, no function, or if a field is not what it should be.
+    /// Fails if the type or an invocation's function is missing, or if a field is malformed.
     #[inline(always)]
     pub(super) fn parse(&mut self, row: &mut Row, line: u64) -> Result<RawEvent, FormatError> {
         let malformed = |error| syntax_error(line, error);
@@ -264,7 +264,7 @@ impl<'o> EventReader<'o> {
         let value = value.map_err(malformed)?;
         if f.is_none() {
             row.discard(Role::Function);
-            // Elle's histories of transactions may go without.
+            // Elle's transaction histories may omit the function.
             f = is_transaction(&value).then_some(Function::Txn);
             if f.is_none() && header.kind == EventKind::Invoke {
                 return Err(record.fields.missing(row, Role::Function, line));
@@ -377,7 +377,7 @@ pub(super) fn normalize_name(name: &Arc<str>) -> Arc<str> {
     }
 }
 
-/// The function that a recorder's name stands for: in whatever case, and by whichever usual name.
+/// Parses a function name, ignoring case and accepting common aliases.
 pub(super) fn parse_function(name: &Arc<str>) -> Function {
     let name = normalize_name(name);
     match &*name {

@@ -84,7 +84,7 @@ const fn mark(mut table: [i8; 256], bytes: &[u8], value: i8) -> [i8; 256] {
 /// Bytes that end a word: 1 in both notations, 2 only in JSON.
 const DELIMITERS: [i8; 256] = mark(mark([0; 256], b" \t\r\n\x0c,;\"[](){}", 1), b":", 2);
 
-/// Marks the bytes in [`NESTING`] behind which brackets do not count.
+/// Marks the bytes in [`NESTING`] that start a string, a comment or a character, in which brackets do not count.
 const QUOTING: i8 = 2;
 
 /// The change in depth that each byte makes. Brackets come too irregularly for a branch to be predicted.

@@ -21,7 +21,7 @@ pub(super) struct Transaction {
     pub steps: Vec<Step>,
 }
 
-/// Transactions, those of each session in their order.
+/// Transactions in session order.
 #[derive(Default)]
 pub(super) struct Sessions {
     pub transactions: Vec<Transaction>,

@@ -17,10 +17,10 @@ use super::{FormatError, RawHistory, ReadOptions, input};
 
 const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
-/// Lines that may stand above the one that names the columns.
+/// The number of lines searched for the header row.
 const MAX_PREAMBLE_LINES: usize = 20;
 
-/// What the rows under these column names are; none if they are not column names.
+/// The layout that a header row implies, or `None` if the row is not a header.
 fn layout_of(names: &[&str], options: &ReadOptions) -> Option<Layout> {
     let has = |role| Layout::Events.finds(role, names, options);
     let events = has(Role::Type) && has(Role::Function);
@@ -30,7 +30,7 @@ fn layout_of(names: &[&str], options: &ReadOptions) -> Option<Layout> {
     events.then_some(Layout::Events)
 }
 
-/// The separator of a table; none if the text is no table that we know.
+/// Detects the separator, or returns `None` if no header row is recognized.
 pub(super) fn detect_separator(text: &str, options: &ReadOptions) -> Option<char> {
     text.lines().take(MAX_PREAMBLE_LINES).find_map(|line| {
         let names = |separator: &char| {
@@ -44,7 +44,7 @@ pub(super) fn detect_separator(text: &str, options: &ReadOptions) -> Option<char
 /// Reads a table.
 ///
 /// # Errors
-/// If no row names the columns; the first row that is not what the others are.
+/// Fails if there is no header row, or at the first malformed row.
 pub(super) fn read(mut input: impl BufRead, options: &ReadOptions) -> Result<RawHistory, FormatError> {
     let head = input::head_of(&mut input)?;
     let nameless = || {

@@ -1,4 +1,4 @@
-//! The scanner against `serde_json`, and the stream of maps with blocks that end at every kind of position.
+//! Compares the scanner with `serde_json`, and tests the map reader with block boundaries at every kind of position.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -18,7 +18,7 @@ fn read(text: &str, notation: Notation) -> Result<Value, ScanError> {
 }
 
 #[test]
-fn edn_is_read_as_the_json_that_means_the_same() {
+fn edn_parses_like_equivalent_json() {
     for (edn, json) in [
         ("nil", "null"),
         ("(12N +7 -7 1.0 1.5 1e3)", r#"[12, 7, -7, 1, "1.5", 1000]"#),
@@ -35,7 +35,7 @@ fn edn_is_read_as_the_json_that_means_the_same() {
             r#"[9223372036854775807, "9223372036854775808", "99999999999999999999"]"#,
         ),
     ] {
-        let expected = meaning(&serde_json::from_str(json).expect(json));
+        let expected = expected_value(&serde_json::from_str(json).expect(json));
         assert_eq!(read(edn, Notation::Edn), Ok(expected), "{edn}");
     }
 }
@@ -64,8 +64,8 @@ fn malformed_data_are_rejected() {
     );
 }
 
-/// The value that JSON stands for.
-fn meaning(json: &Json) -> Value {
+/// The value that the scanner should produce for `json`.
+fn expected_value(json: &Json) -> Value {
     match json {
         Json::Null => Value::Nil,
         Json::Bool(truth) => Value::Bool(*truth),
@@ -73,9 +73,9 @@ fn meaning(json: &Json) -> Value {
             .as_i64()
             .map_or_else(|| (*number.to_string()).into(), Value::Int),
         Json::String(text) => (**text).into(),
-        Json::Array(items) => Value::List(items.iter().map(meaning).collect()),
+        Json::Array(items) => Value::List(items.iter().map(expected_value).collect()),
         Json::Object(map) => {
-            let pair = |(name, json): (&String, _)| Value::from(vec![(**name).into(), meaning(json)]);
+            let pair = |(name, json): (&String, _)| Value::from(vec![(**name).into(), expected_value(json)]);
             let mut pairs: Vec<Value> = map.iter().map(pair).collect();
             pairs.sort();
             pairs.into()
@@ -131,14 +131,14 @@ fn to_edn(json: &Json, rng: &mut ChaCha8Rng) -> String {
 }
 
 #[test]
-fn events_hold_what_serde_json_finds_in_them() {
+fn parsed_events_match_serde_json() {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     for _ in 0..1_500 {
         let mut events = Vec::new();
         for process in 0..rng.random_range(1..5) {
             let (key, value) = (random_string(&mut rng), random_json(&mut rng, 3));
             let mut event = json!({"perjury": 1, "process": process, "type": "invoke", "f": "write", "key": key, "value": value});
-            // Fields before and behind the value, which only some events have.
+            // Optional fields that sort before and after `value`.
             for name in ["debug", "zone"] {
                 if rng.random() {
                     event[name] = random_json(&mut rng, 2);
@@ -148,7 +148,7 @@ fn events_hold_what_serde_json_finds_in_them() {
         }
         let expected: Vec<_> = events
             .iter()
-            .map(|event| (event["key"].as_str(), meaning(&event["value"])))
+            .map(|event| (event["key"].as_str(), expected_value(&event["value"])))
             .collect();
         let lines: String = events.iter().map(|event| format!("{event}\n")).collect();
         let all = json!(events);
@@ -166,7 +166,7 @@ fn events_hold_what_serde_json_finds_in_them() {
                 .collect();
             assert_eq!((&found, reading.torn), (&expected, None), "{text}");
         }
-        // Wherever the lines are cut, the whole ones are read and the rest is reported.
+        // After truncation at any byte, complete lines are read and a partial line is reported.
         let cut = &lines.as_bytes()[..rng.random_range(1..lines.len())];
         let last = cut.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
         let complete = serde_json::from_slice::<Json>(last).is_ok();

@@ -117,7 +117,7 @@ pub fn recognise(head: &[u8]) -> Option<Recognised> {
     found.flatten()
 }
 
-/// What an event shows a file to hold; none if it does not show anything.
+/// Detects the kind of file from one event. The outer `None` means that the event is inconclusive.
 fn recognise_event(row: &Row) -> Option<Option<Recognised>> {
     let Datum::Nested(text, notation) = row.get(Role::Value) else {
         return None;
@@ -148,7 +148,7 @@ struct OpenInvocation {
 struct TransactionCollector {
     steps: StepReader,
     pending: FxHashMap<u64, OpenInvocation>,
-    /// Buffers of those that ended.
+    /// Reusable buffers from completed invocations.
     spare: Vec<Vec<u8>>,
     operations: usize,
     index: u64,
@@ -157,13 +157,13 @@ struct TransactionCollector {
     last_index: Option<u64>,
     /// The time of the last completion.
     last_end: Option<u64>,
-    /// Whether the file cannot be taken as it stands.
+    /// Whether the file needs the general reader.
     unusual: bool,
-    /// Whether any event tells its process.
+    /// Whether any event names its process.
     names_processes: bool,
 }
 
-/// The process of events that do not tell theirs: they have to come one after the other.
+/// The process assigned to events without one. Their transactions must not overlap.
 const NAMELESS: u64 = u64::MAX;
 
 const NOT_STEPS: ScanError = ScanError::Malformed("the value is not a list of steps");
@@ -210,10 +210,10 @@ impl TransactionCollector {
             output if output.is_nil() || header.kind == EventKind::Invoke => row.get(Role::Value),
             output => output,
         };
-        let own: &[u8] = match value {
+        let event_steps: &[u8] = match value {
             Datum::Nested(text, _) => text,
             Datum::Nil => b"",
-            // Why it did not succeed may stand there instead.
+            // The value may hold an error message instead.
             _ if matches!(header.kind, EventKind::Fail | EventKind::Info) => b"",
             _ => return Err(step_error(line, NOT_STEPS)),
         };
@@ -222,8 +222,9 @@ impl TransactionCollector {
         let outcome = match header.kind {
             EventKind::Invoke => {
                 // Without steps it may be any other operation.
-                self.unusual |= matches!(own, b"" | b"[]") && row.get(Role::Function) != Datum::Text(b"txn");
-                return self.invoke(process, at, node, own, line);
+                self.unusual |=
+                    matches!(event_steps, b"" | b"[]") && row.get(Role::Function) != Datum::Text(b"txn");
+                return self.invoke(process, at, node, event_steps, line);
             }
             EventKind::Ok => Outcome::Ok,
             EventKind::Fail => Outcome::Fail,
@@ -231,7 +232,7 @@ impl TransactionCollector {
         };
         let pending = self.pending.remove(&process);
         // Only the general reader can say that a successful transaction lacks its results.
-        self.unusual |= pending.is_none() || outcome == Outcome::Ok && own.is_empty();
+        self.unusual |= pending.is_none() || outcome == Outcome::Ok && event_steps.is_empty();
         self.last_end = header.time;
         let open = pending.as_ref();
         let node = node.as_deref().or(open.and_then(|open| open.node.as_deref()));
@@ -247,15 +248,16 @@ impl TransactionCollector {
             outcome,
         );
         transactions.stands_at(version);
-        let asked = open.map_or(&[][..], |open| &open.value);
+        let invoked_steps = open.map_or(&[][..], |open| &open.value);
         let added = match outcome {
-            _ if own.is_empty() => self.steps.add(asked, false),
-            Outcome::Ok => self.steps.add(own, true),
-            _ if asked == own => self.steps.add(own, false),
-            _ => self.steps.add_unconfirmed(asked, own),
+            _ if event_steps.is_empty() => self.steps.add(invoked_steps, false),
+            Outcome::Ok => self.steps.add(event_steps, true),
+            _ if invoked_steps == event_steps => self.steps.add(event_steps, false),
+            _ => self.steps.add_unconfirmed(invoked_steps, event_steps),
         };
-        // Nor what it means if a completion differs from its invocation.
-        self.unusual |= outcome == Outcome::Ok && added.is_ok() && !self.steps.has_completed(asked, own);
+        // A completion that differs from its invocation also needs the general reader.
+        self.unusual |=
+            outcome == Outcome::Ok && added.is_ok() && !self.steps.has_completed(invoked_steps, event_steps);
         self.spare.extend(pending.map(|pending| pending.value));
         added.map_err(|error| step_error(line, error))
     }
@@ -311,7 +313,7 @@ impl TransactionCollector {
         ))
     }
 
-    /// Adds those that never ended.
+    /// Adds the transactions that never completed.
     fn finish(&mut self) {
         if !self.names_processes {
             self.steps.transactions.are_of_one_process();
@@ -471,16 +473,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_is_read_alike_whatever_was_read_before() {
+    fn list_cache_does_not_change_parsed_lists() {
         let lists = [
             "", "1", "12", "1,2", "1,23", "1 2 ", "1,2,3", "1.5", r#""1""#, r#""1,2""#, "nil",
         ];
         let elements_of_last = |texts: &[&str]| {
             let mut steps = StepReader::new(Notation::Json);
             let key = steps.transactions.intern_key(&Value::Nil);
-            // All are read first, so that elements have the same numbers every time.
-            for (place, text) in lists.iter().chain(texts).enumerate() {
-                if place <= lists.len() {
+            // Read all lists first, so that elements are interned in the same order every time.
+            for (position, text) in lists.iter().chain(texts).enumerate() {
+                if position <= lists.len() {
                     steps.lists = Default::default();
                 }
                 let text = format!("[{text}]");

@@ -17,7 +17,7 @@ use super::order::OrderedHistory;
 use super::values::{elements, entries, entry, to_text};
 use crate::history::{Function, History, Operation, Outcome, Value};
 
-/// Where the keys of a history stand.
+/// Where a history records its keys.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum KeyLocation {
     /// In the events' own field, or nowhere.
@@ -31,7 +31,7 @@ pub(super) enum KeyLocation {
 /// Looks for keys in values.
 ///
 /// # Errors
-/// The first operation that does not tell its key, where others do.
+/// Fails at the first operation without a key, if others have one.
 pub(super) fn detect_keys(sequenced: &mut OrderedHistory) -> Result<KeyLocation, FormatError> {
     let operations = &mut sequenced.history.operations;
     if operations.iter().any(|operation| operation.key.is_some()) {
@@ -55,8 +55,8 @@ pub(super) fn detect_keys(sequenced: &mut OrderedHistory) -> Result<KeyLocation,
         .find(|one| !is_tuple(one) && !is_uninformative(one))
     {
         None => Ok(KeyLocation::Inside),
-        Some(strange) => Err(FormatError::new(
-            sequenced.invocation_line(strange.id),
+        Some(keyless) => Err(FormatError::new(
+            sequenced.invocation_line(keyless.id),
             "this operation has no [key value] pair, although others do",
             "write the value of each invocation and completion as [key value], or give each event a :key",
         )),
@@ -82,24 +82,24 @@ fn drop_repeated_key(operation: &mut Operation) {
 fn respell(operations: &mut [Operation]) -> bool {
     let mut respelled = Vec::new();
     let mut arguments = false;
-    for (place, operation) in operations.iter().enumerate() {
+    for (index, operation) in operations.iter().enumerate() {
         let other = as_tuple(operation);
         let tuple = other.as_ref().unwrap_or(operation);
         if !may_be_tuple(tuple) && !is_uninformative(tuple) {
             return false;
         }
         arguments |= operation.f != Function::Read && !is_uninformative(tuple);
-        respelled.extend(other.map(|other| (place, other)));
+        respelled.extend(other.map(|other| (index, other)));
     }
     // Reads alone, invoked with a plain value, are Knossos's: the value is the result.
     let found = arguments && !respelled.is_empty();
-    for (place, operation) in respelled.into_iter().filter(|_| found) {
-        operations[place] = operation;
+    for (index, operation) in respelled.into_iter().filter(|_| found) {
+        operations[index] = operation;
     }
     found
 }
 
-/// An operation with its key in pairs; none if it does not have it in another spelling.
+/// Converts another spelling of the key to `[key value]` pairs, or returns `None` if the operation uses none.
 fn as_tuple(operation: &Operation) -> Option<Operation> {
     let pair = |key: &Value, value: Value| Value::from(vec![key.clone(), value]);
     let respelled = |value: &Value| match elements(value) {
@@ -138,7 +138,7 @@ fn as_tuple(operation: &Operation) -> Option<Operation> {
     Some(operation)
 }
 
-/// The same history with the keys taken out of the values.
+/// Moves the keys from the values into the key field.
 pub(super) fn take_apart(history: &mut History) {
     let mut names: FxHashMap<Value, Arc<str>> = FxHashMap::default();
     for operation in &mut history.operations {
@@ -155,7 +155,7 @@ pub(super) fn take_apart(history: &mut History) {
     }
 }
 
-/// The key and the argument that an operation tells, when it was invoked or when it was over.
+/// The key and the argument, from the invocation or else from the completion.
 fn key_and_argument(operation: &Operation) -> Option<(Value, Value)> {
     let owned = |(key, value): (&Value, &Value)| (key.clone(), value.clone());
     match &operation.argument {
@@ -174,9 +174,9 @@ fn split_pair(value: &Value) -> Option<(&Value, &Value)> {
     }
 }
 
-/// Whether it takes no argument and was invoked with a key and none.
+/// Whether a function that takes no argument was invoked with `[key nil]`.
 fn has_only_key(operation: &Operation) -> bool {
-    let alone = match &operation.f {
+    let takes_no_argument = match &operation.f {
         Function::Read | Function::Delete | Function::Increment => true,
         Function::Other(name) => matches!(
             &**name,
@@ -184,23 +184,23 @@ fn has_only_key(operation: &Operation) -> bool {
         ),
         _ => false,
     };
-    // A register that tells versions is asked for `[version value]`, of which neither is known.
+    // A read of a versioned register is invoked with `[nil nil]` for `[version value]`.
     let nothing = |value: &Value| match value {
         Value::Nil => true,
         Value::List(parts) => parts.len() == 2 && parts.iter().all(|part| *part == Value::Nil),
         _ => false,
     };
-    alone && split_pair(&operation.argument).is_some_and(|(_, value)| nothing(value))
+    takes_no_argument && split_pair(&operation.argument).is_some_and(|(_, value)| nothing(value))
 }
 
-/// Whether it tells its key, and the same at its completion.
+/// Whether the invocation has a key, and the completion does not contradict it.
 fn is_tuple(operation: &Operation) -> bool {
     let Some((key, _)) = split_pair(&operation.argument) else {
         return false;
     };
     let completed = match &operation.completion.value {
         Value::Nil => true,
-        // Why it did not succeed may stand there instead.
+        // A failed or indeterminate completion may hold an error message instead.
         value => {
             operation.completion.outcome != Outcome::Ok
                 || split_pair(value).is_some_and(|(other, _)| other == key)
@@ -209,7 +209,7 @@ fn is_tuple(operation: &Operation) -> bool {
     (operation.completion.observed.is_none() || operation.f != Function::Cas) && completed
 }
 
-/// Whether nothing can be concluded from it, whatever its key is.
+/// Whether the operation constrains nothing, whatever its key.
 fn is_uninformative(operation: &Operation) -> bool {
     match operation.completion.outcome {
         Outcome::Ok => false,
@@ -218,8 +218,8 @@ fn is_uninformative(operation: &Operation) -> bool {
     }
 }
 
-/// Whether it could be a tuple: a compare-and-set within one is a pair itself, and a read may tell its key only when it is
-/// over.
+/// Whether the value could be `[key value]`. A compare-and-set then has a nested pair, and a read may have its key only
+/// in the completion.
 fn may_be_tuple(operation: &Operation) -> bool {
     let pair = |value: &Value| matches!(value, Value::List(pair) if pair.len() == 2);
     let completion = &operation.completion;
@@ -245,7 +245,7 @@ mod tests {
         {:process 2, :type :invoke, :f :read, :value [2 nil]}";
 
     #[test]
-    fn keys_inside_values_are_not_taken_for_values() {
+    fn independent_keys_are_extracted_from_values() {
         let parsed = FileFormat::Edn.read(TWO_KEYS.as_bytes()).expect("well-formed");
         let shown: Vec<String> = parsed
             .history
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn pairs_of_a_compare_and_set_are_not_taken_for_keys() {
+    fn cas_pairs_are_not_mistaken_for_keys() {
         let text = "{:process 0, :type :invoke, :f :cas, :value [1 5]}
             {:process 0, :type :ok, :f :cas, :value [1 5]}
             {:process 0, :type :invoke, :f :read, :value nil}";

@@ -75,7 +75,7 @@ fn kind(kind: EventKind) -> &'static str {
     }
 }
 
-/// An EDN map; with everything that is known, or only with what Porcupine's logs hold.
+/// Writes an EDN map with all fields, or with only those of Porcupine's logs.
 fn write_map(event: &Event, f: &str, value: &Value, all: bool, out: &mut Vec<u8>) {
     let mut text = match event.process {
         Process::Client(number) => format!("{{:process {number}"),
@@ -104,7 +104,7 @@ fn write_map(event: &Event, f: &str, value: &Value, all: bool, out: &mut Vec<u8>
     out.extend_from_slice(b"}\n");
 }
 
-/// A function as a keyword if it can be one, and as a text otherwise.
+/// Formats a function as a keyword if possible, and as a string otherwise.
 fn write_name(name: &str) -> String {
     if is_word(name) {
         format!(":{name}")
@@ -132,7 +132,7 @@ fn etcd_line(event: &Event, out: &mut Vec<u8>) -> Result<(), String> {
     let rest = match &event.error {
         Some(error) if !compared && is_word(error) => format!(":{error}"),
         Some(error) if !compared => return Err(format!("the error {error:?} is not a valid keyword")),
-        // A reader takes a compare-and-set that failed without a reason to have compared and differed.
+        // The reader would interpret a failed compare-and-set without an error as a failed comparison.
         None if event.kind == EventKind::Fail && event.f == Function::Cas => {
             return Err(
                 "the etcd log cannot represent a compare-and-set that failed for an unknown reason"
@@ -160,7 +160,7 @@ fn kv_line(event: &Event, out: &mut Vec<u8>) -> Result<(), String> {
         ref other => return Err(format!("a key-value log does not support {other}")),
     };
     let text = match &event.value {
-        // What is not there is empty.
+        // An absent key reads as the empty string.
         Value::Nil if event.f == Function::Read && event.kind == EventKind::Ok => Value::from(""),
         Value::Int(number) => Value::from(number.to_string().as_str()),
         Value::Nil | Value::Text(_) => event.value.clone(),
@@ -190,23 +190,23 @@ impl fmt::Display for Datum<'_> {
     }
 }
 
-/// A text as EDN and JSON quote it, on one line.
+/// A string, quoted and escaped for EDN and JSON.
 struct Quoted<'t>(&'t str);
 
 impl fmt::Display for Quoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("\"")?;
-        for letter in self.0.chars() {
-            match letter {
+        for character in self.0.chars() {
+            match character {
                 '"' => f.write_str("\\\"")?,
                 '\\' => f.write_str("\\\\")?,
                 '\n' => f.write_str("\\n")?,
                 '\r' => f.write_str("\\r")?,
                 '\t' => f.write_str("\\t")?,
-                letter if letter.is_control() && u32::from(letter) < 0x100 => {
-                    write!(f, "\\u{:04x}", u32::from(letter))?;
+                character if character.is_control() && u32::from(character) < 0x100 => {
+                    write!(f, "\\u{:04x}", u32::from(character))?;
                 }
-                letter => write!(f, "{letter}")?,
+                character => write!(f, "{character}")?,
             }
         }
         f.write_str("\"")

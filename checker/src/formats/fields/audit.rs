@@ -59,9 +59,9 @@ enum Need {
     Result,
     /// The steps of a transaction, when it is invoked.
     Steps,
-    /// The same when it completes.
+    /// The steps of a transaction, when it completes.
     Reads,
-    /// It works without one, but may have a fencing token, for example.
+    /// The value is optional, such as a fencing token.
     Optional,
 }
 
@@ -94,7 +94,7 @@ struct Usage {
     hint: Hint,
     line: u64,
     records: u64,
-    /// Those of the records that start an operation.
+    /// How many of these records start an operation.
     starts: u64,
     beside_value: Needs,
     /// Where a value was due and its field was missing.
@@ -107,10 +107,10 @@ struct Usage {
     beside_key: bool,
     /// Whether it ever held something other than a string or a number.
     unlike_key: bool,
-    /// Hashes of what it held at the start of operations, or in completions if it is only there.
+    /// Hashes of the field's values in invocations, or in completions if it occurs only there.
     samples: FxHashSet<u64>,
     repeats: bool,
-    /// The hash of what it held for the hash of each key.
+    /// Maps the hash of each key to the hash of the field's value.
     by_key: FxHashMap<u64, u64>,
     splits_key: Option<u64>,
     contradicts_outcome: Option<u64>,

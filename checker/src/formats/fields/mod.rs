@@ -22,7 +22,7 @@ pub(super) struct Row<'a> {
     data: [Datum<'a>; Role::COUNT],
     /// The field that each datum came from.
     source: [u32; Role::COUNT],
-    /// A bit for each role that the record has, if only as null.
+    /// A bit for each role present in the record, even if null.
     present: u32,
     /// Further parts of the key, with their fields.
     key_parts: Vec<(u32, Datum<'a>)>,
@@ -68,14 +68,14 @@ impl<'a> Row<'a> {
         Some(parts.into_iter().map(|(_, datum)| datum).collect())
     }
 
-    /// Passes a role's field to the audit, because the reader has no use for what it holds.
+    /// Marks a role's field as unused, so that the audit sees it.
     pub(super) fn discard(&mut self, role: Role) {
         let datum = std::mem::replace(&mut self.data[role as usize], Datum::Nil);
         self.skip(self.source[role as usize], datum);
         self.present &= !(1 << role as u32);
     }
 
-    /// Removes a role that is null, for formats in which that cannot be told from a missing field.
+    /// Removes a null role, for formats that cannot distinguish null from a missing field.
     pub(super) fn forget_if_nil(&mut self, role: Role) {
         if self.get(role).is_nil() {
             self.discard(role);
@@ -367,7 +367,7 @@ fn role_of(name: &str, layout: Layout, options: &ReadOptions) -> Option<(Role, R
 }
 
 impl Layout {
-    /// Whether records with these fields say what was done, and from when to when.
+    /// Whether these fields describe whole operations: a function, a start and an end.
     pub(super) fn are_operations<S: AsRef<str>>(names: &[S], options: &ReadOptions) -> bool {
         let layout = Layout::Operations;
         options.mapped.iter().all(|(role, _)| layout.has(*role))

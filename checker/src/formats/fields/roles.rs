@@ -95,7 +95,7 @@ pub(in crate::formats) enum Layout {
     Operations,
 }
 
-/// Which of two fields with one role is used: the lower.
+/// The precedence among fields with the same role. The lowest wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
     Mapped,
@@ -104,7 +104,7 @@ pub(super) enum Rank {
 }
 
 impl Layout {
-    /// The role that a name has unless the user gives it another.
+    /// The default role of a field name.
     pub(super) fn usual_role(self, name: &str) -> Option<(Role, Rank)> {
         if self == Layout::Operations {
             return operation_role(name).map(|role| (role, Rank::Usual));
