@@ -66,10 +66,10 @@ impl Budget {
     #[must_use]
     pub fn within(self, limit: Duration, elapsed: impl Fn() -> Duration + Send + Sync + 'static) -> Self {
         let clock: Arc<dyn Fn() -> Duration + Send + Sync> = Arc::new(elapsed);
-        let hand = Arc::clone(&clock);
+        let deadline_clock = Arc::clone(&clock);
         Budget {
             clock: Some(clock),
-            ..self.until(move || hand() > limit)
+            ..self.until(move || deadline_clock() > limit)
         }
     }
 
@@ -84,8 +84,7 @@ impl Budget {
         self
     }
 
-    /// A budget apart, for what is told besides a verdict: it neither waits for what is left of this one nor takes from it.
-    /// Where nobody measures time, this one's end is its end.
+    /// A separate budget for diagnostics, with its own `time` limit. Without a clock, it keeps this budget's deadline.
     pub(crate) fn side_budget(&self, states: u64, bytes: u64, time: Duration) -> Budget {
         let small = self
             .clone()
@@ -185,17 +184,17 @@ impl<'a> Deadline<'a> {
     }
 }
 
-/// How often a search asks whether the time is up, in configurations, where steps are known to be quick.
+/// How many configurations a search with cheap steps explores between deadline checks.
 const STATES_BETWEEN_CLOCK_READINGS: u64 = 64;
 
-/// Counts what one search spends.
+/// Tracks the resource usage of one search.
 #[derive(Debug)]
 pub(crate) struct BudgetMeter<'a> {
     budget: &'a Budget,
     states: u64,
-    /// Bytes that others hold who share the budget.
+    /// Bytes used by other searches that share the budget.
     pub(crate) elsewhere: u64,
-    /// How many configurations go by between two looks at the clock.
+    /// The number of configurations between deadline checks.
     between: u64,
 }
 
@@ -209,7 +208,7 @@ impl<'a> BudgetMeter<'a> {
         }
     }
 
-    /// Looks at the clock at every configuration from now on: a step may take long.
+    /// Checks the deadline at every configuration from now on, for models whose steps may be slow.
     pub(crate) fn watch_closely(&mut self) {
         self.between = 1;
     }
@@ -227,7 +226,7 @@ impl<'a> BudgetMeter<'a> {
         self.budget.exhausted_limit().map_or(Ok(()), Err)
     }
 
-    /// Whether so many bytes may be held.
+    /// Checks that `bytes` fit within the memory limit.
     pub(crate) fn may_hold(&self, bytes: u64) -> Result<(), Spent> {
         if bytes + self.elsewhere > self.budget.bytes {
             return Err(Spent::Bytes(self.budget.bytes));
@@ -235,7 +234,7 @@ impl<'a> BudgetMeter<'a> {
         Ok(())
     }
 
-    /// Adds configurations that were charged elsewhere, within what is left here.
+    /// Adds configurations that another meter has already checked against the remaining budget.
     pub(crate) fn add(&mut self, states: u64) {
         self.states += states;
     }
@@ -251,7 +250,7 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     #[test]
-    fn a_budget_never_lets_more_through_than_it_says() {
+    fn state_limit_is_exact() {
         let budget = Budget {
             states: 3,
             ..Budget::unlimited()
@@ -268,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn time_that_is_up_is_noticed() {
+    fn time_limit_is_enforced() {
         let ticks = Arc::new(AtomicU64::new(0));
         let clock = Arc::clone(&ticks);
         let budget = Budget::unlimited().within(Duration::from_secs(5), move || {

@@ -24,8 +24,8 @@ pub fn classify<M: Model>(history: &History, model: &M, options: &Options) -> Cl
     let mut keys = partition_by_key(history, model.partitioned());
     keys.retain(|(key, _)| checked.invalid.binary_search(key).is_ok());
     let budget = levels::side_budget(&options.budget);
-    let by_key = map_in_parallel(options.threads.get(), keys.len(), |place| {
-        let (key, operations) = &keys[place];
+    let by_key = map_in_parallel(options.threads.get(), keys.len(), |index| {
+        let (key, operations) = &keys[index];
         let name = key.map(|key| format!("{key}: ")).unwrap_or_default();
         (name, levels::check_key(operations, model, &budget))
     });

@@ -19,7 +19,7 @@ use crate::history::{History, Key, Operation, Outcome};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// Keys whose violations are shown, at most.
+/// The maximum number of keys whose violations are shown.
 const MAX_WITNESSES: usize = 10;
 
 /// Checks the reads that began at least `rest_ns` nanoseconds after the last write and the last fault. Written values must be
@@ -31,7 +31,7 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
         .time
         .saturating_add(rest_ns);
     let ends = writes.map(|write| write.completion.at.unwrap_or(write.invoked).index);
-    let over = ends.max().unwrap_or(0);
+    let last_write_end = ends.max().unwrap_or(0);
     let mut keys: BTreeMap<&Key, (Vec<&Operation>, Vec<&Operation>)> = BTreeMap::new();
     for operation in &history.operations {
         let Some(key) = &operation.key else { continue };
@@ -39,7 +39,7 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
             keys.entry(key).or_default().0.push(operation);
         } else if is_read(&operation)
             && operation.completion.outcome == Outcome::Ok
-            && operation.invoked.index > over
+            && operation.invoked.index > last_write_end
             && operation.invoked.time >= from
         {
             keys.entry(key).or_default().1.push(operation);
@@ -97,7 +97,7 @@ fn find_violation<'h>(
     writes: &[&'h Operation],
     last: &[&'h Operation],
 ) -> Option<(Vec<&'h Operation>, String)> {
-    // Writes at one node are in order there.
+    // Only writes at the same node are ordered.
     let nodes = |write: &Operation| (write.node.clone(), write.completion.node.clone());
     let lost = last.iter().find_map(|read| {
         let sources = || {
@@ -122,7 +122,7 @@ fn find_violation<'h>(
         );
         return Some((vec![write, read], why));
     }
-    // What nobody knows the outcome of may still take effect between two reads.
+    // An indeterminate write may still take effect between two reads.
     let settled = writes.iter().all(|write| write.completion.outcome == Outcome::Ok);
     let other = last
         .iter()
@@ -144,21 +144,23 @@ mod tests {
     use super::*;
     use crate::history::{HistoryBuilder, Value};
 
-    type Done = (u64, &'static str, i64);
+    type Step = (u64, &'static str, i64);
 
-    /// The verdict on these operations, each by a process at a node of its own; 0 is nil.
-    fn verdict(done: &[Done]) -> Verdict {
+    /// Checks sequential operations, with each process at its own node. The value 0 stands for nil.
+    fn verdict(steps: &[Step]) -> Verdict {
         let mut history = HistoryBuilder::default();
         let value = |value: i64| if value == 0 { Value::Nil } else { value.into() };
-        for (process, f, with) in done {
+        for (process, f, with) in steps {
             let (argument, result) = match *f {
                 "read" => (Value::Nil, value(*with)),
                 _ => (value(*with), value(*with)),
             };
-            history.invoke(*process, 0, f, "x", argument).expect("it is free");
+            history
+                .invoke(*process, 0, f, "x", argument)
+                .expect("the process is idle");
             history
                 .complete(*process, 0, Outcome::Ok, result)
-                .expect("it is busy");
+                .expect("an operation is open");
         }
         let mut history = history.finish();
         for operation in &mut history.operations {
@@ -168,9 +170,9 @@ mod tests {
     }
 
     #[test]
-    fn nodes_agree_in_the_end_on_the_last_write_of_the_only_writer() {
+    fn replicas_must_converge_on_a_writers_last_write() {
         use Verdict::{Invalid, Unknown, Valid};
-        let cases: [(&[Done], Verdict); 10] = [
+        let cases: [(&[Step], Verdict); 10] = [
             (&[(1, "write", 1), (2, "write", 2), (1, "read", 0)], Invalid),
             (
                 &[(1, "write", 1), (2, "write", 2), (1, "write", 3), (2, "read", 1)],
@@ -189,7 +191,7 @@ mod tests {
             (&[(1, "write", 1), (1, "write", 2), (2, "read", 1)], Invalid),
             (&[(1, "write", 1), (1, "delete", 0), (2, "read", 1)], Invalid),
             (&[(1, "write", 1), (1, "delete", 0), (2, "read", 0)], Valid),
-            // Two writers: either may stay, and everywhere the same.
+            // Either writer may win, but all nodes must agree.
             (
                 &[(1, "write", 1), (2, "write", 2), (1, "read", 1), (2, "read", 1)],
                 Valid,
@@ -209,8 +211,8 @@ mod tests {
                 Valid,
             ),
         ];
-        for (done, expected) in cases {
-            assert_eq!(verdict(done), expected, "{done:?}");
+        for (steps, expected) in cases {
+            assert_eq!(verdict(steps), expected, "{steps:?}");
         }
     }
 }

@@ -49,7 +49,7 @@ pub enum Effect {
     Unknown,
 }
 
-/// The outages since the cluster was last whole for as long as the bound.
+/// The outages since the cluster was last fault-free for the duration of the bound.
 #[derive(Default)]
 struct OutageEpisode<'o> {
     outages: Vec<&'o Outage>,
@@ -81,13 +81,14 @@ impl<'o> OutageEpisode<'o> {
         }
     }
 
-    /// Whether a node may be taken for dead. Nodes that were down may miss it too, until they are connected again.
+    /// Whether a node may be declared failed. Nodes that were down count towards the quorum, because they have no
+    /// contact with it until they reconnect.
     fn may_seem_dead(&self, node: u16, detector: &Detector) -> bool {
         let missing = self.cut_from.get(&node).map_or(0, BTreeSet::len) + self.down.len();
         self.unknown || self.down.contains(&node) || missing >= detector.quorum
     }
 
-    /// The nodes that a list has to name as failed, and since when they are down.
+    /// The nodes that `list` must report as failed, and the time at which they went down.
     fn find_overdue(&self, list: &Operation, detector: &Detector) -> Option<(&'o BTreeSet<u16>, u64)> {
         let (last, before) = self.outages.split_last()?;
         let Effect::Down(nodes) = &last.effect else {

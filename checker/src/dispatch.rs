@@ -49,7 +49,7 @@ impl ModelName {
             | ModelName::Counter
             | ModelName::LinearizableCounter
             | ModelName::VersionedRegister => without_nil_reads(history, model.nil_read),
-            // The others read no value, or know themselves what `nil` says.
+            // The other models have no reads, or interpret `nil` themselves.
             _ => Cow::Borrowed(history),
         };
         let history = &*known;
@@ -94,22 +94,22 @@ impl ModelName {
     }
 }
 
-/// The history without what reads of `nil` completed with, where that says nothing.
+/// Makes reads of `nil` indeterminate if `nil` means that the result is unknown.
 fn without_nil_reads(history: &History, nil_read: NilRead) -> Cow<'_, History> {
-    let silent = |operation: &Operation| {
+    let is_unknown_read = |operation: &Operation| {
         let Completion { outcome, value, .. } = &operation.completion;
         nil_read == NilRead::Unknown
             && operation.f == Function::Read
             && (*outcome, value) == (Outcome::Ok, &Value::Nil)
     };
-    if !history.operations.iter().any(silent) {
+    if !history.operations.iter().any(is_unknown_read) {
         return Cow::Borrowed(history);
     }
     let mut history = history.clone();
     for operation in history
         .operations
         .iter_mut()
-        .filter(|operation| silent(operation))
+        .filter(|operation| is_unknown_read(operation))
     {
         operation.completion = Completion::pending();
     }

@@ -89,16 +89,16 @@ pub struct ReadAs {
 
 impl fmt::Display for ReadAs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut told = Vec::new();
-        told.extend(self.format.map(|format| format!("format {format}")));
-        told.extend(self.model.map(|model| format!("model {model}")));
-        told.extend(self.keys.map(|_| "keys taken from [key value] pairs".to_owned()));
-        told.extend(
+        let mut notes = Vec::new();
+        notes.extend(self.format.map(|format| format!("format {format}")));
+        notes.extend(self.model.map(|model| format!("model {model}")));
+        notes.extend(self.keys.map(|_| "keys taken from [key value] pairs".to_owned()));
+        notes.extend(
             self.order
                 .as_ref()
                 .map(|order| format!("events sorted by {order}")),
         );
-        told.extend(self.nil_read.map(|meaning| {
+        notes.extend(self.nil_read.map(|meaning| {
             let meaning = match meaning {
                 "absent" => "the key was absent",
                 "unknown" => "not recorded",
@@ -106,16 +106,16 @@ impl fmt::Display for ReadAs {
             };
             format!("a read of null: {meaning}")
         }));
-        told.extend(
+        notes.extend(
             self.time_origin_s
                 .map(|origin| format!("times counted from {origin} s")),
         );
         if self.completions_only {
-            told.push(
+            notes.push(
                 "completions only (each operation may have begun as soon as its process was idle)".to_owned(),
             );
         }
-        f.write_str(&told.join(" · "))
+        f.write_str(&notes.join(" · "))
     }
 }
 
@@ -199,7 +199,7 @@ fn allow_for_missing_values(reading: &Reading, mut finding: Classified) -> Class
     finding
 }
 
-/// Judges a history whose values may begin with keys.
+/// Checks a history whose values may or may not be `[key value]` pairs.
 fn check_by_keys(
     reading: &Reading,
     question: &Question,
@@ -247,7 +247,7 @@ fn check_by_keys(
     Ok((whole, read_as))
 }
 
-/// What the results of `acquire` are if no model is named.
+/// How to interpret the results of `acquire` if no model is named.
 #[doc(hidden)]
 pub fn inferred_tokens(reading: &Reading) -> Tokens {
     match reading.completions_only || matches!(reading.format, Some(FileFormat::Operations | FileFormat::Csv))
@@ -257,7 +257,7 @@ pub fn inferred_tokens(reading: &Reading) -> Tokens {
     }
 }
 
-/// One way to take a history apart, judged by one model.
+/// A history with one choice of key location and model.
 #[derive(Clone, Copy)]
 struct Interpretation<'a> {
     reading: &'a Reading,
@@ -313,14 +313,14 @@ impl<'a> Interpretation<'a> {
     }
 
     fn judge(&self) -> (Classified, ReadAs) {
-        let silent = self.history.operations.iter().filter(|one| saw_nil(one)).count();
+        let nil_reads = self.history.operations.iter().filter(|one| saw_nil(one)).count();
         let known = self.question.nil_read.or(self.reading.nil_read);
         let (mut finding, nil_read) = match known {
             Some(meaning) => (self.check_by_model(meaning), Some(meaning)),
-            None if silent == 0 => (self.check_by_model(NilRead::Absent), None),
-            None => self.check_both_meanings(silent),
+            None if nil_reads == 0 => (self.check_by_model(NilRead::Absent), None),
+            None => self.check_both_meanings(nil_reads),
         };
-        let waives_reads = silent > 0 && self.question.nil_read == Some(NilRead::Unknown);
+        let waives_reads = nil_reads > 0 && self.question.nil_read == Some(NilRead::Unknown);
         if finding.verdict == Verdict::Valid
             && !waives_reads
             && let Some(reason) = self.why_vacuous(nil_read.unwrap_or_default())
@@ -359,7 +359,7 @@ impl<'a> Interpretation<'a> {
             model: self.question.model.is_none().then(|| self.model.name()),
             keys: (self.keys == Keys::Values).then_some("values"),
             order: sorted_by.map(|order| order.to_string()),
-            nil_read: match (silent, self.question.nil_read, nil_read) {
+            nil_read: match (nil_reads, self.question.nil_read, nil_read) {
                 (0, ..) | (_, Some(_), _) => None,
                 (_, None, Some(NilRead::Absent)) => Some("absent"),
                 (_, None, Some(NilRead::Unknown)) => Some("unknown"),
@@ -371,15 +371,15 @@ impl<'a> Interpretation<'a> {
         (finding, read_as)
     }
 
-    /// Judges with both meanings of a read of `nil`; the meaning comes back if the verdict rests on one.
-    fn check_both_meanings(&self, silent: usize) -> (Classified, Option<NilRead>) {
+    /// Checks both meanings of a read of `nil`. Also returns the meaning that the finding assumes, if any.
+    fn check_both_meanings(&self, nil_reads: usize) -> (Classified, Option<NilRead>) {
         let strict = self.check_by_model(NilRead::Absent);
         if strict.verdict == Verdict::Valid {
             return (strict, None);
         }
         let lax = self.check_by_model(NilRead::Unknown);
         if lax.verdict != Verdict::Valid {
-            // Whatever is violated although reads of nil say nothing is violated.
+            // A violation that remains when reads of nil are ignored holds under both meanings.
             return (lax, Some(NilRead::Unknown));
         }
         if strict.verdict == Verdict::Unknown {
@@ -389,7 +389,7 @@ impl<'a> Interpretation<'a> {
             "Verdict unknown: the verdict depends on {} of null. If null means that the value was not \
              recorded, the history is valid. If it means that the key was absent, this is a violation: {} \
              Pass --nil-read absent or --nil-read unknown.",
-            words::count(silent, "read"),
+            words::count(nil_reads, "read"),
             strict.sentence
         );
         let finding = Finding {
@@ -401,7 +401,7 @@ impl<'a> Interpretation<'a> {
         (finding.into(), None)
     }
 
-    /// Judges by the model, or by what may have been promised instead if nobody said.
+    /// Checks against the model. An inferred FIFO queue falls back to an unordered queue.
     fn check_by_model(&self, nil_read: NilRead) -> Classified {
         let meaning = self.model_options(nil_read);
         let finding = self.model.classify(self.history, &meaning, self.options);
@@ -466,7 +466,7 @@ fn why_vacuous(history: &History, model: ModelName, nil_read: NilRead) -> Option
     }
 }
 
-/// Whether it is a read that succeeded and gave `nil`, as a whole or for a step of a transaction.
+/// Whether a successful read, or a read in a successful transaction, returned `nil`.
 fn saw_nil(operation: &Operation) -> bool {
     let completion = &operation.completion;
     let of_step = |step: &Value| match step {

@@ -25,7 +25,7 @@ use crate::history::{History, Key, Operation, Outcome, Value};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// The most witnesses that a finding carries.
+/// The maximum number of witnesses per finding.
 const MAX_WITNESSES: usize = 10;
 
 /// Checks the lease of every key.
@@ -91,7 +91,7 @@ pub(crate) fn check_within(history: &History, budget: &Budget) -> Classified {
         .into()
 }
 
-/// A stretch of time, in nanoseconds, in which a process holds a lease for certain.
+/// An interval, in nanoseconds, in which a process definitely holds a lease.
 #[derive(Clone, Copy)]
 struct Grant<'h> {
     operation: &'h Operation,
@@ -105,8 +105,8 @@ struct Lease<'h> {
     grants: Vec<Grant<'h>>,
     /// By process: the releases, in the order of invocation.
     releases: BTreeMap<u64, Vec<&'h Operation>>,
-    /// When the first operation was invoked that a lease does not have: it may have ended what was held.
-    strange: Option<u64>,
+    /// The invocation time of the first unsupported operation, which may have ended a lease.
+    first_unsupported: Option<u64>,
 }
 
 impl<'h> Lease<'h> {
@@ -146,7 +146,10 @@ impl<'h> Lease<'h> {
             other => {
                 if completion.outcome != Outcome::Fail {
                     let since = operation.invoked.time;
-                    self.strange = Some(self.strange.map_or(since, |earliest| earliest.min(since)));
+                    self.first_unsupported = Some(
+                        self.first_unsupported
+                            .map_or(since, |earliest| earliest.min(since)),
+                    );
                 }
                 return Err(format!(
                     "operation {} is `{other}`, which is not a lease operation",
@@ -172,12 +175,12 @@ impl<'h> Lease<'h> {
                 (grant.until, grant.released) = (release.invoked.time, Some(release));
             }
         }
-        let known = self.strange.unwrap_or(u64::MAX);
+        let known = self.first_unsupported.unwrap_or(u64::MAX);
         self.grants
             .retain(|grant| grant.from < grant.until && grant.from < known);
         self.grants.sort_by_key(|grant| (grant.from, grant.operation.id));
         let mut overlaps = Vec::new();
-        // The grant that lasts longest so far, and the one that does so among those to other processes.
+        // The grant that ends last so far, and the one that ends last among those of other processes.
         let (mut longest, mut other): (Option<Grant>, Option<Grant>) = (None, None);
         for &grant in &self.grants {
             let process = grant.operation.process;

@@ -135,12 +135,12 @@ impl Probed {
     }
 }
 
-/// Whether the store said what it was asked: that a compare-and-set differed is an answer too.
+/// Whether the store served the request. A compare-and-set that failed its comparison counts as served.
 fn is_answered(operation: &Operation) -> bool {
     operation.completion.outcome == Outcome::Ok || operation.precondition_failed()
 }
 
-/// The value written by an operation that succeeded, or may have; nil for a removal.
+/// The value written by an operation that succeeded, or may have; nil for a delete.
 pub(crate) fn written_value(operation: &Operation) -> Option<&Value> {
     match (&operation.f, &operation.argument) {
         _ if operation.completion.outcome == Outcome::Fail => None,
@@ -151,16 +151,20 @@ pub(crate) fn written_value(operation: &Operation) -> Option<&Value> {
     }
 }
 
-/// When it ended, in nanoseconds; never, if that was not recorded.
+/// The completion time in nanoseconds, or `u64::MAX` if there is none.
 fn end_time(operation: &Operation) -> u64 {
     operation.completion.at.map_or(u64::MAX, |at| at.time)
 }
 
-/// The acknowledged writes that are newer than what a read returned, of those that were over at some time: each began
-/// when the write that the read saw was over. `writes` are all that wrote the key.
-pub(crate) fn missed_writes<'h>(read: &Operation, writes: &[&'h Operation], over: u64) -> Vec<&'h Operation> {
+/// The writes that `read` missed: they began after the write that it saw had completed, and were acknowledged before
+/// the time `cutoff`. `writes` must hold all writes to the key.
+pub(crate) fn missed_writes<'h>(
+    read: &Operation,
+    writes: &[&'h Operation],
+    cutoff: u64,
+) -> Vec<&'h Operation> {
     let saw = &read.completion.value;
-    // Removals are alike: it may have seen the last one.
+    // Deletes are indistinguishable, so assume that the read saw the latest.
     let source = writes
         .iter()
         .filter(|write| written_value(write) == Some(saw))
@@ -168,19 +172,19 @@ pub(crate) fn missed_writes<'h>(read: &Operation, writes: &[&'h Operation], over
     let since = match (source, saw) {
         (Some(source), _) => source.returned(),
         (None, Value::Nil) => 0,
-        // Nobody wrote that; it is judged elsewhere.
+        // Phantom values are reported by another check.
         (None, _) => return Vec::new(),
     };
     let newer = |write: &&&Operation| {
         let acknowledged = write.completion.outcome == Outcome::Ok;
         let began_later = source.is_none() || write.invoked.index > since;
-        acknowledged && began_later && end_time(write) < over
+        acknowledged && began_later && end_time(write) < cutoff
     };
     writes.iter().filter(newer).copied().collect()
 }
 
 impl Partition {
-    /// The side that an operation was on: that of the node that was asked first.
+    /// The side of the node to which an operation was first sent.
     fn side_of(&self, operation: &Operation) -> Option<usize> {
         let node = operation.node.as_ref()?;
         self.sides.iter().position(|side| side.contains(node))
@@ -192,7 +196,7 @@ impl Partition {
         format!("{{{}}}", nodes.join(","))
     }
 
-    /// From when to when a phase lasted.
+    /// The time range of a phase.
     fn phase_times(&self, phase: Phase) -> std::ops::Range<u64> {
         match phase {
             Phase::Healthy => 0..self.from,

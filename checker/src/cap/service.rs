@@ -63,7 +63,7 @@ pub struct Stretch {
     pub behind_ns: u64,
 }
 
-/// The operations that were asked on a side within a time, and had the time to end in it.
+/// The operations on a side that began and completed within `times`.
 pub(super) fn operations_on_side<'h>(
     history: &'h History,
     partition: &'h Partition,
@@ -97,7 +97,7 @@ pub(super) fn writes_by_key(history: &History) -> BTreeMap<&Key, Vec<&Operation>
     writes
 }
 
-/// How each side was served in each phase.
+/// Measures each side in each phase.
 pub(super) fn service_by_phase(history: &History, partition: &Partition) -> Vec<Stretch> {
     let writes = writes_by_key(history);
     let mut stretches = Vec::new();

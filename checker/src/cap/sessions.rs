@@ -127,7 +127,7 @@ impl<'h> SeenWrites<'h> {
     }
 }
 
-/// Judges every session, and measures the lag in each phase.
+/// Checks every session, and measures the lag in each phase.
 pub(super) fn judge(history: &History, partition: &Partition) -> (Vec<Session>, Vec<Lag>) {
     let writes = writes_by_key(history);
     let mut lags = [Phase::Healthy, Phase::Partitioned, Phase::Healed].map(|phase| Lag {
@@ -160,15 +160,18 @@ pub(super) fn judge(history: &History, partition: &Partition) -> (Vec<Session>, 
         for write in missed {
             let acknowledged =
                 write.completion.outcome == Outcome::Ok && write.returned() < read.invoked.index;
-            let tell = |between: Vec<&Operation>| {
+            let describe = |between: Vec<&Operation>| {
                 words::describe_operations([*write].into_iter().chain(between).chain([read]))
             };
             for (guarantee, between) in sightings.obligations(process, write, acknowledged) {
-                session.broken.entry(guarantee).or_insert_with(|| tell(between));
+                session
+                    .broken
+                    .entry(guarantee)
+                    .or_insert_with(|| describe(between));
             }
             behind += u64::from(acknowledged);
             if acknowledged && at.saturating_sub(end_time(write)) > session.staleness_ns {
-                (session.staleness_ns, session.stalest) = (at - end_time(write), tell(Vec::new()));
+                (session.staleness_ns, session.stalest) = (at - end_time(write), describe(Vec::new()));
             }
         }
         for lag in &mut lags {

@@ -68,7 +68,7 @@ pub(super) fn find_fates(history: &History, partition: &Partition) -> Fate {
             fate.contested += 1;
             fate.discarded += discarded;
         }
-        // Writes at one node are in order there; of others, a later one may lose to an earlier one that it had not heard of.
+        // One node orders its own writes. Across nodes, a later write may lose to an earlier one that it had not seen.
         if writes.windows(2).all(|pair| pair[0].node == pair[1].node) {
             let behind = |read: &&&Operation| !missed_writes(read, &writes, partition.until).is_empty();
             let lag = reads
@@ -87,7 +87,7 @@ pub(super) fn find_fates(history: &History, partition: &Partition) -> Fate {
                 continue;
             }
         }
-        // A write that came later, or whose outcome nobody knows, may be seen by some of the reads only.
+        // A later or indeterminate write may be visible to only some of the reads.
         let quiet = writes.iter().all(|write| before(&write));
         let other = last
             .iter()
@@ -101,15 +101,16 @@ pub(super) fn find_fates(history: &History, partition: &Partition) -> Fate {
     fate
 }
 
-/// How many sides lost their last write to another one's, if more than one wrote the key while they were apart.
+/// The number of sides whose last write was overwritten by another side. `None` unless several sides wrote the key
+/// during the partition.
 fn count_discarded(partition: &Partition, writes: &[&Operation], last: &[&Operation]) -> Option<u64> {
     let times = partition.phase_times(Phase::Partitioned);
-    let apart = |write: &&&Operation| {
+    let during_partition = |write: &&&Operation| {
         let acknowledged = write.completion.outcome == Outcome::Ok;
         acknowledged && times.contains(&write.invoked.time) && end_time(write) < times.end
     };
     let mut newest: BTreeMap<usize, &Operation> = BTreeMap::new();
-    for write in writes.iter().filter(apart) {
+    for write in writes.iter().filter(during_partition) {
         if let Some(side) = partition.side_of(write) {
             newest.insert(side, write);
         }
@@ -117,16 +118,16 @@ fn count_discarded(partition: &Partition, writes: &[&Operation], last: &[&Operat
     if newest.len() < 2 {
         return None;
     }
-    let stays = last.first().map(|read| &read.completion.value);
-    let from_apart = writes
+    let final_value = last.first().map(|read| &read.completion.value);
+    let written_in_partition = writes
         .iter()
-        .filter(apart)
-        .any(|write| written_value(write) == stays);
+        .filter(during_partition)
+        .any(|write| written_value(write) == final_value);
     let gone = newest
         .values()
-        .filter(|write| written_value(write) != stays)
+        .filter(|write| written_value(write) != final_value)
         .count() as u64;
-    Some(if from_apart {
+    Some(if written_in_partition {
         gone.min(newest.len() as u64 - 1)
     } else {
         0

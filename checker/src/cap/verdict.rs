@@ -20,10 +20,10 @@ use crate::quorum::{self, Promise};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 
-/// The share of a side's requests that must be answered for it to be available.
+/// The fraction of a side's requests that must succeed for it to count as available.
 const MIN_AVAILABLE_SHARE: f64 = 0.99;
 
-/// With fewer requests of a kind on a side nothing is decided.
+/// The minimum number of requests needed to classify a side or a node.
 const MIN_REQUESTS: u64 = 5;
 
 /// Classifies a store with the guarantee `promise`. Each client must have stayed at one node throughout the partition, and
@@ -152,7 +152,8 @@ impl<'h> SettledService<'h> {
         0..self.served.len()
     }
 
-    /// The last request to each node that answered such requests before the partition, and none in the second half after it.
+    /// The last read or write at each node that served that kind of request before the partition, but served none from
+    /// the middle of the healed phase onwards.
     fn find_unanswered_after_heal(&self) -> Vec<&'h Operation> {
         let mut groups: BTreeMap<_, (bool, Vec<&Operation>)> = BTreeMap::new();
         for operation in &self.history.operations {
@@ -177,7 +178,7 @@ impl<'h> SettledService<'h> {
         let undecided = |why: &str| (Kind::Undecided, why.to_owned(), Vec::new());
         let enough = |side: usize| {
             let [reads, writes] = self.served[side];
-            // Clients that wait for time-outs ask little; then the first half of the partition counts too.
+            // Clients that wait for timeouts send few requests, so count the whole partition for a silent side.
             let silent = reads.asked + writes.asked > 0 && reads.answered + writes.answered == 0;
             let whole = operations_on_side(
                 self.history,
@@ -263,7 +264,7 @@ impl<'h> SettledService<'h> {
         names.join(" and ")
     }
 
-    /// Not everybody was served, and what was served is as it was promised.
+    /// Classifies a store that gave up availability and kept its guarantee.
     fn classify_consistent(&self, linearizability: &Finding) -> (Kind, String, Vec<String>) {
         let writes = |side: &usize| self.served[*side][1].answered > 0;
         let (on, off): (Vec<usize>, Vec<usize>) = self.sides().partition(writes);
@@ -276,7 +277,7 @@ impl<'h> SettledService<'h> {
         let why = if off.is_empty() {
             format!("Each key was available on one side only, and the whole history is {history}.")
         } else {
-            let again = on.first().and_then(|side| self.again_after(*side));
+            let again = on.first().and_then(|side| self.time_to_first_write(*side));
             let again = again.map_or(String::new(), |after| {
                 format!(", starting {} after the partition began", words::duration(after))
             });
@@ -305,8 +306,8 @@ impl<'h> SettledService<'h> {
         (Kind::Cp, why, operations)
     }
 
-    /// How long after the cut a side's first write succeeded that began after it.
-    fn again_after(&self, side: usize) -> Option<u64> {
+    /// The time from the start of the partition until the first write invoked on `side` during it succeeded.
+    fn time_to_first_write(&self, side: usize) -> Option<u64> {
         let times = self.partition.phase_times(Phase::Partitioned);
         let from = times.start;
         let written = operations_on_side(self.history, self.partition, side, times)
@@ -314,7 +315,7 @@ impl<'h> SettledService<'h> {
         written.map(|write| end_time(write) - from).min()
     }
 
-    /// A request that was not answered on each of these sides; a write, if there is one.
+    /// Describes one unsuccessful request per side, preferably a write.
     fn find_refusals(&self, sides: impl IntoIterator<Item = usize>) -> Vec<String> {
         let refused = |side| {
             self.settled_operations(side)
@@ -328,7 +329,7 @@ impl<'h> SettledService<'h> {
             .collect()
     }
 
-    /// A write on one side that a later read on the other one did not see, and the first read there that did.
+    /// Describes a write, a read on another side that missed it, and the first fresh read there after healing.
     fn find_missed_write(&self) -> Vec<String> {
         let writes = writes_by_key(self.history);
         for side in self.sides() {

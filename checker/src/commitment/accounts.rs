@@ -17,7 +17,7 @@ pub fn transfers(history: &History, single_rows: bool) -> Vec<Finding> {
     vec![check_conserved(history), never_overdrawn(history, single_rows)]
 }
 
-/// The sum that a transaction adds to all accounts; none if that cannot be said.
+/// The net amount that a transaction adds to all accounts, if known.
 fn total_added(operation: &Operation) -> Option<i64> {
     let mut sum = 0_i64;
     for part in parse_parts(&operation.argument)? {
@@ -48,7 +48,7 @@ fn total_read(operation: &Operation) -> Option<i64> {
     Some(sum)
 }
 
-/// The key that a transaction's accounts belong to, `k0` for `k0.3`: transactions are filed under none.
+/// The key that groups a transaction's accounts: `k0` for `k0.3`. Transactions have no key of their own.
 fn group_key(operation: &Operation) -> Option<Key> {
     let parts = parse_parts(&operation.argument)?;
     let account = parts.first()?.row;
@@ -56,7 +56,7 @@ fn group_key(operation: &Operation) -> Option<Key> {
     Some(key.into())
 }
 
-/// All accounts of a key are one counter, which deposits increment and transfers leave as it is.
+/// Models the accounts of a key as one counter, which deposits increment and transfers leave unchanged.
 fn check_conserved(history: &History) -> Finding {
     let mut sums = History::default();
     let mut original: BTreeMap<usize, &Operation> = BTreeMap::new();
@@ -101,7 +101,7 @@ fn check_conserved(history: &History) -> Finding {
     finding
 }
 
-/// Puts the transactions into a witness that the counter's operations stand for.
+/// Replaces the counter operations in a witness with the original transactions.
 fn restore_transactions(witness: &mut Witness, original: &BTreeMap<usize, &Operation>) {
     let sum = |operation: &Operation| match operation.completion.value {
         Value::Int(sum) => sum,
@@ -146,22 +146,22 @@ fn restore_transactions(witness: &mut Witness, original: &BTreeMap<usize, &Opera
 }
 
 fn never_overdrawn(history: &History, single_rows: bool) -> Finding {
-    let overdrawn = |look: &RowObservation| matches!(look.saw, Value::Int(..0));
+    let overdrawn = |observation: &RowObservation| matches!(observation.saw, Value::Int(..0));
     let all = observations(history, single_rows);
     let witnesses: Vec<Witness> = all
         .iter()
-        .filter(|look| overdrawn(look))
+        .filter(|observation| overdrawn(observation))
         .take(super::MAX_WITNESSES)
-        .map(|look| Witness {
-            key: look.by.key.clone(),
-            operations: vec![look.by.clone()],
-            culprit: Some(look.by.id),
+        .map(|observation| Witness {
+            key: observation.by.key.clone(),
+            operations: vec![observation.by.clone()],
+            culprit: Some(observation.by.id),
             story: vec![
-                words::describe_operation(look.by),
+                words::describe_operation(observation.by),
                 format!(
                     "{} is overdrawn: it held {}.",
-                    look.row,
-                    words::short_value(look.saw)
+                    observation.row,
+                    words::short_value(observation.saw)
                 ),
             ],
             orders: Vec::new(),

@@ -37,7 +37,7 @@ impl Property {
     }
 
     /// The sentence for a history that has the property.
-    pub(super) fn valid_sentence(self, transactions: usize, looks: usize) -> String {
+    pub(super) fn valid_sentence(self, transactions: usize, row_reads: usize) -> String {
         match self {
             Property::Atomicity => {
                 format!(
@@ -47,7 +47,7 @@ impl Property {
             Property::Permanence => {
                 format!(
                     "No visible effect was undone in {}.",
-                    words::count(looks, "row read")
+                    words::count(row_reads, "row read")
                 )
             }
             Property::Validity => "No transaction took effect that a participant had to reject.".to_owned(),
@@ -57,7 +57,7 @@ impl Property {
     }
 }
 
-/// A transaction that appends an element of its own to each of its rows.
+/// A transaction that appends a unique element to each of its rows.
 struct Transaction<'h> {
     by: &'h Operation,
     appends: Vec<TransactionPart<'h>>,
@@ -65,28 +65,28 @@ struct Transaction<'h> {
     overdraws: Option<&'h str>,
 }
 
-/// How it is certain that a transaction took effect, and from when on.
+/// Evidence that a transaction had committed by some point.
 #[derive(Clone, Copy)]
 enum CommitEvidence<'h> {
-    /// Its client was told.
-    Told(u64),
-    /// A row showed it.
+    /// It was acknowledged at this event index.
+    Acknowledged(u64),
+    /// A read of a row returned its element.
     Seen(RowObservation<'h>),
 }
 
 impl CommitEvidence<'_> {
     fn at(&self) -> u64 {
         match self {
-            CommitEvidence::Told(at) => *at,
-            CommitEvidence::Seen(look) => look.by.returned(),
+            CommitEvidence::Acknowledged(at) => *at,
+            CommitEvidence::Seen(observation) => observation.by.returned(),
         }
     }
 }
 
-/// A history, sorted by rows.
+/// A history, grouped by row.
 pub(super) struct RowHistories<'h> {
     transactions: Vec<Transaction<'h>>,
-    /// The looks at each row, each with the elements that it showed.
+    /// The reads of each row, with the elements that they returned.
     rows: BTreeMap<&'h str, Vec<(RowObservation<'h>, BTreeSet<&'h Value>)>>,
 }
 
@@ -97,7 +97,7 @@ impl<'h> RowHistories<'h> {
         for by in history.operations.iter().filter(changes) {
             all.extend(parse_parts(&by.argument).map(|parts| (by, parts)));
         }
-        // Who was paid could be rich.
+        // An account that may have received a deposit could cover any withdrawal.
         let pays = |part: &&TransactionPart| match (part.name, part.value) {
             ("add", Value::Int(amount)) => *amount > 0,
             ("write" | "append", _) => true,
@@ -122,12 +122,14 @@ impl<'h> RowHistories<'h> {
         });
         let transactions = transactions.filter(|one| !one.appends.is_empty()).collect();
         let mut rows: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for look in observations(history, single_rows) {
-            let shown = match look.saw {
+        for observation in observations(history, single_rows) {
+            let shown = match observation.saw {
                 Value::List(elements) => elements.iter().collect(),
                 _ => BTreeSet::new(),
             };
-            rows.entry(look.row).or_default().push((look, shown));
+            rows.entry(observation.row)
+                .or_default()
+                .push((observation, shown));
         }
         RowHistories { transactions, rows }
     }
@@ -136,50 +138,52 @@ impl<'h> RowHistories<'h> {
         self.transactions.len()
     }
 
-    pub(super) fn count_looks(&self) -> usize {
+    pub(super) fn count_row_reads(&self) -> usize {
         self.rows.values().map(Vec::len).sum()
     }
 
-    /// Everything that is broken, with what shows it.
+    /// The violated properties, each with a witness.
     pub(super) fn find_broken(&self) -> Vec<(Property, Witness)> {
         let each = self.transactions.iter();
-        each.filter_map(|one| self.judge(one))
-            .chain(self.find_doubled())
+        each.filter_map(|one| self.check_transaction(one))
+            .chain(self.find_duplicates())
             .collect()
     }
 
-    /// The first look at a row that shows an element.
+    /// The first read that returned the element appended by `part`.
     fn first_seen(&self, part: &TransactionPart<'h>) -> Option<RowObservation<'h>> {
-        let looks = self.rows.get(part.row)?.iter();
-        let shown = looks.filter(|(_, shown)| shown.contains(part.value));
-        shown.map(|(look, _)| *look).min_by_key(|look| look.by.returned())
+        let row_reads = self.rows.get(part.row)?.iter();
+        let shown = row_reads.filter(|(_, shown)| shown.contains(part.value));
+        shown
+            .map(|(observation, _)| *observation)
+            .min_by_key(|observation| observation.by.returned())
     }
 
-    /// The transactions that saw it in some row.
+    /// The ids of the transactions that saw `one` in some row.
     fn seen_together(&self, one: &Transaction<'h>) -> BTreeSet<usize> {
-        let looks = one.appends.iter().flat_map(|part| {
-            let looks = self.rows.get(part.row).into_iter().flatten();
-            looks.filter(|(_, shown)| shown.contains(part.value))
+        let row_reads = one.appends.iter().flat_map(|part| {
+            let row_reads = self.rows.get(part.row).into_iter().flatten();
+            row_reads.filter(|(_, shown)| shown.contains(part.value))
         });
-        let reads = looks.filter(|(look, _)| look.by.f == Function::Txn);
-        reads.map(|(look, _)| look.by.id).collect()
+        let reads = row_reads.filter(|(observation, _)| observation.by.f == Function::Txn);
+        reads.map(|(observation, _)| observation.by.id).collect()
     }
 
-    /// The violations of a transaction.
-    fn judge(&self, one: &Transaction<'h>) -> Option<(Property, Witness)> {
+    /// The first violation found for a transaction.
+    fn check_transaction(&self, one: &Transaction<'h>) -> Option<(Property, Witness)> {
         let seen: Vec<RowObservation> = one
             .appends
             .iter()
             .filter_map(|part| self.first_seen(part))
             .collect();
-        let first = seen.iter().min_by_key(|look| look.by.returned());
-        let is_told = one.by.completion.outcome == Outcome::Ok;
+        let first = seen.iter().min_by_key(|observation| observation.by.returned());
+        let is_acknowledged = one.by.completion.outcome == Outcome::Ok;
         let named = format!("Transaction {}", words::short_value(one.appends[0].value));
         if let Some(account) = one.overdraws
-            && (is_told || first.is_some())
+            && (is_acknowledged || first.is_some())
         {
-            let how = first.map_or("was acknowledged".to_owned(), |look| {
-                format!("took effect in {}", look.row)
+            let how = first.map_or("was acknowledged".to_owned(), |observation| {
+                format!("took effect in {}", observation.row)
             });
             let end = format!(
                 "{named} {how}, although it would overdraw {account}, which never received a deposit."
@@ -189,24 +193,33 @@ impl<'h> RowHistories<'h> {
                 build_witness(one.by, first.copied(), None, end),
             ));
         }
-        if let (Outcome::Fail, Some(look)) = (one.by.completion.outcome, first) {
-            let end = format!("{named} was reported as failed, but {} contains it.", look.row);
-            return Some((Property::Answers, build_witness(one.by, Some(*look), None, end)));
+        if let (Outcome::Fail, Some(observation)) = (one.by.completion.outcome, first) {
+            let end = format!(
+                "{named} was reported as failed, but {} contains it.",
+                observation.row
+            );
+            return Some((
+                Property::Answers,
+                build_witness(one.by, Some(*observation), None, end),
+            ));
         }
-        let told = is_told.then(|| CommitEvidence::Told(one.by.returned()));
-        let proof = [told, first.map(|look| CommitEvidence::Seen(*look))];
+        let acknowledged = is_acknowledged.then(|| CommitEvidence::Acknowledged(one.by.returned()));
+        let proof = [
+            acknowledged,
+            first.map(|observation| CommitEvidence::Seen(*observation)),
+        ];
         let proof = proof.into_iter().flatten().min_by_key(CommitEvidence::at)?;
-        // What one transaction read, it read at one instant.
+        // A transaction reads all its rows from one snapshot.
         let together: BTreeSet<usize> = self.seen_together(one);
         let (part, missing) = one.appends.iter().find_map(|part| {
-            let mut looks = self.rows.get(part.row)?.iter();
-            let lacks = |(look, shown): &&(RowObservation, BTreeSet<&Value>)| {
-                let late = look.by.invoked.index > proof.at() || together.contains(&look.by.id);
+            let mut row_reads = self.rows.get(part.row)?.iter();
+            let lacks = |(observation, shown): &&(RowObservation, BTreeSet<&Value>)| {
+                let late = observation.by.invoked.index > proof.at() || together.contains(&observation.by.id);
                 late && !shown.contains(part.value)
             };
-            looks.find(lacks).map(|(look, _)| (part, *look))
+            row_reads.find(lacks).map(|(observation, _)| (part, *observation))
         })?;
-        let elsewhere = seen.iter().find(|look| look.row != part.row);
+        let elsewhere = seen.iter().find(|observation| observation.row != part.row);
         let (property, shows, end) = match (elsewhere, self.first_seen(part), proof) {
             (Some(other), ..) => {
                 let end = format!(
@@ -237,26 +250,26 @@ impl<'h> RowHistories<'h> {
         Some((property, build_witness(one.by, shows, Some(missing), end)))
     }
 
-    /// Elements that one transaction read in two rows in different orders, though both began in the same row.
+    /// Finds pairs of transactions that began in the same row, but that one reader saw in opposite orders in two rows.
     pub(super) fn find_disordered(&self) -> Vec<Witness> {
         let mut began: BTreeMap<&Value, &Transaction> = BTreeMap::new();
         for one in &self.transactions {
             began.insert(one.appends[0].value, one);
         }
         let mut seen: BTreeMap<(usize, &str), &Value> = BTreeMap::new();
-        for (look, _) in self.rows.values().flatten() {
-            seen.insert((look.by.id, look.row), look.saw);
+        for (observation, _) in self.rows.values().flatten() {
+            seen.insert((observation.by.id, observation.row), observation.saw);
         }
-        let place = |list: &Value, element: &Value| match list {
+        let index_of = |list: &Value, element: &Value| match list {
             Value::List(elements) => elements.iter().position(|one| one == element),
             _ => None,
         };
         let mut witnesses = Vec::new();
-        for (look, _) in self.rows.values().flatten() {
-            let Value::List(elements) = look.saw else {
+        for (observation, _) in self.rows.values().flatten() {
+            let Value::List(elements) = observation.saw else {
                 continue;
             };
-            // The last transaction from each row, and its place there.
+            // By originating row: the index there and the element of the last transaction seen.
             let mut last: BTreeMap<&str, (usize, &Value)> = BTreeMap::new();
             for element in elements.iter() {
                 let Some(one) = began.get(element) else {
@@ -264,9 +277,9 @@ impl<'h> RowHistories<'h> {
                 };
                 let first = one.appends[0].row;
                 let there = seen
-                    .get(&(look.by.id, first))
-                    .and_then(|list| place(list, element));
-                let Some(there) = there.filter(|_| first != look.row) else {
+                    .get(&(observation.by.id, first))
+                    .and_then(|list| index_of(list, element));
+                let Some(there) = there.filter(|_| first != observation.row) else {
                     continue;
                 };
                 if let Some((before, earlier)) = last.insert(first, (there, element))
@@ -276,9 +289,9 @@ impl<'h> RowHistories<'h> {
                         "{first} has transaction {} before {}, but {} has them in the opposite order.",
                         words::short_value(element),
                         words::short_value(earlier),
-                        look.row
+                        observation.row
                     );
-                    witnesses.push(build_witness(one.by, Some(*look), None, end));
+                    witnesses.push(build_witness(one.by, Some(*observation), None, end));
                 }
             }
         }
@@ -286,14 +299,14 @@ impl<'h> RowHistories<'h> {
     }
 
     /// Rows that show an element more than once.
-    fn find_doubled(&self) -> impl Iterator<Item = (Property, Witness)> {
+    fn find_duplicates(&self) -> impl Iterator<Item = (Property, Witness)> {
         let wrote = |element: &Value| {
             let mut all = self.transactions.iter();
             all.find(|one| one.appends.iter().any(|part| part.value == element))
         };
-        self.rows.values().filter_map(move |looks| {
-            looks.iter().find_map(|(look, shown)| {
-                let Value::List(elements) = look.saw else {
+        self.rows.values().filter_map(move |row_reads| {
+            row_reads.iter().find_map(|(observation, shown)| {
+                let Value::List(elements) = observation.saw else {
                     return None;
                 };
                 if elements.len() == shown.len() {
@@ -303,38 +316,38 @@ impl<'h> RowHistories<'h> {
                 let twice = elements.iter().find(|element| !known.insert(*element))?;
                 let end = format!(
                     "{} contains transaction {} more than once.",
-                    look.row,
+                    observation.row,
                     words::short_value(twice)
                 );
                 Some((
                     Property::Once,
-                    build_witness(wrote(twice)?.by, Some(*look), None, end),
+                    build_witness(wrote(twice)?.by, Some(*observation), None, end),
                 ))
             })
         })
     }
 }
 
-/// The row, and who answered if that is who owns it: `k0.3 on n4`.
-fn describe_place(look: &RowObservation) -> String {
-    match &look.by.completion.node {
-        Some(node) if look.by.f == Function::Read => format!("{} on {node}", look.row),
-        _ => look.row.to_owned(),
+/// Names the row and, for a single-row read, the node that served it: `k0.3 on n4`.
+fn describe_place(observation: &RowObservation) -> String {
+    match &observation.by.completion.node {
+        Some(node) if observation.by.f == Function::Read => format!("{} on {node}", observation.row),
+        _ => observation.row.to_owned(),
     }
 }
 
-/// The transaction, where it was seen, and where it was missed.
+/// A witness of the transaction, a read that saw it, and a read that missed it.
 fn build_witness(
     by: &Operation,
     shows: Option<RowObservation>,
     lacks: Option<RowObservation>,
     end: String,
 ) -> Witness {
-    let culprit = lacks.or(shows).map_or(by.id, |look| look.by.id);
+    let culprit = lacks.or(shows).map_or(by.id, |observation| observation.by.id);
     let mut operations = vec![by.clone()];
-    for look in [shows, lacks].into_iter().flatten() {
-        if operations.iter().all(|known| known.id != look.by.id) {
-            operations.push(look.by.clone());
+    for observation in [shows, lacks].into_iter().flatten() {
+        if operations.iter().all(|known| known.id != observation.by.id) {
+            operations.push(observation.by.clone());
         }
     }
     operations.sort_by_key(|operation| operation.id);

@@ -31,10 +31,10 @@ use crate::words;
 pub use accounts::transfers;
 use effects::{Property, RowHistories};
 
-/// The most witnesses that a finding carries.
+/// The maximum number of witnesses per finding.
 const MAX_WITNESSES: usize = 10;
 
-/// One part of a transaction, as it stands in a history: `["append", "k0.1", 17]`.
+/// One micro-operation of a transaction: `["append", "k0.1", 17]`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TransactionPart<'h> {
     pub(crate) name: &'h str,
@@ -42,7 +42,7 @@ pub(crate) struct TransactionPart<'h> {
     pub(crate) value: &'h Value,
 }
 
-/// The parts that a value lists; none where it is no transaction.
+/// Parses the micro-operations, or returns `None` if the value is not a transaction.
 pub(crate) fn parse_parts(value: &Value) -> Option<Vec<TransactionPart<'_>>> {
     match value {
         Value::List(parts) => parts.iter().map(parse_part).collect(),
@@ -60,7 +60,7 @@ fn parse_part(value: &Value) -> Option<TransactionPart<'_>> {
     }
 }
 
-/// A row as somebody saw it.
+/// One read of a row.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RowObservation<'h> {
     pub(crate) by: &'h Operation,
@@ -68,20 +68,20 @@ pub(crate) struct RowObservation<'h> {
     pub(crate) saw: &'h Value,
 }
 
-/// Everything that clients saw; of reads of single rows only if these count.
+/// All successful reads of rows. Reads outside transactions are included only if `single_rows` is set.
 pub(crate) fn observations(history: &History, single_rows: bool) -> Vec<RowObservation<'_>> {
-    let mut looks = Vec::new();
+    let mut row_reads = Vec::new();
     let done = |operation: &&Operation| operation.completion.outcome == Outcome::Ok;
     for by in history.operations.iter().filter(done) {
         let saw = &by.completion.value;
         match (&by.f, by.key.as_deref()) {
-            (Function::Read, Some(row)) if single_rows => looks.push(RowObservation { by, row, saw }),
+            (Function::Read, Some(row)) if single_rows => row_reads.push(RowObservation { by, row, saw }),
             (Function::Txn, _) => {
                 let read = parse_parts(saw)
                     .into_iter()
                     .flatten()
                     .filter(|part| part.name == "read");
-                looks.extend(read.map(|part| RowObservation {
+                row_reads.extend(read.map(|part| RowObservation {
                     by,
                     row: part.row,
                     saw: part.value,
@@ -90,7 +90,7 @@ pub(crate) fn observations(history: &History, single_rows: bool) -> Vec<RowObser
             _ => {}
         }
     }
-    looks
+    row_reads
 }
 
 /// Checks transactions that append to rows, and returns one finding per property.
@@ -101,7 +101,7 @@ pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
     let effects = RowHistories::new(history, isolated);
     let mut left = effects.find_broken();
     let transactions = effects.count_transactions();
-    let looks = effects.count_looks();
+    let row_reads = effects.count_row_reads();
     let half_done = if isolated { 0 } else { half_done(history) };
     Property::ALL
         .iter()
@@ -114,11 +114,11 @@ pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
             let witnesses: Vec<Witness> = witnesses.take(MAX_WITNESSES).collect();
             let (verdict, sentence) = match witnesses.first().and_then(|witness| witness.story.last()) {
                 Some(sentence) => (Verdict::Invalid, with_count_of_others(sentence, count)),
-                None if looks == 0 => (
+                None if row_reads == 0 => (
                     Verdict::Unknown,
                     words::describe_undecided(&["no row was read successfully".to_owned()]),
                 ),
-                None => (Verdict::Valid, property.valid_sentence(transactions, looks)),
+                None => (Verdict::Valid, property.valid_sentence(transactions, row_reads)),
             };
             let sentence = match half_done {
                 1.. if *property == Property::Atomicity && verdict == Verdict::Valid => {
@@ -141,7 +141,7 @@ pub fn in_order(history: &History) -> Finding {
     let witnesses = effects.find_disordered();
     let (verdict, sentence) = match witnesses.first().and_then(|witness| witness.story.last()) {
         Some(sentence) => (Verdict::Invalid, with_count_of_others(sentence, witnesses.len())),
-        None if effects.count_looks() == 0 => (
+        None if effects.count_row_reads() == 0 => (
             Verdict::Unknown,
             words::describe_undecided(&["no row was read successfully".to_owned()]),
         ),
@@ -161,7 +161,7 @@ pub fn half_done(history: &History) -> usize {
     broken.iter().filter(|(property, _)| seen(property)).count()
 }
 
-/// The sentence, and how many others there are of which it could be said.
+/// Appends the number of violations if there are several.
 fn with_count_of_others(sentence: &str, count: usize) -> String {
     match count {
         0 | 1 => sentence.to_owned(),

@@ -23,7 +23,7 @@ use crate::models::Unsupported;
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// The most witnesses that a finding carries.
+/// The maximum number of witnesses per finding.
 const MAX_WITNESSES: usize = 10;
 
 /// Checks every read of every key's counter. All counters start at `initial`.
@@ -37,7 +37,7 @@ pub fn classify(history: &History, initial: i64, budget: &Budget) -> Classified 
     check_with(history, initial, true, budget).unwrap_or_else(|spent| undecided(history, "counter", spent))
 }
 
-/// The same for increments that may be visible in part.
+/// Checks only the bounds, for increments that may be partly visible.
 pub(crate) fn check_bounds(history: &History, initial: i64, budget: &Budget) -> Classified {
     check_with(history, initial, false, budget).unwrap_or_else(|spent| undecided(history, "counter", spent))
 }
@@ -67,7 +67,7 @@ fn check_with(history: &History, initial: i64, atomic: bool, budget: &Budget) ->
         }
     }
     let mut violations = violated.len();
-    // Those that it takes few operations to show: since a read there are fewer than since the beginning.
+    // Prefer bounds relative to an earlier read: their witnesses are smaller.
     violated.sort_by_key(|(_, _, read, bound)| (bound.since.is_none(), read.operation.returned()));
     violated.truncate(MAX_WITNESSES);
     let mut witnesses: Vec<(AnomalyKind, Witness)> = violated
@@ -147,19 +147,19 @@ struct CounterHistory<'h> {
     /// In the order of invocation; those that failed are left out.
     increments: Vec<Increment<'h>>,
     reads: Vec<Read<'h>>,
-    /// Sums over the first so many by invocation: of negative and of positive increments.
+    /// Prefix sums of the negative and the positive increments, by invocation index.
     invoked: Vec<(u64, [i128; 2])>,
-    /// The same over acknowledged ones by completion.
+    /// Prefix sums of the acknowledged increments, by completion index.
     returned: Vec<(u64, [i128; 2])>,
     /// Reads by completion: (completion, position in `reads`).
     finished: Vec<(u64, usize)>,
-    /// When the first operation was invoked that a counter does not have: what it added, nobody can say.
-    strange: Option<u64>,
+    /// The invocation index of the first unsupported operation, after which the value is unknown.
+    first_unsupported: Option<u64>,
 }
 
 /// A bound that a read breaks.
 struct ViolatedBound<'h> {
-    /// The read since which increments were counted; the beginning otherwise.
+    /// The earlier read that the bound is relative to, and its value. `None` means the initial value.
     since: Option<(&'h Operation, i128)>,
     low: i128,
     high: i128,
@@ -198,7 +198,7 @@ impl<'h> CounterHistory<'h> {
                     Value::Int(delta) => i128::from(delta),
                     Value::Nil => 1,
                     ref other => {
-                        self.strange.get_or_insert(operation.invoked.index);
+                        self.first_unsupported.get_or_insert(operation.invoked.index);
                         return Err(format!(
                             "operation {} increments by {other}, which is not an integer",
                             operation.id
@@ -224,7 +224,7 @@ impl<'h> CounterHistory<'h> {
             }
             (_, outcome) => {
                 if outcome != Outcome::Fail {
-                    self.strange.get_or_insert(operation.invoked.index);
+                    self.first_unsupported.get_or_insert(operation.invoked.index);
                 }
                 Err(Unsupported::function("counter", operation).to_string())
             }
@@ -232,7 +232,7 @@ impl<'h> CounterHistory<'h> {
     }
 
     fn prepare(&mut self) {
-        let known = self.strange.unwrap_or(u64::MAX);
+        let known = self.first_unsupported.unwrap_or(u64::MAX);
         self.reads.retain(|read| read.operation.returned() < known);
         let entry = |increment: &Increment| (increment.operation.invoked.index, increment.delta);
         self.invoked = running_sums(self.increments.iter().map(entry).collect());
@@ -256,13 +256,13 @@ impl<'h> CounterHistory<'h> {
 
     /// The bound that the read breaks, if any.
     fn violated_bound(&self, read: &Read<'h>, initial: i64) -> Option<ViolatedBound<'h>> {
-        let sure = sums_before(&self.returned, read.operation.invoked.index);
+        let definite = sums_before(&self.returned, read.operation.invoked.index);
         let possible = sums_before(&self.invoked, read.operation.returned());
         let start = i128::from(initial);
         let base = ViolatedBound {
             since: None,
-            low: start + sure[0] + sure[1] + (possible[0] - sure[0]),
-            high: start + sure[0] + sure[1] + (possible[1] - sure[1]),
+            low: start + definite[0] + definite[1] + (possible[0] - definite[0]),
+            high: start + definite[0] + definite[1] + (possible[1] - definite[1]),
         };
         let close = self.since_last_read(read);
         [close, Some(base)]
@@ -277,8 +277,8 @@ impl<'h> CounterHistory<'h> {
             .finished
             .partition_point(|(at, _)| *at < read.operation.invoked.index);
         let earlier = &self.reads[self.finished[count.checked_sub(1)?].1];
-        let sure = self.increments_between(earlier.operation, read.operation);
-        let sums = sure.iter().fold([0, 0], |sum, increment| {
+        let definite = self.increments_between(earlier.operation, read.operation);
+        let sums = definite.iter().fold([0, 0], |sum, increment| {
             let [low, high] = parts(increment.delta);
             [sum[0] + low, sum[1] + high]
         });
@@ -304,10 +304,10 @@ impl<'h> CounterHistory<'h> {
             .collect()
     }
 
-    /// The read, and as many sure increments as it takes to break the bound if all others may be left out.
+    /// Builds a witness from the read and the fewest acknowledged increments that prove the violation.
     fn explain(&self, key: Option<&Key>, read: &Read, bound: &ViolatedBound, initial: i64) -> Witness {
         let too_low = read.value < bound.low;
-        let mut sure: Vec<&Increment> = match bound.since {
+        let mut definite: Vec<&Increment> = match bound.since {
             Some((earlier, _)) => self.increments_between(earlier, read.operation),
             None => {
                 let before =
@@ -315,23 +315,23 @@ impl<'h> CounterHistory<'h> {
                 self.increments.iter().filter(before).collect()
             }
         };
-        sure.retain(|increment| {
+        definite.retain(|increment| {
             if too_low {
                 increment.delta > 0
             } else {
                 increment.delta < 0
             }
         });
-        let total: i128 = sure.iter().map(|increment| increment.delta).sum();
+        let total: i128 = definite.iter().map(|increment| increment.delta).sum();
         let mut slack = if too_low {
             bound.low - read.value
         } else {
             read.value - bound.high
         };
-        // Those that are left out weaken the bound; leave out the smallest while it still breaks.
-        sure.sort_by_key(|increment| (increment.delta.abs(), increment.operation.id));
+        // Omitting an increment weakens the bound. Omit the smallest ones as long as it stays violated.
+        definite.sort_by_key(|increment| (increment.delta.abs(), increment.operation.id));
         let mut needed = Vec::new();
-        for increment in sure {
+        for increment in definite {
             if slack > increment.delta.abs() {
                 slack -= increment.delta.abs();
             } else {

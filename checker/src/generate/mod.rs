@@ -14,8 +14,8 @@ use rand_chacha::ChaCha8Rng;
 use crate::history::{Event, EventKind, Function, Key, Process, Value};
 use crate::models::ModelName;
 use object::{
-    ACQUIRE, ClientRequest, GENERATE, LEASE_NS, RELEASE, RENEW, Response, SimulatedObject, apply_micro_op,
-    change_and_ask,
+    ACQUIRE, ClientRequest, GENERATE, LEASE_NS, RELEASE, RENEW, Response, SimulatedObject, micro_op,
+    update_and_query,
 };
 use plant::SceneStep;
 
@@ -114,17 +114,15 @@ impl Load {
         !(always_unique || self.is_collection() || self.is_lock() || self.is_counter())
     }
 
-    /// Whether it is about who holds something.
     fn is_lock(self) -> bool {
         matches!(self, Load::Mutex | Load::FencedLock | Load::Lease)
     }
 
-    /// Whether it is about a sum.
     fn is_counter(self) -> bool {
         matches!(self, Load::Counter | Load::LinearizableCounter)
     }
 
-    /// Whether values are put in and taken out.
+    /// Whether the object is a queue or a stack.
     fn is_collection(self) -> bool {
         matches!(self, Load::FifoQueue | Load::UnorderedQueue | Load::Stack)
     }
@@ -201,7 +199,7 @@ struct OpenOperation {
     key: usize,
     argument: Value,
     done: Option<Response>,
-    /// The client's step in a planted violation.
+    /// Set if the operation is a step of the injected violation.
     step: Option<SceneStep>,
 }
 
@@ -218,15 +216,15 @@ pub struct Generator {
     time: u64,
     events: VecDeque<Event>,
     recorded: u64,
-    /// The remaining steps of the planted violation.
+    /// The remaining steps of the injected violation.
     scene: VecDeque<SceneStep>,
-    /// Whether it has begun.
-    on_stage: bool,
-    /// The states or values that later steps of the scene refer to.
+    /// Whether the injected violation has begun.
+    injecting: bool,
+    /// States or values that its later steps refer to.
     remembered: Value,
     second: Value,
     planted: Option<u64>,
-    /// Keys that have to be read or emptied yet at the end, and whether that has begun; then nothing goes unknown.
+    /// The number of keys that still need a final read or drain. Once `closing` is set, no operation is indeterminate.
     last_reads: usize,
     closing: bool,
 }
@@ -251,7 +249,7 @@ impl Generator {
         let keys: Vec<Key> = (0..recipe.keys.max(1))
             .map(|key| Key::from(format!("k{key}")))
             .collect();
-        // Transactions are on one object, whose registers the keys are; and all ids come from one place.
+        // Transactions use one object whose registers are the keys, and all ids come from one generator.
         let single = matches!(load, Load::MultiRegister | Load::UniqueIds);
         let objects = vec![SimulatedObject::new(load, keys.len()); if single { 1 } else { keys.len() }];
         let plant = recipe.plant.filter(|plant| plant.fits(recipe.load));
@@ -268,7 +266,7 @@ impl Generator {
             scene: plant
                 .map(|plant| plant.build_scene(recipe.load))
                 .unwrap_or_default(),
-            on_stage: false,
+            injecting: false,
             remembered: Value::Nil,
             second: Value::Nil,
             planted: None,
@@ -297,7 +295,7 @@ impl Generator {
             return true;
         }
         if self.open.is_empty() {
-            return self.read_at_last();
+            return self.run_final_phase();
         }
         let chosen = self.rng.random_range(0..self.open.len());
         match self.open[chosen].done {
@@ -312,23 +310,23 @@ impl Generator {
         self.next_process - 1
     }
 
-    /// What is left of the scene if the history was too short for it, and then the final reads.
-    fn read_at_last(&mut self) -> bool {
+    /// Runs any remaining steps of the injected violation, then the final reads.
+    fn run_final_phase(&mut self) -> bool {
         if self.continue_scene() {
             return true;
         }
         let Some(key) = self.last_reads.checked_sub(1) else {
             if self.closing && self.recipe.load.is_collection() && self.recipe.plant == Some(Plant::LostWrite)
             {
-                // That it is lost shows only when everything else has been taken out.
+                // The loss is visible only once the collection has been drained.
                 self.planted = Some(self.recorded - 1);
             }
             return false;
         };
         (self.last_reads, self.closing) = (key, true);
         let process = self.new_process();
-        let (_, ask) = change_and_ask(self.recipe.load);
-        self.begin(process, ask, key, Value::Nil, None);
+        let (_, query) = update_and_query(self.recipe.load);
+        self.begin(process, query, key, Value::Nil, None);
         true
     }
 
@@ -341,11 +339,11 @@ impl Generator {
             done: None,
             step,
         };
-        let asked = Response {
+        let invoke_event = Response {
             kind: EventKind::Invoke,
             ..Response::ok(open.argument.clone())
         };
-        self.record(&open, asked);
+        self.record(&open, invoke_event);
         self.open.push(open);
     }
 
@@ -383,7 +381,7 @@ impl Generator {
         }
     }
 
-    /// A value that nobody else writes.
+    /// A value that no other operation writes.
     fn unique_value(&mut self) -> Value {
         self.unique += 1;
         let above = self.recipe.values.map_or(0, |values| values as i64);
@@ -392,7 +390,7 @@ impl Generator {
 
     fn invoke(&mut self, process: u64) {
         let half = self.started >= self.recipe.operations / 2;
-        if half && !self.on_stage && self.continue_scene() {
+        if half && !self.injecting && self.continue_scene() {
             return;
         }
         self.started += 1;
@@ -405,19 +403,19 @@ impl Generator {
     fn next_request(&mut self, process: u64, key: usize) -> (Function, Value) {
         let choice = self.rng.random_range(0..100);
         let load = self.recipe.load;
-        let (change, ask) = change_and_ask(load);
+        let (change, query) = update_and_query(load);
         match load {
             Load::Mutex | Load::FencedLock | Load::Lease => self.lock_or_unlock(process, key, choice),
-            Load::MultiRegister => (Function::Txn, self.draw_transaction()),
+            Load::MultiRegister => (Function::Txn, self.random_transaction()),
             Load::UniqueIds => (GENERATE.into(), Value::Nil),
             Load::Set if choice < 95 => (Function::Add, self.unique_value()),
             Load::LinearizableSet if choice < 70 => {
-                // Below all that are unique.
+                // Negative, to avoid colliding with unique values.
                 let element = Value::Int(-self.rng.random_range(1..=ELEMENTS));
                 let f = ["add", "remove", "contains"][self.rng.random_range(0..3)];
                 (f.into(), element)
             }
-            _ if choice < 50 || matches!(load, Load::Set | Load::LinearizableSet) => (ask, Value::Nil),
+            _ if choice < 50 || matches!(load, Load::Set | Load::LinearizableSet) => (query, Value::Nil),
             _ if load.is_counter() => (change, Value::Int(self.rng.random_range(1..6))),
             Load::KeyValue | Load::VersionedRegister if choice < 55 => (Function::Delete, Value::Nil),
             Load::CasRegister | Load::KeyValue | Load::VersionedRegister if choice >= 70 => {
@@ -431,7 +429,7 @@ impl Generator {
         }
     }
 
-    /// Whoever holds a lock releases it; whoever holds a lease may renew it as well.
+    /// The holder releases the lock, or may renew a lease. Other clients try to acquire it.
     fn lock_or_unlock(&self, process: u64, key: usize, choice: u32) -> (Function, Value) {
         let mine = self.objects[key].holder == Some(process);
         let f = match (mine, self.recipe.load) {
@@ -448,7 +446,7 @@ impl Generator {
     }
 
     /// A read or a write of one register, or of two.
-    fn draw_transaction(&mut self) -> Value {
+    fn random_transaction(&mut self) -> Value {
         let registers = self.keys.len();
         let first = self.rng.random_range(0..registers);
         let second = (first + 1 + self.rng.random_range(0..registers)) % registers;
@@ -458,21 +456,21 @@ impl Generator {
                 continue;
             }
             steps.push(if self.rng.random_bool(0.5) {
-                apply_micro_op("read", register, Value::Nil)
+                micro_op("read", register, Value::Nil)
             } else {
-                apply_micro_op("write", register, self.fresh_value())
+                micro_op("write", register, self.fresh_value())
             });
         }
         steps.into()
     }
 
-    /// Invokes the next step of the planted violation. False if there is none.
+    /// Invokes the next step of the injected violation. Returns false if none is left.
     fn continue_scene(&mut self) -> bool {
         let Some(step) = self.scene.pop_front() else {
             return false;
         };
         self.started += 1;
-        self.on_stage = true;
+        self.injecting = true;
         let (process, f, argument) = self.invocation(step);
         self.begin(process, f, plant::KEY, argument, Some(step));
         true
@@ -485,10 +483,10 @@ impl Generator {
         }
         let load = self.recipe.load;
         let f = &self.open[chosen].f;
-        // A client that does not know whether it holds the lock could never give it back.
+        // A client that does not know whether it holds the lock could never release it.
         let lock = matches!(load, Load::Mutex | Load::FencedLock);
         let always_known = (lock && f.name() == RELEASE)
-            || (load.is_collection() && *f == change_and_ask(load).1)
+            || (load.is_collection() && *f == update_and_query(load).1)
             || self.closing;
         let unknown = self.rng.random_range(0..1000) < self.recipe.unknown_permille && !always_known;
         let happens = !unknown || (self.rng.random_bool(0.5) && !lock);
@@ -498,7 +496,7 @@ impl Generator {
             .or_else(|| Some(Response::unknown(self.open[chosen].argument.clone())));
     }
 
-    /// Lets an operation take effect; how it completes.
+    /// Applies an open operation, and returns its response.
     fn apply(&mut self, chosen: usize) -> Response {
         let OpenOperation {
             process,
@@ -522,7 +520,7 @@ impl Generator {
         let kind = done.kind;
         self.record(&open, done);
         if self.closing && self.recipe.load.is_collection() && kind == EventKind::Ok {
-            // There may be more.
+            // Keep draining this key.
             self.last_reads += 1;
         }
         if open.step.is_some() {
@@ -542,5 +540,5 @@ impl Generator {
     }
 }
 
-/// From how many elements clients of a set choose.
+/// The number of distinct elements in the linearizable set workload.
 const ELEMENTS: i64 = 6;

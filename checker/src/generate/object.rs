@@ -11,16 +11,16 @@ pub(super) const GENERATE: &str = "generate";
 /// How long a lease lasts, in nanoseconds: a few dozen events.
 pub(super) const LEASE_NS: i64 = 2_000_000;
 
-/// One object, whichever the load has.
+/// The state of one object, for any workload.
 #[derive(Clone, Debug)]
 pub(super) struct SimulatedObject {
-    /// Its value; of queues, stacks and sets a list.
+    /// Its value, which is a list for queues, stacks and sets.
     pub state: Value,
     /// The holder of the lock or the lease.
     pub holder: Option<u64>,
     /// The last version, token or id.
     pub number: i64,
-    /// Until when the lease lasts, in nanoseconds.
+    /// When the lease expires, in nanoseconds.
     pub until: u64,
 }
 
@@ -91,59 +91,59 @@ impl SimulatedObject {
         }
     }
 
-    /// Lets an operation take effect; how it completes.
-    pub(super) fn apply(&mut self, asked: &ClientRequest) -> Response {
-        let mut done = self.apply_request(asked);
-        if asked.load == Load::VersionedRegister {
-            let changes = asked.f != &Function::Read && done.kind == EventKind::Ok;
+    /// Applies a request, and returns its response.
+    pub(super) fn apply(&mut self, request: &ClientRequest) -> Response {
+        let mut response = self.apply_request(request);
+        if request.load == Load::VersionedRegister {
+            let changes = request.f != &Function::Read && response.kind == EventKind::Ok;
             self.number += i64::from(changes);
-            done.version = u64::try_from(self.number).ok();
+            response.version = u64::try_from(self.number).ok();
         }
-        done
+        response
     }
 
-    fn apply_request(&mut self, asked: &ClientRequest) -> Response {
-        let argument = asked.argument;
+    fn apply_request(&mut self, request: &ClientRequest) -> Response {
+        let argument = request.argument;
         let state = &mut self.state;
-        let mut done = Response::ok(argument.clone());
-        match (asked.f.name(), argument) {
+        let mut response = Response::ok(argument.clone());
+        match (request.f.name(), argument) {
             ("write", value) => *state = value.clone(),
             ("delete", _) => *state = Value::Nil,
-            ("add", element) if asked.load == Load::LinearizableSet && list_contains(state, element) => {}
+            ("add", element) if request.load == Load::LinearizableSet && list_contains(state, element) => {}
             ("append" | "add" | "enqueue" | "push", value) => *state = with_element(state, value),
             ("increment", Value::Int(more)) => *state = plus(state, *more),
             ("cas", Value::List(pair)) if pair[0] == *state => *state = pair[1].clone(),
             ("cas", _) => {
-                done = Response::fail(argument.clone(), PRECONDITION_FAILED);
-                done.observed = (asked.load != Load::VersionedRegister).then(|| state.clone());
+                response = Response::fail(argument.clone(), PRECONDITION_FAILED);
+                response.observed = (request.load != Load::VersionedRegister).then(|| state.clone());
             }
-            ("read", _) => done.value = state.clone(),
+            ("read", _) => response.value = state.clone(),
             ("remove", element) => *state = without_elements(state, |other| other == element),
-            ("contains", element) => done.value = Value::Bool(list_contains(state, element)),
-            ("txn", Value::List(steps)) => done.value = apply_transaction(state, steps),
-            ("dequeue" | "pop", _) => done = self.take_next(asked.load),
+            ("contains", element) => response.value = Value::Bool(list_contains(state, element)),
+            ("txn", Value::List(steps)) => response.value = apply_transaction(state, steps),
+            ("dequeue" | "pop", _) => response = self.take_next(request.load),
             (GENERATE, _) => {
                 self.number += 1;
-                done.value = Value::Int(self.number);
+                response.value = Value::Int(self.number);
             }
-            _ => done = self.lock(asked),
+            _ => response = self.lock(request),
         }
-        done
+        response
     }
 
     /// The next value out of a queue or a stack.
     fn take_next(&mut self, load: Load) -> Response {
         let held = elements(&self.state);
-        let place = match load {
+        let index = match load {
             Load::FifoQueue => 0,
             Load::Stack => held.len().saturating_sub(1),
             _ => held.len() / 2,
         };
-        match held.get(place).cloned() {
+        match held.get(index).cloned() {
             Some(taken) => {
-                self.state = held[..place]
+                self.state = held[..index]
                     .iter()
-                    .chain(&held[place + 1..])
+                    .chain(&held[index + 1..])
                     .cloned()
                     .collect::<Vec<_>>()
                     .into();
@@ -160,17 +160,17 @@ impl SimulatedObject {
         there
     }
 
-    fn lock(&mut self, asked: &ClientRequest) -> Response {
+    fn lock(&mut self, request: &ClientRequest) -> Response {
         let ClientRequest {
             load,
             process,
             argument,
             now,
             ..
-        } = *asked;
+        } = *request;
         let mine = self.holder == Some(process);
         let lasts = load != Load::Lease || self.until > now;
-        let granted = match asked.f.name() {
+        let granted = match request.f.name() {
             ACQUIRE => self.holder.is_none() || !lasts,
             RENEW => mine && lasts,
             _ if load == Load::Mutex => self.holder.is_some(),
@@ -179,27 +179,27 @@ impl SimulatedObject {
         if !granted {
             return Response::fail(Value::Nil, REFUSED);
         }
-        let holds = asked.f.name() != RELEASE;
+        let holds = request.f.name() != RELEASE;
         self.holder = holds.then_some(process);
-        let mut done = Response::ok(argument.clone());
+        let mut response = Response::ok(argument.clone());
         match (load, argument) {
             (Load::Mutex, _) => self.state = Value::Bool(holds),
             (Load::Lease, Value::Int(length)) if holds => self.until = now + length.unsigned_abs(),
             (Load::FencedLock, _) if holds => {
                 self.number += 1;
-                done.value = Value::Int(self.number);
+                response.value = Value::Int(self.number);
             }
             _ => {}
         }
-        done
+        response
     }
 }
 
-/// Why something failed that says no more than that.
+/// An error that implies nothing about the state.
 pub(super) const REFUSED: &str = "refused";
 
-/// The names of a load's function that changes the object, and of the one that asks it.
-pub(super) fn change_and_ask(load: Load) -> (Function, Function) {
+/// The functions with which a workload updates and queries its object.
+pub(super) fn update_and_query(load: Load) -> (Function, Function) {
     let other = |name: &str| Function::from(name);
     match load {
         Load::AppendList => (Function::Append, Function::Read),
@@ -217,29 +217,29 @@ pub(super) fn change_and_ask(load: Load) -> (Function, Function) {
 }
 
 /// A step of a transaction: `[read k0 nil]`, `[write k0 7]`.
-pub(super) fn apply_micro_op(function: &str, register: usize, value: Value) -> Value {
+pub(super) fn micro_op(function: &str, register: usize, value: Value) -> Value {
     let name = Value::from(&*format!("k{register}"));
     vec![Value::from(function), name, value].into()
 }
 
-/// Carries out a transaction; its steps with what was read.
+/// Executes a transaction, and returns its steps with the read results filled in.
 fn apply_transaction(state: &mut Value, steps: &[Value]) -> Value {
     let mut registers = elements(state).to_vec();
-    let mut done = Vec::with_capacity(steps.len());
+    let mut response = Vec::with_capacity(steps.len());
     for step in steps {
         let [Value::Text(function), Value::Text(name), value] = elements(step) else {
             continue;
         };
         let register = name[1..].parse().unwrap_or(0);
         if &**function == "read" {
-            done.push(apply_micro_op("read", register, registers[register].clone()));
+            response.push(micro_op("read", register, registers[register].clone()));
         } else {
             registers[register] = value.clone();
-            done.push(step.clone());
+            response.push(step.clone());
         }
     }
     *state = registers.into();
-    done.into()
+    response.into()
 }
 
 pub(super) fn elements(list: &Value) -> &[Value] {
@@ -269,7 +269,6 @@ fn without_elements(list: &Value, out: impl Fn(&Value) -> bool) -> Value {
     kept.cloned().collect::<Vec<_>>().into()
 }
 
-/// A sum.
 pub(super) fn plus(value: &Value, more: i64) -> Value {
     match value {
         Value::Int(value) => Value::Int(value + more),

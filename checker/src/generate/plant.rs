@@ -6,9 +6,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::str::FromStr;
 
-use super::object::{
-    ACQUIRE, REFUSED, RELEASE, Response, apply_micro_op, change_and_ask, plus, with_element,
-};
+use super::object::{ACQUIRE, REFUSED, RELEASE, Response, micro_op, plus, update_and_query, with_element};
 use super::{Generator, Load};
 use crate::history::{EventKind, Function, Value};
 
@@ -78,7 +76,7 @@ impl Plant {
         }
     }
 
-    /// The steps of the scene, in order.
+    /// The script for this violation.
     pub(super) fn build_scene(self, load: Load) -> VecDeque<SceneStep> {
         let grows = load.is_counter() || matches!(load, Load::AppendList | Load::Set | Load::LinearizableSet);
         match self {
@@ -119,7 +117,7 @@ impl Plant {
     }
 }
 
-/// Two values are put in one after the other, and then taken out one after the other.
+/// Inserts two values sequentially, then removes them in the wrong order.
 const OUT_OF_ORDER: [SceneStep; 4] = [
     SceneStep::Remember,
     SceneStep::RememberSecond,
@@ -127,8 +125,8 @@ const OUT_OF_ORDER: [SceneStep; 4] = [
     SceneStep::ReadRemembered,
 ];
 
-/// One operation of a scene. A *change* is a write, append, add, increment, enqueue or push, a *read* a read, dequeue
-/// or pop, whichever the load has.
+/// One operation of a script. Depending on the workload, a *change* is a write, append, add, increment, enqueue or
+/// push, and a *read* is a read, dequeue or pop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SceneStep {
     /// A change.
@@ -139,32 +137,32 @@ pub(super) enum SceneStep {
     RememberSecond,
     /// A change; the state before it is remembered.
     RememberAndChange,
-    /// A change to a value that is remembered; it takes effect, but its client is told that it failed.
+    /// A change to a remembered value that takes effect but is reported as failed.
     RememberButFail,
     /// A change that is acknowledged and never takes effect.
     ChangeInVain,
-    /// A read of the truth.
+    /// A correct read.
     Read,
-    /// A read of the truth, which is remembered.
+    /// A correct read, whose result is remembered.
     RememberAnswer,
-    /// A read that sees what is remembered.
+    /// A read that returns the remembered value.
     ReadRemembered,
-    /// A read that sees what nobody wrote.
+    /// A read that returns a value that was never written.
     ReadInvented,
-    /// What is remembered is taken out, out of turn; if another has done so, whatever is next.
+    /// Removes the remembered value from any position, or the next value if another client has already removed it.
     TakeRemembered,
-    /// Both values that are remembered leave, and the one whose turn it is not is answered; the other is remembered.
-    /// If they are no longer there, all begins anew.
+    /// Removes both remembered values, returns the one that should come second, and remembers the other. Restarts the
+    /// script if either is already gone.
     TakeWrong,
-    /// A compare-and-set from what is remembered. It succeeds, whatever the state is.
+    /// A compare-and-set from the remembered value that succeeds in any state.
     Update,
-    /// The lock is granted; tried until it is.
+    /// Acquires the lock, retrying until it is granted.
     Acquire,
     /// The lock is granted although it is held.
     AcquireHeld,
-    /// The lock is granted with the token of the holder before; tried until it is.
+    /// Like `Acquire`, but returns the previous holder's token.
     AcquireStale,
-    /// The holder gives the lock back.
+    /// The holder releases the lock.
     Release,
 }
 
@@ -173,8 +171,8 @@ impl Generator {
     pub(super) fn invocation(&mut self, step: SceneStep) -> (u64, Function, Value) {
         let process = self.new_process();
         let load = self.recipe.load;
-        let (change, ask) = change_and_ask(load);
-        // Long enough for whatever happens in between.
+        let (change, query) = update_and_query(load);
+        // The lease must not expire during the script.
         let length = if load == Load::Lease {
             Value::Int(HUGE_AMOUNT)
         } else {
@@ -189,17 +187,17 @@ impl Generator {
             | SceneStep::TakeRemembered
             | SceneStep::TakeWrong => {
                 let argument = match load {
-                    Load::MultiRegister => vec![apply_micro_op("read", KEY, Value::Nil)].into(),
+                    Load::MultiRegister => vec![micro_op("read", KEY, Value::Nil)].into(),
                     _ => Value::Nil,
                 };
-                (process, ask, argument)
+                (process, query, argument)
             }
             SceneStep::Update => {
                 let pair = vec![self.remembered.clone(), self.unique_value()];
                 (process, Function::Cas, pair.into())
             }
             SceneStep::Acquire | SceneStep::AcquireStale => match holder {
-                // Who will do nothing any more gives it back first.
+                // The other clients have finished, so the script must release the lock for its holder.
                 Some(holder) if self.open.is_empty() => (holder, RELEASE.into(), Value::Nil),
                 _ => (process, ACQUIRE.into(), length),
             },
@@ -221,7 +219,7 @@ impl Generator {
                     _ => {}
                 }
                 let argument = match load {
-                    Load::MultiRegister => vec![apply_micro_op("write", KEY, value)].into(),
+                    Load::MultiRegister => vec![micro_op("write", KEY, value)].into(),
                     _ => value,
                 };
                 (process, change, argument)
@@ -234,7 +232,7 @@ impl Generator {
         let argument = self.open[chosen].argument.clone();
         let load = self.recipe.load;
         let answer = |value: Value| match load {
-            Load::MultiRegister => Response::ok(vec![apply_micro_op("read", KEY, value)].into()),
+            Load::MultiRegister => Response::ok(vec![micro_op("read", KEY, value)].into()),
             _ => Response::ok(value),
         };
         match step {
@@ -311,10 +309,10 @@ impl Generator {
     }
 }
 
-/// The key on which a scene is played.
+/// The key on which violations are injected.
 pub(super) const KEY: usize = 0;
 
-/// More than a counter comes to in any history: what a scene adds stands out.
+/// Larger than any generated counter, so that other increments cannot explain a script's.
 const HUGE_AMOUNT: i64 = 1 << 40;
 
 impl FromStr for Plant {

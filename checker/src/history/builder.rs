@@ -63,7 +63,7 @@ impl HistoryBuilder {
         self.open.get(&process).map(|&id| &self.history.operations[id])
     }
 
-    /// Takes an event that has no [problem](Self::find_problem), and gives the id of the operation that it belongs to.
+    /// Adds an event that has no [problem](Self::find_problem), and returns the id of its operation.
     #[inline]
     pub(crate) fn accept(&mut self, event: Event) -> Option<usize> {
         self.last_index = Some(event.index);
@@ -164,7 +164,7 @@ impl HistoryBuilder {
                 Outcome::Fail => EventKind::Fail,
                 Outcome::Info => EventKind::Info,
             },
-            // Without an open operation it is refused whatever it is.
+            // A placeholder: without an open operation, the event is rejected anyway.
             f: open.unwrap_or(Function::Read),
             key: None,
             value: result.into(),

@@ -52,7 +52,7 @@ pub struct FinalPhase {
     pub after: Moment,
     /// Whether the history has marks.
     pub is_recorded: bool,
-    /// Whether a replica may still have been catching up when the history ended. What it lacks then proves nothing.
+    /// Whether a replica may still have been catching up when the history ended, so that missing writes prove nothing.
     pub is_cut_short: bool,
 }
 

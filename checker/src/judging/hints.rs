@@ -10,17 +10,17 @@ use crate::models::{ModelName, ModelOptions};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 
-/// The most operations on a key with which guesses are tried.
+/// Keys with more operations than this get no hints.
 const MAX_OPERATIONS: usize = 100_000;
-/// The configurations that trying a guess may take.
+/// The configuration limit for each recheck.
 const MAX_STATES: u64 = 100_000;
-/// The bytes that it may take.
+/// The memory limit for each recheck.
 const BYTES: u64 = 32 << 20;
-/// How long all guesses may take together.
+/// The time limit for all rechecks together.
 const TIME_LIMIT: Duration = Duration::from_millis(200);
 
-/// Parts of the errors of operations that were given up, and may have happened all the same.
-const GIVEN_UP: [&str; 7] = [
+/// Substrings of errors after which an operation may still have taken effect. The first four are timeouts.
+const INDETERMINATE_ERRORS: [&str; 7] = [
     "timeout",
     "timed",
     "time-out",
@@ -30,7 +30,7 @@ const GIVEN_UP: [&str; 7] = [
     "broken pipe",
 ];
 
-/// A sentence, and whether it comes first: then it is the likelier cause.
+/// A hint. If `first` is set, it is the likelier cause and precedes the finding's sentence.
 pub(super) struct Hint {
     pub sentence: String,
     pub first: bool,
@@ -73,16 +73,19 @@ pub(super) fn find_better_explanation(
         model.check(&history, meaning, &options).verdict == Verdict::Valid
     };
     let all = || operations.iter().map(|operation| (*operation).clone());
-    if let Some(given_up) = operations.iter().find(|operation| was_given_up(operation)) {
-        let honest = all().map(|mut operation| {
-            if was_given_up(&operation) {
+    if let Some(misreported) = operations
+        .iter()
+        .find(|operation| is_misreported_failure(operation))
+    {
+        let corrected = all().map(|mut operation| {
+            if is_misreported_failure(&operation) {
                 operation.completion.outcome = Outcome::Info;
             }
             operation
         });
-        if valid(honest.collect(), meaning) {
-            let error = given_up.completion.error.as_deref().unwrap_or_default();
-            let what = match GIVEN_UP[..4]
+        if valid(corrected.collect(), meaning) {
+            let error = misreported.completion.error.as_deref().unwrap_or_default();
+            let what = match INDETERMINATE_ERRORS[..4]
                 .iter()
                 .any(|word| error.to_ascii_lowercase().contains(word))
             {
@@ -94,7 +97,7 @@ pub(super) fn find_better_explanation(
                     "The recorder logged a {what} as a definite failure. {} was recorded as `fail` with \
                      {error:?}, but it may have taken effect. The key has no violation if such operations \
                      are recorded as `info`.",
-                    words::capitalize(&words::name_operation(given_up)),
+                    words::capitalize(&words::name_operation(misreported)),
                 ),
                 first: true,
             });
@@ -124,7 +127,7 @@ pub(super) fn find_better_explanation(
             first: false,
         });
     }
-    if let Some(other) = otherwise_spelled(saw).filter(|other| !written(saw) && written(other)) {
+    if let Some(other) = other_encoding(saw).filter(|other| !written(saw) && written(other)) {
         return Some(Hint {
             sentence: format!(
                 "{other} was written and {saw} was read: the recorder may encode the same value in two \
@@ -152,17 +155,17 @@ pub(super) fn find_better_explanation(
     None
 }
 
-/// Whether it changes something and was recorded as failed, though it was only given up.
-fn was_given_up(operation: &Operation) -> bool {
+/// Whether an update was recorded as failed although its error is indeterminate.
+fn is_misreported_failure(operation: &Operation) -> bool {
     let completion = &operation.completion;
-    let said = completion
+    let message = completion
         .error
         .as_deref()
         .unwrap_or_default()
         .to_ascii_lowercase();
     completion.outcome == Outcome::Fail
         && operation.f != Function::Read
-        && GIVEN_UP.iter().any(|word| said.contains(word))
+        && INDETERMINATE_ERRORS.iter().any(|word| message.contains(word))
 }
 
 /// The value that an operation found.
@@ -174,8 +177,8 @@ fn observed_value(operation: &Operation) -> Option<&Value> {
     }
 }
 
-/// A number as a text, or a text as a number.
-fn otherwise_spelled(value: &Value) -> Option<Value> {
+/// Converts an integer to a string, or a numeric string to an integer.
+fn other_encoding(value: &Value) -> Option<Value> {
     match value {
         Value::Int(number) => Some(Value::from(&*number.to_string())),
         Value::Text(text) => text.parse().ok().map(Value::Int),
@@ -183,7 +186,6 @@ fn otherwise_spelled(value: &Value) -> Option<Value> {
     }
 }
 
-/// A word as a shell takes it.
 fn shell_quote(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if word.chars().all(plain) {

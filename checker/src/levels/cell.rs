@@ -17,7 +17,7 @@ pub(super) struct RegisterAccess<'h> {
     pub returned: u64,
     pub saw: Option<u32>,
     pub wrote: Option<u32>,
-    /// The value that it was told not to be there.
+    /// The value that a failed compare-and-set ruled out.
     pub denied: Option<u32>,
 }
 
@@ -43,11 +43,11 @@ impl RegisterAccess<'_> {
     }
 }
 
-/// One value that clients read and change.
+/// The accesses to one register, with values interned as integers.
 pub(super) struct RegisterHistory<'h> {
-    /// In the order of invocation, without pending writes that nobody saw.
+    /// In invocation order, without those in `unseen`.
     pub acts: Vec<RegisterAccess<'h>>,
-    /// Pending writes that nobody saw.
+    /// Indeterminate writes that were never observed.
     pub unseen: Vec<RegisterAccess<'h>>,
     values: Vec<Value>,
     pub cell: Cell,
@@ -56,7 +56,7 @@ pub(super) struct RegisterHistory<'h> {
 }
 
 impl<'h> RegisterHistory<'h> {
-    /// None where the history has operations that are not about single values: appends.
+    /// Returns `None` if there are appends or unsupported operations.
     pub(super) fn new(cell: &Cell, operations: &[&'h Operation]) -> Option<Self> {
         let mut values = vec![cell.init()];
         let mut numbers: FxHashMap<Value, u32> = FxHashMap::from_iter([(cell.init(), INITIAL)]);
@@ -77,7 +77,7 @@ impl<'h> RegisterHistory<'h> {
                 CellAction::Cas(expected, new) if expected == new => (Some(number(expected)), None, None),
                 CellAction::Cas(expected, new) => (Some(number(expected)), Some(number(new)), None),
                 CellAction::Differs(value) => (None, None, Some(number(value))),
-                // It saw the value and denied it.
+                // The compare-and-set failed although it saw the expected value.
                 CellAction::Contradiction(value) => {
                     let value = number(value);
                     (Some(value), None, Some(value))
@@ -114,7 +114,8 @@ impl<'h> RegisterHistory<'h> {
         Some(register)
     }
 
-    /// Pending writes whose value nothing saw, be it by way of other pending ones, need not have happened.
+    /// Sets aside indeterminate writes that were never observed, even through indeterminate compare-and-sets. They need
+    /// not have taken effect.
     fn drop_unseen(&mut self) {
         let mut seen = vec![false; self.values.len()];
         let mut todo: Vec<u32> = self
@@ -137,7 +138,7 @@ impl<'h> RegisterHistory<'h> {
         let counts = |act: &RegisterAccess<'_>| {
             !act.is_pending() || act.wrote.is_some_and(|value| seen[value as usize])
         };
-        // Where something must have found the value to differ, any write may be what made it so.
+        // Any write may explain a failed compare-and-set, so keep them all if there is one.
         if self.acts.iter().all(|act| act.denied.is_none()) {
             let (acts, unseen) = std::mem::take(&mut self.acts).into_iter().partition(counts);
             (self.acts, self.unseen) = (acts, unseen);
@@ -152,7 +153,7 @@ impl<'h> RegisterHistory<'h> {
         self.values.len()
     }
 
-    /// Why a level that needs unique values cannot be judged.
+    /// The reason why a level that needs unique values cannot be checked.
     pub(super) fn describe_repeated_value(&self) -> String {
         "a value was written more than once".to_owned()
     }

@@ -28,8 +28,8 @@ const MAX_K: u64 = 5;
 /// How often the budget's clock is read, in writes.
 const BETWEEN_CLOCK_READINGS: u64 = 1024;
 
-/// The bounds of the smallest *k* of a register that is not linearizable: no upper one if none was found, and the
-/// greatest number below if there is no such *k* at all.
+/// Lower and upper bounds on the smallest *k* of a register that is not linearizable. The upper bound is `None` if none
+/// was found. The lower bound is `u64::MAX` if no *k* suffices.
 pub(super) fn smallest_k(
     register: &RegisterHistory<'_>,
     operations: &[&Operation],
@@ -41,7 +41,7 @@ pub(super) fn smallest_k(
         };
         register.unique && register.acts.iter().all(plain)
     };
-    if from_nowhere(register) {
+    if has_unwritten_read(register) {
         return (u64::MAX, None);
     }
     let (mut low, mut high) = (2, None);
@@ -76,7 +76,7 @@ pub(super) fn smallest_k(
 }
 
 /// Whether a value was seen that cannot have been written by then.
-fn from_nowhere(register: &RegisterHistory<'_>) -> bool {
+fn has_unwritten_read(register: &RegisterHistory<'_>) -> bool {
     let mut first = vec![u64::MAX; register.values()];
     first[INITIAL as usize] = 0;
     for act in &register.acts {
@@ -134,20 +134,20 @@ impl Writes {
         Some(Writes { writes, reads })
     }
 
-    /// A *k* below which it is not *k*-atomic, and one for which it is.
+    /// Lower and upper bounds on the smallest *k*.
     fn bounds(&self) -> (u64, u64) {
         let mut by_return: Vec<(Write, u32)> = Vec::new();
         for (value, write) in self.writes.iter().enumerate() {
             by_return.extend(write.map(|write| (write, value as u32)));
         }
         by_return.sort_unstable_by_key(|(write, _)| write.returned);
-        let mut place = vec![0; self.writes.len()];
+        let mut rank = vec![0; self.writes.len()];
         for (position, &(_, value)) in by_return.iter().enumerate() {
-            place[value as usize] = position;
+            rank[value as usize] = position;
         }
         let mut invocations: Vec<u64> = by_return.iter().map(|(write, _)| write.invoked).collect();
         invocations.sort_unstable();
-        // How many of the writes that have completed were invoked where.
+        // Counts the completed writes by the rank of their invocation.
         let mut counts = FenwickTree::new(invocations.len());
         let (mut completed, mut low, mut high) = (0, 1, 1);
         for &(invoked, value) in &self.reads {
@@ -163,8 +163,8 @@ impl Writes {
             };
             let between = counts.count_from(invocations.partition_point(|&at| at <= own.returned));
             low = low.max(1 + between);
-            // The read comes right behind its write or behind all that had completed, whichever is later.
-            let own = place[value as usize];
+            // The read goes directly after its write or after the last completed write, whichever is later.
+            let own = rank[value as usize];
             high = high.max(1 + completed.saturating_sub(1).saturating_sub(own) as u64);
         }
         (low, high)
@@ -221,7 +221,7 @@ impl Writes {
         Some(true)
     }
 
-    /// Takes away the last write and all that it forces; false if that leads nowhere.
+    /// Removes the write `last` and the chain of predecessors that it forces. Returns false on a contradiction.
     fn remove_epoch(&self, last: u32, left: &mut UnplacedWrites, reads: usize, taken: &mut Vec<u32>) -> bool {
         let mut current = last;
         loop {
@@ -230,7 +230,7 @@ impl Writes {
             };
             left.take(write, current);
             taken.push(current);
-            // Of what was read after it, there may be one other value.
+            // Reads that began after this write completed may return at most one other value.
             let mut forced = None;
             for &(invoked, value) in self.reads[..reads].iter().rev() {
                 if invoked <= write.returned {
@@ -260,7 +260,7 @@ impl Writes {
     }
 }
 
-/// The writes that have no place yet.
+/// The writes that have not been ordered yet.
 struct UnplacedWrites {
     by_invocation: BTreeSet<(u64, u32)>,
     by_return: BTreeSet<(u64, u32)>,
@@ -281,29 +281,29 @@ impl UnplacedWrites {
     }
 }
 
-/// Counts at places, and how many there are from a place on (Fenwick, 1994).
+/// Suffix sums of counts (Fenwick, 1994).
 struct FenwickTree {
     sums: Vec<u64>,
 }
 
 impl FenwickTree {
-    fn new(places: usize) -> Self {
+    fn new(size: usize) -> Self {
         FenwickTree {
-            sums: vec![0; places + 1],
+            sums: vec![0; size + 1],
         }
     }
 
-    fn add(&mut self, place: usize) {
-        // Turned round, so that a sum from a place on is a sum up to one.
-        let mut at = self.sums.len() - 1 - place;
+    fn add(&mut self, rank: usize) {
+        // Indices are reversed, which turns suffix sums into prefix sums.
+        let mut at = self.sums.len() - 1 - rank;
         while at < self.sums.len() {
             self.sums[at] += 1;
             at += at & at.wrapping_neg();
         }
     }
 
-    fn count_from(&self, place: usize) -> u64 {
-        let mut at = self.sums.len() - 1 - place;
+    fn count_from(&self, rank: usize) -> u64 {
+        let mut at = self.sums.len() - 1 - rank;
         let mut sum = 0;
         while at > 0 {
             sum += self.sums[at];
@@ -339,7 +339,7 @@ fn search(operations: &[&Operation], k: u64, cell: &Cell, budget: &Budget) -> Ve
     check_keys(&history, &model, &options).finding.verdict
 }
 
-/// A register of which operations see one of the last `k` values.
+/// A register whose reads may return any of the last `k` values.
 struct KAtomicRegister {
     k: usize,
     cell: Cell,

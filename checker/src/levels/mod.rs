@@ -37,7 +37,7 @@ pub use crate::verdict::{Level, strongest};
 
 use cell::RegisterHistory;
 
-/// The levels, in the order in which they are told.
+/// The levels, in reporting order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
     Sequential,
@@ -79,9 +79,9 @@ impl Rank {
 /// Whether one key has a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeyVerdict {
-    /// It has.
+    /// The property holds.
     Yes,
-    /// It has not, and why.
+    /// The property is violated, for this reason.
     No(String),
     /// Verdict unknown, and why.
     Unknown(String),
@@ -89,17 +89,17 @@ pub(crate) enum KeyVerdict {
 
 pub(crate) struct KeyLevels {
     verdicts: Vec<(Rank, KeyVerdict)>,
-    /// Between which bounds the smallest *k* lies for which it is *k*-atomic; no upper one if there is none.
+    /// Lower and upper bounds on the smallest *k* for which the key is *k*-atomic.
     k: Option<(u64, Option<u64>)>,
 }
 
 /// The configurations that a search for one level of one key may explore.
 const MAX_STATES: u64 = 100_000;
-/// The bytes that it may hold.
+/// The memory limit of that search.
 const BYTES: u64 = 32 << 20;
-/// The most operations of a key that are looked at.
+/// Keys with more operations than this are skipped.
 const MAX_OPERATIONS: usize = 200_000;
-/// The time limit of all levels of all keys together. The verdict is known by then, and waits for them.
+/// The time limit for all levels and keys together. It is short because it delays a verdict that is already known.
 const TIME_LIMIT: Duration = Duration::from_millis(300);
 
 /// The budget for weaker properties, given that of the verdict.
@@ -107,7 +107,7 @@ pub(crate) fn side_budget(of_verdict: &Budget) -> Budget {
     of_verdict.side_budget(MAX_STATES, BYTES, TIME_LIMIT)
 }
 
-/// Judges the operations of one key, which are not linearizable, in the order of invocation.
+/// Checks the weaker levels of a key that is not linearizable. `operations` must be in invocation order.
 pub(crate) fn check_key<M: Model>(operations: &[&Operation], model: &M, budget: &Budget) -> KeyLevels {
     if operations.len() > MAX_OPERATIONS || budget.expired() {
         let reason =
@@ -142,7 +142,7 @@ pub(crate) fn check_key<M: Model>(operations: &[&Operation], model: &M, budget: 
     }
 }
 
-/// Whether one order explains the operations of one key and agrees with each process's own.
+/// Checks sequential consistency of one key.
 pub(crate) fn check_sequential(cell: &Cell, operations: &[&Operation], budget: &Budget) -> KeyVerdict {
     let budget = search_budget(budget);
     match RegisterHistory::new(cell, operations) {
@@ -161,7 +161,7 @@ fn check_sequential_as<M: Model>(
         .unwrap_or_else(|| sequential::decide_by_search(model, operations, budget))
 }
 
-/// The search's budget where only sequential consistency was promised.
+/// The search budget when sequential consistency is the declared guarantee.
 fn search_budget(budget: &Budget) -> Budget {
     const BYTES: u64 = 256 << 20;
     budget
@@ -170,13 +170,14 @@ fn search_budget(budget: &Budget) -> Budget {
         .with_bytes(budget.bytes.min(BYTES))
 }
 
-/// The reads among one key's operations that no regular register may have answered so; none if the operations are not
-/// those of a register.
+/// The reads of one key that violate regularity, or `None` if the key is not a register.
 pub(crate) fn irregular_reads<'h>(cell: &Cell, operations: &[&'h Operation]) -> Option<Vec<&'h Operation>> {
-    Some(regular::find_lies(&RegisterHistory::new(cell, operations)?))
+    Some(regular::find_irregular_reads(&RegisterHistory::new(
+        cell, operations,
+    )?))
 }
 
-/// Puts the keys' levels together; `open` says that other keys were not decided.
+/// Merges the levels of all keys. `open` means that other keys are undecided.
 pub(crate) fn merge(keys: &[(String, KeyLevels)], open: bool) -> Vec<Level> {
     let mut levels = Vec::new();
     for rank in Rank::OF_CELLS {
@@ -260,7 +261,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_level_holds_while_a_key_was_not_looked_at() {
+    fn levels_are_unknown_if_a_key_was_skipped() {
         let checked = KeyLevels {
             verdicts: vec![
                 (Rank::Sequential, KeyVerdict::Yes),

@@ -40,8 +40,8 @@ pub(super) fn judge(register: &RegisterHistory<'_>) -> [KeyVerdict; 2] {
     [regular, safe]
 }
 
-/// The reads that no regular register may have answered so.
-pub(super) fn find_lies<'h>(register: &RegisterHistory<'h>) -> Vec<&'h Operation> {
+/// The reads that violate regularity.
+pub(super) fn find_irregular_reads<'h>(register: &RegisterHistory<'h>) -> Vec<&'h Operation> {
     let writes = Writes::new(register);
     let reads = register.acts.iter().filter(|act| !act.is_pending());
     reads
@@ -50,7 +50,7 @@ pub(super) fn find_lies<'h>(register: &RegisterHistory<'h>) -> Vec<&'h Operation
         .collect()
 }
 
-/// A write: when it was invoked and when it completed, its place among the acts, and its value.
+/// A write's window, operation id and value.
 #[derive(Clone, Copy)]
 struct Write {
     invoked: u64,
@@ -59,15 +59,15 @@ struct Write {
     value: u32,
 }
 
-/// Two writes that complete last, which differ in their ids or in their values.
+/// The two writes that complete last, among those with distinct ids or with distinct values.
 type Latest = [Option<Write>; 2];
 
 struct Writes {
-    /// By completion: the completion, and the latest invocation up to there.
+    /// Sorted completions, each with the running maximum of the invocations.
     completed: Vec<(u64, u64)>,
-    /// By invocation: the invocation, and the two that complete last up to there, by ids and by values.
+    /// Sorted invocations, each with the `Latest` writes so far by id and by value.
     invoked: Vec<(u64, Latest, Latest)>,
-    /// Of each value, by invocation: the invocation, and the latest completion up to there.
+    /// Per value: sorted invocations, each with the running maximum of the completions.
     of_value: Vec<Vec<(u64, u64)>>,
 }
 
@@ -79,7 +79,7 @@ impl Writes {
             id: usize::MAX,
             value: INITIAL,
         }];
-        // What nobody saw may still have been under way.
+        // Unobserved indeterminate writes still count as concurrent.
         writes.extend(register.acts.iter().chain(&register.unseen).filter_map(|act| {
             Some(Write {
                 invoked: act.invoked,
@@ -117,7 +117,7 @@ impl Writes {
         }
     }
 
-    /// Whether a regular register may tell it what it saw.
+    /// Whether a regular register may return this result.
     fn permits_read(&self, read: &RegisterAccess<'_>) -> bool {
         // The latest invocation of a write that had completed when the read began.
         let before = self

@@ -19,8 +19,8 @@ use crate::models::Model;
 
 const NONE: u32 = u32::MAX;
 
-/// Decides registers with unique values; none where they repeat, or where an operation was told only what the value
-/// was not.
+/// Decides registers with unique values. Returns `None` if values repeat, or if a failed compare-and-set did not report
+/// the value that it saw.
 pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdict> {
     if !register.unique
         || register
@@ -58,8 +58,8 @@ pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdi
             phantom.describe_result(register)
         )));
     }
-    // The piece that each value is in, and its place there; pieces that are tied by compare-and-sets are one.
-    let mut pieces = vec![(NONE, 0); register.values()];
+    // The chain of each value, and its position in it. Compare-and-sets link values into chains.
+    let mut chains = vec![(NONE, 0); register.values()];
     let mut count = 0;
     for head in 0..register.values() as u32 {
         let begins = head == INITIAL
@@ -70,7 +70,7 @@ pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdi
         }
         let (mut value, mut place) = (head, 0);
         loop {
-            pieces[value as usize] = (count, place);
+            chains[value as usize] = (count, place);
             match swaps[value as usize] {
                 NONE => break,
                 swap => value = register.acts[swap as usize].wrote.unwrap_or(value),
@@ -85,22 +85,22 @@ pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdi
         ))
     };
     let mut edges: Vec<Vec<u32>> = vec![Vec::new(); count as usize];
-    // Where each process was: the piece, the place in it, and whether more than the write is behind it.
+    // Each process's last access: the chain, the position in it, and whether it was a read.
     let mut last: FxHashMap<u64, (u32, u32, bool)> = FxHashMap::default();
     for act in &register.acts {
-        let (piece, place) = pieces[act.wrote.or(act.saw).unwrap_or(INITIAL) as usize];
-        if piece == NONE {
+        let (chain, place) = chains[act.wrote.or(act.saw).unwrap_or(INITIAL) as usize];
+        if chain == NONE {
             return cycle();
         }
-        let here = (piece, place, act.wrote.is_none());
+        let here = (chain, place, act.wrote.is_none());
         let before = if act.is_pending() {
             last.get(&act.operation.process).copied()
         } else {
             last.insert(act.operation.process, here)
         };
         let Some(before) = before else { continue };
-        if before.0 != piece {
-            edges[before.0 as usize].push(piece);
+        if before.0 != chain {
+            edges[before.0 as usize].push(chain);
         } else if before > here {
             return Some(KeyVerdict::No(format!(
                 "{}, although process {} had already observed a later state",
@@ -109,10 +109,10 @@ pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdi
             )));
         }
     }
-    // The initial value stands before all others.
-    let first = pieces[INITIAL as usize].0;
-    for piece in (0..count).filter(|&piece| piece != first) {
-        edges[first as usize].push(piece);
+    // The initial value precedes all others.
+    let first = chains[INITIAL as usize].0;
+    for chain in (0..count).filter(|&chain| chain != first) {
+        edges[first as usize].push(chain);
     }
     Some(if is_acyclic(&edges) {
         KeyVerdict::Yes
@@ -151,7 +151,7 @@ pub(super) fn decide_by_search<M: Model>(
     budget: &Budget,
 ) -> KeyVerdict {
     let mut processes: BTreeMap<u64, Vec<M::Action>> = BTreeMap::new();
-    // Pending operations may come at any time after what their process had done, or never.
+    // An indeterminate operation may take effect at any point after its process's earlier operations, or never.
     let mut pending: Vec<(u64, usize, M::Action)> = Vec::new();
     for operation in operations {
         let action = match model.action(operation) {
@@ -192,7 +192,7 @@ pub(super) fn decide_by_search<M: Model>(
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Interleaving<S> {
     positions: Vec<u32>,
-    /// A bit for each.
+    /// One bit per indeterminate operation.
     used: Vec<u64>,
     state: S,
 }
@@ -200,7 +200,7 @@ struct Interleaving<S> {
 struct InterleavingSearch<'a, M: Model> {
     model: &'a M,
     processes: Vec<Vec<M::Action>>,
-    /// The process, how many of its operations come first, and what it asked for.
+    /// Indeterminate operations: the process, the number of its operations that precede this one, and the action.
     pending: Vec<(usize, usize, M::Action)>,
     seen: FxHashSet<Interleaving<M::State>>,
     meter: BudgetMeter<'a>,
@@ -233,7 +233,7 @@ impl<M: Model> InterleavingSearch<'_, M> {
             if self.seen.contains(&place) {
                 continue;
             }
-            // What is remembered stands in a table that may be half empty.
+            // Charge double, because the hash table may be half empty.
             self.memory_bytes += 2 * self.bytes(&place);
             self.meter.charge_configuration(self.memory_bytes)?;
             self.seen.insert(place.clone());
@@ -246,7 +246,7 @@ impl<M: Model> InterleavingSearch<'_, M> {
                 {
                     let mut next = place.clone();
                     next.used[word] |= bit;
-                    self.put_off(Interleaving { state, ..next }, todo)?;
+                    self.defer(Interleaving { state, ..next }, todo)?;
                 }
             }
             for process in 0..self.processes.len() {
@@ -254,15 +254,15 @@ impl<M: Model> InterleavingSearch<'_, M> {
                 if let Some(state) = action.and_then(|action| self.model.step(&place.state, action)) {
                     let mut next = place.clone();
                     next.positions[process] += 1;
-                    self.put_off(Interleaving { state, ..next }, todo)?;
+                    self.defer(Interleaving { state, ..next }, todo)?;
                 }
             }
         }
         Ok(false)
     }
 
-    /// Keeps a place for later, and charges for it.
-    fn put_off(
+    /// Pushes an interleaving onto the stack, and charges for its memory.
+    fn defer(
         &mut self,
         place: Interleaving<M::State>,
         todo: &mut Vec<Interleaving<M::State>>,
@@ -273,13 +273,13 @@ impl<M: Model> InterleavingSearch<'_, M> {
         Ok(())
     }
 
-    /// The bytes that a place takes, with what allocations cost.
+    /// The size of an interleaving, including allocation overhead.
     fn bytes(&self, place: &Interleaving<M::State>) -> u64 {
         let (positions, used) = (4 * place.positions.len(), 8 * place.used.len());
         (positions + used + self.model.bytes(&place.state) + 96) as u64
     }
 
-    /// Lets everything take effect that changes nothing.
+    /// Greedily applies all actions that leave the state unchanged.
     fn apply_reads(&self, place: &mut Interleaving<M::State>) {
         for (process, actions) in self.processes.iter().enumerate() {
             while let Some(action) = actions.get(place.positions[process] as usize)

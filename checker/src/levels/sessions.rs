@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use super::cell::{INITIAL, RegisterHistory};
 use super::{KeyVerdict, Rank};
 
-/// Judges the four guarantees.
+/// Checks the four guarantees.
 pub(super) fn judge(register: &RegisterHistory<'_>) -> Vec<(Rank, KeyVerdict)> {
     let ranks = [
         Rank::MonotonicReads,
@@ -85,7 +85,7 @@ fn steps_by_process(register: &RegisterHistory<'_>) -> Vec<Vec<SessionStep>> {
     sessions.into_values().collect()
 }
 
-/// Versions, by the numbers of their values, and which must not be after which. Further nodes stand for several.
+/// Ordering constraints between versions. The first `values` nodes are versions; the rest stand for sets of them.
 struct VersionGraph {
     values: usize,
     edges: Vec<Vec<u32>>,
@@ -108,9 +108,11 @@ fn edges(
 }
 
 fn monotonic_reads(session: &[SessionStep], versions: &mut VersionGraph) {
-    let mut saws = session.iter().filter_map(|step| step.saw);
-    let Some(mut before) = saws.next() else { return };
-    for saw in saws {
+    let mut read_values = session.iter().filter_map(|step| step.saw);
+    let Some(mut before) = read_values.next() else {
+        return;
+    };
+    for saw in read_values {
         if saw != before {
             versions.add(before, saw);
         }
@@ -149,8 +151,8 @@ fn writes_follow_reads(session: &[SessionStep], versions: &mut VersionGraph) {
     }
 }
 
-/// Every version that a process saw is not before any that it wrote until then, itself apart. A tree over its writes
-/// keeps that to a few edges for each read.
+/// Orders each version that a process read after all other versions that it had written by then. A segment tree over
+/// its writes needs only O(log n) edges per read.
 fn read_your_writes(session: &[SessionStep], versions: &mut VersionGraph) {
     let writes: Vec<u32> = session
         .iter()
@@ -165,20 +167,20 @@ fn read_your_writes(session: &[SessionStep], versions: &mut VersionGraph) {
     for node in 2..2 * leaves as u32 {
         versions.add(root + node, root + node / 2);
     }
-    let mut places: BTreeMap<u32, usize> = BTreeMap::new();
-    for (place, &wrote) in writes.iter().enumerate() {
-        versions.add(wrote, root + (leaves + place) as u32);
-        places.insert(wrote, place);
+    let mut positions: BTreeMap<u32, usize> = BTreeMap::new();
+    for (position, &wrote) in writes.iter().enumerate() {
+        versions.add(wrote, root + (leaves + position) as u32);
+        positions.insert(wrote, position);
     }
-    let mut behind = 0;
+    let mut writes_so_far = 0;
     for step in session {
         if let Some(saw) = step.saw {
-            let own = places
+            let own = positions
                 .get(&saw)
                 .copied()
-                .filter(|&place| place < behind)
-                .unwrap_or(behind);
-            for (mut from, mut to) in [(leaves, leaves + own), (leaves + own + 1, leaves + behind)] {
+                .filter(|&position| position < writes_so_far)
+                .unwrap_or(writes_so_far);
+            for (mut from, mut to) in [(leaves, leaves + own), (leaves + own + 1, leaves + writes_so_far)] {
                 while from < to {
                     if from % 2 == 1 {
                         versions.add(root + from as u32, saw);
@@ -192,7 +194,7 @@ fn read_your_writes(session: &[SessionStep], versions: &mut VersionGraph) {
                 }
             }
         }
-        behind += usize::from(step.wrote.is_some() && !step.pending);
+        writes_so_far += usize::from(step.wrote.is_some() && !step.pending);
     }
 }
 
@@ -206,7 +208,7 @@ impl VersionGraph {
         self.edges[from as usize].push(to);
     }
 
-    /// Takes over the edges between versions of another guarantee that has no further nodes.
+    /// Adds the edges of `other`, which must have no auxiliary nodes.
     fn join(&mut self, other: &VersionGraph) {
         for (from, edges) in other.edges[..other.values].iter().enumerate() {
             self.edges[from].extend(edges);
@@ -222,7 +224,8 @@ impl VersionGraph {
         sizes.iter().all(|&size| size <= 1)
     }
 
-    /// Whether edges of a guarantee's own are part of a cycle, given whether the others have none by themselves.
+    /// Checks whether any of a guarantee's `own` edges is on a cycle. That proves a violation only if the other edges
+    /// are acyclic.
     fn blame_guarantee(&self, own: &[Vec<u32>], others_acyclic: bool) -> KeyVerdict {
         let components = self.find_components();
         let inside = own.iter().enumerate().any(|(from, edges)| {

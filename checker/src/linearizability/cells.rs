@@ -10,10 +10,10 @@ use super::problem::{Op, Spec, op};
 use crate::history::{Function, Operation, Outcome, Value};
 use crate::models::{Cell, CellAction, Model, Unsupported};
 
-/// How many values are few: those whose actions fit into a table.
+/// The maximum number of values for which actions are indexed by a dense table.
 pub(crate) const FEW_VALUES: usize = 64;
 
-/// An operation's effect on a cell, in numbers.
+/// An operation's effect on a cell, with interned values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum CellEffect {
     Read(u32),
@@ -21,12 +21,12 @@ pub(crate) enum CellEffect {
     Cas(u32, u32),
     Differs(u32),
     Contradiction,
-    /// Appends a piece; pieces are numbered apart from values.
+    /// Appends a piece. Pieces are interned separately from values.
     Append(u32),
 }
 
 impl CellEffect {
-    /// The value that it must find, if there is exactly one.
+    /// The value that the cell must hold, if there is exactly one.
     pub(crate) fn observed_value(self) -> Option<u32> {
         match self {
             CellEffect::Read(value) | CellEffect::Cas(value, _) => Some(value),
@@ -43,7 +43,7 @@ impl CellEffect {
         }
     }
 
-    /// The value that it leaves and that was not there before.
+    /// The value that it writes. A compare-and-set from a value to itself writes none.
     pub(crate) fn installed_value(self) -> Option<u32> {
         match self {
             CellEffect::Write(value) => Some(value),
@@ -53,7 +53,7 @@ impl CellEffect {
     }
 }
 
-/// A cell whose values are numbers.
+/// A cell with interned values.
 pub(crate) struct CellSpec {
     pub(crate) acts: Vec<CellEffect>,
     pub(crate) initial: u32,
@@ -125,8 +125,7 @@ impl CellSpec {
         Ok((ops, spec))
     }
 
-    /// The commonest operations, without copying their values: integers that were read, written, or compared by a
-    /// register.
+    /// A fast path for reads, writes and compare-and-sets of integers, which avoids cloning values.
     fn compile_simple(&mut self, cell: &Cell, operation: &Operation) -> Option<CellEffect> {
         use Function::{Cas, Read, Write};
         let outcome = operation.completion.outcome;
@@ -177,14 +176,14 @@ impl CellSpec {
         let mut classes: FxHashMap<CellEffect, u32> = FxHashMap::default();
         for op in ops {
             let act = self.effect_of(op);
-            let place = match act {
+            let slot = match act {
                 CellEffect::Read(value) => value as usize,
                 CellEffect::Write(value) => count + value as usize,
                 CellEffect::Differs(value) => 2 * count + value as usize,
                 CellEffect::Cas(expected, new) => (3 + expected as usize) * count + new as usize,
                 CellEffect::Contradiction | CellEffect::Append(_) => usize::MAX,
             };
-            let class = match table.get_mut(place) {
+            let class = match table.get_mut(slot) {
                 Some(class) => class,
                 None => classes.entry(act).or_insert(u32::MAX),
             };
@@ -199,10 +198,9 @@ impl CellSpec {
         self.acts[op.class as usize]
     }
 
-    /// The operations that may be left out: optional writes and compare-and-sets of values that nothing required
-    /// finds, neither itself nor by way of other optional ones. Leaving them out of a legal order keeps it
-    /// legal, since what follows there is another write. Not so where appends take up whatever they find (then
-    /// the answer is none), nor where something must find the value *not* to be another.
+    /// Marks the optional writes and compare-and-sets whose values no required operation observes, even through other
+    /// optional ones. Omitting them keeps an order legal, because another write follows them. This does not hold with
+    /// appends, for which the result is `None`, nor with `Differs`, which the caller must handle.
     pub(crate) fn find_unread(&self, ops: &[Op]) -> Option<Vec<bool>> {
         let mut found = vec![false; self.values.len()];
         let mut todo = Vec::new();
@@ -296,27 +294,26 @@ impl Spec for CellSpec {
     }
 }
 
-/// Values and their numbers. Where values grow by appends, a list is the path to it from the empty list, so
-/// that appending costs the same however long the list is.
+/// Interns values. If there are appends, lists form a trie, so that an append takes constant time.
 pub(crate) struct ValueTable {
     grows: bool,
     nodes: Vec<Node>,
     /// For each value, where it is a list: the value before its last append, that element, and its length.
     paths: Vec<AppendPath>,
-    /// Those of small integers lie in a table.
+    /// The numbers of small integers, indexed directly.
     small: Vec<u32>,
     integers: FxHashMap<i64, u32>,
     others: FxHashMap<Value, u32>,
     children: FxHashMap<(u32, u32), u32>,
     elements: FxHashMap<Value, u32>,
-    /// About how many values there may be.
-    room: usize,
+    /// The expected number of values.
+    expected_values: usize,
     nil: u32,
     empty_list: u32,
     empty_text: u32,
 }
 
-/// How a growing value came about.
+/// A trie node: the previous value, the appended element and the resulting length.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AppendPath {
     pub before: u32,
@@ -339,13 +336,13 @@ enum Node {
 }
 
 impl ValueTable {
-    fn new(grows: bool, room: usize) -> Self {
+    fn new(grows: bool, expected_values: usize) -> Self {
         ValueTable {
             grows,
             nodes: vec![Node::Nil, Node::List, Node::Text],
             paths: if grows { vec![ROOT; 3] } else { Vec::new() },
             small: Vec::new(),
-            room,
+            expected_values,
             integers: FxHashMap::default(),
             others: FxHashMap::default(),
             children: FxHashMap::default(),
@@ -392,24 +389,24 @@ impl ValueTable {
     }
 
     fn integer(&mut self, integer: i64) -> u32 {
-        // The table is never much larger than what it is for.
-        if let Some(place) = usize::try_from(integer)
+        // Keep the table proportional to the expected number of values.
+        if let Some(slot) = usize::try_from(integer)
             .ok()
-            .filter(|&place| place < 4 * self.room.max(64))
+            .filter(|&slot| slot < 4 * self.expected_values.max(64))
         {
-            if place >= self.small.len() {
-                self.small.resize((place + 1).next_power_of_two(), u32::MAX);
+            if slot >= self.small.len() {
+                self.small.resize((slot + 1).next_power_of_two(), u32::MAX);
             }
-            if self.small[place] == u32::MAX {
-                self.small[place] = self.plain();
+            if self.small[slot] == u32::MAX {
+                self.small[slot] = self.plain();
             }
-            return self.small[place];
+            return self.small[slot];
         }
         if let Some(&number) = self.integers.get(&integer) {
             return number;
         }
         if self.integers.is_empty() {
-            self.integers.reserve(self.room);
+            self.integers.reserve(self.expected_values);
         }
         let number = self.plain();
         self.integers.insert(integer, number);
@@ -429,17 +426,17 @@ impl ValueTable {
         })
     }
 
-    /// How a list came about; none for other values.
+    /// The trie node of a list, or `None` for other values.
     pub(crate) fn list_origin(&self, value: u32) -> Option<AppendPath> {
         (self.grows && self.nodes[value as usize] == Node::List).then(|| self.paths[value as usize])
     }
 
-    /// The number of an element of lists, if it is in any.
+    /// The number of a list element, if any list contains it.
     pub(crate) fn element_number(&self, value: &Value) -> Option<u32> {
         self.elements.get(value).copied()
     }
 
-    /// How many different elements lists have.
+    /// The number of distinct list elements.
     pub(crate) fn count_elements(&self) -> usize {
         self.elements.len()
     }

@@ -9,7 +9,7 @@ use super::problem::{IllegalityEvidence, MethodResult, NumberedModel, Op, Spec};
 use crate::budget::Budget;
 use crate::models::Model;
 
-/// The answer, and how it was come by.
+/// A result, with the method that produced it and its cost.
 pub(crate) struct MethodOutcome {
     pub answer: MethodResult,
     pub method: Method,
@@ -22,7 +22,7 @@ pub(crate) trait Decide: Spec {
     /// Classes may be renumbered.
     fn decide(&mut self, ops: &mut [Op], method: Method, budget: &Budget) -> MethodOutcome;
 
-    /// Looks for a legal order from any of the roots by search and frontier, without what is useless.
+    /// Races the search and the frontier from the initial states `roots`, skipping irrelevant optional operations.
     fn race(&mut self, ops: &[Op], roots: &[u32], rules: Rules, budget: &Budget) -> RaceResult;
 
     /// A legal order of the operations (indexes), once the method has found that there is one; none if finding
@@ -34,8 +34,8 @@ pub(crate) trait Decide: Spec {
         None
     }
 
-    /// States from which the part of a history after `start` may begin, whatever happened before, as far as
-    /// `ops` can tell them apart; none if the model cannot say. `before` are effects completed by then.
+    /// The states in which `ops` may begin after the completed effects `before`, merging states that `ops` cannot
+    /// distinguish. `None` if the model cannot enumerate them.
     fn start_states(&mut self, _ops: &[Op], _before: &[Op]) -> Option<Vec<u32>> {
         None
     }
@@ -57,13 +57,13 @@ impl<M: Model> Decide for NumberedModel<'_, M> {
         order_by_race(ops, self, method, budget)
     }
 
-    /// Every state that any actions can lead to, if these are few: so it is with locks.
+    /// All reachable states, if there are few, as with locks.
     fn start_states(&mut self, _: &[Op], _: &[Op]) -> Option<Vec<u32>> {
         self.reachable_states(MAX_START_STATES)
     }
 }
 
-/// The most states with which the part of a history that is looked at may begin.
+/// The maximum number of start states for checking a suffix of a history.
 const MAX_START_STATES: usize = 32;
 
 impl Decide for CellSpec {
@@ -127,7 +127,7 @@ impl Decide for CellSpec {
                 CellEffect::Write(_) | CellEffect::Contradiction => {}
             }
         }
-        // Values that nothing mentions are all alike: one will do.
+        // Values that no operation observes are interchangeable, so one representative suffices.
         let mut roots = vec![self.initial];
         let mut other = !mentioned[self.initial as usize];
         mentioned[self.initial as usize] = false;
@@ -196,7 +196,7 @@ fn decide_by_race<S: Decide>(ops: &[Op], spec: &mut S, method: Method, budget: &
     }
 }
 
-/// The race for whichever model. The search behind it is large; so it is compiled once, and not for each model.
+/// Uses dynamic dispatch, so that the large search code is compiled once rather than per model.
 fn race_of_any_model(
     ops: &[Op],
     spec: &mut dyn Spec,
@@ -207,7 +207,7 @@ fn race_of_any_model(
     race_from(ops, spec, roots, rules, budget)
 }
 
-/// Looks for a legal order from any of the roots, without what is useless.
+/// Runs the race without irrelevant optional operations, and maps the resulting indices back.
 fn race_from<S: Spec + ?Sized>(
     ops: &[Op],
     spec: &mut S,

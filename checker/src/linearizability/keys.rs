@@ -18,7 +18,7 @@ use crate::history::{History, Key, Operation};
 use crate::models::{Decision, Model, Refutation, Unsupported};
 use crate::verdict::Witness;
 
-/// The time limit for explaining violations, whatever deciding took: the verdict waits for it.
+/// A separate time limit for explaining violations. It is short because it delays the verdict.
 const EXPLANATION_TIME: Duration = Duration::from_millis(500);
 const EXPLANATION_BYTES: u64 = 64 << 20;
 
@@ -35,13 +35,13 @@ pub(crate) struct KeyResults<'h> {
 pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> KeyResults<'h> {
     let parts = split_by_key(history, model, options);
     let threads = options.threads.get();
-    let work = |place: usize, options| KeyTask {
-        part: &parts[place],
+    let work = |position: usize, options| KeyTask {
+        part: &parts[position],
         model,
         options,
     };
     let mut merged = MergedResults::default();
-    let checked = map_in_parallel(threads, parts.len(), |place| work(place, options).check());
+    let checked = map_in_parallel(threads, parts.len(), |position| work(position, options).check());
     for (checked, part) in checked.into_iter().zip(&parts) {
         merged.add(checked, part.key);
     }
@@ -52,8 +52,8 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
             .side_budget(u64::MAX, EXPLANATION_BYTES, EXPLANATION_TIME),
         ..options.clone()
     };
-    let witnesses = map_in_parallel(threads, invalid.len(), |place| {
-        let (key, evidence) = invalid[place];
+    let witnesses = map_in_parallel(threads, invalid.len(), |position| {
+        let (key, evidence) = invalid[position];
         let part = parts.binary_search_by_key(key, |part| part.key).ok()?;
         work(part, &explaining).explain(evidence.clone())
     });
@@ -192,7 +192,7 @@ impl<M: Model> KeyTask<'_, M> {
         }
     }
 
-    /// A legal order, by ids, where one is asked for and there is one.
+    /// A legal order of operation ids, if one was requested and exists.
     fn build_order<S: Decide>(
         &self,
         ops: &[Op],
@@ -207,7 +207,7 @@ impl<M: Model> KeyTask<'_, M> {
             .iter_mut()
             .flatten()
             .for_each(|index| *index = ops[*index].id);
-        // What is handed out has been verified by the definition.
+        // Verify the order against the definition before returning it.
         if let Some(Err(flaw)) = order
             .as_ref()
             .map(|order| verify_key(&self.part.operations, self.model, order))
@@ -222,7 +222,7 @@ impl<M: Model> KeyTask<'_, M> {
         order
     }
 
-    /// By the model's own method; none if it has none that applies and others may be tried.
+    /// Decides with the model's own method. `None` means that the other methods should be tried.
     fn check_by_own_method(&self) -> Option<Result<KeyResult, Unsupported>> {
         let Options { method, budget, .. } = self.options;
         if !matches!(method, Method::Cheapest | Method::Own) {
@@ -275,13 +275,13 @@ impl<M: Model> KeyTask<'_, M> {
         }
     }
 
-    /// The witness that the model's own method gives: its core, in its words.
+    /// Builds a witness from the core and the sentences of the model's refutation.
     fn explain_own(&self, refutation: Refutation) -> Option<(Witness, Option<Diagnosis>)> {
         let in_core = |operation: &&Operation| refutation.core.contains(&operation.id);
         let core: Vec<&Operation> = self.part.operations.iter().copied().filter(in_core).collect();
         let (ops, _) = NumberedModel::compile_operations(self.model, core.iter().copied()).ok()?;
-        let lie = Diagnosis::new(AnomalyKind::NoLegalOrder, refutation.what, refutation.sentence);
-        Some(WitnessBuilder::new(&core, &ops, self.model).build_from_all(self.part.key, lie))
+        let diagnosis = Diagnosis::new(AnomalyKind::NoLegalOrder, refutation.what, refutation.sentence);
+        Some(WitnessBuilder::new(&core, &ops, self.model).build_from_all(self.part.key, diagnosis))
     }
 
     /// The counterexample, and its diagnosis.

@@ -94,7 +94,7 @@ impl<'k> MergedResults<'k> {
                     (1, None) => format!("the history is not linearizable for the model {model}."),
                     _ => format!("{count} of {keys} keys are not linearizable for the model {model}."),
                 };
-                // What went wrong comes first.
+                // Lead with the anomaly.
                 words::capitalize(&match witnesses.first() {
                     Some((witness, Some(Diagnosis { what, .. }))) => match &witness.key {
                         Some(key) if count > 1 => format!("{what}, on key {key}: {scope}"),

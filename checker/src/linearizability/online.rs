@@ -5,7 +5,7 @@
 //! after it becomes visible.
 //!
 //! ```text
-//!  process 0   [──── write 1 ────]                     all up to here is looked at when write 1 completes
+//!  process 0   [──── write 1 ────]                     events up to here are processed when write 1 completes
 //!  process 1       [─ read 0 ─] [─ read 0 ─ …          from here on it waits for the second read
 //! ```
 //!
@@ -75,12 +75,12 @@ pub struct Online<M: Model> {
     proven: Option<Proven>,
 }
 
-/// The most configurations of one key, and the most that one event may try.
+/// Limits on the configurations kept per key, and on those tried per event.
 const MAX_CONFIGURATIONS: usize = 1024;
 const MOST_PER_EVENT: u64 = 2048;
 /// The most operations in flight on one key.
 const MAX_IN_FLIGHT: usize = 128;
-/// How many states and actions may be of no use any more before they are forgotten.
+/// The number of unreferenced states or actions that triggers garbage collection.
 const MAX_GARBAGE: usize = 4096;
 
 impl<M: Model> fmt::Debug for Online<M> {
@@ -144,11 +144,11 @@ where
     }
 }
 
-/// An operation that is not through yet.
+/// An operation whose completion has not been processed yet.
 struct OpenOperation {
     operation: Operation,
     complete: bool,
-    /// Where it stands in the frontier, if it constrains the model and will not stay in flight for ever.
+    /// Its slot in the frontier, unless it is indeterminate or constrains nothing.
     slot: Option<u32>,
 }
 
@@ -161,7 +161,7 @@ enum Waiting {
 struct KeyMonitor<M: Model> {
     spec: CollectedModel<M>,
     frontier: Frontier<2>,
-    /// Events that cannot be looked at yet, by the number of their operation.
+    /// Events that cannot be processed yet, identified by operation number.
     waiting: VecDeque<Waiting>,
     operations: BTreeMap<u64, OpenOperation>,
     /// The open operation of each process.
@@ -241,7 +241,7 @@ impl<M: Model> KeyMonitor<M> {
         self.waiting.push_back(Waiting::Completion(number));
     }
 
-    /// Looks at all events that can be looked at; gives the completion that no order survives.
+    /// Processes all events that are ready. Returns the completion after which no legal order remains, if any.
     fn advance(&mut self) -> Option<Moment> {
         while let Some(&waiting) = self.waiting.front() {
             let (Waiting::Invocation(number) | Waiting::Completion(number)) = waiting;
@@ -382,7 +382,7 @@ fn open_operation(process: u64, event: &Event, at: Moment) -> Operation {
     }
 }
 
-/// Things and their numbers.
+/// Maps values to dense integers.
 struct Interner<T> {
     values: Vec<T>,
     numbers: FxHashMap<T, u32>,
@@ -406,7 +406,7 @@ impl<T: Clone + Eq + std::hash::Hash> Interner<T> {
         })
     }
 
-    /// Keeps only what these numbers stand for, and gives it new ones.
+    /// Keeps only the values that `numbers` refer to, and renumbers them in place.
     fn retain_and_renumber<'n>(&mut self, numbers: impl Iterator<Item = &'n mut u32>) {
         let mut kept = Interner::default();
         for number in numbers {
@@ -416,7 +416,7 @@ impl<T: Clone + Eq + std::hash::Hash> Interner<T> {
     }
 }
 
-/// A model whose states and actions are numbered while something refers to them.
+/// A model with interned, garbage-collected states and actions.
 struct CollectedModel<M: Model> {
     model: std::sync::Arc<M>,
     states: Interner<M::State>,
@@ -461,11 +461,11 @@ mod tests {
     use crate::models::Cell;
     use crate::verdict::Verdict;
 
-    /// What is proven online is proven by the events up to there; and what the whole history proves is proven
-    /// online by its end.
+    /// The offline checker confirms each online violation on the same prefix, and the online checker misses none unless
+    /// it gave up.
     #[test]
-    fn what_is_proven_early_is_what_the_history_proves() {
-        let (mut proven, mut early, mut lost) = (0, 0, 0);
+    fn online_verdict_matches_offline_check() {
+        let (mut proven, mut early, mut abandoned) = (0, 0, 0);
         for seed in 0..100 {
             let recipe = Recipe {
                 load: [Load::Register, Load::CasRegister, Load::AppendList][seed as usize % 3],
@@ -492,7 +492,7 @@ mod tests {
             let Some(end) = events.iter().position(|event| online.feed(event).is_some()) else {
                 let given_up = online.keys.values().any(|object| object.given_up);
                 assert!(given_up || verdict_of(&events) == Verdict::Valid, "seed {seed}");
-                lost += u32::from(given_up);
+                abandoned += u32::from(given_up);
                 continue;
             };
             assert_eq!(verdict_of(&events[..=end]), Verdict::Invalid, "seed {seed}");
@@ -504,11 +504,14 @@ mod tests {
             proven += 1;
             early += u32::from(end < events.len() * 9 / 10);
         }
-        assert!(proven > 15 && early > 15 && lost < 20, "{proven} {early} {lost}");
+        assert!(
+            proven > 15 && early > 15 && abandoned < 20,
+            "{proven} {early} {abandoned}"
+        );
     }
 
     #[test]
-    fn what_is_over_is_forgotten() {
+    fn memory_stays_bounded_on_long_histories() {
         let recipe = Recipe {
             operations: 60_000,
             ..Recipe::default()

@@ -16,7 +16,7 @@ pub(crate) fn partition_by_key(history: &History, partitioned: bool) -> Vec<(Opt
     let mut last: Option<(Option<&Key>, usize)> = None;
     for operation in &history.operations {
         let key = operation.key.as_ref();
-        // Often it is the key of the operation before, in the same place of memory.
+        // Consecutive operations often share the key's allocation, which saves a lookup.
         if let Some((known, place)) = last
             && match (known, key) {
                 (Some(known), Some(key)) => Key::ptr_eq(known, key),

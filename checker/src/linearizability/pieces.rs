@@ -13,14 +13,14 @@ use rustc_hash::FxHashMap;
 
 use crate::history::{Function, Operation, Value};
 
-/// The pieces that anyone asked to append.
+/// The arguments of all appends, whatever their outcome.
 pub(crate) struct Pieces {
     numbers: FxHashMap<Box<[u8]>, Value>,
     /// The different lengths of pieces, in bytes.
     lengths: Vec<usize>,
 }
 
-/// How a text can be put together.
+/// How a string splits into pieces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Decomposition {
     /// From these pieces, in this order, and in no other way.
@@ -31,11 +31,11 @@ pub(crate) enum Decomposition {
     Several,
 }
 
-/// The most different lengths of pieces.
+/// The maximum number of distinct piece lengths.
 const MAX_LENGTHS: usize = 64;
 
 impl Pieces {
-    /// The pieces of a key; none if its texts are not lists in another spelling.
+    /// Collects the pieces of a key, or returns `None` if its strings cannot be checked as lists.
     pub(crate) fn new<'a>(
         initial: &Value,
         operations: impl Iterator<Item = &'a Operation> + Clone,
@@ -53,40 +53,40 @@ impl Pieces {
                     pieces
                         .numbers
                         .insert(text.as_bytes().into(), operation.argument.clone());
-                    if let Err(place) = pieces.lengths.binary_search(&text.len()) {
-                        pieces.lengths.insert(place, text.len());
+                    if let Err(offset) = pieces.lengths.binary_search(&text.len()) {
+                        pieces.lengths.insert(offset, text.len());
                     }
                 }
                 (Function::Read, _) => {}
                 _ => return None,
             }
         }
-        let clear = |operation: &Operation| match &operation.completion.value {
+        let unambiguous = |operation: &Operation| match &operation.completion.value {
             Value::List(_) => false,
             Value::Text(text) => pieces.split_text(text) != Decomposition::Several,
             _ => true,
         };
         let mut reads = operations.filter(|operation| operation.f == Function::Read);
-        (pieces.lengths.len() <= MAX_LENGTHS && reads.all(clear)).then_some(pieces)
+        (pieces.lengths.len() <= MAX_LENGTHS && reads.all(unambiguous)).then_some(pieces)
     }
 
-    /// Takes a text apart.
+    /// Splits a string into pieces.
     pub(crate) fn split_text(&self, text: &str) -> Decomposition {
         let text = text.as_bytes();
-        // For each place, whether it can be reached in one way (and by a piece of which length) or in several.
+        // For each offset: the number of ways to reach it, capped at two, and the length of the last piece.
         let mut reached = vec![(0u8, 0usize); text.len() + 1];
         reached[0].0 = 1;
-        for place in 0..text.len() {
-            let ways = reached[place].0;
+        for offset in 0..text.len() {
+            let ways = reached[offset].0;
             if ways == 0 {
                 continue;
             }
             for &length in &self.lengths {
-                let Some(piece) = text.get(place..place + length) else {
+                let Some(piece) = text.get(offset..offset + length) else {
                     break;
                 };
                 if self.numbers.contains_key(piece) {
-                    let next = &mut reached[place + length];
+                    let next = &mut reached[offset + length];
                     *next = ((next.0 + ways).min(2), length);
                 }
             }
@@ -107,7 +107,7 @@ impl Pieces {
         Decomposition::One(parts)
     }
 
-    /// A text as the list that it spells; any other value as it is.
+    /// Converts a string with a unique split to the list of its pieces. Other values are unchanged.
     pub(crate) fn text_as_list(&self, value: Value) -> Value {
         match &value {
             Value::Text(text) => match self.split_text(text) {
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_that_can_be_read_in_two_ways_is_not_taken_apart() {
+    fn ambiguous_strings_are_not_split() {
         let texts = |texts: &[&str]| texts.iter().map(|text| Value::from(*text)).collect::<Vec<_>>();
         let pieces = |all: &[&str]| {
             let mut lengths: Vec<usize> = all.iter().map(|piece| piece.len()).collect();
@@ -138,16 +138,16 @@ mod tests {
                 lengths,
             }
         };
-        let clear = pieces(&["x1y", "x22y", "é"]);
+        let unambiguous = pieces(&["x1y", "x22y", "é"]);
         assert_eq!(
-            clear.split_text("x22yéx1y"),
+            unambiguous.split_text("x22yéx1y"),
             Decomposition::One(texts(&["x22y", "é", "x1y"]))
         );
-        assert_eq!(clear.split_text(""), Decomposition::One(Vec::new()));
-        assert_eq!(clear.split_text("x1yx2y"), Decomposition::None);
-        let unclear = pieces(&["a", "ab", "b", "c"]);
-        assert_eq!(unclear.split_text("cab"), Decomposition::Several);
-        assert_eq!(unclear.split_text("abc"), Decomposition::Several);
-        assert_eq!(unclear.split_text("ac"), Decomposition::One(texts(&["a", "c"])));
+        assert_eq!(unambiguous.split_text(""), Decomposition::One(Vec::new()));
+        assert_eq!(unambiguous.split_text("x1yx2y"), Decomposition::None);
+        let ambiguous = pieces(&["a", "ab", "b", "c"]);
+        assert_eq!(ambiguous.split_text("cab"), Decomposition::Several);
+        assert_eq!(ambiguous.split_text("abc"), Decomposition::Several);
+        assert_eq!(ambiguous.split_text("ac"), Decomposition::One(texts(&["a", "c"])));
     }
 }

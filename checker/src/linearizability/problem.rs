@@ -17,7 +17,7 @@ pub(crate) struct Op {
     pub returned: u64,
     /// Position among the history's operations.
     pub id: usize,
-    /// Its action; equal numbers mean that the operations cannot be told apart.
+    /// Its interned action. Operations of the same class are indistinguishable.
     pub class: u32,
     /// Whether every legal order must contain it. Others may be left out.
     pub required: bool,
@@ -28,35 +28,34 @@ pub(crate) trait Spec {
     fn init(&self) -> u32;
     fn step(&mut self, state: u32, class: u32) -> Option<u32>;
     fn is_pure(&self, class: u32) -> bool;
-    /// Whether it can take effect now without changing the state, so that putting it off gains nothing.
+    /// Whether the action is pure and legal in `state`, so that deferring it gains nothing.
     fn settles(&mut self, state: u32, class: u32) -> bool {
         self.is_pure(class) && self.step(state, class) == Some(state)
     }
     /// Whether the action is legal in every state and always leaves the same one.
     fn is_blind(&self, class: u32) -> bool;
-    /// Whether it makes sense to pretend that the action could take effect as often as it helps: not if each
-    /// time leads to a state of its own, as appends do.
+    /// Whether the action may be approximated as usable any number of times. False if each use creates a new state, as
+    /// an append does.
     fn is_repeatable(&self, _class: u32) -> bool {
         true
     }
-    /// All states that there can be, if they are known beforehand and few.
+    /// All possible states, if they are known in advance and few.
     fn all_states(&self) -> Option<Vec<u32>> {
         None
     }
     /// Memory held, in bytes.
     fn bytes(&self) -> u64;
-    /// Whether a step may take long, since it is not one of ours.
+    /// Whether steps may run user code, and so may be slow.
     fn is_user_defined(&self) -> bool {
         false
     }
-    /// Which of the operations, all of them optional ones, may be left out without changing the answer; none if
-    /// that cannot be told.
+    /// Marks the optional operations that can be omitted without changing the verdict. `None` if that is not known.
     fn find_useless(&self, _ops: &[Op]) -> Option<Vec<bool>> {
         None
     }
 }
 
-/// Any model, its states and actions numbered as they turn up and its transitions remembered.
+/// Wraps any model, interning its states and actions on demand and caching its transitions.
 pub(crate) struct NumberedModel<'m, M: Model> {
     model: &'m M,
     actions: Vec<M::Action>,
@@ -104,7 +103,7 @@ impl<'m, M: Model> NumberedModel<'m, M> {
         Ok((ops, spec))
     }
 
-    /// All states that the actions lead to from the initial one in any order, if there are no more than that.
+    /// All states reachable by the actions in any order, or `None` if there are more than `most`.
     pub(crate) fn reachable_states(&mut self, most: usize) -> Option<Vec<u32>> {
         let mut reached = vec![0];
         let mut next = 0;
@@ -189,12 +188,11 @@ pub(crate) enum MethodResult {
 /// The evidence that a key is illegal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IllegalityEvidence {
-    /// Operations (indexes) that are enough to see it, given that all others may have taken effect in their
-    /// windows or not at all.
+    /// The indices of operations that prove the violation even if all others are optional.
     pub operations: Vec<usize>,
     /// Whether it is known that the key was legal until the last of them completed.
     pub earliest: bool,
-    /// What the model's own method found, where it did, which also explains it.
+    /// The refutation from the model's own method, which includes its explanation.
     pub own: Option<Refutation>,
 }
 

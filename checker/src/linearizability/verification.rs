@@ -65,7 +65,7 @@ pub fn verify<M: Model>(history: &History, model: &M, orders: &[Linearization]) 
     Ok(())
 }
 
-/// The same for the operations of one key, which stand in the order of invocation.
+/// Verifies the order of one key. `operations` must be in invocation order.
 pub(super) fn verify_key<M: Model>(
     operations: &[&Operation],
     model: &M,

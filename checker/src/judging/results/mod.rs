@@ -88,7 +88,7 @@ fn is_nothing(value: &Value) -> bool {
     is_false(value) || matches!(value, Value::Text(text) if text.is_empty())
 }
 
-/// Whether an update succeeded with a result that says more than that.
+/// Whether an update succeeded with a result that is more than an acknowledgement.
 fn has_result(operation: &Operation) -> bool {
     let result = &operation.completion.value;
     is_update(operation)

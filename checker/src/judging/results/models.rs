@@ -1,4 +1,4 @@
-//! Models in which increments and deletes return what they found.
+//! Models in which increments return the sum, and deletes return whether the key existed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::models::sums::{self, Access};
 use crate::models::{Cell, CellAction, Decision, Model, ModelName, ModelOptions, Unsupported};
 use crate::verdict::Verdict;
 
-/// What the search may cost unless the user asked for it.
+/// The search limits, unless the user requested this check.
 const MAX_STATES: u64 = 20_000_000;
 const MAX_BYTES: u64 = 256 << 20;
 const TIME_LIMIT: Duration = Duration::from_secs(10);
@@ -81,7 +81,7 @@ struct Sums {
 
 impl Model for Sums {
     type State = i128;
-    /// The sum that it found, if that is known, and what it adds.
+    /// The sum before the operation, if known, and the amount added.
     type Action = (Option<i128>, i64);
 
     fn name(&self) -> &str {
@@ -172,7 +172,7 @@ impl Deletes {
 
 impl Model for Deletes {
     type State = Value;
-    /// Whether it found a value, if it says, and what it does.
+    /// Whether the key existed, if reported, and the action.
     type Action = (Option<bool>, CellAction);
 
     fn name(&self) -> &str {

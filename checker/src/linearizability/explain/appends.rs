@@ -8,7 +8,7 @@ use crate::models::CellAction;
 use crate::words;
 
 impl<'a> WitnessContext<'a> {
-    /// Whether the value grows by appends. That it is a list says nothing: those can be written, too.
+    /// Whether the value grows by appends. Being a list is not enough, since lists can also be written whole.
     pub(crate) fn is_appendable(&self) -> bool {
         let appends = |operation: &&Operation| operation.f == Function::Append;
         !self.cell.allows(&Function::Write) || self.operations.iter().any(appends)
@@ -33,7 +33,7 @@ impl<'a> WitnessContext<'a> {
         self.operations.iter().find(appends).copied()
     }
 
-    /// One sentence on appends.
+    /// Diagnoses a violation on a key with appends.
     pub(crate) fn diagnose_appends(&self) -> Option<Diagnosis> {
         if let (Some(Value::Text(text)), Some(pieces)) = (self.observed_value(self.culprit), &self.pieces)
             && pieces.split_text(&text) == Decomposition::None
@@ -65,7 +65,7 @@ impl<'a> WitnessContext<'a> {
         let (_, twice) = list
             .iter()
             .enumerate()
-            .find(|(place, element)| list[..*place].contains(element))?;
+            .find(|(position, element)| list[..*position].contains(element))?;
         let appends =
             |operation: &&&Operation| self.action(operation) == Some(CellAction::Append(twice.clone()));
         (self.operations.iter().filter(appends).count() <= 1).then(|| {
@@ -81,12 +81,12 @@ impl<'a> WitnessContext<'a> {
         })
     }
 
-    /// An element that nobody had appended.
+    /// Diagnoses an element whose append is missing, failed, or began after the read.
     fn diagnose_unknown_element(&self, list: &[Value]) -> Option<Diagnosis> {
         let brief = words::name_operation(self.culprit);
         let initial = self.cell_elements();
-        let strange = list.iter().filter(|element| !initial.contains(element));
-        for element in strange {
+        let appended = list.iter().filter(|element| !initial.contains(element));
+        for element in appended {
             let text = words::short_value(element);
             let Some(append) = self.find_appender(element) else {
                 let failed = |operation: &&&Operation| {
@@ -128,8 +128,8 @@ impl<'a> WitnessContext<'a> {
         }
     }
 
-    /// Whether what an operation saw has the element in it, where that is certain and where an append that is
-    /// not in it must be missing: not where something else may have replaced the value.
+    /// Whether an operation's result contains the element. `None` if that is inconclusive, as when a write may have
+    /// replaced the value.
     fn shows_element(&self, operation: &Operation, element: &Value) -> Option<bool> {
         if let Some(elements) = self.observed_elements(operation) {
             return Some(elements.contains(element));
@@ -142,7 +142,7 @@ impl<'a> WitnessContext<'a> {
         }
     }
 
-    /// An acknowledged append that the culprit lacks, and without which the list went on.
+    /// Diagnoses an acknowledged append that stays missing although later appends are visible.
     fn diagnose_lost_write(&self) -> Option<Diagnosis> {
         let culprit = self.culprit;
         let only_grows = |operation: &&Operation| matches!(operation.f, Function::Read | Function::Append);
@@ -234,7 +234,7 @@ impl<'a> WitnessContext<'a> {
         ))
     }
 
-    /// Two reads of which the later shows less, or neither is how the other begins.
+    /// Diagnoses two reads where the later returns fewer elements, or neither is a prefix of the other.
     fn diagnose_read_pair(&self) -> Option<Diagnosis> {
         let [one, other] = self.essential else { return None };
         let (first, second) = if one.returned() <= other.returned() {
@@ -290,7 +290,7 @@ impl<'a> WitnessContext<'a> {
         ))
     }
 
-    /// A text that was longer before, on a key that is also written otherwise.
+    /// Diagnoses a string that shrank between two reads, on a key that also has other updates.
     fn diagnose_shrinking(&self) -> Option<Diagnosis> {
         let [one, other] = self.essential else { return None };
         let (first, second) = if one.returned() <= other.returned() {

@@ -14,7 +14,7 @@ pub(crate) struct Diagnosis {
     pub kind: AnomalyKind,
     /// In a few words: `a stale read by process 3`.
     pub what: String,
-    /// In a sentence, which begins with a small letter.
+    /// A full sentence, starting in lower case.
     pub sentence: String,
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct WitnessContext<'a> {
     pub(crate) operations: &'a [&'a Operation],
     pub(crate) essential: &'a [&'a Operation],
     pub(crate) culprit: &'a Operation,
-    /// Where texts are lists in another spelling: what they are made of.
+    /// The appended pieces, if strings can be checked as lists of them.
     pub(crate) pieces: Option<Pieces>,
 }
 
@@ -103,7 +103,7 @@ impl<'a> WitnessContext<'a> {
             .filter(move |operation| self.written_value(operation).as_ref() == Some(value))
     }
 
-    /// Operations that asked to write a value and were told that they failed.
+    /// The failed operations that tried to write a value.
     fn failed_writers(&self, value: &Value) -> impl Iterator<Item = &'a Operation> {
         let failed = self
             .operations
@@ -117,7 +117,7 @@ impl<'a> WitnessContext<'a> {
         })
     }
 
-    /// Where the values come from that the essential operations saw.
+    /// The operations that wrote the values observed by the essential operations.
     pub(crate) fn find_sources(&self) -> Vec<&'a Operation> {
         let mut sources = Vec::new();
         for operation in self.essential {
@@ -128,7 +128,7 @@ impl<'a> WitnessContext<'a> {
                 continue;
             }
             if let Some(value) = self.observed_value(operation) {
-                // The last that can have done it; where none can, one that said that it did not.
+                // Prefer the last possible writer, and fall back to a failed one.
                 let in_time = |writer: &&Operation| writer.invoked.index < operation.returned();
                 let possible = self.find_writers(&value).filter(in_time).last();
                 let initial = value == self.cell.init();
@@ -139,7 +139,7 @@ impl<'a> WitnessContext<'a> {
         sources
     }
 
-    /// The diagnosis.
+    /// Classifies the violation.
     pub(crate) fn diagnose(&self) -> Diagnosis {
         let culprit = self.culprit;
         let brief = words::name_operation(culprit);
@@ -162,16 +162,17 @@ impl<'a> WitnessContext<'a> {
                 .diagnose_appends()
                 .unwrap_or_else(|| general_diagnosis(culprit));
         }
-        if let Some(lie) = self.diagnose_lost_update() {
-            return lie;
+        if let Some(diagnosis) = self.diagnose_lost_update() {
+            return diagnosis;
         }
         let Some(value) = self.observed_value(culprit) else {
             return general_diagnosis(culprit);
         };
-        let lie = self
+        let diagnosis = self
             .diagnose_unwritten_value(&value)
             .or_else(|| self.diagnose_ruled_out_value(&value));
-        lie.or_else(|| self.diagnose_stale_read(&value))
+        diagnosis
+            .or_else(|| self.diagnose_stale_read(&value))
             .unwrap_or_else(|| {
                 let found = self.describe_observation();
                 let text = words::short_value(&value);
@@ -186,7 +187,7 @@ impl<'a> WitnessContext<'a> {
             })
     }
 
-    /// `returned 4`, or how else the culprit says what it saw.
+    /// Describes the culprit's result, such as `returned 4`.
     pub(crate) fn describe_observation(&self) -> String {
         let value = self
             .observed_value(self.culprit)
@@ -199,7 +200,7 @@ impl<'a> WitnessContext<'a> {
         }
     }
 
-    /// `read`, to speak of the culprit again.
+    /// The noun for the culprit in messages.
     pub(crate) fn culprit_noun(&self) -> &'static str {
         match self.culprit.f {
             Function::Read => "read",
@@ -212,7 +213,7 @@ impl<'a> WitnessContext<'a> {
         format!("{kind} by process {}", self.culprit.process)
     }
 
-    /// A value that was said not to be there, and was there again although nobody can have written it.
+    /// Diagnoses a value that a failed compare-and-set ruled out, and that was then seen without being rewritten.
     fn diagnose_ruled_out_value(&self, value: &Value) -> Option<Diagnosis> {
         let denies =
             |operation: &&Operation| self.action(operation) == Some(CellAction::Differs(value.clone()));
@@ -259,7 +260,7 @@ impl<'a> WitnessContext<'a> {
         }
     }
 
-    /// A value that was not there to be seen.
+    /// Diagnoses a dirty read, a phantom value or a read from the future.
     fn diagnose_unwritten_value(&self, value: &Value) -> Option<Diagnosis> {
         if *value == self.cell.init() {
             return None;
@@ -306,7 +307,7 @@ impl<'a> WitnessContext<'a> {
         None
     }
 
-    /// A value that was there once, but no longer.
+    /// Diagnoses a read of an overwritten value.
     fn diagnose_stale_read(&self, value: &Value) -> Option<Diagnosis> {
         let culprit = self.culprit;
         let (brief, found, noun) = (
@@ -321,9 +322,8 @@ impl<'a> WitnessContext<'a> {
             .filter(before)
             .max_by_key(|operation| operation.invoked.index)?;
         let gap = describe_gap(newer, culprit);
-        // The old value must really be older. Either everyone who may have written it had completed before the
-        // newer operation began (of the initial value that is always so); or it has one writer, and somebody
-        // had seen it by then.
+        // The value must be provably older. Either all its possible writers completed before `newer` began (trivially
+        // true of the initial value), or it has one writer and had been read by then.
         let in_time = |operation: &&Operation| operation.invoked.index < culprit.returned();
         let completed = |operation: &Operation| operation.returned() < newer.invoked.index;
         let older = self.find_writers(value).filter(in_time).all(completed)

@@ -10,16 +10,16 @@ use crate::models::Model;
 use crate::verdict::Witness;
 use crate::words;
 
-/// The most sentences about single operations.
+/// The maximum number of operations described individually.
 const SHOWN_OPERATIONS: usize = 12;
-/// The most operations with unknown outcomes that are named.
+/// The maximum number of indeterminate operations named.
 const SHOWN_PENDING: usize = 3;
 
 /// Turns kernels into witnesses.
 pub(crate) struct WitnessBuilder<'a, M: Model> {
     /// All operations of the key.
     operations: &'a [&'a Operation],
-    /// Those that constrain something, in numbers.
+    /// The compiled operations that constrain the model.
     ops: &'a [Op],
     model: &'a M,
 }
@@ -42,7 +42,7 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
         kernel
             .iter()
             .filter_map(|&index| find(self.ops[index].id))
-            .map(|place| self.operations[place])
+            .map(|position| self.operations[position])
             .collect()
     }
 
@@ -59,19 +59,19 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
         ))
     }
 
-    /// The operations (indexes) that show where the values of a kernel come from.
+    /// The indices of the operations that wrote the values observed by a kernel.
     pub(crate) fn find_sources(&self, kernel: &[usize]) -> Vec<usize> {
         let essential = self.essential_operations(kernel);
         let sources = self
             .context_for(&essential)
-            .map(|scene| scene.find_sources())
+            .map(|context| context.find_sources())
             .unwrap_or_default();
-        let place = |operation: &Operation| self.ops.binary_search_by_key(&operation.id, |op| op.id).ok();
-        sources.into_iter().filter_map(place).collect()
+        let position = |operation: &Operation| self.ops.binary_search_by_key(&operation.id, |op| op.id).ok();
+        sources.into_iter().filter_map(position).collect()
     }
 
-    /// Whether orders of these alone would mislead, since what others changed is missing from them. Where a cell's values
-    /// come from is shown, unless there is but one operation.
+    /// Whether orders of only the `shown` operations would mislead, because relevant updates are omitted. A cell's
+    /// witness includes the writers of its values, unless it has only one operation.
     fn orders_mislead(&self, shown: &[&Operation]) -> bool {
         match shown {
             [alone] => self.hides_changes(alone, shown),
@@ -80,7 +80,7 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
         }
     }
 
-    /// Whether operations that are not shown may have changed something by the time that one completed.
+    /// Whether an omitted operation may have changed the state before `operation` completed.
     fn hides_changes(&self, operation: &Operation, shown: &[&Operation]) -> bool {
         let changes = |other: &&&Operation| {
             let action = self.model.action(other).ok().flatten();
@@ -127,7 +127,8 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
         })
     }
 
-    /// The outcomes that were considered of operations still open when the culprit completed.
+    /// States that the violation holds for any outcome of the indeterminate operations invoked before the culprit
+    /// completed.
     fn describe_unknown_outcomes(&self, culprit: &Operation) -> Option<String> {
         let end = culprit.returned();
         let pending: Vec<&Operation> = self
@@ -169,29 +170,33 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
             .copied()
             .max_by_key(|operation| operation.returned());
         let mut shown = essential.clone();
-        let mut lie = culprit.map(general_diagnosis);
-        if let Some(scene) = self.context_for(&essential) {
-            shown.extend(scene.find_sources());
-            lie = Some(scene.diagnose());
+        let mut explanation = culprit.map(general_diagnosis);
+        if let Some(context) = self.context_for(&essential) {
+            shown.extend(context.find_sources());
+            explanation = Some(context.diagnose());
         } else if let Some(culprit) = culprit
-            && let Some((earlier, back)) = self.token_before(culprit)
+            && let Some((earlier, stale_token)) = self.token_before(culprit)
         {
             shown = vec![earlier, culprit];
-            lie = Some(back);
+            explanation = Some(stale_token);
         }
-        let idle = !kernel.minimal && kernel.ops.len() > 2;
-        self.build_witness(shown, culprit, key, lie, idle)
+        let unshrunk = !kernel.minimal && kernel.ops.len() > 2;
+        self.build_witness(shown, culprit, key, explanation, unshrunk)
     }
 
-    /// The witness that all operations make together, told with a lie that is known.
-    pub(crate) fn build_from_all(&self, key: Option<&Key>, lie: Diagnosis) -> (Witness, Option<Diagnosis>) {
+    /// Builds a witness from all operations and a given diagnosis.
+    pub(crate) fn build_from_all(
+        &self,
+        key: Option<&Key>,
+        explanation: Diagnosis,
+    ) -> (Witness, Option<Diagnosis>) {
         let shown = self.operations.to_vec();
         let culprit = shown
             .iter()
             .copied()
             .filter(|operation| operation.completion.outcome != Outcome::Info)
             .max_by_key(|operation| operation.returned());
-        self.build_witness(shown, culprit, key, Some(lie), false)
+        self.build_witness(shown, culprit, key, Some(explanation), false)
     }
 
     fn build_witness(
@@ -199,8 +204,8 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
         mut shown: Vec<&Operation>,
         culprit: Option<&Operation>,
         key: Option<&Key>,
-        lie: Option<Diagnosis>,
-        perhaps_idle: bool,
+        explanation: Option<Diagnosis>,
+        may_not_be_minimal: bool,
     ) -> (Witness, Option<Diagnosis>) {
         shown.sort_by_key(|operation| operation.id);
         shown.dedup_by_key(|operation| operation.id);
@@ -211,8 +216,12 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
                 words::count(shown.len() - SHOWN_OPERATIONS, "more operation")
             ));
         }
-        story.extend(lie.as_ref().map(|lie| words::capitalize(&lie.sentence)));
-        if perhaps_idle {
+        story.extend(
+            explanation
+                .as_ref()
+                .map(|explanation| words::capitalize(&explanation.sentence)),
+        );
+        if may_not_be_minimal {
             story.push("This counterexample may not be minimal: shrinking stopped at its limit.".to_owned());
         }
         story.extend(culprit.and_then(|culprit| self.describe_unknown_outcomes(culprit)));
@@ -227,6 +236,6 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
             culprit: culprit.map(|operation| operation.id),
             story,
         };
-        (witness, lie)
+        (witness, explanation)
     }
 }

@@ -3,7 +3,7 @@
 //! 1. `witness.rs` shrinks the evidence to a minimal illegal set of operations.
 //! 2. `diagnosis.rs` classifies the violation, for example as a stale read or a lost write. `appends.rs` does so for lists.
 //! 3. `orders.rs` finds the longest legal orders of those operations, and why each ends.
-//! 4. `story.rs` writes the explanation.
+//! 4. `explanation.rs` writes the explanation.
 
 mod appends;
 pub(super) mod diagnosis;

@@ -14,11 +14,10 @@ const MAX_ORDERS: usize = 3;
 
 /// The longest legal orders of some operations of a key; none for too many operations.
 ///
-/// A witness shows few of the operations before its own, so the model's initial state may not be the one that these
-/// found: where none of them can be first, or hardly any, it begins with a compare-and-set or a long list. Then the
-/// orders begin with a state in which one of the operations is legal ([`Model::precondition`]), and say so. States
-/// from which everything would be legal are passed over: since the witness is illegal whatever came before, the
-/// object cannot have been in such a state.
+/// A witness omits most earlier operations, so few or none of its own may be legal in the model's initial state, for
+/// example if it begins with a compare-and-set or a long list. The orders then start from the [`Model::precondition`]
+/// of one operation, and record that state. Start states that make the whole witness legal are skipped: it is illegal
+/// whatever came before, so the object cannot have been in such a state.
 pub(crate) fn longest_orders<M: Model>(operations: &[&Operation], model: &M) -> Vec<Order> {
     if operations.len() > MAX_OPERATIONS {
         return Vec::new();
@@ -73,7 +72,7 @@ struct OrderEnumerator<'a, M: Model> {
     path: Vec<(usize, M::State)>,
     best: Vec<Order>,
     steps: usize,
-    /// Whether everything that has to have a place can have one.
+    /// Whether some order contains all required operations.
     complete: bool,
 }
 
@@ -91,7 +90,7 @@ impl<M: Model> OrderEnumerator<'_, M> {
             };
             match self.model.step(state, action) {
                 Some(next) => {
-                    // Whatever never completed only counts where it helps.
+                    // Placing an indeterminate operation does not count as progress.
                     moved |= self.is_required(index);
                     self.used[index] = true;
                     self.path.push((index, next.clone()));
@@ -112,7 +111,7 @@ impl<M: Model> OrderEnumerator<'_, M> {
         self.actions[index].is_some() && self.operations[index].completion.outcome != Outcome::Info
     }
 
-    /// Operations before which no other has to come: none that is left had completed when they were invoked.
+    /// The operations that may come next: no remaining operation completed before they were invoked.
     fn find_candidates(&self) -> Vec<usize> {
         let left =
             || (0..self.operations.len()).filter(|&index| !self.used[index] && self.actions[index].is_some());

@@ -13,8 +13,7 @@ use crate::linearizability::methods::race::Rules;
 use crate::linearizability::methods::search::SearchResult;
 use crate::linearizability::problem::{IllegalityEvidence, MethodResult, Op};
 
-// A proven violation is explained also when the time for checking is up, though by more operations then; these bound
-// what that may cost.
+// A proven violation is explained even after the deadline, though with more operations. These limits bound the cost.
 
 /// Configurations that one attempt to weaken an operation may explore.
 const STATES_PER_ATTEMPT: u64 = 100_000;
@@ -23,22 +22,21 @@ const STATES_WHEN_LATE: u64 = 10_000;
 /// Configurations that all attempts may explore together.
 const MAX_TOTAL_STATES: u64 = 1_000_000;
 
-/// Up to how many earlier effects are searched through; of more than that, only the states that they may have
-/// led to are considered, which is weaker but does not depend on the length of the history.
+/// The maximum number of earlier effects to search through. Beyond it, only the states that they may have produced are
+/// considered, which is weaker but independent of the history's length.
 const MAX_EARLIER_EFFECTS: usize = 100;
 
 /// A minimal illegal set of operations.
 #[derive(Clone, Debug)]
 pub(crate) struct Kernel {
-    /// Indexes into the key's operations, rising.
+    /// Indices into the key's operations, ascending.
     pub ops: Vec<usize>,
     /// Whether it is known to be minimal.
     pub minimal: bool,
 }
 
-/// Reduces evidence to a minimal kernel. `sources` tells which operations show where the values of a kernel come
-/// from; since these will be shown in any case, a kernel that relies on them is preferred to one that does not. When the
-/// budget's time is up, what is illegal so far is the kernel.
+/// Reduces evidence to a minimal kernel. `sources` returns the writers of a kernel's values. They are shown anyway, so
+/// kernels that use them are preferred. At the deadline, returns the smallest illegal set found so far.
 pub(crate) fn minimise_evidence<S: Decide>(
     ops: &[Op],
     spec: &mut S,
@@ -62,7 +60,7 @@ pub(crate) fn minimise_evidence<S: Decide>(
     }
     minimiser.ops = &ops;
     kernel.retain(|&index| ops.get(index).is_some_and(|op| op.required));
-    // What made an unknown operation count may be missing from the evidence.
+    // The evidence may lack the read that proves that an indeterminate operation took effect.
     if kernel.is_empty() || !minimiser.kernel_suffices(&kernel) {
         kernel = (0..ops.len()).filter(|&index| ops[index].required).collect();
         kernel = minimiser.shortest_tail(kernel);
@@ -77,7 +75,7 @@ pub(crate) fn minimise_evidence<S: Decide>(
         if new.is_empty() || kernel.len() + new.len() > MOST_WITH_SOURCES {
             break;
         }
-        // Those that were there before go first.
+        // Try to remove the old kernel's operations before the sources.
         let mut richer = [new.clone(), kernel.clone()].concat();
         for index in kernel.iter().chain(&new) {
             let rest: Vec<usize> = richer.iter().copied().filter(|other| other != index).collect();
@@ -97,7 +95,7 @@ pub(crate) fn minimise_evidence<S: Decide>(
     }
 }
 
-/// How often a kernel is reduced again together with its sources, and up to which size.
+/// Limits on the rounds and the size for shrinking a kernel again together with its sources.
 const MAX_ROUNDS: usize = 16;
 const MOST_WITH_SOURCES: usize = 40;
 
@@ -134,7 +132,7 @@ impl<S: Decide> Minimiser<'_, S> {
             .collect();
         returns.sort_unstable();
         let attempt = self.attempt_budget();
-        // Where the evidence has completed, the history is illegal already; mostly not much earlier.
+        // The prefix up to the evidence's last completion is illegal, and the shortest one usually ends soon before.
         let known = |ops: &[Op], evidence: &[usize]| {
             let all = evidence.iter().all(|&index| ops[index].required);
             let last = evidence
@@ -144,7 +142,7 @@ impl<S: Decide> Minimiser<'_, S> {
                 .filter(|_| all)?;
             Some(returns.partition_point(|&at| at < last))
         };
-        // Up to any completion below `low` it is legal, from that at `high` on it is not.
+        // Prefixes that end before completion `low` are not known to be illegal; those from `high` on are illegal.
         let end = returns.len().saturating_sub(1);
         let (mut low, mut high) = (0, known(&best.0, &best.1).unwrap_or(end).min(end));
         let mut stride = 1;
@@ -210,7 +208,7 @@ impl<S: Decide> Minimiser<'_, S> {
         }
     }
 
-    /// Whether the kernel alone, all else being optional, has no legal order. When in doubt: no.
+    /// Whether the kernel has no legal order when all other operations are optional. False if undecided.
     fn is_illegal(&mut self, kernel: &[usize]) -> bool {
         if self.states > MAX_TOTAL_STATES || self.budget.expired() {
             self.gave_up = true;
@@ -219,7 +217,7 @@ impl<S: Decide> Minimiser<'_, S> {
         self.proves_violation(kernel, &self.attempt_budget())
     }
 
-    /// The same, asked once however late it is.
+    /// Like `is_illegal`, but makes one small attempt even after the deadline.
     fn kernel_suffices(&mut self, kernel: &[usize]) -> bool {
         if !self.budget.expired() {
             return self.is_illegal(kernel);

@@ -15,7 +15,7 @@ pub(crate) fn clear<const N: usize>(bits: &mut Bits<N>, slot: u32) {
     bits[slot as usize / 64] &= !(1 << (slot % 64));
 }
 
-/// The slots whose bits are set, rising.
+/// The slots whose bits are set, ascending.
 pub(crate) fn set_bits<const N: usize>(bits: Bits<N>) -> impl Iterator<Item = u32> {
     bits.into_iter().enumerate().flat_map(|(position, mut word)| {
         std::iter::from_fn(move || {
@@ -28,7 +28,7 @@ pub(crate) fn set_bits<const N: usize>(bits: Bits<N>) -> impl Iterator<Item = u3
     })
 }
 
-/// A state, and what became of the operations in flight on the way to it.
+/// A model state, with the status of each in-flight operation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Configuration<const N: usize> {
     pub state: u32,
@@ -38,12 +38,12 @@ pub(crate) struct Configuration<const N: usize> {
     pub taken: Bits<N>,
     /// Operations that may be left out, or take effect later.
     pub free: Bits<N>,
-    /// What it has used of the operations that never completed, each weighed by how scarce it is. Of ways to
-    /// the same configuration the cheapest is remembered; that does not change what is possible.
+    /// The indeterminate operations used, weighted by scarcity. Only the cheapest path to a configuration is kept,
+    /// which does not affect the verdict.
     pub cost: u32,
-    /// The same unweighed, by three bits for each class: for a quick look at which of two has used more of something.
+    /// Unweighted usage counts, saturating at three bits per class, as a fast pre-check for dominance.
     counts: [u64; 2],
-    /// Whether another configuration has replaced it.
+    /// Whether it was dominated or evicted.
     pub dead: bool,
 }
 
@@ -60,7 +60,7 @@ impl<const N: usize> Configuration<N> {
         }
     }
 
-    /// Notes that it has used one more of a class of operations that never completed.
+    /// Records one more use of a class of indeterminate operations.
     pub(crate) fn use_pending(&mut self, class: usize) {
         let (word, shift) = (class / LANES % 2, class % LANES * 4);
         if self.counts[word] >> shift & 7 < 7 {
@@ -68,8 +68,8 @@ impl<const N: usize> Configuration<N> {
         }
     }
 
-    /// Whether it can do all that another with the same state can, as far as operations in flight go and the quick
-    /// look at what was used.
+    /// Whether it dominates `other`, which has the same state, in the in-flight operations and the packed counts. The
+    /// caller must still compare the exact counts.
     fn dominates(&self, other: &Self, pure: &Bits<N>) -> bool {
         let mut worse = 0;
         for (word, pure) in pure.iter().enumerate() {
@@ -78,21 +78,21 @@ impl<const N: usize> Configuration<N> {
             worse |= other.free[word] & !self.free[word];
         }
         for word in 0..2 {
-            // A class of which it has used more borrows the bit above.
-            worse |= !((other.counts[word] | ABOVE) - self.counts[word]) & ABOVE;
+            // A lane in which `self` has the larger count borrows from its guard bit.
+            worse |= !((other.counts[word] | GUARD_BITS) - self.counts[word]) & GUARD_BITS;
         }
         worse == 0
     }
 }
 
-/// How many classes are counted in a word, each with a spare bit above. Beyond two words, several share a count.
+/// The number of counts per word, each with a guard bit above it. Classes beyond two words share lanes.
 const LANES: usize = 16;
-const ABOVE: u64 = 0x8888_8888_8888_8888;
+const GUARD_BITS: u64 = 0x8888_8888_8888_8888;
 
 const NONE: u32 = u32::MAX;
 const BUCKETS: usize = 128;
 
-/// Configurations, each with what it has used of the operations that never completed.
+/// Configurations, each with its usage count for every class of indeterminate operations.
 pub(crate) struct ConfigurationSet<const N: usize> {
     pub configs: Vec<Configuration<N>>,
     used: Vec<u16>,
@@ -129,54 +129,54 @@ impl<const N: usize> ConfigurationSet<N> {
             + self.links.capacity() * 4) as u64
     }
 
-    /// Makes room for one more count in each configuration; none has used any of it yet.
+    /// Extends each configuration's usage counts to `stride` entries, with zeros.
     pub(crate) fn add_counter(&mut self, stride: usize) {
         let mut used = Vec::with_capacity(self.configs.len() * stride);
-        for place in 0..self.configs.len() {
-            used.extend_from_slice(self.used_counts(place));
-            used.resize((place + 1) * stride, 0);
+        for index in 0..self.configs.len() {
+            used.extend_from_slice(self.used_counts(index));
+            used.resize((index + 1) * stride, 0);
         }
         (self.used, self.stride) = (used, stride);
     }
 
-    /// The counts that a configuration has used.
-    pub(crate) fn used_counts(&self, place: usize) -> &[u16] {
-        &self.used[place * self.stride..][..self.stride]
+    /// The usage counts of a configuration.
+    pub(crate) fn used_counts(&self, index: usize) -> &[u16] {
+        &self.used[index * self.stride..][..self.stride]
     }
 
-    /// Adds a configuration, unless another can do all that it can; those that can do no more than it die.
+    /// Adds a configuration unless it is dominated, and marks those that it dominates as dead.
     pub(crate) fn insert(&mut self, config: Configuration<N>, used: &[u16], pure: &Bits<N>) {
         let bucket = config.state as usize % BUCKETS;
         let mut at = self.heads[bucket];
-        // The one before.
+        // The previous entry in the bucket's chain.
         let mut last = NONE;
         while at != NONE {
-            let place = at as usize;
-            at = self.links[place];
-            let known = &self.configs[place];
+            let index = at as usize;
+            at = self.links[index];
+            let known = &self.configs[index];
             if known.state != config.state {
-                last = place as u32;
+                last = index as u32;
                 continue;
             }
-            let spent = &self.used[place * self.stride..][..self.stride];
+            let spent = &self.used[index * self.stride..][..self.stride];
             if known.dominates(&config, pure) && spent.iter().zip(used).all(|(known, new)| known <= new) {
                 if config.cost < known.cost
                     && (known.taken, known.free) == (config.taken, config.free)
                     && spent == used
                 {
-                    let known = &mut self.configs[place];
+                    let known = &mut self.configs[index];
                     (known.cost, known.trail) = (config.cost, config.trail);
                 }
                 return;
             }
             if config.dominates(known, pure) && spent.iter().zip(used).all(|(known, new)| new <= known) {
-                self.configs[place].dead = true;
+                self.configs[index].dead = true;
                 match self.links.get_mut(last as usize) {
                     Some(link) => *link = at,
                     None => self.heads[bucket] = at,
                 }
             } else {
-                last = place as u32;
+                last = index as u32;
             }
         }
         self.links.push(self.heads[bucket]);
@@ -185,7 +185,6 @@ impl<const N: usize> ConfigurationSet<N> {
         self.used.extend_from_slice(used);
     }
 
-    /// Forgets the dead.
     pub(crate) fn remove_dead(&mut self) {
         if self.configs.iter().any(|config| config.dead) {
             self.retain(|config| !config.dead);
@@ -194,11 +193,11 @@ impl<const N: usize> ConfigurationSet<N> {
 
     fn retain(&mut self, keeps: impl Fn(&Configuration<N>) -> bool) {
         let mut kept = 0;
-        for place in 0..self.configs.len() {
-            if keeps(&self.configs[place]) {
-                self.configs[kept] = self.configs[place];
+        for index in 0..self.configs.len() {
+            if keeps(&self.configs[index]) {
+                self.configs[kept] = self.configs[index];
                 self.used
-                    .copy_within(place * self.stride..(place + 1) * self.stride, kept * self.stride);
+                    .copy_within(index * self.stride..(index + 1) * self.stride, kept * self.stride);
                 kept += 1;
             }
         }
@@ -207,26 +206,26 @@ impl<const N: usize> ConfigurationSet<N> {
         self.rebuild_index();
     }
 
-    /// Finds configurations by their states again.
+    /// Rebuilds the index from states to configurations.
     pub(crate) fn rebuild_index(&mut self) {
         self.heads.fill(NONE);
         self.links.clear();
-        for (place, config) in self.configs.iter().enumerate() {
+        for (index, config) in self.configs.iter().enumerate() {
             let head = &mut self.heads[config.state as usize % BUCKETS];
-            self.links.push(std::mem::replace(head, place as u32));
+            self.links.push(std::mem::replace(head, index as u32));
         }
     }
 
-    /// Keeps the cheapest, and of these those for which the fewest operations wait.
+    /// Keeps the `most` cheapest configurations, breaking ties by the fewest waiting operations.
     pub(crate) fn keep_best(&mut self, most: usize, waiting: impl Fn(&Configuration<N>) -> usize) {
-        let cost = |place: usize| {
-            let config = &self.configs[place];
-            (config.cost, waiting(config), place)
+        let cost = |index: usize| {
+            let config = &self.configs[index];
+            (config.cost, waiting(config), index)
         };
         let mut costs: Vec<_> = (0..self.configs.len()).map(cost).collect();
         costs.sort_unstable();
-        for &(_, _, place) in &costs[most.min(costs.len())..] {
-            self.configs[place].dead = true;
+        for &(_, _, index) in &costs[most.min(costs.len())..] {
+            self.configs[index].dead = true;
         }
         self.remove_dead();
     }
@@ -245,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_worth_less_is_dropped() {
+    fn dominated_configurations_are_dropped() {
         let pure = [0b100];
         for (better, worse) in [
             ((0, 0b1), (0b1, 0)),
@@ -253,10 +252,10 @@ mod tests {
             ((0b100, 0), (0, 0)),
             ((0b100, 0b11), (0b10, 0b01)),
         ] {
-            for turned in [false, true] {
+            for reversed in [false, true] {
                 let mut set = ConfigurationSet::default();
                 let (mut one, mut other) = (config(better.0, better.1), config(worse.0, worse.1));
-                if turned {
+                if reversed {
                     std::mem::swap(&mut one, &mut other);
                 }
                 set.insert(one, &[], &pure);
@@ -266,7 +265,7 @@ mod tests {
                 assert_eq!((set.configs[0].taken[0], set.configs[0].free[0]), better);
             }
         }
-        // A write that waits and one that has taken effect cannot be compared.
+        // A waiting write and an applied write do not dominate each other.
         let mut set = ConfigurationSet::default();
         set.insert(config(0b1, 0), &[], &pure);
         set.insert(config(0, 0), &[], &pure);
@@ -275,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_used_less_is_kept() {
+    fn fewer_indeterminate_uses_dominate() {
         let mut set = ConfigurationSet::default();
         set.add_counter(2);
         for used in [[1, 1], [2, 0], [0, 1], [0, 2], [2, 1]] {
@@ -284,7 +283,7 @@ mod tests {
         }
         set.remove_dead();
         let mut kept: Vec<&[u16]> = (0..set.configs.len())
-            .map(|place| set.used_counts(place))
+            .map(|index| set.used_counts(index))
             .collect();
         kept.sort_unstable();
         assert_eq!(kept, [&[0, 1][..], &[2, 0]]);
@@ -293,9 +292,9 @@ mod tests {
     }
 
     #[test]
-    fn the_quick_look_at_what_was_used_hides_nothing() {
+    fn packed_counts_agree_with_exact_dominance() {
         let mut random = 1u64;
-        let mut draw = |below: u64| {
+        let mut random_below = |below: u64| {
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             (random >> 33) % below
         };
@@ -306,9 +305,9 @@ mod tests {
             for _ in 0..300 {
                 let mut used = vec![0; classes];
                 let mut new = config(0, 0);
-                // Some are used more often than can be counted in three bits.
-                for _ in 0..15 + draw(15) {
-                    let class = draw(3) as usize * (classes / 3);
+                // Enough uses to saturate some three-bit counts.
+                for _ in 0..15 + random_below(15) {
+                    let class = random_below(3) as usize * (classes / 3);
                     used[class] += 1;
                     new.use_pending(class);
                 }
@@ -325,7 +324,7 @@ mod tests {
                 }
             }
             let mut kept: Vec<&[u16]> = (0..set.configs.len())
-                .map(|place| set.used_counts(place))
+                .map(|index| set.used_counts(index))
                 .collect();
             kept.sort_unstable();
             best.sort_unstable();

@@ -30,7 +30,7 @@ use crate::linearizability::problem::Spec;
 /// An operation that was invoked.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Invocation {
-    /// Where it stands while it is in flight.
+    /// Its bit position while it is in flight.
     pub slot: u32,
     pub class: u32,
     /// When it completes.
@@ -48,8 +48,8 @@ pub(crate) enum StepError {
     Limit,
 }
 
-/// An effect on the way to a configuration: the one before, the event that forced it, and the operation's slot,
-/// or the number of its pending class behind [`PENDING`].
+/// One effect on the path to a configuration: the previous entry, the event that forced the effect, and either the
+/// operation's slot or the index of its pending class with [`PENDING`] set.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TrailEntry {
     pub before: u32,
@@ -70,27 +70,27 @@ pub(crate) struct Frontier<const N: usize> {
     now: ConfigurationSet<N>,
     next: ConfigurationSet<N>,
     forced: ConfigurationSet<N>,
-    /// The most configurations that are kept; if more are dropped, an empty frontier proves nothing.
+    /// The beam width. Once configurations have been dropped, an empty frontier proves nothing.
     max_configurations: usize,
     cut: bool,
     effects: Option<Vec<TrailEntry>>,
     events: u32,
 }
 
-/// Operations that never completed and cannot be told apart.
+/// A class of indistinguishable indeterminate operations.
 #[derive(Clone, Copy, Debug)]
 struct PendingClass {
     class: u32,
     available: u16,
     blind: bool,
-    /// Whether they are counted. If not, they may be used as often as it helps.
+    /// Whether uses are counted. If not, they are unlimited.
     counted: bool,
     /// The cost of using one.
     cost: u32,
 }
 
 impl<const N: usize> Frontier<N> {
-    /// A frontier that begins with these states. `trace` keeps how each configuration came about.
+    /// Creates a frontier with the initial states `roots`. `trace` records the path to each configuration.
     pub(crate) fn new(roots: &[u32], most: usize, trace: bool) -> Self {
         let mut now = ConfigurationSet::default();
         for &state in roots {
@@ -112,7 +112,7 @@ impl<const N: usize> Frontier<N> {
         }
     }
 
-    /// Announces operations that never complete. They come before the first event.
+    /// Registers a class of indeterminate operations, before the first of them is invoked.
     pub(crate) fn announce_pending<S: Spec + ?Sized>(
         &mut self,
         spec: &S,
@@ -190,8 +190,8 @@ impl<const N: usize> Frontier<N> {
         self.events += 1;
     }
 
-    /// The operation in a slot completes. `charge` is told of each configuration that is tried, and how many
-    /// bytes are held; if it says no, the frontier is given up.
+    /// Completes the operation in `slot`. `charge` is called with the memory usage for each configuration tried, and
+    /// aborts the frontier by returning false.
     ///
     /// # Errors
     /// If no configuration is left, or the limit was reached.
@@ -216,22 +216,22 @@ impl<const N: usize> Frontier<N> {
         }
         self.next.clear();
         self.forced.clear();
-        for place in 0..self.now.configs.len() {
-            let config = self.now.configs[place];
-            self.reach_configuration(config, None, place, slot);
+        for index in 0..self.now.configs.len() {
+            let config = self.now.configs[index];
+            self.reach_configuration(config, None, index, slot);
         }
         let mut used = Vec::new();
-        let mut place = 0;
-        while let Some(&config) = self.forced.configs.get(place) {
+        let mut index = 0;
+        while let Some(&config) = self.forced.configs.get(index) {
             if !config.dead {
                 if !charge(self.bytes()) {
                     return Err(StepError::Limit);
                 }
                 used.clear();
-                used.extend_from_slice(self.forced.used_counts(place));
+                used.extend_from_slice(self.forced.used_counts(index));
                 self.expand_by_one(spec, config, &mut used, slot);
             }
-            place += 1;
+            index += 1;
         }
         self.leave(slot);
         std::mem::swap(&mut self.now, &mut self.next);
@@ -261,14 +261,14 @@ impl<const N: usize> Frontier<N> {
         clear(&mut self.blind, slot);
     }
 
-    /// A configuration before the completion of the operation in `own`: it is done with if that has taken effect
-    /// or was hidden; and if it has not taken effect, it still may. `used` is what the configuration has used, or
-    /// else that of the one at `place`.
+    /// Queues a configuration reached while the operation in slot `own` completes. It goes to `next` if that operation
+    /// has taken effect or is free, and to `forced` if it has not taken effect. `used` defaults to the usage counts of
+    /// the current configuration at `index`.
     fn reach_configuration(
         &mut self,
         config: Configuration<N>,
         used: Option<&[u16]>,
-        place: usize,
+        index: usize,
         own: u32,
     ) {
         let Frontier {
@@ -278,7 +278,7 @@ impl<const N: usize> Frontier<N> {
             pure,
             ..
         } = self;
-        let used = used.unwrap_or_else(|| now.used_counts(place));
+        let used = used.unwrap_or_else(|| now.used_counts(index));
         let taken = has_bit(&config.taken, own);
         if taken || has_bit(&config.free, own) {
             let mut done = config;
@@ -291,7 +291,7 @@ impl<const N: usize> Frontier<N> {
         }
     }
 
-    /// Lets one more operation take effect, in every way.
+    /// Generates all successors in which one more operation takes effect.
     fn expand_by_one<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
@@ -387,7 +387,7 @@ impl<const N: usize> Frontier<N> {
         words
     }
 
-    /// Whether another operation that cannot be told apart goes first.
+    /// Symmetry reduction: whether an indistinguishable operation must take effect first.
     fn yields_to_twin(&self, config: &Configuration<N>, slot: u32) -> bool {
         let this = self.flight[slot as usize];
         set_bits(self.waiting_slots(config)).any(|other| {
@@ -413,7 +413,7 @@ impl<const N: usize> Frontier<N> {
         flying.chain(self.pending.iter_mut().map(|pending| &mut pending.class))
     }
 
-    /// After states were renumbered.
+    /// Must be called after the states have been renumbered.
     pub(crate) fn on_renumbered(&mut self) {
         self.now.rebuild_index();
     }
@@ -423,7 +423,7 @@ impl<const N: usize> Frontier<N> {
         self.now.configs.len()
     }
 
-    /// How a surviving configuration came about: the effects, the first first. Only if they were traced.
+    /// The effects that lead to the cheapest surviving configuration, oldest first. `None` unless tracing is on.
     pub(crate) fn trail(&self) -> Option<Vec<TrailEntry>> {
         let effects = self.effects.as_ref()?;
         let best = self.now.configs.iter().min_by_key(|config| config.cost)?;

@@ -23,7 +23,7 @@ pub(crate) fn decide(ops: &[Op], spec: &CellSpec) -> Option<MethodResult> {
     }
 }
 
-/// The order that the lists give, of operations for which [`decide`] found one.
+/// Builds the linearization of operations that [`decide`] found legal.
 pub(crate) fn build_order(ops: &[Op], spec: &CellSpec) -> Option<Vec<usize>> {
     let lists = Lists::build(ops, spec).ok()?;
     let elements = lists.list_elements(lists.longest);
@@ -62,7 +62,7 @@ struct Lists<'a> {
     reads: Vec<u32>,
     /// The append of each element.
     appends: Vec<u32>,
-    /// The longest list that was read, and by whom.
+    /// The longest list that was read, and the read that returned it.
     longest: u32,
     longest_read: u32,
     start: u32,
@@ -137,7 +137,7 @@ impl<'a> Lists<'a> {
         self.spec.values.list_origin(list).map_or(0, |path| path.length)
     }
 
-    /// A list's elements, the first first.
+    /// A list's elements, in order.
     fn list_elements(&self, list: u32) -> Vec<u32> {
         let mut elements = Vec::new();
         let mut path = self.spec.values.list_origin(list);
@@ -184,7 +184,7 @@ impl<'a> Lists<'a> {
         self.compare(&self.list_elements(self.longest), &reads)
     }
 
-    /// Two reads of which neither is a prefix of the other, or one that the initial list is no prefix of.
+    /// The evidence for two reads, neither of which is a prefix of the other.
     fn find_diverging_reads(&self, read: u32) -> Vec<usize> {
         vec![self.longest_read as usize, read as usize]
     }
@@ -192,9 +192,9 @@ impl<'a> Lists<'a> {
     /// Walks the given order and compares it with real time.
     fn compare(&self, elements: &[u32], reads: &[(u32, u32)]) -> MethodResult {
         let mut seen = vec![false; self.spec.values.count_elements()];
-        // The latest invocation so far, and whose.
-        let (mut latest, mut whose) = (0, NONE);
-        let (mut latest_read, mut whose_read) = (0, NONE);
+        // The latest invocation so far, and its operation.
+        let (mut latest, mut latest_op) = (0, NONE);
+        let (mut latest_read, mut latest_read_op) = (0, NONE);
         for length in 0..=elements.len() {
             if length > 0 {
                 let element = elements[length - 1] as usize;
@@ -202,7 +202,7 @@ impl<'a> Lists<'a> {
                 if std::mem::replace(&mut seen[element], true)
                     || (append == NONE && length > self.start as usize)
                 {
-                    // Twice, or from nobody: any read that shows it is enough.
+                    // The element is duplicated or was never appended, so any read that contains it is evidence.
                     let shows = reads[length..]
                         .iter()
                         .map(|(first, _)| *first)
@@ -213,38 +213,38 @@ impl<'a> Lists<'a> {
                 }
                 if append != NONE {
                     let op = &self.ops[append as usize];
-                    if whose != NONE && op.returned < latest {
+                    if latest_op != NONE && op.returned < latest {
                         let shows = reads[length..]
                             .iter()
                             .map(|(first, _)| *first)
                             .find(|&first| first != NONE);
-                        let mut evidence = vec![whose as usize, append as usize];
+                        let mut evidence = vec![latest_op as usize, append as usize];
                         evidence.extend(shows.map(|read| read as usize));
                         return MethodResult::Illegal(evidence.into());
                     }
-                    if whose == NONE || op.invoked > latest {
-                        (latest, whose) = (op.invoked, append);
+                    if latest_op == NONE || op.invoked > latest {
+                        (latest, latest_op) = (op.invoked, append);
                     }
                 }
             }
             let (first, last) = reads[length];
             if first != NONE {
-                if whose != NONE && self.ops[first as usize].returned < latest {
-                    return MethodResult::Illegal(vec![whose as usize, first as usize].into());
+                if latest_op != NONE && self.ops[first as usize].returned < latest {
+                    return MethodResult::Illegal(vec![latest_op as usize, first as usize].into());
                 }
                 let invoked = self.ops[last as usize].invoked;
-                if whose == NONE || invoked > latest {
-                    (latest, whose) = (invoked, last);
+                if latest_op == NONE || invoked > latest {
+                    (latest, latest_op) = (invoked, last);
                 }
-                if whose_read == NONE || invoked > latest_read {
-                    (latest_read, whose_read) = (invoked, last);
+                if latest_read_op == NONE || invoked > latest_read {
+                    (latest_read, latest_read_op) = (invoked, last);
                 }
             }
         }
-        self.find_unseen(&seen, (latest, whose), (latest_read, whose_read))
+        self.find_unseen(&seen, (latest, latest_op), (latest_read, latest_read_op))
     }
 
-    /// Acknowledged appends that no read shows must fit behind everything.
+    /// Checks that acknowledged appends that were never read can be ordered last.
     fn find_unseen(&self, seen: &[bool], latest: (u64, u32), latest_read: (u64, u32)) -> MethodResult {
         for (index, op) in self.ops.iter().enumerate().filter(|(_, op)| op.required) {
             let CellEffect::Append(piece) = self.spec.effect_of(op) else {
@@ -254,9 +254,9 @@ impl<'a> Lists<'a> {
             if element.is_some_and(|element| seen[element as usize]) {
                 continue;
             }
-            for (at, whose) in [latest_read, latest] {
-                if whose != NONE && op.returned < at {
-                    let mut evidence = vec![index, whose as usize];
+            for (at, latest_op) in [latest_read, latest] {
+                if latest_op != NONE && op.returned < at {
+                    let mut evidence = vec![index, latest_op as usize];
                     evidence.extend((self.longest_read != NONE).then_some(self.longest_read as usize));
                     return MethodResult::Illegal(evidence.into());
                 }

@@ -29,30 +29,30 @@ pub(crate) enum OnePassVerdict<'h> {
     Legal,
     /// Not linearizable, and the operations on the values that are in conflict.
     Illegal(Vec<&'h Operation>),
-    /// Something for the general way.
+    /// The key needs the general path.
     General,
 }
 
-/// A key, what was found out about it, and how many of its operations constrain the register.
+/// A key, its verdict, and the number of its operations that constrain the register.
 pub(crate) struct PassResult<'h> {
     pub key: Option<&'h Key>,
     pub straight: OnePassVerdict<'h>,
     pub operations: u64,
 }
 
-/// The most conflicts that are looked at apart from the rest of a history.
+/// A key with more conflicts than this falls back to the general path.
 const MAX_CONFLICTS: usize = 4096;
 
-/// Up to how many keys the tables of all are small enough to be filled at once.
+/// Up to this many keys, the pass fills their tables directly instead of buffering operations.
 const FEW_KEYS: usize = 4;
 
-/// How many operations make a second thread worth its while.
+/// The minimum number of operations that justifies another thread.
 const OPERATIONS_PER_THREAD: usize = 50_000;
 
-/// How many operations are looked at before the pass is given up because it fits no key.
+/// The number of operations sampled to decide whether the fast path applies to any key.
 const SAMPLE_OPERATIONS: usize = 512;
 
-/// Judges all keys, in the order of their names; none if this fits no key.
+/// Checks all keys, sorted by name. Returns `None` if the fast path applies to no sampled key.
 pub(crate) fn check<'h>(history: &'h History, cell: &Cell, threads: usize) -> Option<Vec<PassResult<'h>>> {
     let all = &history.operations[..];
     let initial = match cell.init() {
@@ -72,23 +72,23 @@ pub(crate) fn check<'h>(history: &'h History, cell: &Cell, threads: usize) -> Op
     let mut tallies: Vec<Vec<KeyState>> = Vec::new();
     if parts == 1 && trial.keys.len() <= FEW_KEYS {
         for KeyState { table, .. } in &mut trial.keys {
-            // As many as so far, in the same measure.
+            // Extrapolate from the sample.
             table.reserve(table.used * all.len() / tried.max(1));
         }
         trial.scan_operations(&all[tried..]);
         tallies.extend(trial.keys.into_iter().map(|tally| vec![tally]));
     } else {
         let bound = |part: usize| all.len() * part / parts;
-        let dealt = map_in_parallel(parts, parts, |part| {
+        let buffered = map_in_parallel(parts, parts, |part| {
             let mut pass = Pass::new(cell, initial);
-            pass.deals = true;
+            pass.buffering = true;
             let mine = &all[bound(part)..bound(part + 1)];
             pass.reserve(&trial.keys, tried, mine.len());
             pass.scan_operations(mine);
             pass.keys
         });
         let mut places: FxHashMap<Option<&Key>, usize> = FxHashMap::default();
-        for tally in dealt.into_iter().flatten() {
+        for tally in buffered.into_iter().flatten() {
             let place = *places.entry(tally.key).or_insert(tallies.len());
             match tallies.get_mut(place) {
                 Some(parts) => parts.push(tally),
@@ -99,7 +99,7 @@ pub(crate) fn check<'h>(history: &'h History, cell: &Cell, threads: usize) -> Op
     tallies.sort_unstable_by_key(|parts| parts[0].key);
     let tallies: Vec<_> = tallies.into_iter().map(Mutex::new).collect();
     let checked = map_in_parallel(threads, tallies.len(), |place| {
-        // Taken out, so that what it holds is free again as soon as the key is judged.
+        // Take ownership, so that the memory is freed as soon as the key is checked.
         let parts = std::mem::take(&mut *tallies[place].lock().ok()?);
         let mine = KeyState::join_passes(parts)?;
         Some(PassResult {
@@ -111,8 +111,7 @@ pub(crate) fn check<'h>(history: &'h History, cell: &Cell, threads: usize) -> Op
     checked.into_iter().collect()
 }
 
-/// An operation of a key in sixteen bytes: what it read or wrote, when it was invoked, and when it completed, with in
-/// the highest bit whether it wrote.
+/// A read or a write in 16 bytes. `end` is the completion, with the highest bit set for a write.
 #[derive(Clone, Copy)]
 struct PackedOperation {
     value: i64,
@@ -136,7 +135,7 @@ impl PackedOperation {
     }
 }
 
-/// The meaning of values to a register.
+/// The initial value, and the meaning of a read of nil.
 #[derive(Clone, Copy)]
 struct RegisterSemantics {
     initial: Option<i64>,
@@ -147,8 +146,8 @@ struct RegisterSemantics {
 struct KeyState<'h> {
     key: Option<&'h Key>,
     table: SlotTable,
-    /// Operations that were dealt out and are not in the table yet.
-    dealt: Vec<PackedOperation>,
+    /// Operations that are not in the table yet.
+    buffered: Vec<PackedOperation>,
     /// The reads of the initial value.
     initial: ValueSlot,
     operations: u64,
@@ -159,11 +158,10 @@ struct KeyState<'h> {
 struct Pass<'h> {
     meaning: RegisterSemantics,
     keys: Vec<KeyState<'h>>,
-    /// Whether operations are only dealt out.
-    deals: bool,
+    /// Whether operations are buffered per key instead of being added to the tables.
+    buffering: bool,
     places: FxHashMap<Option<&'h Key>, usize>,
-    /// The keys seen last, by where they lie in memory: the same key mostly lies in the same place.
-    /// None before the first key.
+    /// A cache of recent keys by address, since equal keys usually share an allocation. Empty until the first key.
     recent: Vec<Option<(&'h Key, usize)>>,
 }
 
@@ -177,7 +175,7 @@ impl<'h> Pass<'h> {
                 unknown_nil: cell.nil_is_unknown(),
             },
             keys: Vec::new(),
-            deals: false,
+            buffering: false,
             places: FxHashMap::default(),
             recent: Vec::new(),
         }
@@ -189,7 +187,7 @@ impl<'h> Pass<'h> {
             keys.push(KeyState {
                 key,
                 table: SlotTable::default(),
-                dealt: Vec::new(),
+                buffered: Vec::new(),
                 initial: EMPTY,
                 operations: 0,
                 general: false,
@@ -198,14 +196,14 @@ impl<'h> Pass<'h> {
         })
     }
 
-    /// Makes room for what so many operations will deal out, if they are like those that were tried: to each key
-    /// about as many, but not many more than its share of those.
+    /// Reserves each key's buffer for a pass over `operations`: slightly more than an even split, but at most twice the
+    /// key's share of the sample.
     fn reserve(&mut self, tried: &[KeyState<'h>], trials: usize, operations: usize) {
         let most = operations / tried.len().max(1) * 9 / 8;
         for tally in tried {
             let place = self.key_index(tally.key);
             let share = 2 * operations / trials.max(1) * tally.operations as usize;
-            self.keys[place].dealt.reserve_exact(share.min(most));
+            self.keys[place].buffered.reserve_exact(share.min(most));
         }
     }
 
@@ -228,21 +226,23 @@ impl<'h> Pass<'h> {
     }
 
     fn scan_operations(&mut self, mut operations: &'h [Operation]) {
-        let Pass { meaning, deals, .. } = *self;
+        let Pass {
+            meaning, buffering, ..
+        } = *self;
         while let Some(first) = operations.first() {
             let key = first.key.as_ref();
             let place = self.look_up_key(key);
             let tally = &mut self.keys[place];
             let other = operations
                 .iter()
-                .position(|operation| !tally.try_add(operation, key, meaning, deals));
+                .position(|operation| !tally.try_add(operation, key, meaning, buffering));
             operations = &operations[other.unwrap_or(operations.len())..];
         }
     }
 }
 
-/// Which operations say nothing, by how they ended: all that failed, and reads of which nothing is known.
-const SILENT: u32 =
+/// A bit mask of the outcomes that constrain nothing: failed operations and indeterminate reads.
+const IGNORED_OUTCOMES: u32 =
     1 << (Outcome::Fail as u32) | 1 << (Outcome::Info as u32) | 1 << (WRITE + Outcome::Fail as u32);
 const WRITE: u32 = 3;
 
@@ -255,7 +255,7 @@ fn packed_position(index: u64) -> Option<u32> {
     }
 }
 
-/// A zone in one number, ordered by its lower end: that, the upper end, and whether it is a forward zone.
+/// Packs a zone's lower end, upper end and forward flag into one number that sorts by the lower end.
 fn pack_zone(f: u32, s: u32) -> u64 {
     u64::from(f.min(s)) << 32 | u64::from(f.max(s)) << 1 | u64::from(f < s)
 }
@@ -266,11 +266,11 @@ fn unpack_zone(zone: u64) -> (u32, u32, bool) {
 }
 
 impl<'h> KeyState<'h> {
-    /// What several passes kept of the same key, one after the other, and all that they dealt out in the table.
+    /// Merges one key's states from consecutive passes, and adds their buffered operations to the table.
     fn join_passes(mut parts: Vec<Self>) -> Option<Self> {
-        let dealt: Vec<Vec<PackedOperation>> = parts
+        let buffered: Vec<Vec<PackedOperation>> = parts
             .iter_mut()
-            .map(|part| std::mem::take(&mut part.dealt))
+            .map(|part| std::mem::take(&mut part.buffered))
             .collect();
         let mut whole = parts.into_iter().reduce(|mut whole, other| {
             whole.general |= other.general;
@@ -280,8 +280,10 @@ impl<'h> KeyState<'h> {
         })?;
         if !whole.general {
             let writes = |packed: &&PackedOperation| packed.is_write();
-            whole.table.reserve(dealt.iter().flatten().filter(writes).count());
-            for packed in dealt.into_iter().flatten() {
+            whole
+                .table
+                .reserve(buffered.iter().flatten().filter(writes).count());
+            for packed in buffered.into_iter().flatten() {
                 whole.add(
                     packed.value,
                     packed.invoked,
@@ -293,13 +295,13 @@ impl<'h> KeyState<'h> {
         Some(whole)
     }
 
-    /// Takes an operation, if it is on this key. What it is is as good as random; so there are few branches.
+    /// Adds an operation if it is on this key. Reads and writes alternate unpredictably, so branches are avoided.
     fn try_add(
         &mut self,
         operation: &Operation,
         key: Option<&'h Key>,
         RegisterSemantics { initial, unknown_nil }: RegisterSemantics,
-        deals: bool,
+        buffering: bool,
     ) -> bool {
         let mine = match (key, &operation.key) {
             (None, None) => true,
@@ -315,7 +317,7 @@ impl<'h> KeyState<'h> {
             self.general = true;
             return true;
         }
-        if SILENT >> (u32::from(writes) * WRITE + completion.outcome as u32) & 1 == 1 {
+        if IGNORED_OUTCOMES >> (u32::from(writes) * WRITE + completion.outcome as u32) & 1 == 1 {
             return true;
         }
         let (Some(invoked), Some(returned)) = (
@@ -327,8 +329,8 @@ impl<'h> KeyState<'h> {
         };
         match *select_unpredictable(writes, &operation.argument, &completion.value) {
             Value::Int(value) if initial != Some(value) => {
-                if deals {
-                    self.dealt
+                if buffering {
+                    self.buffered
                         .push(PackedOperation::new(value, invoked, returned, writes));
                 } else {
                     self.add(value, invoked, returned, writes);
@@ -361,12 +363,12 @@ impl<'h> KeyState<'h> {
         for slot in &self.table.slots {
             unwritten |= !slot.is_empty() & !slot.written;
             breaks |= slot.read_before_write;
-            // Neither those that are empty, nor those of which only a write is known that never completed.
+            // Skip empty slots and indeterminate writes that were never read.
             zones[count] = pack_zone(slot.first, slot.last);
             count += usize::from(slot.first < NEVER);
         }
         if unwritten {
-            // Seen, yet never written; perhaps somebody tried to.
+            // A value was read but never written. The general path can tell whether a write of it failed.
             return OnePassVerdict::General;
         }
         zones.truncate(count);
@@ -391,7 +393,7 @@ impl<'h> KeyState<'h> {
         }
     }
 
-    /// The operations on broken values, and on those whose zones begin at these places.
+    /// The operations on `values`, and on the values whose zones begin at `lower_ends`.
     fn find_suspects(
         &self,
         all: &'h [Operation],
@@ -434,10 +436,10 @@ impl<'h> KeyState<'h> {
     }
 }
 
-/// The most bits that one round of sorting looks at.
+/// The maximum digit width of the radix sort.
 const MAX_RADIX_BITS: u32 = 11;
 
-/// How many zones make sorting by digits worth its while.
+/// Below this many zones, a comparison sort is used.
 const MIN_RADIX_SORT_ZONES: usize = 512;
 
 /// Sorts zones by their lower ends.
@@ -479,7 +481,7 @@ fn has_conflict(zones: &[u64]) -> bool {
     clash
 }
 
-/// The lower ends of all zones that are in conflict, rising; none if these are many.
+/// The sorted lower ends of all conflicting zones, or `None` if there are too many.
 fn find_conflicts(zones: &[u64]) -> Option<Vec<u32>> {
     let mut open: Vec<(u32, u32)> = Vec::new();
     let mut found = Vec::new();

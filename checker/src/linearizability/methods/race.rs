@@ -24,7 +24,7 @@ use crate::linearizability::problem::{NEVER, Op, Spec};
 pub(crate) struct RaceResult {
     pub answer: SearchResult,
     pub states: u64,
-    /// If there is no legal order: whether it is known that there was one up to the completion that is named.
+    /// For an illegal history: whether it is known to be legal before the reported completion.
     pub earliest: bool,
     /// The method that decided.
     pub winner: Method,
@@ -32,7 +32,7 @@ pub(crate) struct RaceResult {
     pub order: Option<Vec<usize>>,
 }
 
-/// The methods that take part, and their terms.
+/// The methods that take part, and their settings.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules {
     /// [`Method::Search`] and [`Method::Frontier`] run alone.
@@ -53,7 +53,7 @@ impl Rules {
         }
     }
 
-    /// The method that is named where none decided.
+    /// The method to report if none reached a verdict.
     fn fallback_method(self) -> Method {
         match self.method {
             Method::Frontier => Method::Frontier,
@@ -64,19 +64,19 @@ impl Rules {
 
 /// How much longer each turn is than the one before.
 const GROWTH: u64 = 4;
-/// Configurations that one event may take while operations are treated as inexhaustible. Of some models the
-/// states then never end.
+/// The configuration limit per event while indeterminate operations are reusable without limit, which makes the state
+/// space of some models infinite.
 const UNCOUNTED: u64 = 4096;
-/// The price of an operation that never completed, divided among all that cannot be told apart from it: a way
-/// to the end that uses few of them, and rather those that there are many of, uses fewest too often.
+/// The cost of using an indeterminate operation, before division by the size of its class. Cheap paths use few of them
+/// and prefer large classes, so they are the least likely to overuse one.
 const PRICE: u32 = 256;
-/// Up to which event a frontier can cheaply begin anew, only to count some more operations.
+/// Up to this event, restarting the frontier to count more classes is cheap.
 const CHEAP_RESTART_EVENTS: usize = 1 << 13;
 /// Configurations that the first beam keeps, and how much wider each beam is than the one before.
 const BEAM: usize = 32;
 const BROADENING: usize = 8;
 
-/// Looks for a legal order of `ops`, which stand in the order of invocation, from any of the roots.
+/// Looks for a legal order of `ops`, which are in invocation order, from any of the initial states `roots`.
 pub(crate) fn race_methods<S: Spec + ?Sized>(
     ops: &[Op],
     spec: &mut S,
@@ -111,12 +111,12 @@ struct Race<'a, const N: usize> {
     counted: Vec<bool>,
 }
 
-/// A frontier on its way through the history.
+/// A frontier, and its position in the history.
 struct FrontierRun<const N: usize> {
     frontier: Frontier<N>,
     cursor: usize,
     states: u64,
-    /// Where it stops on its way.
+    /// The event at which to pause.
     stop: usize,
 }
 
@@ -130,7 +130,7 @@ enum TurnResult {
     Past,
     /// Its turn is over.
     Over,
-    /// It can never go on, because one event took more than its turn.
+    /// One event exceeded its limit, so this frontier cannot resume.
     GivenUp,
     Spent(Spent),
 }
@@ -183,7 +183,7 @@ impl<'a, const N: usize> Race<'a, N> {
             {
                 return raced;
             }
-            // Once the depth-first search is stuck, it is mostly because there is no order; at first above all.
+            // A stuck search usually means that there is no legal order, especially in the first round.
             let share = if round == 0 && self.search.furthest_event() < CHEAP_RESTART_EVENTS {
                 2 * GROWTH
             } else {
@@ -258,7 +258,7 @@ impl<'a, const N: usize> Race<'a, N> {
                 Some(walk) => walk,
                 None => self.start_frontier(spec, usize::MAX, false),
             };
-            // A way that overuses operations by then need not be followed to the end.
+            // Pause where the search is stuck, to detect overuse of indeterminate operations early.
             let stuck = self.search.furthest_event();
             let uncounted = self.counted.contains(&false);
             if uncounted
@@ -276,7 +276,7 @@ impl<'a, const N: usize> Race<'a, N> {
                 TurnResult::Through => {
                     let path = current.frontier.trail().unwrap_or_default();
                     if self.overuses_pending(&path) {
-                        // Some more are counted now.
+                        // Restart with the overused classes counted.
                         continue;
                     }
                     let order = self.rules.order.then(|| self.replay(spec, &path)).flatten();
@@ -316,7 +316,7 @@ impl<'a, const N: usize> Race<'a, N> {
         }
     }
 
-    /// A beam, from the beginning to the end or until it has had its turn.
+    /// Runs a beam search from the start of the history, for at most one turn.
     fn run_beam<S: Spec + ?Sized>(&mut self, spec: &mut S, most: usize, turn: u64) -> Option<RaceResult> {
         let mut walk = self.start_frontier(spec, most, true);
         match self.advance(spec, &mut walk, turn, u64::MAX) {
@@ -339,8 +339,7 @@ impl<'a, const N: usize> Race<'a, N> {
         }
     }
 
-    /// Leads a frontier through the history until it has tried so many more configurations. `event` is the most
-    /// that one event may take.
+    /// Advances a frontier until it has tried `turn` more configurations. `event` is the limit per event.
     fn advance<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
@@ -406,8 +405,8 @@ impl<'a, const N: usize> Race<'a, N> {
         TurnResult::Through
     }
 
-    /// Whether a way to the end uses pending operations more often than they are there; these are counted from
-    /// now on.
+    /// Whether `path` uses a class of indeterminate operations more often than it was invoked. Such classes are counted
+    /// from now on.
     fn overuses_pending(&mut self, path: &[TrailEntry]) -> bool {
         let mut left = vec![0i64; self.plan.pending.len()];
         let mut overused = false;
@@ -432,14 +431,14 @@ impl<'a, const N: usize> Race<'a, N> {
         overused
     }
 
-    /// The order that a way to the end makes: with the reads as soon as they are legal, and the hidden writes
-    /// where they were hidden.
+    /// Builds the linearization for `path`. Reads go as early as they are legal, and hidden writes just before the
+    /// writes that hide them.
     fn replay<S: Spec + ?Sized>(&self, spec: &mut S, path: &[TrailEntry]) -> Option<Vec<usize>> {
         let Race { plan, ops, .. } = self;
         let mut pending = vec![std::collections::VecDeque::new(); plan.pending.len()];
         let mut occupant = vec![usize::MAX; plan.width];
         let mut placed = vec![false; ops.len()];
-        // Where an operation was invoked, as a place in the order.
+        // The length of the order when each operation was invoked.
         let mut since = vec![0; ops.len()];
         let mut live: Vec<usize> = Vec::new();
         let mut order: Vec<usize> = Vec::new();
@@ -514,9 +513,9 @@ mod tests {
     use crate::linearizability::cells::CellSpec;
     use crate::models::Cell;
 
-    /// Sixty operations on a compare-and-set register of three values. From each of these places on, in thousandths of the
-    /// history, one read is made stale by so many writes.
-    pub(crate) fn drawn(seed: u64, stale: &[(u64, usize)]) -> (Vec<Op>, CellSpec) {
+    /// Generates 60 operations on a compare-and-set register with three values. Each entry of `stale` holds the
+    /// `permille` and `back` arguments for one call of `make_stale`.
+    pub(crate) fn random_history(seed: u64, stale: &[(u64, usize)]) -> (Vec<Op>, CellSpec) {
         let recipe = Recipe {
             load: Load::CasRegister,
             operations: 60,
@@ -537,11 +536,11 @@ mod tests {
     }
 
     #[test]
-    fn however_the_turns_fall_the_answer_is_the_same() {
+    fn verdict_is_independent_of_turn_length() {
         let (mut legal, mut illegal, mut by_frontier) = (0, 0, 0);
         for seed in 0..300 {
             let stale = [(400, 2), (600, 2), (800, 2)];
-            let (ops, mut spec) = drawn(seed, &stale[..seed as usize % 3]);
+            let (ops, mut spec) = random_history(seed, &stale[..seed as usize % 3]);
             let mut run = |method, patience| {
                 let rules = Rules {
                     patience,

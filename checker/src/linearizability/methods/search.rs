@@ -44,7 +44,7 @@ pub(crate) enum SearchResult {
     TooWide(usize),
 }
 
-/// The most operations in flight at once, never-completed ones apart.
+/// The maximum number of operations in flight, excluding indeterminate ones.
 pub(crate) const MAX_IN_FLIGHT: usize = 4096;
 
 #[derive(Clone, Copy)]
@@ -53,8 +53,8 @@ pub(crate) struct SearchEvent {
     pub(crate) completes: bool,
 }
 
-/// The events in their order. Operations stand in the order of invocation, so that only the completions have to
-/// be sorted; and positions are mostly dense enough for each to find its place by itself.
+/// The events in order. `ops` is in invocation order, so only completions need sorting, and their positions are usually
+/// dense enough for a bucket sort.
 fn ordered_events(ops: &[Op]) -> Vec<SearchEvent> {
     let completed = |(_, op): &(usize, &Op)| op.returned != NEVER;
     let count = ops.len() + ops.iter().enumerate().filter(completed).count();
@@ -103,10 +103,10 @@ fn ordered_events(ops: &[Op]) -> Vec<SearchEvent> {
 /// The order of events, and a slot for each operation while it is in flight.
 pub(crate) struct EventOrder {
     pub(crate) steps: Vec<SearchEvent>,
-    /// For an operation that never completed, the place of its action among `pending`.
+    /// For an indeterminate operation, the index of its action in `pending`.
     pub(crate) slot: Vec<u32>,
     pub(crate) width: usize,
-    /// The distinct actions of operations that never completed, and how often each is there.
+    /// The distinct actions of indeterminate operations, and the number of operations with each.
     pub(crate) pending: Vec<u32>,
     pub(crate) supply: Vec<u32>,
 }
@@ -152,7 +152,7 @@ impl EventOrder {
 
 /// A configuration whose choices are being tried.
 struct StackFrame<const N: usize> {
-    /// The completion at which it stands.
+    /// The index of the completion being resolved.
     step: u32,
     state: u32,
     taken: Bits<N>,
@@ -171,9 +171,9 @@ struct MemoKey<const N: usize> {
 
 /// Configurations that were explored.
 struct Memo<const N: usize> {
-    /// For each place, the last vector of counts with which it was explored.
+    /// For each key, the head of its linked list of usage vectors.
     places: FxHashMap<MemoKey<N>, u32>,
-    /// Vectors of counts, one count for each pending action, and for each vector the next one of its place.
+    /// The usage vectors, each with one count per pending action, and their links.
     counts: Vec<u32>,
     next: Vec<u32>,
 }
@@ -189,9 +189,9 @@ impl<const N: usize> Default for Memo<N> {
 }
 
 impl<const N: usize> Memo<N> {
-    /// Whether the place was explored with no more used than this.
-    fn dominates(&self, place: &MemoKey<N>, used: &[u32]) -> bool {
-        let mut entry = self.places.get(place).copied().unwrap_or(NONE);
+    /// Whether the key was already explored with usage counts of at most `used`.
+    fn dominates(&self, key: &MemoKey<N>, used: &[u32]) -> bool {
+        let mut entry = self.places.get(key).copied().unwrap_or(NONE);
         while entry != NONE {
             let known = &self.counts[entry as usize * used.len()..][..used.len()];
             if known.iter().zip(used).all(|(known, used)| known <= used) {
@@ -202,9 +202,9 @@ impl<const N: usize> Memo<N> {
         false
     }
 
-    fn insert(&mut self, place: MemoKey<N>, used: &[u32]) {
+    fn insert(&mut self, key: MemoKey<N>, used: &[u32]) {
         let fresh = self.next.len() as u32;
-        let head = self.places.entry(place).or_insert(NONE);
+        let head = self.places.entry(key).or_insert(NONE);
         self.next.push(std::mem::replace(head, fresh));
         self.counts.extend_from_slice(used);
     }
@@ -215,8 +215,7 @@ impl<const N: usize> Memo<N> {
     }
 }
 
-/// How many configurations are remembered at least before the older half is forgotten; and only once the search has
-/// got further than ever before.
+/// Once the memo exceeds this size and the search reaches a new furthest event, the older generation is evicted.
 const GENERATION: usize = 1 << 14;
 
 /// A search that can be interrupted.
@@ -232,17 +231,17 @@ pub(crate) struct DepthFirstSearch<'a, const N: usize> {
     previous: Vec<u32>,
     available: Vec<u32>,
     memo: Memo<N>,
-    /// What was remembered before that.
+    /// The previous generation of the memo.
     older: Memo<N>,
     stack: Vec<StackFrame<N>>,
     /// For each frame, how many of each pending action it has used.
     used: Vec<u32>,
-    /// The same of the configuration that is being made.
+    /// The usage counts of the configuration being built.
     next_used: Vec<u32>,
     /// The first event that no order found so far gets past.
     furthest: usize,
     states: u64,
-    /// When `furthest` was reached.
+    /// The value of `states` at the last progress.
     progress: u64,
 }
 
@@ -281,7 +280,7 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
         self.furthest
     }
 
-    /// The order that the choices on the stack make, once they have led to the end.
+    /// Builds the linearization from the choices on the stack, after a successful search.
     pub(crate) fn build_order<S: Spec + ?Sized>(&mut self, spec: &mut S) -> Option<Vec<usize>> {
         let frames = std::mem::take(&mut self.stack);
         let mut waiting: Vec<VecDeque<u32>> = vec![VecDeque::new(); self.plan.pending.len()];
@@ -317,8 +316,8 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
         Some(order)
     }
 
-    /// Goes on until the question is decided, the budget is spent, or so many configurations have been explored
-    /// without getting any further; then the answer is none.
+    /// Runs until there is a verdict or the budget is spent. Returns `None` after `patience` configurations without
+    /// progress.
     pub(crate) fn continue_search<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
@@ -398,8 +397,8 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
         &self.ops[self.occupant[slot as usize] as usize]
     }
 
-    /// Goes on from the cursor to the next completion of an operation that has not taken effect. Pure actions
-    /// take effect as soon as they are legal, and `placed` is told.
+    /// Advances to the next completion of an operation that has not taken effect. Pure actions take effect as soon as
+    /// they are legal, and are passed to `placed`.
     fn advance_to_choice<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
@@ -430,7 +429,8 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
         }
     }
 
-    /// Settles, and pushes the configuration reached, which has used what `using` says, unless it was explored before.
+    /// Advances to the next choice and pushes that configuration, with the counts in `next_used`, unless it was already
+    /// explored.
     fn push_configuration<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
@@ -450,16 +450,16 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
             return Some(SearchResult::Legal);
         }
         let fresh = from != Some(self.cursor);
-        let place = MemoKey {
+        let key = MemoKey {
             step: self.cursor as u32,
             state,
             taken,
             fresh,
         };
-        if self.memo.dominates(&place, &self.next_used) || self.older.dominates(&place, &self.next_used) {
+        if self.memo.dominates(&key, &self.next_used) || self.older.dominates(&key, &self.next_used) {
             return None;
         }
-        self.memo.insert(place, &self.next_used);
+        self.memo.insert(key, &self.next_used);
         self.states += 1;
         if let Err(spent) = meter.charge_configuration(self.bytes() + spec.bytes()) {
             return Some(SearchResult::Spent(spent));
@@ -509,7 +509,7 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
             let this = choice;
             choice += 1;
             let next = match this {
-                // An optional operation may go without ever having taken effect.
+                // An optional operation may complete without taking effect.
                 0 if !self.ops[returning as usize].required && fresh => {
                     self.stack.last_mut()?.choice = choice;
                     self.forward();
@@ -556,7 +556,7 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
         }
     }
 
-    /// Whether another operation that cannot be told apart goes first.
+    /// Symmetry reduction: whether an indistinguishable operation must take effect first.
     fn yields_to_twin(&self, slot: u32, taken: &Bits<N>) -> bool {
         let this = self.occupant(slot);
         self.waiting_slots(taken).any(|other| {

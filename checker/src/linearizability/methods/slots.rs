@@ -8,12 +8,12 @@ pub(crate) const NONE: u32 = u32::MAX;
 #[derive(Clone, Copy)]
 pub(crate) struct ValueSlot {
     pub(crate) value: i64,
-    /// The earliest completion; none if nobody wrote or read it.
+    /// The earliest completion, or `NONE` if the slot is empty.
     pub(crate) first: u32,
     /// The latest and the earliest invocation.
     pub(crate) last: u32,
     pub(crate) begun: u32,
-    /// Whether somebody wrote it.
+    /// Whether the value was written.
     pub(crate) written: bool,
     /// Whether a read of it completed before its write was invoked.
     pub(crate) read_before_write: bool,
@@ -33,11 +33,10 @@ impl ValueSlot {
         self.first == NONE
     }
 
-    /// Whether the value is here, or may come here. Nobody can predict which of the two it is; so there is one branch
-    /// for both.
+    /// Whether the slot holds `value` or is empty. The two cases are unpredictable, so they share one branch.
     fn fits_value(&self, value: i64) -> bool {
         let (differs, taken) = (self.value ^ value, i64::from(!self.first));
-        // The sign of a number together with that of its opposite tells whether it is not zero.
+        // `x | -x` is negative if and only if `x` is not zero.
         (differs | differs.wrapping_neg()) & taken.wrapping_neg() >= 0
     }
 
@@ -50,7 +49,7 @@ impl ValueSlot {
         self.last = invoked;
     }
 
-    /// Adds reads that were kept elsewhere.
+    /// Merges in the reads of another slot.
     pub(crate) fn join(&mut self, other: &ValueSlot) {
         self.first = self.first.min(other.first);
         self.begun = self.begun.min(other.begun);
@@ -58,20 +57,20 @@ impl ValueSlot {
     }
 }
 
-/// Values by open addressing. Values that follow each other have homes that follow each other, so that what was
-/// written one after the other lies together; if that crowds, they are scattered.
+/// An open-addressing table. Consecutive values get consecutive slots for locality, until long probe sequences force a
+/// switch to a scattering hash.
 #[derive(Default)]
 pub(crate) struct SlotTable {
     pub(crate) slots: Vec<ValueSlot>,
     pub(crate) used: usize,
     /// How many values there may be before it grows.
     capacity: usize,
-    /// How many bits of a value say nothing, since the values of a key are that far apart.
+    /// The number of low bits to ignore, from the average distance between values.
     shift: u32,
     scattered: bool,
 }
 
-/// The longest way from a value's home before values are scattered.
+/// The probe length at which the table switches to the scattering hash.
 const MAX_PROBE_LENGTH: usize = 32;
 
 impl SlotTable {
@@ -85,37 +84,37 @@ impl SlotTable {
         hash as usize & (self.slots.len() - 1)
     }
 
-    /// The slot of a value, which is there from now on, even if the slot is still empty.
+    /// Finds or claims the slot of a value. A newly claimed slot counts as used although it is still empty.
     pub(crate) fn find(&mut self, value: i64) -> &mut ValueSlot {
         let home = if self.used < self.capacity {
             self.home_slot(value)
         } else {
             usize::MAX
         };
-        let place = match self.slots.get(home) {
+        let index = match self.slots.get(home) {
             Some(slot) if slot.fits_value(value) => home,
             _ => self.probe_for(value),
         };
-        let slot = &mut self.slots[place];
+        let slot = &mut self.slots[index];
         self.used += usize::from(slot.is_empty());
         slot.value = value;
         slot
     }
 
-    /// Where a value is that is not at home, or may come.
+    /// The slow path: grows the table if needed, and probes for the value or an empty slot.
     #[inline(never)]
     fn probe_for(&mut self, value: i64) -> usize {
         if self.used >= self.capacity {
             self.rebuild((self.slots.len() * 2).max(64));
         }
         loop {
-            let mut place = self.home_slot(value);
+            let mut index = self.home_slot(value);
             let mut steps = 0;
             while self.scattered || steps < MAX_PROBE_LENGTH {
-                if self.slots[place].fits_value(value) {
-                    return place;
+                if self.slots[index].fits_value(value) {
+                    return index;
                 }
-                place = (place + 1) & (self.slots.len() - 1);
+                index = (index + 1) & (self.slots.len() - 1);
                 steps += 1;
             }
             self.scattered = true;
@@ -123,23 +122,23 @@ impl SlotTable {
         }
     }
 
-    /// Makes room for about so many values, of which some are there already.
+    /// Reserves room for about `values` entries in total.
     pub(crate) fn reserve(&mut self, values: usize) {
-        let room = (values / 2 * 3).next_power_of_two();
-        if room > self.slots.len() {
-            self.rebuild(room);
+        let slot_count = (values / 2 * 3).next_power_of_two();
+        if slot_count > self.slots.len() {
+            self.rebuild(slot_count);
         }
     }
 
-    fn rebuild(&mut self, room: usize) {
+    fn rebuild(&mut self, slot_count: usize) {
         let (low, high) = self.values().fold((i64::MAX, i64::MIN), |(low, high), slot| {
             (low.min(slot.value), high.max(slot.value))
         });
-        let apart = high.wrapping_sub(low) as u64 / (self.used as u64).max(1);
-        self.shift = apart.max(1).ilog2();
-        let old = std::mem::replace(&mut self.slots, vec![EMPTY; room]);
+        let spacing = high.wrapping_sub(low) as u64 / (self.used as u64).max(1);
+        self.shift = spacing.max(1).ilog2();
+        let old = std::mem::replace(&mut self.slots, vec![EMPTY; slot_count]);
         self.used = 0;
-        self.capacity = room / 4 * if self.scattered { 2 } else { 3 };
+        self.capacity = slot_count / 4 * if self.scattered { 2 } else { 3 };
         for slot in old.into_iter().filter(|slot| !slot.is_empty()) {
             *self.find(slot.value) = slot;
         }
@@ -155,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_found_again_however_they_crowd() {
+    fn lookups_survive_colliding_strides() {
         for step in [1, 64, 4096, 1 << 40, -7] {
             let mut table = SlotTable::default();
             for round in 0..2 {

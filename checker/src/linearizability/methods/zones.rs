@@ -39,11 +39,11 @@ use crate::linearizability::problem::{MethodResult, Op};
 
 const NONE: u32 = u32::MAX;
 
-/// A value: who wrote it, and the extreme readers.
+/// A value's writer, its first read to complete and its last read to be invoked.
 #[derive(Clone, Copy)]
 struct ValueCluster {
     writer: u32,
-    /// The successful compare-and-set away from it.
+    /// The successful compare-and-set that replaced it.
     successor: u32,
     first_read: u32,
     last_read: u32,
@@ -77,7 +77,7 @@ fn values_repeat(ops: &[Op], spec: &CellSpec) -> bool {
     effects.take(spec.values.len() + 1).count() > spec.values.len()
 }
 
-/// The canonical order, of operations for which [`decide`] found one.
+/// Builds the linearization of operations that [`decide`] found legal.
 pub(crate) fn build_order(ops: &[Op], spec: &CellSpec) -> Option<Vec<usize>> {
     let useless = spec.find_unread(ops)?;
     let zones = Zones::build(ops, spec, &useless).ok()?;
@@ -110,22 +110,23 @@ struct Zones<'a> {
     useless: &'a [bool],
 }
 
-/// Clusters that stand in one piece. Positions are shifted by one, so that 0 is before everything.
+/// A chain of clusters that is contiguous in any legal order. Positions are shifted by one, so that 0 is before
+/// everything.
 struct Block {
     head: u32,
-    /// The earliest completion, and whose it is.
+    /// The earliest completion, and its operation.
     f: u64,
     first: u32,
-    /// The latest invocation, and whose it is.
+    /// The latest invocation, and its operation.
     s: u64,
     last: u32,
 }
 
-/// Where everything stands in the order of the values.
+/// The placement of failed compare-and-sets in the order of the values.
 struct Failures {
-    /// Of each value.
+    /// The position of each value.
     position: Vec<u32>,
-    /// Of each failed compare-and-set.
+    /// The position and the operation index of each failed compare-and-set.
     places: Vec<(u32, u32)>,
 }
 
@@ -172,7 +173,7 @@ impl<'a> Zones<'a> {
                     if cluster.first_read == NONE || op.returned < ops[cluster.first_read as usize].returned {
                         cluster.first_read = number;
                     }
-                    // Operations stand in the order of invocation.
+                    // `ops` is in invocation order.
                     cluster.last_read = number;
                 }
                 CellEffect::Differs(_) => differs.push(number),
@@ -194,7 +195,7 @@ impl<'a> Zones<'a> {
         }
     }
 
-    /// The chains of clusters, checked inside; or operations that show that one cannot be.
+    /// Builds the chains of clusters and checks each internally. The error is the evidence of a violation.
     fn find_blocks(&self) -> Result<Vec<Block>, Vec<usize>> {
         let mut blocks = Vec::new();
         let mut reached = 0;
@@ -271,7 +272,7 @@ impl<'a> Zones<'a> {
         }
     }
 
-    /// The compare-and-sets of a cycle, given that some cluster hangs off no head.
+    /// The compare-and-sets of a cycle, given that some cluster is unreachable from every head.
     fn find_cycle(&self, blocks: &[Block]) -> Vec<usize> {
         let mut reached = vec![false; self.clusters.len()];
         for block in blocks {
@@ -381,8 +382,8 @@ impl<'a> Zones<'a> {
                 .flatten()
                 .map(|v| position[v as usize])
         };
-        // Positions that are behind whoever comes after a completion, and ahead of whoever ends before an
-        // invocation.
+        // A failure's position has a floor from the operations that completed before it began, and a ceiling from those
+        // that began after it completed.
         let mut by_return: Vec<usize> = (0..self.ops.len())
             .filter(|&index| placed(index).is_some())
             .collect();
@@ -390,7 +391,7 @@ impl<'a> Zones<'a> {
         let mut ceiling = vec![NONE; self.ops.len() + 1];
         for index in (0..self.ops.len()).rev() {
             let own = match placed(index) {
-                // Before a write of this value is in the cluster before.
+                // Preceding a value's write means being in the previous cluster at the latest.
                 Some(place) if self.spec.effect_of(&self.ops[index]).installed_value().is_some() => {
                     place.saturating_sub(1)
                 }
@@ -401,7 +402,7 @@ impl<'a> Zones<'a> {
         }
         let mut ended: BinaryHeap<Reverse<(u64, u32)>> = BinaryHeap::new();
         let mut places = Vec::with_capacity(self.differs.len());
-        let (mut next, mut floor, mut behind) = (0, 0, 0);
+        let (mut next, mut floor, mut failure_floor) = (0, 0, 0);
         for &number in &self.differs {
             let op = &self.ops[number as usize];
             while let Some(&index) = by_return
@@ -413,13 +414,13 @@ impl<'a> Zones<'a> {
             }
             while let Some(&Reverse((at, place))) = ended.peek().filter(|Reverse((at, _))| *at < op.invoked) {
                 debug_assert!(at < op.invoked);
-                behind = behind.max(place);
+                failure_floor = failure_floor.max(place);
                 ended.pop();
             }
             let CellEffect::Differs(unwanted) = self.spec.effect_of(op) else {
                 continue;
             };
-            let mut place = floor.max(behind);
+            let mut place = floor.max(failure_floor);
             if order.get(place as usize) == Some(&unwanted) {
                 place += 1;
             }

@@ -2,14 +2,12 @@
 
 use super::{Budget, Method, Op, Race, RaceResult, Rules, SearchEvent, SearchResult, Spec, race_methods};
 
-/// Events before the one that the depth-first search is stuck at, among which a proof is looked for first, and how
-/// many more are taken each time.
+/// The initial window size in events, and its growth factor.
 const WINDOW: usize = 64;
 const WIDENING: usize = 4;
 
 impl<const N: usize> Race<'_, N> {
-    /// Looks for a proof close to the event at which the depth-first search is stuck: in few of the events before it,
-    /// and then in more.
+    /// Looks for a violation in growing windows that end where the depth-first search is stuck.
     pub(super) fn look_back<S: Spec + ?Sized>(&mut self, spec: &mut S, turn: u64) -> Option<RaceResult> {
         let stuck = self.search.furthest_event();
         let roots = spec.all_states()?;
@@ -35,8 +33,8 @@ impl<const N: usize> Race<'_, N> {
         None
     }
 
-    /// Decides some events up to a completion on their own. They begin in any state, and what was in flight then may
-    /// have taken effect or not; so if they have no legal order, the history has none.
+    /// Checks a window of `events` events that ends at `completion`. It may start in any state, and operations that
+    /// cross its edges are optional. So if the window has no legal order, neither has the history.
     fn find_window<S: Spec + ?Sized>(
         &self,
         spec: &mut S,
@@ -67,15 +65,15 @@ impl<const N: usize> Race<'_, N> {
 #[cfg(test)]
 mod tests {
     use super::super::EventOrder;
-    use super::super::tests::drawn;
+    use super::super::tests::random_history;
     use super::*;
 
     #[test]
-    fn a_window_of_what_is_legal_is_legal() {
+    fn windows_of_a_legal_prefix_are_legal() {
         let (mut windows, mut proofs) = (0, 0);
         for seed in 0..200 {
             let stale = [(700, 3)];
-            let (ops, mut spec) = drawn(seed, if seed % 2 == 0 { &stale } else { &[] });
+            let (ops, mut spec) = random_history(seed, if seed % 2 == 0 { &stale } else { &[] });
             let (plan, budget) = (EventOrder::new(&ops), Budget::unlimited());
             let roots = spec.all_states().expect("the values are few");
             let initial = [spec.init()];
