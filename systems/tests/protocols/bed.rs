@@ -1,4 +1,4 @@
-//! A cluster of any system that moves only when the test says so.
+//! A test cluster for any system. The test controls its messages, timers, clocks and disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,14 +10,14 @@ use perjury_systems::{Cluster, Driver, Durable, Event, LogWrite, Lsn, NodeId, Ou
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-/// A system as the bed sets it up.
+/// How the test cluster sets up a system.
 pub trait Tested: Replica {
-    /// Settings that hold unless a test gives others.
+    /// Default settings, which a test can override.
     const SETTINGS: &[(&str, &str)] = &[("identity", "trust")];
     /// The clocks at the start.
     const START: Duration = Duration::ZERO;
 
-    /// The invariants that watch every step.
+    /// The invariants to check after every step.
     fn invariants(_: &Cluster) -> Option<Box<dyn Invariants<Self>>> {
         None
     }
@@ -66,18 +66,18 @@ impl<R: Replica> Node<R> {
     }
 }
 
-/// Nodes are named by their numbers. Writes are durable at once, unless a disk is held.
+/// A test cluster with nodes numbered from 1. Writes are durable immediately, except after [`Self::hold_disk`].
 pub struct Bed<R: Replica> {
     cluster: Cluster,
     nodes: Vec<Node<R>>,
     invariants: Option<Box<dyn Invariants<R>>>,
     isolated: BTreeSet<u16>,
     requests: u64,
-    /// Messages on the way, oldest first, with sender and receiver.
+    /// Messages in flight as (sender, receiver, message), oldest first.
     pub packets: Vec<(u16, u16, R::Message)>,
     pub answers: BTreeMap<RequestId, Response>,
     pub traces: Vec<(u16, R::Trace)>,
-    /// The first broken invariant.
+    /// The first invariant violation.
     pub invariant_violation: Option<InvariantViolation>,
 }
 
@@ -116,7 +116,7 @@ impl<R: Tested> Bed<R> {
         &mut self.nodes[usize::from(id) - 1]
     }
 
-    /// The replicas that run.
+    /// The running replicas.
     pub fn replicas(&self) -> impl Iterator<Item = (u16, &R)> {
         let numbered = (1..).zip(&self.nodes);
         numbered.filter_map(|(id, node)| Some((id, node.driver.as_ref()?.replica())))
@@ -125,7 +125,7 @@ impl<R: Tested> Bed<R> {
     pub fn replica(&self, id: u16) -> &R {
         self.replicas()
             .find(|(other, _)| *other == id)
-            .expect("it runs")
+            .expect("the node is running")
             .1
     }
 
@@ -137,7 +137,7 @@ impl<R: Tested> Bed<R> {
         claims.max().map(|(_, id)| id)
     }
 
-    /// The id of the first broken invariant.
+    /// The ID of the first violated invariant.
     pub fn broken(&self) -> Option<&str> {
         self.invariant_violation
             .as_ref()
@@ -158,7 +158,7 @@ impl<R: Tested> Bed<R> {
         let (disk, clocks, mut out) = (node.durable.clone(), (node.clock, node.clock), Vec::new());
         let driver = Driver::recover(&self.cluster, NodeId(id), disk, rng, clocks, &mut out);
         node.driver = Some(driver);
-        self.carry_out(id, out);
+        self.handle_outputs(id, out);
     }
 
     /// Stops a node, whose first `keep` unsynced writes survive.
@@ -208,7 +208,7 @@ impl<R: Tested> Bed<R> {
         }
     }
 
-    /// Loses all messages from and to a node, until [`Self::heal`].
+    /// Drops all messages from and to a node, until [`Self::heal`].
     pub fn isolate(&mut self, id: u16) {
         self.isolated.insert(id);
         self.break_connections(id);
@@ -236,7 +236,7 @@ impl<R: Tested> Bed<R> {
         let (node, mut out) = (self.node(id), Vec::new());
         if let Some(driver) = &mut node.driver {
             act(driver, (node.clock, node.clock), &mut out);
-            self.carry_out(id, out);
+            self.handle_outputs(id, out);
         }
     }
 
@@ -244,7 +244,7 @@ impl<R: Tested> Bed<R> {
         self.drive(id, |driver, clocks, out| driver.step(event, clocks, out));
     }
 
-    fn carry_out(&mut self, id: u16, out: Vec<Output<R>>) {
+    fn handle_outputs(&mut self, id: u16, out: Vec<Output<R>>) {
         let node = &mut self.nodes[usize::from(id) - 1];
         let mut traces = Vec::new();
         for output in out {
@@ -272,7 +272,7 @@ impl<R: Tested> Bed<R> {
         self.step(id, Event::Timer(timer));
     }
 
-    /// Advances all clocks without firing timers. `rates` has the nodes whose clocks drift, with their speeds in per cent.
+    /// Advances all clocks without firing timers. `rates` lists drifting clocks as (node, speed in percent).
     pub fn advance_clocks(&mut self, ms: u64, rates: &[(u16, u64)]) {
         for id in self.ids() {
             let rate = rates.iter().find(|rate| rate.0 == id).map_or(100, |rate| rate.1);
@@ -280,7 +280,7 @@ impl<R: Tested> Bed<R> {
         }
     }
 
-    /// Lets the cluster run by itself. A message takes a millisecond.
+    /// Runs the cluster, firing timers when they are due. A message takes a millisecond.
     pub fn run(&mut self, ms: u64) {
         for _ in 0..ms {
             self.advance_clocks(1, &[]);
@@ -310,7 +310,7 @@ impl<R: Tested> Bed<R> {
         }
     }
 
-    /// Delivers among these nodes until nothing is on the way; all other messages are lost.
+    /// Delivers messages among `nodes` until none is in flight, and drops all others.
     pub fn settle(&mut self, nodes: &[u16]) {
         for _ in 0..10_000 {
             self.packets
@@ -321,7 +321,7 @@ impl<R: Tested> Bed<R> {
             let (from, to, message) = self.packets.remove(0);
             self.hand(from, to, message);
         }
-        panic!("the cluster does not come to rest");
+        panic!("the cluster never stops sending messages");
     }
 
     pub fn send_request(&mut self, node: u16, request: Request) -> RequestId {
@@ -348,12 +348,12 @@ impl<R: Tested> Bed<R> {
         self.answers.get(&id).map(|response| &response.result)
     }
 
-    /// The value of a successful answer.
+    /// The value of a successful response.
     pub fn value(&self, id: RequestId) -> Option<Value> {
         Some(self.answer(id)?.as_ref().ok()?.value.clone())
     }
 
-    /// Asks, lets the cluster run, and expects success.
+    /// Sends a request, runs the cluster, and expects success.
     pub fn complete(&mut self, node: u16, command: Command) -> Value {
         let id = self.ask(node, command);
         self.run(300);

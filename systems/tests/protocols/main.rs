@@ -1,4 +1,4 @@
-//! The protocols, driven by hand through chosen orders of events. Random runs are the simulator's tests.
+//! Tests of the protocols with scripted event orders. Randomized runs are in the simulator's tests.
 
 mod bed;
 mod gossip;

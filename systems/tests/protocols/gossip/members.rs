@@ -8,7 +8,7 @@ use perjury_systems::{Command, NodeId, Replica};
 use super::rounds::{PERIOD, Rounds};
 use crate::size::size;
 
-fn bound(nodes: u16) -> u32 {
+fn detection_bound(nodes: u16) -> u32 {
     (Settings::default().detects_within(nodes.into(), 1).as_millis() / PERIOD.as_millis()) as u32
 }
 
@@ -61,21 +61,22 @@ fn a_reused_address_does_not_merge_two_clusters() {
     }
 }
 
-/// Periods until all others take n1 for dead, if that is within the bound. They have to take it back in time too.
+/// Stops n1 and returns the periods until all others mark it failed, or `None` if that exceeds the bound. Also asserts
+/// that they notice its recovery within the bound.
 fn detect(nodes: u16, options: &str, seed: u64) -> Option<u32> {
     let mut bed = Rounds::new(nodes, options, seed);
     bed.down.insert(1);
-    let periods = bed.periods_until(bound(nodes), |bed| believing_dead(bed, 1) == nodes - 1)?;
+    let periods = bed.periods_until(detection_bound(nodes), |bed| believing_dead(bed, 1) == nodes - 1)?;
     bed.down.clear();
     assert!(
-        bed.periods_until(bound(nodes), |bed| believing_dead(bed, 1) == 0)
+        bed.periods_until(detection_bound(nodes), |bed| believing_dead(bed, 1) == 0)
             .is_some()
     );
     Some(periods)
 }
 
 #[test]
-fn a_failure_is_known_everywhere_within_the_bound() {
+fn all_nodes_detect_a_failure_within_the_bound() {
     for options in ["detector=majority", "detector=swim"] {
         for (nodes, seeds) in [
             (10, size(20, 200)),
@@ -105,7 +106,7 @@ fn only_swim_lets_a_minority_declare_the_majority_dead() {
     for (options, by_minority) in [("detector=majority", 0), ("detector=swim", 2)] {
         let mut bed = Rounds::new(5, options, 1);
         bed.cut = |from, to| (from > 2) != (to > 2);
-        bed.periods_until(bound(5), |_| false);
+        bed.periods_until(detection_bound(5), |_| false);
         assert_eq!(
             (believing_dead(&bed, 1), believing_dead(&bed, 5)),
             (3, by_minority)
@@ -114,7 +115,7 @@ fn only_swim_lets_a_minority_declare_the_majority_dead() {
 }
 
 #[test]
-fn one_silent_member_does_not_hide_the_next() {
+fn unresponsive_member_does_not_block_probing_of_others() {
     let mut bed = Rounds::new(5, "", 1);
     bed.down.extend(2..=5);
     let all_suspected =

@@ -16,7 +16,7 @@ pub const PERIOD: Duration = Duration::from_millis(100);
 
 pub struct Rounds {
     nodes: Vec<Driver<Gossip>>,
-    post: VecDeque<(u16, u16, Message)>,
+    in_flight: VecDeque<(u16, u16, Message)>,
     now: Duration,
     rng: ChaCha8Rng,
     answer: Option<Result<Reply, Failure>>,
@@ -29,12 +29,12 @@ pub struct Rounds {
 }
 
 impl Rounds {
-    /// `options` are settings as `name=value` and perhaps a planted bug, separated by spaces.
+    /// `options` is a space-separated list of `name=value` settings and an optional mutant.
     pub fn new(count: u16, options: &str, seed: u64) -> Self {
         Rounds::with_members(count, options, seed, |_, _| true)
     }
 
-    /// `lists` says whether a node is started with another one among its members.
+    /// `lists(node, other)` is whether `other` is in the initial member list of `node`.
     pub fn with_members(count: u16, options: &str, seed: u64, lists: fn(u16, u16) -> bool) -> Self {
         let settings = options.split(' ').filter_map(|option| option.split_once('='));
         let mut cluster = Cluster {
@@ -68,7 +68,7 @@ impl Rounds {
         };
         Rounds {
             nodes: (1..=count).map(start).collect(),
-            post: VecDeque::new(),
+            in_flight: VecDeque::new(),
             now: Duration::ZERO,
             rng,
             answer: None,
@@ -83,7 +83,7 @@ impl Rounds {
         self.nodes[usize::from(node) - 1].replica()
     }
 
-    /// How many nodes something is true of.
+    /// Counts the nodes that satisfy a predicate.
     pub fn count(&self, holds: impl Fn(&Gossip) -> bool) -> u16 {
         self.nodes.iter().filter(|node| holds(node.replica())).count() as u16
     }
@@ -105,7 +105,7 @@ impl Rounds {
             for output in std::mem::take(&mut out) {
                 match output {
                     Output::Write { lsn, .. } => driver.on_durable(lsn, clocks, &mut out),
-                    Output::Send { to, message } => self.post.push_back((node, to.0, message)),
+                    Output::Send { to, message } => self.in_flight.push_back((node, to.0, message)),
                     Output::Reply { response, .. } => self.answer = Some(response.result),
                     _ => {}
                 }
@@ -113,11 +113,11 @@ impl Rounds {
         }
     }
 
-    /// Delivers these messages, those under way, and all that follow from them.
+    /// Adds `messages` to those in flight, and delivers messages until none is left.
     pub fn deliver(&mut self, messages: Vec<(u16, u16, Message)>) {
         self.sent.clear();
-        self.post.extend(messages);
-        while let Some((from, to, message)) = self.post.pop_front() {
+        self.in_flight.extend(messages);
+        while let Some((from, to, message)) = self.in_flight.pop_front() {
             self.sent.push((from, to, message.clone()));
             if !(self.cut)(from, to) && self.rng.next_u32() % 100 >= self.loss_percent {
                 self.step(
@@ -166,7 +166,7 @@ impl Rounds {
         self.fire(timer, 1..=self.nodes.len() as u16);
     }
 
-    /// Runs periods of the failure detector until `done`, and says how many it took; none if `limit` were not enough.
+    /// Runs the failure detector until `done`. Returns the number of periods, or `None` after `limit` periods.
     pub fn periods_until(&mut self, limit: u32, done: impl Fn(&Rounds) -> bool) -> Option<u32> {
         (1..=limit).find(|_| {
             self.now += PERIOD;

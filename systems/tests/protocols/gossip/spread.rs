@@ -1,4 +1,4 @@
-//! How fast updates spread, whom rumours miss, and what that costs.
+//! Dissemination speed, rumour residue (the nodes that a rumour never reaches) and message cost.
 
 use perjury_systems::gossip::settings::spread_rounds;
 use perjury_systems::gossip::{Message, Timer};
@@ -32,7 +32,7 @@ fn is_in_band(rounds: &[u32], (median, tail): (u32, u32)) -> bool {
 }
 
 #[test]
-fn rounds_until_all_know_lie_in_the_bands_of_the_epidemic_model() {
+fn convergence_rounds_match_the_epidemic_model() {
     let model = [
         ("push", 1, 0, [(6, 12), (10, 17), (12, 18)]),
         ("push", 3, 0, [(3, 4), (5, 7), (6, 8)]),
@@ -55,7 +55,7 @@ fn rounds_until_all_know_lie_in_the_bands_of_the_epidemic_model() {
 }
 
 #[test]
-fn half_an_exchange_falls_out_of_the_band() {
+fn one_way_exchange_mutants_deviate_from_the_epidemic_model() {
     for bug in ["pushpull-omits-reply-half", "pull-digest-stale"] {
         let rounds = rounds(100, bug, 0);
         println!("{bug}, 100 nodes: median {} rounds", rounds[rounds.len() / 2]);
@@ -63,7 +63,7 @@ fn half_an_exchange_falls_out_of_the_band() {
     }
 }
 
-/// Rumours alone: the mean share of nodes that never hear, its standard error, and the rumours sent per node.
+/// Without anti-entropy: the mean fraction of nodes never reached, its standard error, and the rumours sent per node.
 fn residue(nodes: u16, options: &str) -> (f64, f64, f64) {
     let (mut shares, mut messages) = (Vec::new(), 0);
     for seed in 1..=SEEDS {
@@ -93,7 +93,7 @@ fn residue(nodes: u16, options: &str) -> (f64, f64, f64) {
 }
 
 #[test]
-fn rumours_leave_the_residue_of_the_model_and_a_blind_counter_far_more() {
+fn rumour_residue_matches_the_model_unless_rumours_die_early() {
     let model = [
         (1, [0.200, 0.202, 0.202], 1.6),
         (2, [0.052, 0.059, 0.058], 2.8),
@@ -136,7 +136,7 @@ fn an_exchange_takes_one_two_or_three_messages() {
 }
 
 #[test]
-fn one_push_pull_evens_out_more_keys_than_fit_into_a_message() {
+fn one_push_pull_syncs_more_keys_than_fit_in_a_message() {
     let mut bed = Rounds::new(2, "rumours=off batch=3", 1);
     for key in 0..60 {
         bed.write(1 + u16::from(key % 5 > 0), &format!("k{}", key % 47));
@@ -151,12 +151,12 @@ fn one_push_pull_evens_out_more_keys_than_fit_into_a_message() {
 }
 
 #[test]
-fn a_rumour_goes_to_untold_peers_first_and_never_back() {
+fn rumour_goes_to_new_peers_first_and_never_to_its_source() {
     let mut bed = Rounds::new(10, "enough=64", 1);
     bed.write(1, "x");
-    for told in [4, 7, 10] {
+    for informed in [4, 7, 10] {
         bed.fire(Timer::Spread, [1]);
-        assert_eq!(bed.count(|node| node.entry("x").is_some()), told);
+        assert_eq!(bed.count(|node| node.entry("x").is_some()), informed);
     }
     for _ in 0..5 {
         bed.fire(Timer::Spread, 2..=10);
@@ -164,7 +164,7 @@ fn a_rumour_goes_to_untold_peers_first_and_never_back() {
     }
 }
 
-/// Messages and bytes that a node sends a second at the default periods, with one write a second in the cluster.
+/// Messages and bytes sent per node per second, with default periods and one write per second in the cluster.
 fn traffic(nodes: u16, options: &str, seconds: u32) -> (f64, f64) {
     let (mut bed, mut messages, mut bytes) = (Rounds::new(nodes, options, 1), 0, 0);
     for round in 0..20 * seconds {
@@ -189,7 +189,7 @@ fn traffic(nodes: u16, options: &str, seconds: u32) -> (f64, f64) {
 }
 
 #[test]
-fn the_traffic_of_a_node_grows_with_the_cluster_only_if_it_pings_all() {
+fn per_node_traffic_grows_with_cluster_size_only_with_ping_all() {
     for detector in ["detector=majority", "detector=swim"] {
         let [few, more, many] = [10, 100, size(200, 1_000)].map(|nodes| traffic(nodes, detector, 5));
         assert!(more.0.max(many.0) < 1.1 * few.0 && more.1.max(many.1) < 1.25 * few.1);

@@ -1,4 +1,4 @@
-//! What a node may say before its disk has it, and before others know its disk.
+//! Durability, disk registration, hinted handoff and tombstone purging, on a single node.
 
 use std::time::Duration;
 
@@ -10,24 +10,23 @@ use perjury_systems::{Driver, Durable, Event, Lsn, NodeId, Output};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-/// n1 of a few nodes, alone with its disk.
-struct Alone {
+/// Node n1 and its disk. The test plays the other nodes.
+struct SingleNode {
     driver: Driver<Nwr>,
     written: Lsn,
-    /// Everything that it wrote to its log.
+    /// Its write-ahead log.
     records: Vec<(Lsn, Record)>,
-    /// What left, to whom.
+    /// Sent messages with their receivers.
     sent: Vec<(NodeId, Message)>,
 }
 
-impl Alone {
+impl SingleNode {
     fn new(nodes: u16, identity: &str) -> Self {
-        Alone::recovered(nodes, identity, Vec::new())
+        SingleNode::recovered(nodes, identity, Vec::new())
     }
 
-    /// From what its disk holds.
     fn recovered(nodes: u16, identity: &str, records: Vec<(Lsn, Record)>) -> Self {
-        Alone::with(nodes, &[("identity", identity)], records)
+        SingleNode::with(nodes, &[("identity", identity)], records)
     }
 
     fn with(nodes: u16, settings: &[(&str, &str)], records: Vec<(Lsn, Record)>) -> Self {
@@ -41,7 +40,7 @@ impl Alone {
             end: written,
         };
         let driver = Driver::recover(&cluster, NodeId(1), durable, rng, clocks, &mut out);
-        let mut alone = Alone {
+        let mut alone = SingleNode {
             driver,
             written,
             records,
@@ -86,8 +85,8 @@ impl Alone {
         }
     }
 
-    /// What it hands over when its timers run out: to whom, under which ticket, which counter.
-    fn hands_over(&mut self) -> Vec<(NodeId, u64, u64)> {
+    /// Fires the timers and returns the hints sent, as (receiver, ticket, version counter).
+    fn hand_off_hints(&mut self) -> Vec<(NodeId, u64, u64)> {
         let (late, mut out) = (Duration::from_secs(2), Vec::new());
         self.driver.fire_due_timers((late, late), &mut out);
         self.take(out);
@@ -98,16 +97,15 @@ impl Alone {
         hints.collect()
     }
 
-    /// Its timers run out at that time.
-    fn waits(&mut self, until: Duration) {
+    fn fire_timers_at(&mut self, until: Duration) {
         let mut out = Vec::new();
         self.driver.fire_due_timers((until, until), &mut out);
         self.take(out);
     }
 
-    /// Everything that was sent since the last time, in words.
-    fn says(&mut self) -> Vec<String> {
-        let said = self.sent.drain(..).filter_map(|(to, message)| match message {
+    /// Drains the sent messages and describes the relevant ones.
+    fn take_sent(&mut self) -> Vec<String> {
+        let messages = self.sent.drain(..).filter_map(|(to, message)| match message {
             Message::Answer { cell, forgotten, .. } => Some(format!(
                 "{to}: holds {:?}, forgot {}",
                 counters(&cell),
@@ -118,18 +116,18 @@ impl Alone {
             Message::HintTaken { .. } => Some(format!("{to}: taken")),
             _ => None,
         });
-        said.collect()
+        messages.collect()
     }
 
-    /// How often it says that it forgot anything, as it asks others.
-    fn asks_when(&self) -> Option<u64> {
+    /// The purge count in the first `Doubt` message sent.
+    fn sent_purge_count(&self) -> Option<u64> {
         self.sent.iter().find_map(|(_, message)| match message {
             Message::Doubt { forgets, .. } => Some(*forgets),
             _ => None,
         })
     }
 
-    /// The epochs of the views that left.
+    /// Drains the sent messages and returns the epochs of their views.
     fn views_sent(&mut self) -> Vec<u64> {
         let views = self.sent.drain(..).filter_map(|(_, message)| match message {
             Message::View(view) | Message::Refused { view, .. } | Message::Known { view, .. } => {
@@ -140,7 +138,7 @@ impl Alone {
         views.collect()
     }
 
-    /// Those whose request to store was acknowledged.
+    /// Drains the sent messages and returns the receivers of store acknowledgements.
     fn acknowledged(&mut self) -> Vec<NodeId> {
         let acknowledged = self.sent.drain(..).filter_map(|(to, message)| match message {
             Message::Stored { .. } => Some(to),
@@ -149,13 +147,13 @@ impl Alone {
         acknowledged.collect()
     }
 
-    /// The disk that it asks others to know it by.
+    /// The disk ID that the node is registering.
     fn disk(&self) -> u64 {
         let asked = self.sent.iter().find_map(|(_, message)| match message {
             Message::Hello { disk, .. } => Some(*disk),
             _ => None,
         });
-        asked.expect("an empty disk is to be known")
+        asked.expect("an empty disk sends Hello")
     }
 }
 
@@ -174,11 +172,11 @@ fn first_view(nodes: u16) -> RingView {
 }
 
 fn store(ticket: u64) -> Message {
-    kept(ticket, 1, None)
+    store_version(ticket, 1, None)
 }
 
-/// A request to store a version, or to keep it for another node.
-fn kept(ticket: u64, counter: u64, hint_for: Option<NodeId>) -> Message {
+/// A request to store a version, optionally as a hint for another node.
+fn store_version(ticket: u64, counter: u64, hint_for: Option<NodeId>) -> Message {
     Message::Store {
         ticket,
         epoch: 0,
@@ -205,10 +203,10 @@ fn tag(counter: u64) -> Tag {
     }
 }
 
-/// n1 begins a change and tells n2, whose request it refuses, before its disk has it. It is killed, forgets the change, and
-/// begins another one: two nodes have different members under one epoch, and their quorums need not meet.
+/// Otherwise n1 could send n2 a new view, lose it in a crash, and start a different change. Two nodes would then have
+/// different members in one epoch, and their quorums might not intersect.
 #[test]
-fn a_view_is_told_to_nobody_before_it_is_durable() {
+fn view_is_not_sent_before_it_is_durable() {
     let old = [
         Message::Ask {
             ticket: 1,
@@ -236,31 +234,31 @@ fn a_view_is_told_to_nobody_before_it_is_durable() {
         },
     ];
     for message in old {
-        let mut n1 = Alone::new(4, "trust");
+        let mut n1 = SingleNode::new(4, "trust");
         n1.syncs();
         let change = Reconfigure::Leave(NodeId(4));
         n1.receives(3, Message::Change { ticket: 1, change });
         n1.receives(2, message.clone());
         assert_eq!(n1.views_sent(), Vec::<u64>::new(), "after {message:?}");
         n1.syncs();
-        let told = n1.views_sent();
-        // Whoever is not told in answer is told anyway: the change goes to the three others.
-        assert_eq!(told, [1; 4], "after {message:?}");
+        let epochs = n1.views_sent();
+        // One response to n2, plus the broadcast to the three other nodes.
+        assert_eq!(epochs, [1; 4], "after {message:?}");
     }
 }
 
-/// n1 acknowledges a write when only n2 knows its disk, and loses it. Those who have not heard of n1 take the empty one for
-/// its first: it answers reads, and what it acknowledged is gone from one replica of two.
+/// Otherwise n1 could acknowledge a write and lose its disk while only n2 has registered it. The others would accept
+/// the empty disk as n1's first, and n1 would serve reads without the acknowledged write.
 #[test]
-fn what_is_stored_counts_once_a_majority_knows_the_disk() {
-    let known = |n1: &Alone, first| Message::Known {
+fn stores_are_acknowledged_only_after_a_majority_registers_the_disk() {
+    let known = |n1: &SingleNode, first| Message::Known {
         disk: n1.disk(),
         first,
         view: first_view(5),
     };
-    // Whether this or another disk is the one that is known: a third one is not taken for the first.
+    // It does not matter which disk was registered first: either way, a later one cannot pass as the first.
     for first in [true, false] {
-        let mut n1 = Alone::new(5, "register");
+        let mut n1 = SingleNode::new(5, "register");
         n1.syncs();
         let answer = known(&n1, first);
         n1.receives(2, store(7));
@@ -277,29 +275,29 @@ fn what_is_stored_counts_once_a_majority_knows_the_disk() {
     }
 }
 
-/// n1 keeps two versions of a key for n3, which takes the first. n1 is killed while it writes that down: a part of it is
-/// durable. The second version must not be gone: nothing else may ever bring it to n3.
+/// n1 has two hinted versions of a key for n3, and crashes while logging the delivery of the first. The second must
+/// survive, because it may have no other way to reach n3.
 #[test]
-fn handing_over_one_version_never_loses_another_one_that_is_kept_for_the_same_node() {
-    let mut n1 = Alone::new(5, "trust");
+fn crash_during_hinted_handoff_keeps_undelivered_hints() {
+    let mut n1 = SingleNode::new(5, "trust");
     for counter in [1, 2] {
-        n1.receives(2, kept(counter, counter, Some(NodeId(3))));
+        n1.receives(2, store_version(counter, counter, Some(NodeId(3))));
     }
     n1.syncs();
-    let kept = n1.hands_over();
-    let (_, first, _) = *kept
+    let pending = n1.hand_off_hints();
+    let (_, first, _) = *pending
         .iter()
         .find(|(.., counter)| *counter == 1)
-        .expect("it is kept");
-    assert_eq!(kept.len(), 2);
+        .expect("a hint for version 1");
+    assert_eq!(pending.len(), 2);
     n1.syncs();
     let durable = n1.records.len();
     n1.receives(3, Message::HintTaken { ticket: first });
-    assert!(n1.records.len() > durable, "that it arrived is written down");
+    assert!(n1.records.len() > durable, "the delivery is logged");
     for end in durable..=n1.records.len() {
-        let mut again = Alone::recovered(5, "trust", n1.records[..end].to_vec());
+        let mut again = SingleNode::recovered(5, "trust", n1.records[..end].to_vec());
         let left: Vec<u64> = again
-            .hands_over()
+            .hand_off_hints()
             .into_iter()
             .map(|(.., counter)| counter)
             .collect();
@@ -310,16 +308,16 @@ fn handing_over_one_version_never_loses_another_one_that_is_kept_for_the_same_no
         );
         assert!(
             end < n1.records.len() || left == [2],
-            "what arrived is not kept: {left:?}"
+            "the delivered hint is dropped: {left:?}"
         );
     }
 }
 
-/// n1, which has forgotten a removal that all replicas held; and what is on its disk.
-fn forgetful() -> (Alone, Vec<(Lsn, Record)>) {
+/// Returns n1 and its log after it purged a tombstone that all replicas had.
+fn after_tombstone_purge() -> (SingleNode, Vec<(Lsn, Record)>) {
     const SETTINGS: [(&str, &str); 2] = [("identity", "trust"), ("gc-grace-ms", "1")];
-    let mut n1 = Alone::with(3, &SETTINGS, Vec::new());
-    let removal = Message::Store {
+    let mut n1 = SingleNode::with(3, &SETTINGS, Vec::new());
+    let tombstone = Message::Store {
         ticket: 9,
         epoch: 0,
         key: "x".into(),
@@ -327,22 +325,22 @@ fn forgetful() -> (Alone, Vec<(Lsn, Record)>) {
         chosen: 0,
         hint_for: None,
     };
-    n1.receives(2, removal);
+    n1.receives(2, tombstone);
     n1.syncs();
     let (key, late) = ("x".into(), Duration::from_secs(2));
     n1.receives(2, Message::Removed { key, tag: tag(9) });
-    n1.waits(late);
+    n1.fire_timers_at(late);
     n1.syncs();
     n1.sent.clear();
     let records = n1.records.clone();
     (n1, records)
 }
 
-/// What a replica has forgotten, it must not be told anew: not by a message that was long under way, nor by a hint, nor by a
-/// writer that hears of nothing newer. It learns from the others whether there is something to know.
+/// A delayed message, a hint or a writer that saw nothing newer must not resurrect a deleted value. The replica first
+/// asks the other replicas for their current versions.
 #[test]
-fn what_was_removed_and_forgotten_is_not_brought_back_by_anybody_who_remembers() {
-    let (mut n1, records) = forgetful();
+fn old_version_is_not_resurrected_after_tombstone_purge() {
+    let (mut n1, records) = after_tombstone_purge();
     let ask = Message::Ask {
         ticket: 1,
         epoch: 0,
@@ -353,27 +351,27 @@ fn what_was_removed_and_forgotten_is_not_brought_back_by_anybody_who_remembers()
     for restarted in [false, true] {
         if restarted {
             let settings = [("identity", "trust"), ("gc-grace-ms", "1")];
-            n1 = Alone::with(3, &settings, records.clone());
+            n1 = SingleNode::with(3, &settings, records.clone());
             n1.syncs();
             n1.sent.clear();
         }
         n1.receives(2, ask.clone());
         n1.syncs();
-        assert_eq!(n1.says(), nothing, "restarted: {restarted}");
-        n1.receives(2, kept(8, 8, None));
+        assert_eq!(n1.take_sent(), nothing, "restarted: {restarted}");
+        n1.receives(2, store_version(8, 8, None));
         n1.syncs();
-        assert_eq!(n1.says(), doubts, "restarted: {restarted}");
-        // A newer one is none of that.
-        let mut other = Alone::with(3, &[("identity", "trust")], n1.records.clone());
-        other.receives(2, kept(10, 10, None));
+        assert_eq!(n1.take_sent(), doubts, "restarted: {restarted}");
+        // A version newer than the tombstone is stored directly.
+        let mut other = SingleNode::with(3, &[("identity", "trust")], n1.records.clone());
+        other.receives(2, store_version(10, 10, None));
         other.syncs();
-        assert!(other.says().contains(&"n2: stored Some(10)".to_owned()));
+        assert!(other.take_sent().contains(&"n2: stored Some(10)".to_owned()));
     }
 }
 
 #[test]
-fn a_version_below_a_removal_that_was_forgotten_is_taken_from_a_replica_that_holds_it_now() {
-    let (mut n1, _) = forgetful();
+fn version_older_than_purged_tombstone_is_stored_if_another_replica_has_it() {
+    let (mut n1, _) = after_tombstone_purge();
     let sure = |forgets, counters: &[u64]| Message::Sure {
         epoch: 0,
         key: "x".into(),
@@ -383,32 +381,32 @@ fn a_version_below_a_removal_that_was_forgotten_is_taken_from_a_replica_that_hol
             .map(|counter| version(*counter, Value::Int(1)))
             .collect(),
     };
-    n1.receives(2, kept(8, 8, None));
-    let forgets = n1.asks_when().expect("it asks");
-    n1.says();
-    // An answer to what was asked before it forgot anything says nothing.
+    n1.receives(2, store_version(8, 8, None));
+    let forgets = n1.sent_purge_count().expect("a Doubt was sent");
+    n1.take_sent();
+    // A response to a query from before the purge is ignored.
     n1.receives(3, sure(forgets.wrapping_sub(1), &[8]));
-    n1.receives(2, kept(8, 8, None));
+    n1.receives(2, store_version(8, 8, None));
     n1.syncs();
-    assert_eq!(n1.says().len(), 2, "it asks again");
+    assert_eq!(n1.take_sent().len(), 2, "it asks again");
     n1.receives(3, sure(forgets, &[8]));
-    n1.receives(2, kept(8, 8, None));
+    n1.receives(2, store_version(8, 8, None));
     n1.syncs();
-    assert_eq!(n1.says(), ["n2: stored Some(8)"]);
+    assert_eq!(n1.take_sent(), ["n2: stored Some(8)"]);
 }
 
 #[test]
-fn what_is_kept_for_a_replica_has_had_its_day_when_no_other_one_holds_anything() {
-    let (mut n1, _) = forgetful();
+fn stale_hint_is_discarded_if_no_other_replica_has_the_key() {
+    let (mut n1, _) = after_tombstone_purge();
     let hint = || Message::Hint {
         ticket: 4,
         key: "x".into(),
         cell: vec![version(8, Value::Int(1))],
     };
     n1.receives(2, hint());
-    let forgets = n1.asks_when().expect("it asks");
+    let forgets = n1.sent_purge_count().expect("a Doubt was sent");
     n1.syncs();
-    assert_eq!(n1.says().len(), 2, "it asks two others, and takes nothing");
+    assert_eq!(n1.take_sent().len(), 2, "two queries and no acknowledgement");
     for (from, taken) in [(2, false), (3, true)] {
         let nothing = Message::Sure {
             epoch: 0,
@@ -419,8 +417,12 @@ fn what_is_kept_for_a_replica_has_had_its_day_when_no_other_one_holds_anything()
         n1.receives(from, nothing);
         n1.receives(2, hint());
         n1.syncs();
-        let said = n1.says();
-        assert_eq!(said.contains(&"n2: taken".to_owned()), taken, "n{from}: {said:?}");
+        let messages = n1.take_sent();
+        assert_eq!(
+            messages.contains(&"n2: taken".to_owned()),
+            taken,
+            "n{from}: {messages:?}"
+        );
     }
     let ask = Message::Ask {
         ticket: 1,
@@ -429,21 +431,21 @@ fn what_is_kept_for_a_replica_has_had_its_day_when_no_other_one_holds_anything()
     };
     n1.receives(2, ask);
     n1.syncs();
-    assert_eq!(n1.says(), ["n2: holds [], forgot 9"]);
+    assert_eq!(n1.take_sent(), ["n2: holds [], forgot 9"]);
 }
 
-/// n1 lost its disk, and a view has brought it everything again. The request for that view was doubled, and its copy arrives
-/// now: n1 answers reads, so another view must not empty it.
+/// n1 lost its disk and was refilled through a view change. A duplicate of its request then causes another such view,
+/// which must not clear n1, because it already serves reads.
 #[test]
-fn a_node_that_answers_is_not_emptied_by_a_view_that_it_asked_for_long_ago() {
+fn duplicate_renewal_does_not_clear_a_serving_node() {
     let settings = [("identity", "trust")];
     let ask = || Message::Ask {
         ticket: 1,
         epoch: 1,
         key: "x".into(),
     };
-    let mut n1 = Alone::with(3, &settings, Vec::new());
-    n1.receives(2, kept(7, 7, None));
+    let mut n1 = SingleNode::with(3, &settings, Vec::new());
+    n1.receives(2, store_version(7, 7, None));
     let renewed = RingView {
         epoch: 1,
         before: Some(first_view(3).members),
@@ -454,11 +456,15 @@ fn a_node_that_answers_is_not_emptied_by_a_view_that_it_asked_for_long_ago() {
     n1.syncs();
     for restarted in [false, true] {
         if restarted {
-            n1 = Alone::with(3, &settings, n1.records.clone());
+            n1 = SingleNode::with(3, &settings, n1.records.clone());
         }
         n1.sent.clear();
         n1.receives(2, ask());
         n1.syncs();
-        assert_eq!(n1.says(), ["n2: holds [7], forgot 0"], "restarted: {restarted}");
+        assert_eq!(
+            n1.take_sent(),
+            ["n2: holds [7], forgot 0"],
+            "restarted: {restarted}"
+        );
     }
 }

@@ -10,7 +10,7 @@ use crate::bed::{Bed, Tested};
 impl Tested for Nwr {}
 
 #[test]
-fn a_write_that_too_few_replicas_stored_is_an_unknown_outcome() {
+fn write_stored_by_too_few_replicas_is_indeterminate() {
     let mut bed = Bed::<Nwr>::new(3, 0, &[("request-timeout-ms", "200")], None);
     bed.run(100);
     let partial = bed.write(1, "x", 1);

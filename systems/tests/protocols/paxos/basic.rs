@@ -1,4 +1,4 @@
-//! One instance a key: what proposers adopt, what acceptors refuse, what reads may say.
+//! Basic Paxos with one instance per key: proposers, acceptors and reads.
 
 use perjury_systems::api::{Command, Failure, Value};
 use perjury_systems::paxos::basic::{BasicPaxos, Message, Timer};
@@ -11,7 +11,7 @@ fn three() -> Paxos {
     Bed::new(3, 0, &[], None)
 }
 
-/// Lets a node's proposal be accepted by itself alone, promised by `other`.
+/// Completes phase 1 with a promise from `other`, then lets only `node` accept its proposal.
 fn accepted_alone(bed: &mut Paxos, node: u16, other: u16, value: i64) {
     bed.write(node, "k", value);
     bed.deliver(node, other);
@@ -20,7 +20,7 @@ fn accepted_alone(bed: &mut Paxos, node: u16, other: u16, value: i64) {
 }
 
 #[test]
-fn the_first_to_be_chosen_is_what_everybody_learns() {
+fn all_nodes_learn_the_first_chosen_value() {
     let mut bed = three();
     let one = bed.write(1, "k", 10);
     bed.settle(&[1, 2, 3]);
@@ -41,7 +41,7 @@ fn a_proposer_adopts_the_vote_of_the_highest_ballot() {
     let mut bed = three();
     accepted_alone(&mut bed, 1, 2, 10);
     accepted_alone(&mut bed, 2, 3, 20);
-    // n3 asks n1 and n2, n1 first: the vote of 2's ballot is the higher one.
+    // n3's Prepare reaches n1 first, but n2 has accepted the higher ballot.
     let three = bed.write(3, "k", 30);
     bed.settle(&[1, 2, 3]);
     bed.advance_clocks(500, &[]);
@@ -61,12 +61,12 @@ fn a_proposer_adopts_the_vote_of_the_highest_ballot() {
             .chosen()
             .expect("chosen")
             .clone();
-        assert_eq!(chosen.value, *observed, "everybody knows the same");
+        assert_eq!(chosen.value, *observed, "all nodes learn the same value");
     }
 }
 
 #[test]
-fn a_read_of_nothing_is_answered_by_promises_and_writes_nothing() {
+fn read_of_unwritten_key_needs_only_phase_one() {
     let mut bed = three();
     let read = bed.read(1, "k");
     bed.settle(&[1, 2]);
@@ -75,14 +75,14 @@ fn a_read_of_nothing_is_answered_by_promises_and_writes_nothing() {
 }
 
 #[test]
-fn a_read_that_finds_a_vote_gets_it_chosen_before_it_answers() {
+fn read_gets_an_accepted_value_chosen_before_returning_it() {
     let mut bed = three();
     accepted_alone(&mut bed, 1, 2, 10);
     let read = bed.read(2, "k");
-    // Its first ballot is below what n1 promised itself only if n1 comes later: n2 is the higher one.
+    // n1 promises, because n2's higher ID puts its ballot above n1's.
     bed.deliver(2, 1);
     bed.deliver(1, 2);
-    assert_eq!(bed.value(read), None, "a promise alone is no answer");
+    assert_eq!(bed.value(read), None, "phase 1 alone is not enough");
     bed.settle(&[1, 2]);
     assert_eq!(bed.value(read), Some(Value::Int(10)));
     let later = bed.read(3, "k");
@@ -94,12 +94,12 @@ fn a_read_that_finds_a_vote_gets_it_chosen_before_it_answers() {
 }
 
 #[test]
-fn an_acceptor_refuses_what_is_below_its_promise_also_after_a_restart() {
+fn acceptor_rejects_lower_ballots_after_restart() {
     let mut bed = three();
     bed.write(1, "k", 10);
     bed.deliver(1, 2);
     bed.packets.retain(|(from, to, _)| (*from, *to) == (2, 1));
-    // n3 asks n2 before n1 proposes.
+    // n2 promises n3's ballot before n1 sends its Accept.
     bed.write(3, "k", 30);
     bed.deliver(3, 2);
     bed.restart(2);
@@ -141,15 +141,15 @@ fn an_acceptor_that_lost_its_disk_stays_silent() {
 }
 
 #[test]
-fn a_proposer_that_lost_its_disk_begins_no_ballot_again() {
-    // Whether it is an acceptor too, or beside the only one.
+fn proposer_never_reuses_a_ballot_after_disk_loss() {
+    // First a proposer that is also an acceptor, then one that is not.
     lose_the_proposers_disk(Bed::new(3, 0, &[("identity", "register")], None));
     lose_the_proposers_disk(Bed::new(1, 1, &[("identity", "register")], None));
 }
 
 fn lose_the_proposers_disk(mut bed: Paxos) {
     bed.settle(&[1, 2, 3]);
-    let began = |bed: &mut Paxos| {
+    let start_ballot = |bed: &mut Paxos| {
         bed.write(2, "k", 10);
         let ballots = bed.packets.iter().filter_map(|(_, _, message)| match message {
             Message::Prepare { ballot, .. } => Some(*ballot),
@@ -159,18 +159,18 @@ fn lose_the_proposers_disk(mut bed: Paxos) {
         bed.packets.clear();
         ballots.into_iter().next().expect("it began a ballot")
     };
-    let first = began(&mut bed);
+    let first = start_ballot(&mut bed);
     bed.wipe(2);
     bed.packets.clear();
-    let second = began(&mut bed);
+    let second = start_ballot(&mut bed);
     assert_ne!(first, second);
     bed.wipe(2);
     bed.packets.clear();
-    assert_ne!(began(&mut bed), second);
+    assert_ne!(start_ballot(&mut bed), second);
 }
 
 #[test]
-fn what_a_register_cannot_do_is_refused_for_certain() {
+fn unsupported_commands_are_rejected_as_invalid() {
     let mut bed = three();
     for command in [
         Command::Delete { key: "k".into() },

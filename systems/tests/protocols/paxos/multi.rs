@@ -1,4 +1,4 @@
-//! The log: one Prepare, then Accepts only; gaps, catching up, trimming, leases, members.
+//! Multi-Paxos: stable leaders, log gaps, catch-up, compaction, leases and membership changes.
 
 use perjury_systems::api::{Failure, Reconfigure, Value};
 use perjury_systems::paxos::multi::{Config, Decree, Message, Paxos, Timer, Trace};
@@ -19,7 +19,7 @@ fn led_by(node: u16, settings: &[(&str, &str)]) -> Log {
     bed
 }
 
-/// Has n1, which leads, change the members, and gives `lagging` the time to catch up.
+/// Changes the membership through leader n1, and gives `lagging` time to catch up.
 fn change_members(bed: &mut Log, nodes: &[u16], change: Reconfigure, lagging: u16) {
     let changed = bed.ask(1, Command::Reconfigure(change));
     for _ in 0..8 {
@@ -41,7 +41,7 @@ fn count(bed: &Log, wanted: impl Fn(&Message) -> bool) -> usize {
 }
 
 #[test]
-fn a_stable_leader_asks_for_no_more_promises() {
+fn stable_leader_skips_phase_one() {
     let mut bed = led_by(1, &[]);
     let ballot = bed.replica(1).leading_ballot();
     for value in 0..5 {
@@ -53,7 +53,7 @@ fn a_stable_leader_asks_for_no_more_promises() {
         assert_eq!(
             count(&bed, |message| matches!(message, Message::Accept { .. })),
             2,
-            "one to each other"
+            "one Accept per peer"
         );
         bed.settle(&ALL);
         assert!(matches!(bed.answer(write), Some(Ok(_))));
@@ -69,13 +69,13 @@ fn accepts_are_pipelined_up_to_alpha() {
         bed.write(1, "x", value);
     }
     let open = bed.replica(1).accepted().len();
-    assert_eq!(open, 3, "as many slots are open as may be");
+    assert_eq!(open, 3, "alpha slots are open");
     bed.settle(&ALL);
     assert_eq!(bed.replica(1).machine().applied(), 5);
 }
 
 #[test]
-fn a_new_leader_proposes_what_was_accepted_and_fills_the_gap_before_it() {
+fn new_leader_reproposes_accepted_values_and_fills_gaps() {
     let mut bed = led_by(1, &[]);
     let first = bed.write(1, "x", 1);
     bed.packets.clear();
@@ -93,7 +93,7 @@ fn a_new_leader_proposes_what_was_accepted_and_fills_the_gap_before_it() {
     let read = bed.read(2, "y");
     bed.settle(&[2, 3]);
     assert_eq!(bed.value(read), Some(Value::Int(2)));
-    // The first leader hears of it: one of its commands has lost its slot, the other was chosen.
+    // The old leader learns that its first command lost its slot and its second was chosen.
     bed.fire(2, Timer::Heartbeat);
     bed.settle(&ALL);
     bed.fire(1, Timer::Fetch);
@@ -111,7 +111,7 @@ fn a_new_leader_proposes_what_was_accepted_and_fills_the_gap_before_it() {
 }
 
 #[test]
-fn a_notice_is_believed_only_of_what_was_accepted_in_its_ballot() {
+fn commit_notice_applies_only_to_values_accepted_in_its_ballot() {
     let mut bed = led_by(1, &[]);
     bed.write(1, "x", 1);
     bed.packets.clear();
@@ -146,7 +146,7 @@ fn a_deposed_leader_gets_nothing_accepted() {
 }
 
 #[test]
-fn who_lags_behind_what_is_trimmed_gets_a_snapshot() {
+fn replica_behind_the_compacted_log_gets_a_snapshot() {
     let settings = [
         ("snapshot-every", "5"),
         ("snapshot-keep", "0"),
@@ -171,13 +171,13 @@ fn who_lags_behind_what_is_trimmed_gets_a_snapshot() {
             .iter()
             .any(|(node, trace)| *node == 3 && matches!(trace, Trace::SnapshotInstalled { .. }))
     );
-    // And it comes back with it.
+    // The snapshot survives a restart.
     bed.restart(3);
     assert!(bed.replica(3).machine().applied() >= 10);
 }
 
 #[test]
-fn a_lagging_node_that_leads_waits_for_what_others_have_trimmed() {
+fn lagging_leader_catches_up_on_compacted_slots_before_reading() {
     let settings = [("snapshot-every", "5"), ("snapshot-keep", "0")];
     let mut bed = led_by(1, &settings);
     for value in 0..12 {
@@ -223,14 +223,14 @@ fn an_acceptor_does_not_promise_to_others_while_the_leader_has_a_lease() {
 }
 
 #[test]
-fn a_write_waits_for_every_replica_that_may_read() {
+fn write_waits_for_every_lease_holder() {
     let mut bed = led_by(1, &[("reads", "replicas")]);
     for _ in 0..3 {
         bed.fire(1, Timer::Heartbeat);
         bed.settle(&ALL);
     }
     let local = bed.read(3, "x");
-    assert_eq!(bed.value(local), Some(Value::Nil), "n3 reads alone");
+    assert_eq!(bed.value(local), Some(Value::Nil), "n3 reads locally");
     let write = bed.write(1, "x", 1);
     bed.settle(&[1, 2]);
     assert_eq!(
@@ -250,14 +250,14 @@ fn a_write_waits_for_every_replica_that_may_read() {
 }
 
 #[test]
-fn a_leader_asks_those_who_are_members_now_before_it_reads() {
+fn read_is_confirmed_by_the_current_membership() {
     let settings = [("alpha", "1"), ("catch-up-lag", "0"), ("reads", "quorum")];
     let mut bed = led_by(1, &settings);
     let four = [1, 2, 3, 4];
     for change in [Reconfigure::Leave(NodeId(2)), Reconfigure::Join(NodeId(4))] {
         change_members(&mut bed, &four, change, 4);
     }
-    // n2, who is no member any more, hears how that came.
+    // The removed n2 fetches the log, including both changes.
     let all = bed.replica(1).status().applied;
     let fetch = Message::Fetch {
         from: 1,
@@ -266,7 +266,7 @@ fn a_leader_asks_those_who_are_members_now_before_it_reads() {
     bed.packets.push((2, 1, fetch));
     bed.settle(&four);
     assert_eq!(bed.replica(2).status().applied, all);
-    // The others elect a leader and write; n1 has to learn again who the members are.
+    // The others elect a leader and write, while n1 restarts with the initial membership.
     bed.restart(1);
     bed.advance_clocks(1_000, &[]);
     bed.fire(3, Timer::Election);
@@ -279,26 +279,26 @@ fn a_leader_asks_those_who_are_members_now_before_it_reads() {
     bed.deliver(2, 1);
     assert!(
         bed.replica(1).leading_ballot().is_some(),
-        "by those who were members once"
+        "elected by the old membership"
     );
     let read = bed.read(1, "x");
     bed.fire(1, Timer::Heartbeat);
     bed.packets
         .retain(|(.., message)| !matches!(message, Message::Accept { .. }));
     bed.settle(&[1, 2]);
-    assert_eq!(bed.replica(1).status().applied, all, "n2 told it");
+    assert_eq!(bed.replica(1).status().applied, all, "caught up from n2");
     bed.fire(1, Timer::Heartbeat);
     bed.settle(&[1, 2]);
     assert_ne!(bed.value(read), Some(Value::Nil));
 }
 
 #[test]
-fn a_lease_is_no_leave_to_read_before_what_was_chosen_out_of_order() {
+fn lease_read_waits_for_slots_chosen_out_of_order() {
     let mut bed = led_by(1, &[("reads", "replicas")]);
     let proposals = |message: &Message| matches!(message, Message::Accept { .. } | Message::Accepted { .. });
-    // n4, which is no member, might have a lease for all that n1 knows.
+    // Wait until any lease that the non-member n4 might hold has expired.
     bed.advance_clocks(400, &[]);
-    // The answers to the first proposal are lost; n3 does not hear of the second, which is chosen.
+    // The responses to the first proposal are lost. The second is chosen without n3.
     let first = bed.write(1, "x", 1);
     bed.deliver(1, 2);
     bed.deliver(1, 3);
@@ -335,9 +335,9 @@ fn a_lease_is_no_leave_to_read_before_what_was_chosen_out_of_order() {
 }
 
 #[test]
-fn a_write_waits_for_a_removed_replica_that_may_still_read() {
+fn write_waits_for_the_lease_of_a_removed_replica() {
     let mut bed = led_by(1, &[("reads", "replicas"), ("alpha", "1")]);
-    // n4, which is no member, might have a lease for all that n1 knows.
+    // Wait until any lease that the non-member n4 might hold has expired.
     bed.advance_clocks(400, &[]);
     for _ in 0..3 {
         bed.fire(1, Timer::Heartbeat);
@@ -347,7 +347,7 @@ fn a_write_waits_for_a_removed_replica_that_may_still_read() {
     bed.settle(&ALL);
     assert!(matches!(bed.answer(leave), Some(Ok(_))));
     assert_eq!(bed.replica(2).status().voters, [1, 2].map(NodeId));
-    // It had asked for what is chosen.
+    // A delayed Fetch from n3 arrives.
     let fetch = Message::Fetch {
         from: 1,
         snapshot: None,
@@ -368,12 +368,12 @@ fn a_write_waits_for_a_removed_replica_that_may_still_read() {
 }
 
 #[test]
-fn a_leader_gives_no_notice_in_its_ballot_of_what_another_ballot_chose() {
+fn commit_notice_excludes_slots_chosen_in_another_ballot() {
     let five = [1, 2, 3, 4, 5];
     let mut bed: Log = Bed::new(5, 0, &[], None);
     bed.fire(4, Timer::Election);
     bed.settle(&five);
-    // n4 proposes, and n1 alone accepts; n2 leads after that without either, and gets something else chosen there.
+    // n4's proposal reaches only n1. n2 is elected without them and gets another value chosen in that slot.
     let lost = bed.write(4, "x", 1);
     bed.settle(&[1, 4]);
     bed.fire(2, Timer::Election);
@@ -381,7 +381,7 @@ fn a_leader_gives_no_notice_in_its_ballot_of_what_another_ballot_chose() {
     let write = bed.write(2, "x", 2);
     bed.settle(&[2, 3, 5]);
     assert!(matches!(bed.answer(write), Some(Ok(_))));
-    // n4 learns that, and has not heard of the new leader otherwise.
+    // n4 fetches the chosen value without learning of the new leader.
     let fetch = Message::Fetch {
         from: 1,
         snapshot: None,
@@ -395,7 +395,7 @@ fn a_leader_gives_no_notice_in_its_ballot_of_what_another_ballot_chose() {
 }
 
 #[test]
-fn a_command_is_not_taken_for_one_of_another_leader_that_looks_the_same() {
+fn identical_commands_from_different_leaders_are_distinguished() {
     let mut bed = led_by(2, &[("reads", "slot")]);
     bed.fire(1, Timer::Election);
     bed.settle(&[1, 3]);
@@ -405,7 +405,7 @@ fn a_command_is_not_taken_for_one_of_another_leader_that_looks_the_same() {
     let write = bed.write(1, "x", 1);
     bed.settle(&[1, 3]);
     assert!(matches!(bed.answer(write), Some(Ok(_))));
-    // n2 does not know, and proposes its read in the slot that n1's has.
+    // n2 still believes that it leads, and proposes its read in the slot of n1's read.
     let stale = bed.read(2, "x");
     bed.packets.clear();
     let fetch = Message::Fetch {
@@ -443,9 +443,9 @@ fn members_change_alpha_slots_after_the_decree() {
 }
 
 #[test]
-fn a_change_that_is_chosen_out_of_order_is_under_way_until_it_is_in_force() {
+fn membership_change_chosen_out_of_order_stays_pending_until_active() {
     let mut bed = led_by(1, &[]);
-    // The answers to a write are lost; the change after it is chosen.
+    // The responses to a write are lost, and the change in the next slot is chosen.
     let write = bed.write(1, "x", 1);
     bed.deliver(1, 2);
     bed.deliver(1, 3);
@@ -473,21 +473,21 @@ fn a_change_that_is_chosen_out_of_order_is_under_way_until_it_is_in_force() {
 }
 
 #[test]
-fn a_change_that_was_made_from_other_members_changes_nothing() {
+fn membership_change_based_on_a_stale_config_has_no_effect() {
     let mut bed = led_by(2, &[]);
-    // n2 alone accepts two writes and, in the slot after them, that n3 leaves.
+    // Only n2 accepts two writes and, in slot 3, the removal of n3.
     bed.write(2, "x", 1);
     bed.write(2, "y", 2);
     bed.ask(2, Command::Reconfigure(Reconfigure::Leave(NodeId(3))));
     bed.packets.clear();
-    // n1, which knows nothing of that, lets n4 learn.
+    // Unaware of those proposals, n1 adds n4 as a learner.
     bed.fire(1, Timer::Election);
     bed.settle(&[1, 3]);
     bed.ask(1, Command::Reconfigure(Reconfigure::Learn(NodeId(4))));
     bed.deliver(1, 3);
     bed.deliver(3, 1);
     bed.packets.clear();
-    // n3 hears from n2 what it accepted, and gets all of it chosen.
+    // n3 recovers n2's accepted values in phase 1 and gets them chosen.
     bed.fire(3, Timer::Election);
     bed.settle(&[2, 3]);
     let accepted = &bed.replica(3).accepted()[&3];
@@ -503,14 +503,14 @@ fn a_change_that_was_made_from_other_members_changes_nothing() {
 }
 
 #[test]
-fn who_lost_its_disk_confirms_no_read() {
+fn wiped_node_does_not_confirm_reads() {
     let mut bed: Log = Bed::new(3, 0, &[("identity", "register"), ("reads", "quorum")], None);
     bed.settle(&ALL);
     bed.fire(1, Timer::Election);
     bed.settle(&ALL);
     bed.write(1, "x", 1);
     bed.settle(&ALL);
-    // n2 leads by n3's promise, which n3 loses with its disk.
+    // n2 is elected with n3's promise, which n3 then loses with its disk.
     bed.fire(2, Timer::Election);
     bed.settle(&[2, 3]);
     let write = bed.write(2, "x", 2);
@@ -524,12 +524,12 @@ fn who_lost_its_disk_confirms_no_read() {
 }
 
 #[test]
-fn a_leader_that_learns_how_it_came_back_goes_on() {
+fn leader_keeps_leading_after_replaying_its_removal_and_rejoin() {
     let mut bed = led_by(1, &[("alpha", "1"), ("catch-up-lag", "0"), ("reads", "slot")]);
     for change in [Reconfigure::Leave(NodeId(3)), Reconfigure::Join(NodeId(3))] {
         change_members(&mut bed, &ALL, change, 3);
     }
-    // It leads before it has learned again what it had executed, and learns all of it at once.
+    // After a restart, n3 is elected first and then relearns its removal and rejoin in one batch.
     bed.restart(3);
     bed.advance_clocks(1_000, &[]);
     bed.fire(3, Timer::Election);
@@ -558,7 +558,7 @@ fn a_leader_that_learns_how_it_came_back_goes_on() {
 }
 
 #[test]
-fn nobody_leaves_if_too_few_of_the_others_have_a_vote() {
+fn removal_is_rejected_if_too_few_remaining_nodes_can_vote() {
     let mut bed: Log = Bed::new(3, 0, &[("identity", "register")], None);
     bed.settle(&ALL);
     bed.wipe(3);
@@ -585,7 +585,7 @@ fn nobody_leaves_if_too_few_of_the_others_have_a_vote() {
 }
 
 #[test]
-fn a_leader_hands_over_when_it_is_asked() {
+fn leader_transfers_leadership_on_request() {
     let mut bed = led_by(1, &[("reads", "lease")]);
     let id = bed.ask(1, Command::Transfer { to: Some(NodeId(3)) });
     bed.settle(&ALL);

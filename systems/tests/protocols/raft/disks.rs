@@ -1,4 +1,4 @@
-//! Crashes and lost disks: the correct Raft walks through each schedule unharmed, and the planted bug is caught.
+//! Crashes and disk loss. Correct Raft passes each schedule, and the mutant violates an invariant.
 
 use perjury_systems::raft::Timer;
 
@@ -20,9 +20,8 @@ fn check(mutant: &str, invariant: &str, schedule: impl Fn(Option<&str>) -> Bed) 
     );
 }
 
-/// A crash in the middle of removing a suffix.
 #[test]
-fn removing_a_suffix_leaves_no_hole() {
+fn crash_during_truncation_leaves_no_hole() {
     let schedule = |mutant: Option<&str>| {
         let mut s = Bed::new(3, 0, &[("prevote", "off"), ("check-quorum", "off")], mutant);
         s.elect(1, &[2]);
@@ -39,7 +38,7 @@ fn removing_a_suffix_leaves_no_hole() {
         s.fire(2, Timer::Heartbeat);
         for _ in 0..4 {
             s.deliver(2, 1);
-            // Not more than the term is synced before the removal.
+            // Only the new term is synced before the truncation.
             if s.replica(1).log().last().index < 5 {
                 break;
             }

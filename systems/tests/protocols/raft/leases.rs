@@ -1,4 +1,4 @@
-//! Leases, on clocks that the test turns.
+//! Leader leases, with clocks that the test controls.
 
 use perjury_systems::api::Command;
 use perjury_systems::raft::{Message, Timer};
@@ -23,7 +23,7 @@ fn leader_with_lease(mutant: Option<&str>) -> Bed {
     s
 }
 
-/// Node 2 takes over with node 3's vote and commits a write; node 1 hears nothing of it, and is asked.
+/// Node 2 is elected with node 3's vote and commits a write, without node 1 noticing.
 fn take_over(mut s: Bed) -> Bed {
     if !s.leads(2) {
         s.elect_with_prevote(2, &[3]);
@@ -45,7 +45,7 @@ fn check(mutant: &str, schedule: impl Fn(Option<&str>) -> Bed) {
 }
 
 #[test]
-fn a_lease_ends_before_the_fastest_voter_may_elect_another() {
+fn lease_expires_before_an_election_despite_clock_drift() {
     check("lease-ignores-drift", |mutant| {
         let mut s = leader_with_lease(mutant);
         s.advance_clocks(260, &[(1, 80), (2, 120), (3, 120)]);
@@ -82,7 +82,7 @@ fn a_lease_runs_while_the_process_is_paused() {
 }
 
 #[test]
-fn a_lease_is_void_once_another_node_was_told_to_campaign() {
+fn leadership_transfer_revokes_the_lease() {
     check("lease-survives-transfer", |mutant| {
         let mut s = leader_with_lease(mutant);
         s.ask(
@@ -102,9 +102,9 @@ fn a_lease_is_void_once_another_node_was_told_to_campaign() {
 }
 
 #[test]
-fn a_voter_keeps_its_promise_after_learning_of_a_later_term() {
+fn voter_honours_the_lease_after_learning_of_a_later_term() {
     let mut s = leader_with_lease(None);
-    // A late grant makes node 2 a candidate, and its refusal of a late pre-vote tells node 3 of the new term.
+    // A late grant makes node 2 a candidate. Node 3 learns the new term from node 2's rejection of a late pre-vote.
     s.fire(2, Timer::Election);
     s.hand(
         3,

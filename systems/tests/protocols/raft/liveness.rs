@@ -1,4 +1,4 @@
-//! Mistakes that clients notice only by waiting.
+//! Bugs that affect availability rather than safety.
 
 use perjury_systems::api::{Command, Reconfigure};
 use perjury_systems::raft::{Message, Raft, Timer};
@@ -33,7 +33,7 @@ fn a_node_that_was_cut_off_does_not_inflate_terms() {
 }
 
 #[test]
-fn a_node_that_hears_no_leader_does_not_depose_one_that_others_hear() {
+fn prevote_protects_a_live_leader() {
     let deposed = |mutant| {
         let mut s = leader_of_three(mutant);
         s.elect_with_prevote(3, &[2]);
@@ -44,7 +44,7 @@ fn a_node_that_hears_no_leader_does_not_depose_one_that_others_hear() {
 }
 
 #[test]
-fn a_leader_that_nobody_answers_steps_down() {
+fn leader_steps_down_without_a_quorum() {
     let leads = |mutant| {
         let mut s = leader_of_three(mutant);
         s.fire(1, Timer::Quorum);
@@ -82,7 +82,7 @@ fn a_longer_log_of_an_older_term_does_not_block_an_election() {
 }
 
 #[test]
-fn a_node_without_the_log_does_not_become_a_voter_that_commitment_waits_for() {
+fn lagging_learner_is_not_promoted_and_does_not_block_commits() {
     let serves = |mutant| {
         let mut s = Bed::new(
             3,
@@ -111,7 +111,7 @@ fn a_node_without_the_log_does_not_become_a_voter_that_commitment_waits_for() {
 }
 
 #[test]
-fn leadership_goes_where_it_is_told_and_comes_back_if_nobody_takes_it() {
+fn leadership_transfer_succeeds_or_aborts_on_timeout() {
     let mut s = leader_of_three(None);
     let given = s.ask(1, Command::Transfer { to: Some(NodeId(3)) });
     s.settle(&[1, 2, 3]);
@@ -122,7 +122,7 @@ fn leadership_goes_where_it_is_told_and_comes_back_if_nobody_takes_it() {
     let during = s.write(3, "x", 1);
     assert!(
         s.answers[&during].result.is_err(),
-        "no proposals while it hands over"
+        "no proposals during a transfer"
     );
     s.fire(3, Timer::Transfer);
     assert!(s.answers[&refused].result.is_err());
@@ -132,7 +132,7 @@ fn leadership_goes_where_it_is_told_and_comes_back_if_nobody_takes_it() {
 }
 
 #[test]
-fn only_a_planted_mistake_starts_from_a_damaged_log() {
+fn only_the_mutant_truncates_a_corrupt_log() {
     let starts = |mutant| {
         Raft::log_decoder(&cluster(3, 0, &[], mutant)) == perjury_systems::wal::Decoder::TruncatesAtDamage
     };
@@ -141,7 +141,7 @@ fn only_a_planted_mistake_starts_from_a_damaged_log() {
 }
 
 #[test]
-fn answers_that_overtake_each_other_do_not_multiply() {
+fn reordered_responses_do_not_cause_a_message_storm() {
     let entries = 60;
     let settings = [("max-entries-per-append", "1"), ("max-inflight", "64")];
     let mut s = Bed::new(3, 0, &settings, None);
@@ -151,19 +151,19 @@ fn answers_that_overtake_each_other_do_not_multiply() {
     for value in 0..entries {
         s.write(1, "x", value);
     }
-    // Whatever is under way between the two, in any order.
-    let mut under_way: Vec<(u16, u16, Message)> = Vec::new();
+    // Deliver the messages between nodes 1 and 3 in pseudo-random order.
+    let mut in_flight: Vec<(u16, u16, Message)> = Vec::new();
     let mut delivered = 0;
-    let mut drawn = 1_usize;
+    let mut random = 1_usize;
     loop {
         for (from, to) in [(1, 3), (3, 1)] {
-            under_way.extend(s.take(from, to).into_iter().map(|message| (from, to, message)));
+            in_flight.extend(s.take(from, to).into_iter().map(|message| (from, to, message)));
         }
-        if under_way.is_empty() {
+        if in_flight.is_empty() {
             break;
         }
-        drawn = drawn.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        let (from, to, message) = under_way.swap_remove((drawn >> 33) % under_way.len());
+        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        let (from, to, message) = in_flight.swap_remove((random >> 33) % in_flight.len());
         s.hand(from, to, message);
         delivered += 1;
         assert!(delivered < 5_000, "{delivered} messages for {entries} entries");

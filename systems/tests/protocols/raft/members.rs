@@ -1,4 +1,4 @@
-//! Members that come, go, and come back.
+//! Membership changes.
 
 use perjury_systems::api::{Failure, Reconfigure};
 use perjury_systems::raft::Timer;
@@ -38,7 +38,7 @@ fn a_node_joins_votes_leaves_and_is_replaced() {
 }
 
 #[test]
-fn one_change_at_a_time_and_nothing_that_makes_no_sense() {
+fn premature_concurrent_and_invalid_changes_are_rejected() {
     let mut s = Bed::new(3, 1, EAGER, None);
     let early = s.reconfigure(2, Reconfigure::Leave(NodeId(3)));
     assert!(
@@ -63,9 +63,9 @@ fn one_change_at_a_time_and_nothing_that_makes_no_sense() {
         s.beat(1, &[2, 3, 4]);
     }
     assert!(done(&s, first));
-    let stranger = s.reconfigure(1, Reconfigure::Join(NodeId(9)));
+    let unknown_node = s.reconfigure(1, Reconfigure::Join(NodeId(9)));
     assert!(matches!(
-        s.answers[&stranger].result,
+        s.answers[&unknown_node].result,
         Err(Failure::Invalid { .. })
     ));
     let again = s.reconfigure(1, Reconfigure::Join(NodeId(4)));
@@ -82,12 +82,12 @@ fn a_leader_that_was_removed_steps_down_and_another_takes_over() {
     assert!(done(&s, id));
     assert!(!s.leads(1));
     assert_eq!(s.replica(1).status().role, Role::Outsider);
-    assert!(s.leads(2) || s.leads(3), "it was told to");
+    assert!(s.leads(2) || s.leads(3), "leadership was transferred");
     assert_eq!(s.invariant_violation, None);
 }
 
 #[test]
-fn a_removed_node_that_does_not_know_it_disturbs_nobody() {
+fn node_unaware_of_its_removal_does_not_disrupt_the_leader() {
     let mut s = Bed::new(4, 0, &[], None);
     s.advance_clocks(1000, &[]);
     s.elect_with_prevote(1, &[2, 3, 4]);
@@ -99,7 +99,7 @@ fn a_removed_node_that_does_not_know_it_disturbs_nobody() {
     assert!(done(&s, id));
     assert!(
         s.replica(4).configs().latest().is_voter(NodeId(4)),
-        "it has not heard"
+        "node 4 is unaware of its removal"
     );
     for _ in 0..3 {
         s.fire(4, Timer::Election);
@@ -110,7 +110,7 @@ fn a_removed_node_that_does_not_know_it_disturbs_nobody() {
 }
 
 #[test]
-fn an_amnesiac_votes_again_once_it_was_removed_and_joined() {
+fn wiped_node_votes_again_after_removal_and_rejoin() {
     let settings = [EAGER, &[("identity", "register")]].concat();
     let mut s = Bed::new(3, 0, &settings, None);
     s.settle(&[1, 2, 3]);
@@ -128,13 +128,13 @@ fn an_amnesiac_votes_again_once_it_was_removed_and_joined() {
     s.elect(2, &[3]);
     s.restart(2);
     s.elect(2, &[3]);
-    assert!(!s.leads(2), "and is lost with its new disk");
+    assert!(!s.leads(2), "node 3 cannot vote after another wipe");
     assert_eq!(s.invariant_violation, None);
 }
 
-/// It has forgotten that it voted in a later term, and would confirm a leader that is deposed.
+/// A wiped node has forgotten its vote in a later term, and would confirm a deposed leader.
 #[test]
-fn what_an_amnesiac_holds_does_not_count() {
+fn wiped_node_does_not_count_towards_commit() {
     let settings = [EAGER, &[("identity", "register")]].concat();
     let mut s = Bed::new(3, 0, &settings, None);
     s.settle(&[1, 2, 3]);
@@ -150,7 +150,7 @@ fn what_an_amnesiac_holds_does_not_count() {
     for _ in 0..4 {
         s.beat(1, &[3]);
     }
-    assert!(s.leads(1), "it has not heard");
+    assert!(s.leads(1), "node 1 is unaware of the new term");
     assert_eq!(s.replica(3).log().last(), s.replica(1).log().last());
     assert_eq!(s.replica(1).commit(), before);
     assert!(!s.answers.contains_key(&id));
@@ -158,10 +158,10 @@ fn what_an_amnesiac_holds_does_not_count() {
     assert_eq!(s.invariant_violation, None);
 }
 
-/// As an amnesiac does not vote, the rest of the old configuration is no majority of it, and none of the new one's has
-/// a log as new as that of the node which left.
+/// Only the removed node can be elected: the wiped node does not vote, so the others need the removed node's vote, and
+/// its log is newer than theirs.
 #[test]
-fn a_node_that_left_campaigns_until_its_leaving_is_committed() {
+fn removed_node_campaigns_until_its_removal_is_committed() {
     let settings = [EAGER, &[("identity", "register")]].concat();
     let mut s = Bed::new(4, 0, &settings, None);
     s.settle(&[1, 2, 3, 4]);
@@ -182,14 +182,14 @@ fn a_node_that_left_campaigns_until_its_leaving_is_committed() {
     let voters: Vec<u16> = s.replica(2).status().voters.iter().map(|node| node.0).collect();
     assert_eq!(voters, [2, 3, 4]);
     assert_eq!(s.replica(1).status().role, Role::Outsider);
-    assert!(s.leads(2) || s.leads(3), "it led only until it had left");
+    assert!(s.leads(2) || s.leads(3), "node 1 leads only until its removal");
     assert_eq!(s.invariant_violation, None);
     s.elect(1, &[2, 3, 4]);
-    assert!(!s.leads(1), "nor does it campaign any more");
+    assert!(!s.leads(1), "node 1 no longer campaigns");
 }
 
 #[test]
-fn a_learner_that_does_not_catch_up_is_given_up_and_blocks_nobody() {
+fn learner_catch_up_timeout_unblocks_later_changes() {
     let mut s = Bed::new(3, 1, EAGER, None);
     s.elect(1, &[2, 3]);
     s.beat(1, &[2, 3]);

@@ -23,7 +23,7 @@ impl Tested for Raft {
 }
 
 impl Bed {
-    /// The node campaigns, and only these voters hear of it. All other messages are lost, the new leader's first ones too.
+    /// Runs an election that reaches only `voters`. Drops all other messages, including the new leader's first appends.
     fn elect(&mut self, id: u16, voters: &[u16]) {
         self.packets.clear();
         self.fire(id, Timer::Election);
@@ -39,7 +39,7 @@ impl Bed {
         self.elect(id, &voters.repeat(2));
     }
 
-    /// The leader's heartbeat, answered by these nodes until all is quiet.
+    /// Fires the leader's heartbeat, and delivers messages among it and `nodes` until none is left.
     fn beat(&mut self, id: u16, nodes: &[u16]) {
         self.fire(id, Timer::Heartbeat);
         self.settle(&[nodes, &[id]].concat());

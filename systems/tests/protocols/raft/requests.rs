@@ -1,4 +1,4 @@
-//! What clients are told when things take too long.
+//! Client responses after timeouts and leader changes, and the handling of malformed or stale messages.
 
 use perjury_systems::api::{Failure, Value};
 use perjury_systems::raft::{Entry, Message, Payload, Position, Timer};
@@ -8,7 +8,7 @@ use super::Bed;
 const BARE: &[(&str, &str)] = &[("prevote", "off"), ("check-quorum", "off")];
 
 #[test]
-fn a_write_that_is_not_committed_in_time_has_an_unknown_outcome_and_a_read_has_none() {
+fn timeout_is_indeterminate_for_writes_and_definite_for_reads() {
     let mut s = Bed::new(3, 0, BARE, None);
     s.elect(1, &[2, 3]);
     s.beat(1, &[2, 3]);
@@ -27,7 +27,7 @@ fn a_write_that_is_not_committed_in_time_has_an_unknown_outcome_and_a_read_has_n
 }
 
 #[test]
-fn a_deposed_leader_does_not_know_what_became_of_its_proposals() {
+fn deposed_leader_reports_pending_proposals_as_indeterminate() {
     let mut s = Bed::new(3, 0, BARE, None);
     s.elect(1, &[2, 3]);
     s.beat(1, &[2, 3]);
@@ -47,7 +47,7 @@ fn a_deposed_leader_does_not_know_what_became_of_its_proposals() {
 }
 
 #[test]
-fn a_node_that_does_not_lead_says_who_does() {
+fn follower_redirects_writes_to_the_leader() {
     let mut s = Bed::new(3, 0, BARE, None);
     let write = s.write(3, "x", 1);
     assert!(matches!(
@@ -67,7 +67,7 @@ fn a_node_that_does_not_lead_says_who_does() {
 }
 
 #[test]
-fn a_read_that_waits_for_a_leader_is_answered_by_the_next_one() {
+fn pending_read_is_retried_with_the_next_leader() {
     let mut s = Bed::new(3, 0, BARE, None);
     s.elect(1, &[2, 3]);
     s.beat(1, &[2, 3]);
@@ -81,9 +81,9 @@ fn a_read_that_waits_for_a_leader_is_answered_by_the_next_one() {
 }
 
 #[test]
-fn an_append_that_no_leader_can_have_sent_changes_nothing() {
+fn malformed_append_is_ignored() {
     let mut s = Bed::new(3, 0, BARE, None);
-    // A term in which nobody has campaigned would be a breach of its own.
+    // Adopting a term in which no node has campaigned would itself violate R-I14.
     s.fire(1, Timer::Election);
     s.packets.clear();
     let entry = |term, index| Entry {
@@ -122,7 +122,7 @@ fn an_append_that_no_leader_can_have_sent_changes_nothing() {
 }
 
 #[test]
-fn a_refused_message_of_an_earlier_term_confirms_no_read() {
+fn rejection_of_a_stale_message_does_not_confirm_a_read() {
     let (term, round, start) = (1, 3, Position::default());
     for late in [
         Message::Append {
@@ -146,7 +146,7 @@ fn a_refused_message_of_an_earlier_term_confirms_no_read() {
         s.restart(1);
         s.elect(1, &[2, 3]);
         s.beat(1, &[2, 3]);
-        // The refusal has term 2, whose third round has not begun yet.
+        // The rejection carries term 2 and round 3, but the leader has not started that round in term 2.
         s.hand(1, 2, late);
         let refusal = s.take(2, 1).remove(0);
         s.elect(3, &[2]);

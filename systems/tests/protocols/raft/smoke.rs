@@ -1,4 +1,4 @@
-//! The simplest things, in fair weather.
+//! Smoke tests: election, writes, reads and restart.
 
 use perjury_systems::api::Value;
 
@@ -22,7 +22,7 @@ fn a_cluster_elects_a_leader_and_serves_writes_and_reads_at_every_node() {
 }
 
 #[test]
-fn what_was_acknowledged_survives_a_crash_of_everybody() {
+fn acknowledged_writes_survive_a_crash_of_all_nodes() {
     let mut bed = Bed::new(3, 0, &[("snapshot-every", "5"), ("snapshot-keep", "0")], None);
     bed.run(1_500);
     for value in 0..23 {

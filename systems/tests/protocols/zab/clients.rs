@@ -1,4 +1,4 @@
-//! What clients are promised.
+//! Guarantees to clients.
 
 use perjury_systems::api::{Failure, MicroOp, Reconfigure, Request, Session};
 use perjury_systems::{Command, Role, Value};
@@ -9,7 +9,7 @@ use super::Bed;
 use crate::bed::{read, write};
 
 #[test]
-fn every_server_takes_every_request() {
+fn every_server_accepts_reads_and_writes() {
     let mut bed = Bed::new(3, 0, &[], None);
     bed.run(300);
     for node in 1..=3 {
@@ -22,7 +22,7 @@ fn every_server_takes_every_request() {
 }
 
 #[test]
-fn a_request_that_is_sent_twice_is_carried_out_once() {
+fn duplicate_request_is_applied_once() {
     let mut bed = Bed::new(3, 0, &[], None);
     bed.run(300);
     let request = Request::new(
@@ -46,7 +46,7 @@ fn a_request_that_is_sent_twice_is_carried_out_once() {
 }
 
 #[test]
-fn a_leader_that_was_replaced_confirms_no_sync() {
+fn isolated_leader_does_not_serve_synced_reads() {
     let mut bed = Bed::new(3, 0, &[("sync-limit-ms", "500")], None);
     bed.run(300);
     bed.complete(3, write("x", 1));
@@ -60,13 +60,13 @@ fn a_leader_that_was_replaced_confirms_no_sync() {
 }
 
 #[test]
-fn observers_receive_everything_and_decide_nothing() {
+fn observers_replicate_but_do_not_count_towards_a_quorum() {
     let mut bed = Bed::new(5, 0, &[("observers", "2")], None);
     bed.run(500);
     bed.complete(4, write("x", 7));
     assert_eq!(bed.complete(5, read("x")), Value::Int(7));
     assert_eq!(bed.replica(5).status().role, Role::Learner);
-    // Two voters of three are gone: the observers do not help.
+    // Crash two of the three voters. Observers do not count towards a quorum.
     let leader = bed.leader().expect("a leader");
     for node in [1, 2, 3].into_iter().filter(|node| *node != leader) {
         bed.crash(node);
@@ -84,7 +84,7 @@ fn observers_receive_everything_and_decide_nothing() {
 }
 
 #[test]
-fn a_change_of_members_is_refused_for_good() {
+fn membership_change_is_rejected_as_invalid() {
     let mut bed = Bed::new(3, 0, &[], None);
     bed.run(300);
     let id = bed.ask(

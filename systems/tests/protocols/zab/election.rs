@@ -15,7 +15,7 @@ fn vote(epoch: u32, zxid: (u32, u32), leader: u16) -> Vote {
 }
 
 #[test]
-fn votes_are_ordered_by_epoch_then_transaction_then_name() {
+fn votes_are_ordered_by_epoch_then_zxid_then_id() {
     let rising = [
         vote(1, (1, 5), 3),
         vote(2, (1, 3), 1),
@@ -23,15 +23,15 @@ fn votes_are_ordered_by_epoch_then_transaction_then_name() {
         vote(2, (2, 1), 1),
         vote(3, (1, 1), 1),
     ];
-    for (place, one) in rising.iter().enumerate() {
-        for (other_place, other) in rising.iter().enumerate() {
-            assert_eq!(beats(*one, *other), place > other_place, "{one:?} {other:?}");
+    for (index, one) in rising.iter().enumerate() {
+        for (other_index, other) in rising.iter().enumerate() {
+            assert_eq!(beats(*one, *other), index > other_index, "{one:?} {other:?}");
         }
     }
 }
 
 #[test]
-fn a_later_round_is_compared_with_what_a_node_has_itself() {
+fn vote_from_a_later_round_is_compared_with_own_history() {
     let own = vote(2, (2, 4), 1);
     assert_eq!(vote_in_round(vote(1, (1, 9), 3), own), own);
     let better = vote(2, (2, 5), 2);
@@ -40,7 +40,7 @@ fn a_later_round_is_compared_with_what_a_node_has_itself() {
 }
 
 #[test]
-fn whoever_has_the_greatest_name_leads_where_histories_are_equal() {
+fn highest_id_wins_if_histories_are_equal() {
     let mut bed = Bed::new(5, 0, &[], None);
     bed.run(300);
     assert_eq!(bed.leader(), Some(5));
@@ -48,7 +48,7 @@ fn whoever_has_the_greatest_name_leads_where_histories_are_equal() {
 }
 
 #[test]
-fn whoever_has_more_leads_whatever_its_name() {
+fn longer_history_wins_the_election() {
     let mut bed = Bed::new(3, 0, &[], None);
     bed.run(300);
     bed.crash(1);
@@ -62,7 +62,7 @@ fn whoever_has_more_leads_whatever_its_name() {
 }
 
 #[test]
-fn a_node_that_starts_again_joins_the_leader_that_there_is() {
+fn restarted_node_joins_the_existing_leader() {
     let mut bed = Bed::new(3, 0, &[], None);
     bed.run(300);
     bed.crash(1);
@@ -70,7 +70,7 @@ fn a_node_that_starts_again_joins_the_leader_that_there_is() {
     bed.start(1);
     bed.run(300);
     assert_eq!(bed.leader(), Some(3));
-    assert_eq!(bed.replica(3).epochs().current, 1, "nobody was elected again");
+    assert_eq!(bed.replica(3).epochs().current, 1, "no new election");
     assert_eq!(
         bed.count_traces(1, |trace| matches!(trace, Trace::Elected { joined: true, .. })),
         1
@@ -79,7 +79,7 @@ fn a_node_that_starts_again_joins_the_leader_that_there_is() {
 }
 
 #[test]
-fn a_minority_elects_nobody_and_a_leader_without_a_quorum_gives_up() {
+fn isolated_leader_steps_down_and_the_majority_elects_another() {
     let mut bed = Bed::new(5, 0, &[], None);
     bed.run(300);
     bed.isolate(5);
@@ -92,7 +92,7 @@ fn a_minority_elects_nobody_and_a_leader_without_a_quorum_gives_up() {
 }
 
 #[test]
-fn safety_does_not_depend_on_whom_an_oracle_names() {
+fn safety_holds_with_an_arbitrary_leader_oracle() {
     let mut bed = Bed::new(3, 0, &[("election", "oracle"), ("init-limit-ms", "200")], None);
     for round in 0..12 {
         bed.run(400);
@@ -104,8 +104,8 @@ fn safety_does_not_depend_on_whom_an_oracle_names() {
         bed.start(node);
     }
     assert_eq!(bed.invariant_violation, None);
-    let outdated = (1..=3)
+    let elections = (1..=3)
         .map(|node| bed.count_traces(node, |trace| matches!(trace, Trace::Leading)))
         .sum::<usize>();
-    assert!(outdated > 3, "the oracle named somebody {outdated} times");
+    assert!(elections > 3, "the oracle chose a leader {elections} times");
 }

@@ -1,4 +1,4 @@
-//! Discovery: epochs, and who may begin to lead.
+//! The discovery phase: establishing a new epoch.
 
 use perjury_systems::zab::rules::discovery::{ack_counts, is_new, must_abort};
 use perjury_systems::zab::{Trace, Zxid};
@@ -7,13 +7,13 @@ use super::Bed;
 use crate::bed::write;
 
 #[test]
-fn an_epoch_is_new_only_if_it_is_later_and_counts_only_the_first_time() {
+fn new_epoch_must_be_higher_and_only_its_first_ack_counts() {
     assert!(is_new(3, 2) && !is_new(2, 2) && !is_new(1, 2));
     assert!(ack_counts(true) && !ack_counts(false));
 }
 
 #[test]
-fn a_leader_gives_up_for_a_later_epoch_even_with_fewer_transactions() {
+fn leader_aborts_if_a_follower_has_a_later_epoch_or_zxid() {
     let z = Zxid::new;
     assert!(must_abort((2, z(1, 3)), (1, z(1, 9))));
     assert!(must_abort((2, z(2, 4)), (2, z(2, 3))));
@@ -38,7 +38,7 @@ fn every_leader_has_an_epoch_of_its_own() {
 }
 
 #[test]
-fn the_counter_at_its_limit_forces_another_epoch() {
+fn zxid_counter_limit_forces_a_new_epoch() {
     let mut bed = Bed::new(3, 0, &[("counter-limit", "3")], None);
     bed.run(300);
     let mut done = 0;
@@ -55,7 +55,7 @@ fn the_counter_at_its_limit_forces_another_epoch() {
 }
 
 #[test]
-fn an_agreement_counts_when_it_is_durable() {
+fn epoch_ack_counts_only_once_durable() {
     let mut bed = Bed::new(3, 0, &[], None);
     for node in 1..=3 {
         bed.hold_disk(node);

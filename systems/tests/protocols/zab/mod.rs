@@ -25,7 +25,7 @@ impl Tested for Zab {
 }
 
 impl Bed {
-    /// No invariant broke, and all nodes that run are in the same state.
+    /// Asserts that no invariant was violated and that all running nodes have the same state.
     fn assert_sound(&self) {
         assert_eq!(self.invariant_violation, None);
         let machines = self.replicas().map(|(_, zab)| zab.machine());

@@ -1,24 +1,24 @@
-//! Planted bugs in the smallest situation that shows them.
+//! Minimal scenarios that expose mutants.
 
 use perjury_systems::api::{Request, Session};
 
 use super::Bed;
 use crate::bed::{read, write};
 
-/// Runs the situation with and without the bug: only then may something break.
-fn convicts(
+/// Asserts that the scenario violates `invariant` with the mutant, and no invariant without it.
+fn assert_detected(
     mutant: &str,
     nodes: u16,
     settings: &[(&str, &str)],
     invariant: &str,
-    situation: impl Fn(&mut Bed),
+    scenario: impl Fn(&mut Bed),
 ) {
-    let mut right = Bed::new(nodes, 0, settings, None);
-    situation(&mut right);
-    assert_eq!(right.invariant_violation, None);
-    let mut wrong = Bed::new(nodes, 0, settings, Some(mutant));
-    situation(&mut wrong);
-    let invariant_violation = wrong.broken().unwrap_or_default();
+    let mut correct = Bed::new(nodes, 0, settings, None);
+    scenario(&mut correct);
+    assert_eq!(correct.invariant_violation, None);
+    let mut mutated = Bed::new(nodes, 0, settings, Some(mutant));
+    scenario(&mut mutated);
+    let invariant_violation = mutated.broken().unwrap_or_default();
     assert!(
         invariant_violation.contains(invariant),
         "{mutant}: {invariant_violation:?}"
@@ -26,9 +26,9 @@ fn convicts(
 }
 
 #[test]
-fn a_cut_off_leader_shows_a_missing_truncation() {
+fn wrong_truncation_is_detected_when_an_isolated_leader_rejoins() {
     for (mutant, invariant) in [("diff-without-trunc", "Z-I"), ("trunc-one-too-many", "Z-I4")] {
-        convicts(mutant, 3, &[], invariant, |bed| {
+        assert_detected(mutant, 3, &[], invariant, |bed| {
             bed.run(300);
             for value in 0..3 {
                 bed.complete(3, write("x", value));
@@ -44,8 +44,8 @@ fn a_cut_off_leader_shows_a_missing_truncation() {
 }
 
 #[test]
-fn a_commit_without_a_quorum_is_seen_at_once() {
-    convicts("commit-on-half", 3, &[], "Z-I4", |bed| {
+fn commit_without_a_quorum_is_detected() {
+    assert_detected("commit-on-half", 3, &[], "Z-I4", |bed| {
         bed.run(300);
         bed.isolate(3);
         bed.ask(3, write("x", 1));
@@ -54,9 +54,9 @@ fn a_commit_without_a_quorum_is_seen_at_once() {
 }
 
 #[test]
-fn a_hole_in_what_later_learners_get_is_seen() {
-    // n5 is behind, gets what it lacks from n3, leads, and passes it on to n4.
-    convicts("committedlog-hole", 5, &[], "Z-I2", |bed| {
+fn hole_in_the_committed_log_is_detected() {
+    // n5 lags, catches up from n3, becomes leader, and synchronises n4.
+    assert_detected("committedlog-hole", 5, &[], "Z-I2", |bed| {
         bed.run(300);
         bed.crash(5);
         bed.crash(4);
@@ -77,8 +77,8 @@ fn a_hole_in_what_later_learners_get_is_seen() {
 }
 
 #[test]
-fn the_counter_does_not_run_into_the_epoch() {
-    convicts(
+fn counter_overflow_into_the_epoch_is_detected() {
+    assert_detected(
         "counter-overflow-into-epoch",
         3,
         &[("counter-limit", "3")],
@@ -95,7 +95,7 @@ fn the_counter_does_not_run_into_the_epoch() {
 
 #[test]
 fn a_read_does_not_overtake_a_write_of_its_session() {
-    convicts("session-reorder", 3, &[("reads", "local")], "Z-I11", |bed| {
+    assert_detected("session-reorder", 3, &[("reads", "local")], "Z-I11", |bed| {
         bed.run(300);
         let session = |sequence| Some(Session { client: 4, sequence });
         for (sequence, command) in [(1, write("x", 1)), (2, read("x"))] {

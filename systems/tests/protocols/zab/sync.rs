@@ -1,4 +1,4 @@
-//! Every way to synchronise a learner.
+//! Learner synchronisation by DIFF, TRUNC and SNAP.
 
 use perjury_systems::zab::rules::synchronisation::{LearnerLag, how};
 use perjury_systems::zab::types::SyncMode;
@@ -12,7 +12,7 @@ fn z(epoch: u32, counter: u32) -> Zxid {
 }
 
 #[test]
-fn how_a_learner_is_synchronised_depends_on_what_both_have() {
+fn sync_mode_depends_on_both_logs() {
     let behind = |theirs, common, their_base| {
         how(LearnerLag {
             theirs,
@@ -24,13 +24,13 @@ fn how_a_learner_is_synchronised_depends_on_what_both_have() {
     assert_eq!(
         behind(z(1, 3), Some(z(1, 3)), none),
         SyncMode::Diff,
-        "it lacks the rest"
+        "the learner has a prefix"
     );
-    assert_eq!(behind(none, Some(none), none), SyncMode::Diff, "it has nothing");
+    assert_eq!(behind(none, Some(none), none), SyncMode::Diff, "empty log");
     assert_eq!(
         behind(z(1, 5), Some(z(1, 3)), none),
         SyncMode::Trunc(z(1, 3)),
-        "it has too much"
+        "the learner has extra proposals"
     );
     assert_eq!(
         behind(z(2, 1), Some(z(1, 3)), none),
@@ -40,7 +40,7 @@ fn how_a_learner_is_synchronised_depends_on_what_both_have() {
     assert_eq!(
         behind(z(1, 5), Some(z(1, 3)), z(1, 4)),
         SyncMode::Snap,
-        "what is to stay is trimmed there"
+        "the learner compacted past the truncation point"
     );
     assert_eq!(
         behind(z(1, 5), None, none),
@@ -49,29 +49,29 @@ fn how_a_learner_is_synchronised_depends_on_what_both_have() {
     );
 }
 
-fn synced(bed: &Bed, how: impl Fn(&SyncMode) -> bool) -> usize {
+fn count_syncs(bed: &Bed, how: impl Fn(&SyncMode) -> bool) -> usize {
     let syncs = |trace: &Trace| matches!(trace, Trace::SyncBegun { how: one, .. } if how(one));
     (1..=5).map(|node| bed.count_traces(node, syncs)).sum()
 }
 
 #[test]
-fn a_learner_that_lacks_a_little_gets_that() {
+fn slightly_lagging_learner_gets_a_diff() {
     let mut bed = Bed::new(3, 0, &[], None);
     bed.run(300);
     bed.crash(1);
     for value in 0..5 {
         bed.complete(2, write("x", value));
     }
-    let before = synced(&bed, |how| *how == SyncMode::Diff);
+    let before = count_syncs(&bed, |how| *how == SyncMode::Diff);
     bed.start(1);
     bed.run(300);
-    assert_eq!(synced(&bed, |how| *how == SyncMode::Diff), before + 1);
+    assert_eq!(count_syncs(&bed, |how| *how == SyncMode::Diff), before + 1);
     assert_eq!(bed.replica(1).log().last(), z(1, 5));
     bed.assert_sound();
 }
 
 #[test]
-fn what_a_cut_off_leader_proposed_in_vain_is_dropped() {
+fn uncommitted_proposals_of_an_isolated_leader_are_truncated() {
     let mut bed = Bed::new(3, 0, &[], None);
     bed.run(300);
     bed.complete(3, write("x", 1));
@@ -83,17 +83,17 @@ fn what_a_cut_off_leader_proposed_in_vain_is_dropped() {
     assert_eq!(bed.replica(3).log().last(), z(1, 4));
     bed.heal();
     bed.run(1_500);
-    assert_eq!(synced(&bed, |how| *how == SyncMode::Trunc(z(1, 1))), 1);
+    assert_eq!(count_syncs(&bed, |how| *how == SyncMode::Trunc(z(1, 1))), 1);
     assert_eq!(bed.replica(3).log().last(), z(1, 1));
     bed.assert_sound();
 }
 
 #[test]
-fn what_is_of_another_epoch_is_replaced_as_a_whole() {
+fn divergence_across_epochs_needs_a_snapshot() {
     let mut bed = Bed::new(5, 0, &[], None);
     bed.run(300);
     bed.complete(5, write("x", 1));
-    // Two leaders after each other propose in vain; the second has nothing of the first.
+    // Two successive leaders each make a proposal that never commits. The second lacks the first's proposal.
     bed.isolate(5);
     bed.ask(5, write("x", 2));
     bed.run(1_000);
@@ -108,14 +108,14 @@ fn what_is_of_another_epoch_is_replaced_as_a_whole() {
     bed.run(300);
     assert!(bed.answer(id).is_some_and(Result::is_ok));
     assert!(
-        synced(&bed, |how| *how == SyncMode::Snap) >= 1,
+        count_syncs(&bed, |how| *how == SyncMode::Snap) >= 1,
         "the log of epoch 2 cannot be truncated"
     );
     bed.assert_sound();
 }
 
 #[test]
-fn a_learner_that_lacks_more_than_the_log_holds_gets_the_state() {
+fn learner_behind_the_compacted_log_gets_a_snapshot() {
     let settings = [
         ("snapshot-every", "4"),
         ("snapshot-keep", "0"),
@@ -129,9 +129,9 @@ fn a_learner_that_lacks_more_than_the_log_holds_gets_the_state() {
     }
     bed.start(1);
     bed.run(500);
-    assert_eq!(synced(&bed, |how| *how == SyncMode::Snap), 1);
+    assert_eq!(count_syncs(&bed, |how| *how == SyncMode::Snap), 1);
     assert_eq!(bed.complete(1, read("x")), perjury_systems::Value::Int(9));
-    // It starts again from that state.
+    // It recovers from the installed snapshot.
     bed.crash(1);
     bed.start(1);
     bed.run(300);
@@ -158,7 +158,7 @@ fn proposals_that_come_during_a_synchronisation_reach_the_learner_in_order() {
 }
 
 #[test]
-fn a_log_replayed_over_a_snapshot_that_holds_some_of_it_comes_to_the_same_state() {
+fn replay_over_a_fuzzy_snapshot_restores_the_same_state() {
     let settings = [
         ("snapshot-every", "5"),
         ("piece-keys", "1"),
