@@ -12,14 +12,14 @@ pub(crate) const AGREEMENT: (&str, &str) = ("P-I1", "agreement");
 pub(crate) const VALIDITY: (&str, &str) = ("P-I2", "validity");
 /// P-I3: a ballot has one value (Voting, `OneValuePerBallot`).
 pub(crate) const ONE_VALUE: (&str, &str) = ("P-I3", "one value per ballot");
-/// P-I4: what an acceptor promised and accepted does not go back (Paxos Made Simple §2.2, §2.5).
+/// P-I4: an acceptor's promised and accepted ballots never decrease (Paxos Made Simple §2.2, §2.5).
 pub(crate) const ACCEPTORS: (&str, &str) = ("P-I4", "acceptors keep their promises");
 /// P-I5: a value is proposed only where a quorum shows that no other can have been chosen (Voting, `ShowsSafeAt`).
 pub(crate) const SAFE: (&str, &str) = ("P-I5", "only safe values are proposed");
 /// P-I6: "a process never learns that a value has been chosen unless it actually has been" (Paxos Made Simple §2.1).
 pub(crate) const LEARNED: (&str, &str) = ("P-I6", "only chosen values are learned");
 
-/// A broken invariant, and what was seen.
+/// A violated invariant and a description of the violation.
 pub(crate) type Broken = ((&'static str, &'static str), String);
 
 /// The history of the instances of `K`, each of which decides one value. Values are known by their hashes.
@@ -49,7 +49,7 @@ impl<K: Ord + Clone + Display> Ledger<K> {
         self.instances.get(key)?.chosen.map(|(_, value)| value)
     }
 
-    /// A value is proposed in a ballot, or a vote shows that it was.
+    /// Records a proposal, seen directly or through a vote, and checks that its ballot has only one value.
     pub(crate) fn check_proposed(&mut self, key: &K, ballot: Ballot, value: u64) -> Result<(), Broken> {
         let instance = self.instances.entry(key.clone()).or_default();
         let known = *instance.proposed.entry(ballot).or_insert(value);
@@ -59,7 +59,7 @@ impl<K: Ord + Clone + Display> Ledger<K> {
         Err((ONE_VALUE, format!("ballot {ballot} of {key} has two values")))
     }
 
-    /// An acceptor's vote is durable: from now on it counts. `quorum` says whether these acceptors are enough.
+    /// Records a durable vote and checks agreement. `quorum` tests whether a set of acceptors is a quorum.
     pub(crate) fn check_voted(
         &mut self,
         (node, key): (NodeId, &K),
@@ -90,7 +90,7 @@ impl<K: Ord + Clone + Display> Ledger<K> {
         }
     }
 
-    /// A node believes that this value is chosen.
+    /// Checks that a learned value is the chosen one.
     pub(crate) fn check_learned(&self, key: &K, value: u64) -> Result<(), Broken> {
         match self.chosen(key) {
             Some(chosen) if chosen == value => Ok(()),
@@ -105,9 +105,9 @@ impl<K: Ord + Clone + Display> Ledger<K> {
         }
     }
 
-    /// Whether the `promises` (each acceptor's durable one) show that `value` is safe in `ballot`: there is a quorum
-    /// whose members will vote in no earlier ballot any more, and did so last for this value, or never (Voting,
-    /// `ShowsSafeAt`).
+    /// Checks that `value` is safe in `ballot`, given each acceptor's durable promise (Voting, `ShowsSafeAt`). A quorum
+    /// must have promised at least `ballot`, and either cast no earlier vote or none after a ballot that had this
+    /// value.
     pub(crate) fn shows_safe(
         &self,
         key: &K,
@@ -145,10 +145,10 @@ impl<K: Ord + Clone + Display> Ledger<K> {
     }
 }
 
-/// Whether so many of `acceptors` are a majority.
-pub(crate) fn is_majority(some: &BTreeSet<NodeId>, acceptors: &BTreeSet<NodeId>) -> bool {
+/// Whether `group` contains a majority of `acceptors`.
+pub(crate) fn is_majority(group: &BTreeSet<NodeId>, acceptors: &BTreeSet<NodeId>) -> bool {
     let quorum = acceptors.len() / 2 + 1;
-    some.len() >= quorum && some.iter().filter(|node| acceptors.contains(node)).count() >= quorum
+    group.len() >= quorum && group.iter().filter(|node| acceptors.contains(node)).count() >= quorum
 }
 
 #[cfg(test)]
@@ -162,8 +162,8 @@ mod tests {
         }
     }
 
-    fn of_three(some: &BTreeSet<NodeId>) -> bool {
-        some.len() >= 2
+    fn majority_of_three(group: &BTreeSet<NodeId>) -> bool {
+        group.len() >= 2
     }
 
     #[test]
@@ -171,36 +171,36 @@ mod tests {
         let mut ledger = Ledger::default();
         for (node, round) in [(1, 1), (3, 3)] {
             ledger
-                .check_voted((NodeId(node), &"k"), (ballot(round), 7), of_three)
-                .expect("lawful");
+                .check_voted((NodeId(node), &"k"), (ballot(round), 7), majority_of_three)
+                .expect("no violation");
         }
         assert_eq!(ledger.chosen(&"k"), None);
         ledger
-            .check_voted((NodeId(2), &"k"), (ballot(3), 7), of_three)
-            .expect("lawful");
+            .check_voted((NodeId(2), &"k"), (ballot(3), 7), majority_of_three)
+            .expect("no violation");
         assert_eq!(ledger.chosen(&"k"), Some(7));
         ledger
-            .check_voted((NodeId(1), &"k"), (ballot(4), 8), of_three)
+            .check_voted((NodeId(1), &"k"), (ballot(4), 8), majority_of_three)
             .expect("a vote alone chooses nothing");
-        let broken = ledger.check_voted((NodeId(2), &"k"), (ballot(4), 8), of_three);
+        let broken = ledger.check_voted((NodeId(2), &"k"), (ballot(4), 8), majority_of_three);
         assert_eq!(broken.expect_err("two values").0, AGREEMENT);
     }
 
     #[test]
-    fn a_value_is_safe_where_the_last_votes_of_a_quorum_are_for_it() {
+    fn value_is_safe_unless_the_quorum_last_voted_for_another() {
         let mut ledger = Ledger::default();
         ledger
-            .check_voted((NodeId(1), &"k"), (ballot(1), 7), of_three)
-            .expect("lawful");
+            .check_voted((NodeId(1), &"k"), (ballot(1), 7), majority_of_three)
+            .expect("no violation");
         let promises = |nodes: &[u16]| nodes.iter().map(|node| (NodeId(*node), ballot(5))).collect();
         let safe = |value, nodes: &[u16]| {
             ledger
-                .shows_safe(&"k", (ballot(5), value), &promises(nodes), of_three)
+                .shows_safe(&"k", (ballot(5), value), &promises(nodes), majority_of_three)
                 .is_ok()
         };
         assert!(safe(8, &[2, 3]), "neither has voted");
-        assert!(safe(7, &[1, 2]), "the one that has, did so for it");
+        assert!(safe(7, &[1, 2]), "the only vote is for 7");
         assert!(!safe(8, &[1, 2]), "7 may be chosen");
-        assert!(!safe(7, &[1]), "no quorum is bound");
+        assert!(!safe(7, &[1]), "no quorum has promised");
     }
 }

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 
 use crate::replica::{Cluster, ConfigError, NodeId};
 
-/// Whether the members from the start are some of the nodes.
+/// Checks that the initial members are a non-empty subset of the nodes.
 fn members_are_nodes(system: &str, cluster: &Cluster) -> Result<(), ConfigError> {
     let nodes: BTreeSet<NodeId> = cluster.nodes.iter().copied().collect();
     if cluster.members.is_empty() {

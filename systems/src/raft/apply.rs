@@ -12,7 +12,7 @@ use crate::atomicity::Atomicity;
 use crate::machine::Conduct;
 use crate::slow_apply;
 
-/// The part of a node that applying may see; a correct state machine uses none of it.
+/// Node-local inputs to the state machine. Only mutants depend on them.
 struct ApplyContext<'a> {
     rules: &'a Rules,
     chance: u32,
@@ -41,7 +41,7 @@ impl Conduct for ApplyContext<'_> {
 }
 
 impl Raft {
-    /// Applies what may be applied, at once or, with a slow state machine, a batch at a time.
+    /// Applies committed entries immediately, or in delayed batches if the state machine is slow.
     pub(super) fn apply_committed(&mut self, cx: &mut Cx) {
         if self.settings.apply_delay.is_zero() {
             self.apply_up_to(usize::MAX, cx);
@@ -62,12 +62,12 @@ impl Raft {
         self.rules.apply_limit(self.commit, self.log.last().index)
     }
 
-    fn apply_up_to(&mut self, most: usize, cx: &mut Cx) {
+    fn apply_up_to(&mut self, max_entries: usize, cx: &mut Cx) {
         if self.machine.applied() >= self.apply_limit() {
             return;
         }
         let chance = cx.rng.next_u32();
-        for _ in 0..most {
+        for _ in 0..max_entries {
             let next = self.machine.applied() + 1;
             if next > self.apply_limit() {
                 break;

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_entry_takes_its_configuration_with_it() {
+    fn truncation_rolls_back_configurations() {
         let mut history = ConfigHistory::new(0, config(&[1, 2, 3]));
         history.push(5, config(&[1, 2, 3, 4]));
         history.push(9, config(&[1, 2, 4]));
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn leaving_a_joint_configuration_forgets_those_who_left() {
+    fn leaving_a_joint_configuration_drops_removed_nodes() {
         let mut joint = config(&[1, 2, 4]);
         joint.outgoing = Some(config(&[1, 2, 3]).voters);
         joint.disks = BTreeMap::from([(NodeId(3), 33), (NodeId(4), 44)]);

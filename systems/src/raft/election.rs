@@ -14,7 +14,7 @@ use super::{Cx, Leader, Raft, State};
 use crate::replica::{Lsn, NodeId};
 use crate::skeleton::identity::Disk;
 
-/// The answers that a candidate has got, by voter: how many granted.
+/// The number of grants that a candidate has received from each voter.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct VoteTally {
     grants: BTreeMap<NodeId, usize>,
@@ -31,11 +31,10 @@ impl VoteTally {
 }
 
 impl Raft {
-    /// The election timer ran out.
     pub(super) fn election_timeout(&mut self, cx: &mut Cx) {
         self.arm_election(cx);
         self.last_at_tick = self.log.last();
-        // Its removal may never be committed without it.
+        // A removed node may be needed to commit its own removal.
         let config = match self.configs.latest() {
             latest if latest.is_voter(self.me) => latest,
             _ => self.configs.as_of(self.commit),
@@ -57,7 +56,7 @@ impl Raft {
         }
     }
 
-    /// Draws the next election timeout anew, so that split votes do not repeat (paper §5.2).
+    /// Chooses a new random election timeout, so that split votes do not repeat (paper §5.2).
     pub(super) fn arm_election(&mut self, cx: &mut Cx) {
         let shortest = self
             .rules
@@ -120,15 +119,19 @@ impl Raft {
                 None => silent.push(node.to_string()),
             }
         }
-        let told = [("rejected by", refused), ("no response from", silent)];
-        let told = told.into_iter().filter(|(_, nodes)| !nodes.is_empty());
-        let told: Vec<String> = told
+        let reasons = [("rejected by", refused), ("no response from", silent)];
+        let reasons = reasons.into_iter().filter(|(_, nodes)| !nodes.is_empty());
+        let reasons: Vec<String> = reasons
             .map(|(word, nodes)| format!("{word} {}", nodes.join(", ")))
             .collect();
-        format!("it cannot be elected in term {}: {}", self.term, told.join("; "))
+        format!(
+            "it cannot be elected in term {}: {}",
+            self.term,
+            reasons.join("; ")
+        )
     }
 
-    /// The voters to ask, and the disk by which each is known.
+    /// The other members, each with the disk that it is expected to have.
     fn electorate(&self) -> Vec<(NodeId, Option<Disk>)> {
         let config = self.configs.latest();
         let disk = |node: NodeId| (node, config.disks.get(&node).copied());
@@ -210,7 +213,7 @@ impl Raft {
             && self.rules.log_up_to_date(candidate_last, mine)
     }
 
-    /// Whether a leader was heard so lately that no other should be elected (only with PreVote on).
+    /// Whether a leader was heard from within the minimum election timeout. Always false without PreVote.
     pub(super) fn hears_a_leader(&self, now: Duration) -> bool {
         let heard = match (&self.state, self.heard_at) {
             (State::Leader(_), _) => true,
@@ -277,7 +280,7 @@ impl Raft {
         }
     }
 
-    /// Whether a majority, or both while the configuration is joint, is made of nodes of such weight.
+    /// Whether the voters' weights add up to a quorum. A joint configuration needs both quorums.
     pub(super) fn has_quorum(
         &self,
         config: &Config,
@@ -302,7 +305,7 @@ impl Raft {
         }
     }
 
-    /// Takes over: an entry of its own term at once (thesis §6.4), and everybody hears of it.
+    /// Becomes leader, appends a no-op in its own term (thesis §6.4), and sends heartbeats.
     pub(super) fn become_leader(&mut self, cx: &mut Cx) {
         let last = self.log.last().index;
         let mut leader = Leader::default();
@@ -320,7 +323,7 @@ impl Raft {
         cx.arm(Timer::Heartbeat, self.settings.heartbeat);
     }
 
-    /// A leader looks whether a majority still answers (thesis §6.2).
+    /// Steps down if no majority has responded since the last check (thesis §6.2).
     pub(super) fn check_quorum(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = &self.state else {
             return;
@@ -342,7 +345,7 @@ impl Raft {
         cx.arm(Timer::Quorum, self.settings.election_timeout);
     }
 
-    /// Takes on a later term, as a follower of nobody yet (paper §5.1).
+    /// Moves to a later term, as a follower with no known leader (paper §5.1).
     pub(super) fn adopt_term(&mut self, term: Term, cx: &mut Cx) {
         self.step_down(None, cx);
         self.term = term;
@@ -369,7 +372,7 @@ impl Raft {
         }
     }
 
-    /// A leader of this term was heard.
+    /// Handles contact from the current term's leader.
     pub(super) fn follow_leader(&mut self, leader: NodeId, cx: &mut Cx) {
         self.heard_at = Some(cx.now);
         if self.leader != Some(leader) || !matches!(self.state, State::Follower) {

@@ -36,7 +36,7 @@ impl Raft {
         }
         let machine = &self.machine;
         write!(out, "|{:?} {:x}|", machine.applied_at(), machine.hash())?;
-        // Only a planted mistake looks at what the log was when a timer last ran out.
+        // Only this mutant depends on `last_at_tick`.
         if matches!(self.rules.swap(), Some(Swap::VotersLastEntry(_))) {
             write!(out, "{:?}|", self.last_at_tick)?;
         }

@@ -41,7 +41,8 @@ impl Raft {
         self.may_use_vote(self.configs.latest().disks.get(&self.me).copied())
     }
 
-    /// Whether this node may vote or campaign where it is known by `expected` (none for an initial member).
+    /// Whether this node may vote or campaign, given the disk that a configuration expects (`None` for an initial
+    /// member).
     pub(super) fn may_use_vote(&self, expected: Option<Disk>) -> bool {
         let known = match expected {
             Some(disk) => disk == self.identity.disk,

@@ -21,9 +21,8 @@ struct WrittenEntry {
 pub struct Log {
     base: Position,
     slots: VecDeque<WrittenEntry>,
-    /// A node whose log is on disk keeps the entries added lately in a cache, where applying and sending look first.
-    /// Here the log itself is that cache, but for what the cache says otherwise: entries that were removed from the
-    /// log and not from the cache. A correct node has none.
+    /// Models the cache of recent entries from which a disk-based node applies and replicates. Only its differences
+    /// from the log are stored: entries that were removed from the log but not from the cache. A correct node has none.
     stale: BTreeMap<Index, Entry>,
     durable: Index,
     unsynced: VecDeque<(Lsn, Index)>,
@@ -79,7 +78,7 @@ impl Log {
         self.entry(index).map(|entry| self.as_cached(entry))
     }
 
-    /// What the cache has in an entry's place.
+    /// The cached entry at this entry's index.
     fn as_cached<'a>(&'a self, entry: &'a Entry) -> &'a Entry {
         if self.stale.is_empty() {
             return entry;
@@ -141,7 +140,7 @@ impl Log {
         }
         match self.slots.get_mut(offset) {
             Some(slot) => {
-                // The cache keeps what it has.
+                // Overwriting does not invalidate the cache.
                 let old = std::mem::replace(slot, WrittenEntry { entry, lsn }).entry;
                 if old.at != slot.entry.at {
                     self.stale.entry(index).or_insert(old);
@@ -211,8 +210,7 @@ impl Log {
         self.slots.iter().map(|slot| slot.lsn).min()
     }
 
-    /// Writes everything that tells this log from others, with positions of the write-ahead log told from
-    /// `durable` on.
+    /// Writes the log's fingerprint, with LSNs relative to `durable`.
     pub(super) fn write_state(&self, durable: Lsn, out: &mut dyn fmt::Write) -> fmt::Result {
         write!(out, "{} {} {};", self.base.term, self.base.index, self.durable)?;
         for slot in &self.slots {
@@ -246,25 +244,25 @@ mod tests {
         }
     }
 
-    /// A log of entries of these terms from 1 on, written at positions 1, 2, ….
+    /// A log with one entry per element of `terms`. Indexes and LSNs start at 1.
     fn log(terms: &[Term]) -> Log {
         let mut log = Log::default();
-        for (place, term) in terms.iter().enumerate() {
-            let index = place as u64 + 1;
+        for (i, term) in terms.iter().enumerate() {
+            let index = i as u64 + 1;
             assert!(log.put(entry(*term, index), Lsn(index)));
         }
         log
     }
 
     #[test]
-    fn an_entry_beyond_the_end_is_refused_rather_than_leaving_a_hole() {
+    fn put_rejects_an_entry_that_would_leave_a_hole() {
         let mut log = log(&[1, 1]);
         assert!(!log.put(entry(1, 4), Lsn(3)));
         assert_eq!(log.last().index, 2);
     }
 
     #[test]
-    fn what_is_not_synced_is_not_durable_and_what_was_removed_is_no_more() {
+    fn durable_index_follows_syncs_and_truncations() {
         let mut log = log(&[1, 1, 1]);
         log.on_synced(Lsn(2));
         assert_eq!(log.durable(), 2);
@@ -278,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn an_installed_snapshot_counts_once_it_is_durable_itself() {
+    fn installed_snapshot_is_durable_only_after_sync() {
         let mut log = log(&[1, 1]);
         log.on_synced(Lsn(2));
         let last = Position { term: 2, index: 9 };
@@ -299,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn backing_up_skips_whole_terms() {
+    fn backtracking_skips_whole_terms() {
         let log = log(&[1, 1, 3, 3, 5]);
         assert_eq!(log.first_of_term_at(4), 3);
         assert_eq!(log.last_of_term(4, 5), Some(Position { term: 3, index: 4 }));
@@ -308,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cache_forgets_what_the_log_forgets() {
+    fn truncation_invalidates_the_cache() {
         let mut log = log(&[1, 1, 1]);
         log.truncate(2, Some(2));
         assert!(log.put(entry(2, 2), Lsn(4)));
@@ -317,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cache_that_forgets_nothing_says_what_was_removed_until_newer_entries_push_it_out() {
+    fn untruncated_cache_returns_stale_entries_until_evicted() {
         let mut log = log(&[1, 1, 1]);
         log.truncate(2, None);
         assert!(log.put(entry(2, 2), Lsn(4)));

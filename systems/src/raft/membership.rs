@@ -10,24 +10,23 @@ use super::{Cx, Raft, State};
 use crate::api::{Failure, Reconfigure, Reply};
 use crate::replica::{NodeId, RequestId};
 
-/// A change under way.
+/// A membership change in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MembershipChange {
-    /// The client that waits; none once it was told that it takes too long.
+    /// The waiting client request, or `None` once it has timed out.
     pub(crate) id: Option<RequestId>,
     step: ChangeStage,
     leaves: Option<NodeId>,
     joins: Option<NodeId>,
-    /// Until when the client waits, and the learner must have caught up.
+    /// The deadline for both the client request and the learner's catch-up.
     deadline: Duration,
 }
 
-/// How far a change has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ChangeStage {
     /// The joining node receives the log without a vote.
     CatchingUp,
-    /// The configuration at this place is to be committed; if it is joint, another follows.
+    /// Waiting for the configuration at this index to commit. If it is joint, the final one follows.
     Committing(Index),
 }
 
@@ -62,7 +61,7 @@ impl Raft {
         None
     }
 
-    /// The plan of a change: nothing, or a first configuration and what is to follow it.
+    /// Validates and plans a change. Returns `None` if it is already in effect.
     fn plan(&self, change: Reconfigure) -> Result<Option<ChangePlan>, String> {
         let config = self.configs.latest();
         let known = |node: NodeId| {
@@ -196,7 +195,7 @@ impl Raft {
         self.append_entry(Payload::Config(target), cx).index
     }
 
-    /// Carries a change on, and leaves a joint configuration that is committed, whoever began it.
+    /// Advances the pending change. Also leaves a committed joint configuration, even one from an earlier leader.
     pub(super) fn advance_change(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -259,30 +258,29 @@ impl Raft {
         }
     }
 
-    /// A leader that is no longer a member steps down once that is committed (paper §6); the others hear first that
-    /// it is, and the most advanced of them is told to take over.
+    /// Steps down once the leader's own removal is committed (paper §6). It first broadcasts the commit index and
+    /// transfers leadership to the most up-to-date voter.
     fn leave(&mut self, cx: &mut Cx) {
         self.rules.reach(Place::LeaderRemoved as u8);
         self.begin_round(cx);
         let State::Leader(leader) = &self.state else {
             return;
         };
-        let fittest = leader
+        let successor = leader
             .progress
             .iter()
             .filter(|(node, _)| self.configs.latest().is_voter(*node));
-        let fittest = fittest
+        let successor = successor
             .max_by_key(|(_, progress)| progress.matched)
             .map(|(node, _)| node);
-        if let Some(to) = fittest {
+        if let Some(to) = successor {
             cx.trace(Trace::HandedOver { to });
             cx.send(to, super::types::Message::TimeoutNow { term: self.term });
         }
         self.step_down(None, cx);
     }
 
-    /// Gives up waiting for a learner that does not catch up, which stays a learner; and tells the client of a change
-    /// that takes too long, while the change goes on.
+    /// Times out the client's request. A learner that is still catching up stays a learner; any other change continues.
     pub(super) fn expire_change(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -333,7 +331,7 @@ impl Raft {
 }
 
 struct ChangePlan {
-    /// A configuration to begin with: one more, or one less, learner.
+    /// A configuration to append first, which adds or removes a learner.
     first: Option<Config>,
     leaves: Option<NodeId>,
     joins: Option<NodeId>,

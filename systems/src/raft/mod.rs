@@ -58,7 +58,7 @@ use transfer::LeadershipTransfer;
 
 type Cx = Context<Raft>;
 
-/// How many rounds of heartbeats a leader remembers the beginning of.
+/// The number of heartbeat rounds whose start times a leader keeps.
 const REMEMBERED_ROUNDS: usize = 128;
 
 /// One node of a Raft cluster.
@@ -91,7 +91,7 @@ pub struct Raft {
     heard_at: Option<Duration>,
     /// The last entry as of the last tick of a timer.
     last_at_tick: Position,
-    /// The slow state machine is at work.
+    /// Whether the slow state machine has a batch in progress.
     applying: bool,
     requests: Requests,
 }
@@ -111,14 +111,14 @@ enum State {
 #[derive(Clone, Debug, Default)]
 struct Leader {
     progress: NodeMap<Progress>,
-    /// The place of its first entry.
+    /// The index of its first entry in this term.
     first_own: Index,
     /// The last round of heartbeats that was begun.
     round: u64,
     /// The last one that a majority answered.
     confirmed_round: u64,
     rounds: VecDeque<Round>,
-    /// Heartbeats since it leads.
+    /// Heartbeats since it became leader.
     ticks: u64,
     /// Heartbeats since the last client request.
     idle_ticks: u64,
@@ -126,7 +126,7 @@ struct Leader {
     reads: VecDeque<PendingRead>,
     change: Option<MembershipChange>,
     transfer: Option<LeadershipTransfer>,
-    /// Another node was told to campaign in this term.
+    /// Whether it sent `TimeoutNow` in this term.
     handed_over: bool,
 }
 
@@ -329,7 +329,7 @@ impl Raft {
         }
     }
 
-    /// The work at the end of every step: apply, answer, carry on with changes.
+    /// Runs after every event: applies entries, advances membership changes and serves reads.
     fn finish_step(&mut self, cx: &mut Cx) {
         self.take_read_indexes(cx);
         self.apply_committed(cx);

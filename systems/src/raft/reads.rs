@@ -11,13 +11,13 @@ use super::{Cx, Raft, State};
 use crate::api::{Command, Failure};
 use crate::replica::{NodeId, RequestId};
 
-/// A client's read that waits at the node that it was sent to.
+/// A pending read at the node that received it from the client.
 #[derive(Clone, Debug)]
 pub(crate) struct LocalRead {
     pub(crate) id: RequestId,
     pub(crate) command: Command,
     pub(crate) deadline: Duration,
-    /// When the leader was asked last.
+    /// When the read index was last requested.
     pub(crate) asked_at: Option<Duration>,
     /// The read index, once known.
     pub(crate) index: Option<Index>,
@@ -26,17 +26,16 @@ pub(crate) struct LocalRead {
 /// A read that waits at the leader for its read index and a confirming round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PendingRead {
-    /// Who asked; the leader itself for its own clients.
+    /// The requesting node, which may be the leader itself.
     node: NodeId,
     ticket: u64,
-    /// The commit index when it came, once that may be taken.
+    /// The read index, or `None` until an entry of the leader's term is committed.
     index: Option<Index>,
-    /// The round that confirms it: one that began after it came.
+    /// The first heartbeat round that starts after the read arrived.
     round: u64,
 }
 
 impl Raft {
-    /// A client wants to read.
     pub(super) fn read(&mut self, id: RequestId, command: Command, cx: &mut Cx) {
         cx.trace(Trace::ReadInvoked { id });
         let leads = matches!(self.state, State::Leader(_));
@@ -81,7 +80,7 @@ impl Raft {
         }
     }
 
-    /// Asks again for every read that has no read index: the leader changed, or an answer may be lost.
+    /// Retries all pending ReadIndex requests, because the leader changed or a response may be lost.
     pub(super) fn ask_again(&mut self, cx: &mut Cx) {
         let waiting = self
             .requests
@@ -94,10 +93,10 @@ impl Raft {
         }
     }
 
-    /// Asks again for the reads whose question was sent an election timeout ago.
+    /// Retries the ReadIndex requests that have waited for an election timeout.
     pub(super) fn ask_overdue(&mut self, cx: &mut Cx) {
-        let patience = self.settings.election_timeout;
-        let overdue = |asked: Option<Duration>| asked.is_none_or(|at| cx.now.saturating_sub(at) >= patience);
+        let timeout = self.settings.election_timeout;
+        let overdue = |asked: Option<Duration>| asked.is_none_or(|at| cx.now.saturating_sub(at) >= timeout);
         let waiting = self.requests.reads.iter();
         let tickets: Vec<u64> = waiting
             .filter(|(_, read)| read.index.is_none() && overdue(read.asked_at))
@@ -108,7 +107,7 @@ impl Raft {
         }
     }
 
-    /// A leader takes in a read, its own client's or a follower's.
+    /// Handles a ReadIndex request at the leader, from itself or from a follower.
     pub(super) fn lead_read(&mut self, node: NodeId, ticket: u64, cx: &mut Cx) {
         let may_take = self.rules.may_take_read_index(self.own_term_committed());
         let holds = || (self.settings.reads == ReadMode::Lease).then(|| self.lease_holds(cx.now));
@@ -122,7 +121,7 @@ impl Raft {
             self.give_index(node, ticket, commit, cx);
             return;
         }
-        // A round that is under way began before this read: it needs the next one.
+        // A round in progress started before this read, so only the next one can confirm it.
         let idle = leader.confirmed_round >= leader.round;
         if !may_take {
             self.rules.reach(Place::ReadWaitsForTerm as u8);
@@ -146,14 +145,14 @@ impl Raft {
         }
     }
 
-    /// Entries of the own term are committed now: reads that waited for that get their read index.
+    /// Assigns read indexes to waiting reads once an entry of the leader's term is committed.
     pub(super) fn take_read_indexes(&mut self, cx: &mut Cx) {
         let own_term_committed = self.own_term_committed();
         let commit = self.commit;
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        // Those that came before that are in front of those that came after.
+        // Reads without an index arrived first, so they are at the front.
         let waiting = leader.reads.front().is_some_and(|read| read.index.is_none());
         if !waiting || !own_term_committed {
             return;
@@ -164,12 +163,12 @@ impl Raft {
         self.confirm_reads(cx);
     }
 
-    /// Lets go of the reads whose round a majority has answered.
+    /// Releases the reads whose heartbeat round a majority has acknowledged.
     pub(super) fn confirm_reads(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = &self.state else {
             return;
         };
-        // Rounds that some node answered and no majority has, from the latest down.
+        // Candidates are the unconfirmed rounds that some node has acknowledged, newest first.
         let below = |bound: u64| {
             let answered = leader.progress.values().map(|progress| progress.confirmed);
             let rounds = answered.chain([leader.round]);
@@ -267,14 +266,14 @@ impl Raft {
         self.answer_client(id, result, cx);
     }
 
-    /// Whether the lease of an earlier term's leader may still rest on this node not voting. Learning of a later term, from a
-    /// refused pre-vote for instance, does not end that promise.
+    /// Whether an earlier leader's lease may still depend on this node not voting. Learning of a later term, for
+    /// example from a rejected pre-vote, does not end that obligation.
     pub(super) fn backs_earlier_lease(&self, now: Duration) -> bool {
         let undecided = self.leader.is_none() && self.vote.is_none();
         self.settings.reads == ReadMode::Lease && undecided && self.hears_a_leader(now)
     }
 
-    /// Whether a leader's lease lasts: no other can have been elected yet (thesis §6.4.1).
+    /// Whether the lease is valid, so that no other leader can have been elected yet (thesis §6.4.1).
     fn lease_holds(&self, now: Duration) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;

@@ -57,8 +57,8 @@ impl Raft {
             return raft;
         }
         raft.start_identity(found, cx);
-        // What this node promised a leader before it stopped may still hold: it heard one just now, for all it
-        // knows (thesis §6.4.1 needs it for leases).
+        // A lease that this node confirmed before it stopped may still be valid, so it acts as if it had just heard
+        // from the leader (thesis §6.4.1).
         let stopped = raft.log.last().index > 0 || raft.term > 0;
         raft.heard_at = raft.rules.backs_lease_after_restart(stopped).then_some(cx.now);
         raft.arm_election(cx);
@@ -93,10 +93,10 @@ impl Raft {
         let mut identity = None;
         let covered = self.log.base();
         let mut disagrees = false;
-        // In the order of places, which is that of most records.
+        // Sorted by index. Most records are already in that order.
         let mut entries: Vec<(Entry, Lsn)> = Vec::with_capacity(durable.records.len());
         for (lsn, record) in durable.records {
-            // Where the snapshot was written, entries from before that do not follow from it went out of the log.
+            // Installing the snapshot discarded the earlier entries that conflict with it.
             if disagrees && snapshot_lsn < lsn {
                 disagrees = false;
                 entries.clear();
@@ -112,8 +112,8 @@ impl Raft {
                 Record::Entry(entry) => {
                     let index = entry.at.index;
                     match entries.binary_search_by_key(&index, |(known, _)| known.at.index) {
-                        Ok(place) => entries[place] = (entry, lsn),
-                        Err(place) => entries.insert(place, (entry, lsn)),
+                        Ok(i) => entries[i] = (entry, lsn),
+                        Err(i) => entries.insert(i, (entry, lsn)),
                     }
                 }
                 Record::Remove { .. } if !self.rules.replays_removals() => {}

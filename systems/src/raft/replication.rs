@@ -42,7 +42,7 @@ impl Raft {
         }
     }
 
-    /// Sends every follower what it lacks, as far as its window allows.
+    /// Sends every follower its missing entries, up to the in-flight limit.
     pub(super) fn replicate_to_all(&mut self, cx: &mut Cx) {
         let mut after = None;
         while let Some(node) = self.follower_after(after) {
@@ -51,7 +51,7 @@ impl Raft {
         }
     }
 
-    /// A leader's followers, one after the other.
+    /// The next follower after `node`, or the first one for `None`.
     fn follower_after(&self, node: Option<NodeId>) -> Option<NodeId> {
         let State::Leader(leader) = &self.state else {
             return None;
@@ -59,7 +59,7 @@ impl Raft {
         leader.progress.next_after(node)
     }
 
-    /// Sends one follower what it lacks.
+    /// Sends one follower its missing entries or a snapshot.
     pub(super) fn replicate_to(&mut self, to: NodeId, cx: &mut Cx) {
         loop {
             let State::Leader(leader) = &mut self.state else {
@@ -84,8 +84,8 @@ impl Raft {
                 ReplicationMode::Probe { waiting } => *waiting = true,
                 ReplicationMode::Stream { in_flight } => {
                     let last = self.log.last().index;
-                    let news = self.rules.has_news(progress.next, last, in_flight.is_empty());
-                    if !news || in_flight.len() >= self.settings.max_inflight {
+                    let has_entries = self.rules.has_news(progress.next, last, in_flight.is_empty());
+                    if !has_entries || in_flight.len() >= self.settings.max_inflight {
                         return;
                     }
                 }
@@ -116,7 +116,7 @@ impl Raft {
         }
     }
 
-    /// The heartbeat timer ran out: a new round, and whatever got lost is tried again.
+    /// Starts a heartbeat round, and retries probes and snapshot chunks that may have been lost.
     pub(super) fn heartbeat(&mut self, cx: &mut Cx) {
         self.last_at_tick = self.log.last();
         let State::Leader(leader) = &mut self.state else {
@@ -150,8 +150,7 @@ impl Raft {
         cx.arm(Timer::Heartbeat, self.settings.heartbeat);
     }
 
-    /// Sends an empty append to every follower; what they answer says who leads now (thesis §6.4), and whether an
-    /// earlier append was lost.
+    /// Sends an empty append to every follower. The responses confirm leadership (thesis §6.4) and reveal lost appends.
     pub(super) fn begin_round(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -224,7 +223,7 @@ impl Raft {
         let last = self.log.last().index;
         let base = self.log.base();
         let count = entries.len() as u64;
-        // What a snapshot covers is committed, so it agrees with any leader's log.
+        // Compacted entries are committed, so they match any leader's log.
         let mine = if prev.index < base.index {
             Some(prev.term)
         } else {
@@ -233,7 +232,7 @@ impl Raft {
         let Some(first) = self.rules.place_for(prev, mine, last) else {
             return self.find_conflict(prev.index, mine);
         };
-        let news = entries.into_iter().enumerate().map(|(offset, entry)| {
+        let new_entries = entries.into_iter().enumerate().map(|(offset, entry)| {
             let index = first + offset as u64;
             Entry {
                 at: Position {
@@ -244,16 +243,16 @@ impl Raft {
             }
         });
         let covered = |entry: &Entry| self.rules.is_covered(entry.at.index, base.index);
-        let news: Vec<Entry> = news.filter(|entry| !covered(entry)).collect();
+        let new_entries: Vec<Entry> = new_entries.filter(|entry| !covered(entry)).collect();
         if count > 0
             && last >= prev.index + count
-            && news
+            && new_entries
                 .iter()
                 .all(|entry| self.log.term_at(entry.at.index) == Some(entry.at.term))
         {
             self.rules.reach(Place::AppendRepeated as u8);
         }
-        self.write_news(news, first, cx);
+        self.write_new_entries(new_entries, first, cx);
         let last_new = prev.index + count;
         let last = self.log.last().index;
         self.commit_to(self.rules.follower_commit(commit, last_new, last), false, cx);
@@ -277,9 +276,9 @@ impl Raft {
         }
     }
 
-    fn write_news(&mut self, news: Vec<Entry>, first: Index, cx: &mut Cx) {
+    fn write_new_entries(&mut self, new_entries: Vec<Entry>, first: Index, cx: &mut Cx) {
         let differs = |entry: &&Entry| self.log.term_at(entry.at.index) != Some(entry.at.term);
-        let conflict = news
+        let conflict = new_entries
             .iter()
             .find(differs)
             .map(|entry| entry.at.index)
@@ -292,7 +291,10 @@ impl Raft {
             }
             Splice::Overwrite(from) => from,
         };
-        let mut written = news.into_iter().filter(|entry| entry.at.index >= from).peekable();
+        let mut written = new_entries
+            .into_iter()
+            .filter(|entry| entry.at.index >= from)
+            .peekable();
         let Some(first) = written.peek().map(|entry| entry.at.index) else {
             return;
         };
@@ -307,7 +309,7 @@ impl Raft {
         });
     }
 
-    /// Takes a conflicting suffix out of the log, and the configurations in it out of force.
+    /// Truncates a conflicting suffix and rolls back its configurations.
     pub(super) fn remove_from(&mut self, from: Index, cx: &mut Cx) {
         let last = self.log.last().index;
         let from = from.max(self.log.base().index + 1);
@@ -364,7 +366,7 @@ impl Raft {
         progress.active = true;
         let counted = progress.counts;
         progress.answers_with(disk, votes);
-        // A refusal has the follower's term, but the round of the earlier term whose message it refuses.
+        // A stale-term rejection carries the follower's term, but echoes a round from the earlier term.
         if round <= leader.round && !matches!(outcome, AppendOutcome::Stale) {
             progress.answered_at = cx.now;
             progress.confirmed = progress
@@ -385,11 +387,11 @@ impl Raft {
                     ReplicationMode::Stream { .. } => true,
                     ReplicationMode::Snapshot { .. } => false,
                 };
-                // Its log ended before what it is known to hold by now.
+                // A late rejection: the follower has since acknowledged entries past that log end.
                 let overtaken = term.is_none() && first <= progress.matched;
                 if awaited && !overtaken {
-                    // Skip to the last entry of the term found there, or over the whole term (paper §5.3, the
-                    // accelerated backtracking), but always at least one place back.
+                    // Skip to the last entry of the conflicting term, or over the whole term (accelerated backtracking,
+                    // paper §5.3), but always at least one index back.
                     let agreeing = term.and_then(|term| self.log.last_of_term(term, prev - 1));
                     let next = match (agreeing, term) {
                         (Some(found), Some(term)) if found.term == term => found.index + 1,
@@ -415,7 +417,7 @@ impl Raft {
         self.hand_over_when_ready(cx);
     }
 
-    /// A leader looks what a majority holds (paper §5.3, §5.4.2).
+    /// Advances the leader's commit index to the highest index on a majority (paper §5.3, §5.4.2).
     pub(super) fn advance_commit(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = &self.state else {
             return;
@@ -430,12 +432,12 @@ impl Raft {
             }
         };
         let config = self.configs.latest();
-        // A leader commits nothing that its own disk may still lose, so that what it told its clients is found at
-        // it after a restart too.
+        // A leader commits only entries that are on its own disk, so that it still has every acknowledged write after a
+        // restart.
         if own <= self.commit {
             return;
         }
-        // What some member holds, from the highest place down.
+        // Candidates are the members' match indexes, highest first.
         let below = |bound: Index| {
             let held = leader.progress.values().map(|progress| progress.matched);
             let held = held.chain([own]);
@@ -479,7 +481,7 @@ impl Raft {
         });
     }
 
-    /// Something became durable: a leader may count itself further.
+    /// Handles an fsync, after which the node's own vote or entries may count towards a quorum.
     pub(super) fn on_durable(&mut self, durable: crate::replica::Lsn, cx: &mut Cx) {
         self.log.on_synced(durable);
         self.own_vote_durable(durable, cx);
@@ -487,8 +489,8 @@ impl Raft {
     }
 }
 
-/// Whether an append can come from a leader of this term: its entries follow each other, and none is newer than it.
+/// Whether the entries directly follow `prev`, are consecutive, and have no term later than `term`.
 fn well_formed(term: Term, prev: Position, entries: &[Entry]) -> bool {
-    let places = entries.iter().map(|entry| entry.at.index.checked_sub(prev.index));
-    places.eq((1..=entries.len() as u64).map(Some)) && entries.iter().all(|entry| entry.at.term <= term)
+    let offsets = entries.iter().map(|entry| entry.at.index.checked_sub(prev.index));
+    offsets.eq((1..=entries.len() as u64).map(Some)) && entries.iter().all(|entry| entry.at.term <= term)
 }

@@ -10,10 +10,10 @@ use super::{Cx, Leader, Raft, State};
 use crate::api::{Command, Failure, Reply, Request, Response};
 use crate::replica::{NodeId, RequestId};
 
-/// The most proposals that may wait; more are refused.
+/// The maximum number of pending proposals. Further ones are rejected.
 const MAX_PROPOSALS: usize = 20_000;
 
-/// A command that stands in the log and whose client waits.
+/// An appended command whose client is waiting.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Proposal {
     pub(crate) id: RequestId,
@@ -23,19 +23,19 @@ pub(crate) struct Proposal {
 /// The requests that wait at a node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Requests {
-    /// By the place and term of their entries.
+    /// By the index and term of their entries.
     pub(crate) proposals: BTreeMap<(Index, Term), Proposal>,
     /// By ticket.
     pub(crate) reads: BTreeMap<u64, LocalRead>,
     /// A read may be ready to be answered.
     pub(crate) reads_ready: bool,
-    /// It refuses all writes; only a planted mistake sets this.
+    /// Whether all writes are rejected. Only a mutant sets this.
     read_only: bool,
     tickets: u64,
 }
 
 impl Requests {
-    /// Requests whose tickets begin at `nonce`: an answer to an earlier incarnation's question must not match.
+    /// Starts tickets at `nonce`, so that responses to an earlier incarnation's requests do not match.
     pub(crate) fn new(nonce: u64) -> Self {
         Requests {
             tickets: nonce,
@@ -43,7 +43,7 @@ impl Requests {
         }
     }
 
-    /// How many tickets were given out, from the nonce on.
+    /// The last ticket issued, or the nonce if there is none.
     pub(crate) fn tickets(&self) -> u64 {
         self.tickets
     }
@@ -104,7 +104,7 @@ impl Raft {
         self.arm_sweep(cx);
     }
 
-    /// Why this node takes no proposals now, if it does not.
+    /// The reason, if any, why this node currently rejects proposals.
     pub(super) fn refusal(&self) -> Option<Failure> {
         match &self.state {
             State::Leader(leader) if leader.transfer.is_some() => {
@@ -119,7 +119,7 @@ impl Raft {
         }
     }
 
-    /// The entry at a place was applied: its client, if it waits here, is told.
+    /// Responds to the client of an applied entry, if it is waiting at this node.
     pub(super) fn answer_proposal(
         &mut self,
         index: Index,
@@ -142,7 +142,7 @@ impl Raft {
         self.answer_client(id, outcome, cx);
     }
 
-    /// A leader lost its place: what it took may or may not be committed by another.
+    /// Ends pending requests on stepping down. Proposals are indeterminate, because a later leader may commit them.
     pub(super) fn give_up_leading(&mut self, leader: Leader, cx: &mut Cx) {
         let loss = self.rules.answer_on_step_down();
         let term = self.term;
@@ -167,7 +167,7 @@ impl Raft {
         }
     }
 
-    /// Gives up on requests that waited too long: the outcome of a write is not known; a read has none.
+    /// Times out requests. Writes are indeterminate, and reads definitely fail.
     pub(super) fn expire_requests(&mut self, cx: &mut Cx) {
         let now = cx.now;
         let late = self
@@ -201,7 +201,7 @@ impl Raft {
         }
     }
 
-    /// What is said rests on what is committed, and that is durable where it has to be: nothing to wait for.
+    /// Responds without waiting for an fsync: results depend only on committed entries, which are already durable.
     pub(super) fn answer_client(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
         let response = Response {
             node: self.me,
@@ -213,7 +213,7 @@ impl Raft {
         cx.reply_now(id, response);
     }
 
-    /// Surely not applied.
+    /// A definite failure: the request was not applied.
     pub(super) fn unavailable(&self, reason: &str) -> Failure {
         Failure::Unavailable {
             leader: self.leader.filter(|leader: &NodeId| *leader != self.me),

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_option_is_refused_with_what_would_be_right() {
+    fn invalid_settings_are_rejected_with_a_hint() {
         let cases = [
             ("hartbeat-ms=5", "heartbeat-ms"),
             ("heartbeat-ms=0", "1 to 60000"),

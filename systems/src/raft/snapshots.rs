@@ -25,9 +25,8 @@ impl SnapshotContents {
         postcard::from_bytes(bytes).ok()
     }
 
-    /// `about` is how long it may become.
-    fn encode(&self, about: usize) -> Option<Vec<u8>> {
-        postcard::to_extend(self, Vec::with_capacity(about)).ok()
+    fn encode(&self, size_hint: usize) -> Option<Vec<u8>> {
+        postcard::to_extend(self, Vec::with_capacity(size_hint)).ok()
     }
 
     pub(crate) fn last(&self) -> Position {
@@ -96,8 +95,7 @@ impl Raft {
         self.release(cx);
     }
 
-    /// Lets go of the part of the write-ahead log that nothing needs any more: what is still needed and not an
-    /// entry is written again first.
+    /// Releases the obsolete prefix of the write-ahead log, after rewriting the identity and the hard state.
     fn release(&mut self, cx: &mut Cx) {
         let rewritten = cx.append(Record::Identity(self.identity.clone()));
         let after = self.write_hard_state(cx);
@@ -108,7 +106,7 @@ impl Raft {
         cx.release(before, self.rules.release_after(after));
     }
 
-    /// Begins to send a follower the newest snapshot; false if there is none that helps.
+    /// Starts sending the newest snapshot to a follower. Returns false if it cannot.
     pub(super) fn begin_snapshot(&mut self, to: NodeId) -> bool {
         let (State::Leader(leader), Some(image)) = (&mut self.state, &self.image) else {
             return false;
@@ -203,7 +201,7 @@ impl Raft {
         cx.send(from, reply);
     }
 
-    /// Adds a chunk to the snapshot that is arriving; says which byte is wanted next, and whether it is installed.
+    /// Adds a chunk to the incoming snapshot. Returns the next offset needed and whether the snapshot was installed.
     fn take_chunk(
         &mut self,
         (from, term, last): (NodeId, Term, Position),
@@ -234,7 +232,7 @@ impl Raft {
         let last = contents.last();
         let has_last = self.log.term_at(last.index) == Some(last.term);
         let kept_suffix = self.rules.keeps_suffix(has_last);
-        // The snapshot first: if the node stops in between, replaying it discards what does not follow from it.
+        // Write the snapshot first. After a crash before the truncation, recovery discards the conflicting entries.
         let lsn = cx.snapshot(bytes.clone());
         let end = self.log.last().index;
         if !kept_suffix && end > last.index {
@@ -318,9 +316,8 @@ impl Raft {
         } = &mut progress.mode
             && image.last == last
         {
-            // An answer that says nothing new sends nothing: if each copy of an answer sent a chunk, which is
-            // answered in turn, two conversations would go on where there was one, and so forth. A follower that
-            // lost what it had (it was restarted) is heard once a round of heartbeats.
+            // Only a response that shows progress triggers a chunk; otherwise every duplicate would start another
+            // stream of chunks. A follower that lost its chunks in a restart may rewind once per heartbeat round.
             let lost = wanted < *offset && round > *rewound;
             if done {
                 progress.begin_streaming();

@@ -8,18 +8,18 @@ use super::{Cx, Raft, State};
 use crate::api::{Failure, Reply};
 use crate::replica::{NodeId, RequestId};
 
-/// A handover under way: no proposals are taken meanwhile.
+/// A leadership transfer in progress, during which proposals are rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LeadershipTransfer {
     pub(crate) id: RequestId,
     pub(crate) to: NodeId,
-    /// The target was told to campaign.
+    /// Whether `TimeoutNow` was sent.
     pub(crate) sent: bool,
     began: Duration,
 }
 
 impl Raft {
-    /// A client asks the leader to hand over, to `to` or to whoever is most up to date.
+    /// Starts a transfer to `to`, or by default to the most up-to-date voter.
     pub(super) fn transfer(&mut self, id: RequestId, to: Option<NodeId>, cx: &mut Cx) {
         if let Some(refusal) = self.refusal() {
             self.answer_client(id, Err(refusal), cx);
@@ -30,10 +30,10 @@ impl Raft {
             return;
         };
         let voters = leader.progress.iter().filter(|(node, _)| config.is_voter(*node));
-        let fittest = voters
+        let most_up_to_date = voters
             .max_by_key(|(_, progress)| progress.matched)
             .map(|(node, _)| node);
-        let refusal = match to.or(fittest) {
+        let refusal = match to.or(most_up_to_date) {
             Some(to) if to == self.me => {
                 self.answer_client(id, Ok(Reply::default()), cx);
                 return;
@@ -73,8 +73,7 @@ impl Raft {
             return;
         }
         transfer.sent = true;
-        // From here on another leader may be elected at any moment, without waiting for this one's lease to end;
-        // also when the message arrives late.
+        // The target can now be elected before this leader's lease expires, however late the message arrives.
         leader.handed_over = true;
         let to = transfer.to;
         cx.trace(Trace::HandedOver { to });

@@ -410,13 +410,13 @@ mod tests {
     use super::*;
     use crate::api::Command;
 
-    fn comes_back<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) {
+    fn assert_round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) {
         let bytes = postcard::to_allocvec(&value).expect("it can be written");
         assert_eq!(postcard::from_bytes::<T>(&bytes).expect("it can be read"), value);
     }
 
     #[test]
-    fn what_is_written_and_sent_can_be_read_again() {
+    fn records_and_messages_round_trip() {
         let at = Position { term: 3, index: 9 };
         let command = Command::Cas {
             key: "x".into(),
@@ -429,12 +429,12 @@ mod tests {
         });
         let payload = Payload::Command(Request::new(session, command)).into();
         let entry = Entry { at, payload };
-        comes_back(Record::Entry(entry.clone()));
-        comes_back(Record::HardState(HardState {
+        assert_round_trip(Record::Entry(entry.clone()));
+        assert_round_trip(Record::HardState(HardState {
             term: 7,
             vote: Some(NodeId(2)),
         }));
-        comes_back(Message::Append {
+        assert_round_trip(Message::Append {
             term: 3,
             prev: at,
             entries: vec![entry],
@@ -445,15 +445,13 @@ mod tests {
             outgoing: Some([NodeId(1)].into()),
             ..Config::initial(&[NodeId(1), NodeId(2)])
         };
-        comes_back(Payload::Config(config));
+        assert_round_trip(Payload::Config(config));
     }
 
     #[test]
-    fn bytes_that_mean_nothing_are_an_error_and_not_a_panic() {
+    fn decoding_garbage_does_not_panic() {
         for length in 0..200_usize {
-            let bytes: Vec<u8> = (0..length)
-                .map(|place| (place * 37 + length * 101) as u8)
-                .collect();
+            let bytes: Vec<u8> = (0..length).map(|i| (i * 37 + length * 101) as u8).collect();
             let _ = postcard::from_bytes::<Message>(&bytes);
             let _ = postcard::from_bytes::<Record>(&bytes);
         }

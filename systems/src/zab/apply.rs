@@ -6,7 +6,7 @@ use super::{Cx, Zab};
 use crate::slow_apply;
 
 impl Zab {
-    /// Applies what may be applied, at once or, with a slow state machine, a batch at a time.
+    /// Applies committed transactions immediately, or in delayed batches if the state machine is slow.
     pub(super) fn apply_committed(&mut self, cx: &mut Cx) {
         if self.machine.applied() >= self.committed {
             return;
@@ -32,8 +32,8 @@ impl Zab {
         self.apply_up_to(slow_apply::batch_size(backlog), cx);
     }
 
-    fn apply_up_to(&mut self, most: usize, cx: &mut Cx) {
-        for _ in 0..most {
+    fn apply_up_to(&mut self, max_txns: usize, cx: &mut Cx) {
+        for _ in 0..max_txns {
             let next = self.log.next_after(self.machine.applied());
             let Some(txn) = next.filter(|txn| txn.zxid <= self.committed).cloned() else {
                 break;
@@ -56,7 +56,7 @@ impl Zab {
         self.snapshot_when_due(cx);
     }
 
-    /// What was committed after `before` may be answered by a server that does not wait until it has applied it.
+    /// Responds to the writes committed after `before` without waiting to apply them. Only a mutant does so.
     pub(super) fn answer_committed(&mut self, before: Zxid, cx: &mut Cx) {
         if !self
             .rules

@@ -10,7 +10,7 @@ use crate::api::Request;
 use crate::replica::NodeId;
 
 impl Zab {
-    /// Makes a transaction of a request and proposes it.
+    /// Converts a request to a transaction and proposes it.
     pub(super) fn propose(
         &mut self,
         origin: (NodeId, u64),
@@ -58,7 +58,7 @@ impl Zab {
         Ok(())
     }
 
-    /// Those who hear of what is proposed (the participants) or of what is committed (the others).
+    /// The participants, which receive proposals, or else the observers, which receive committed transactions.
     fn broadcast_set(&self, participants: bool) -> Vec<(NodeId, u64)> {
         let State::Leading(leading) = &self.state else {
             return Vec::new();
@@ -91,7 +91,7 @@ impl Zab {
         }
     }
 
-    /// A participant has logged everything up to here.
+    /// Handles a participant's cumulative acknowledgement.
     pub(super) fn on_ack(&mut self, from: NodeId, zxid: Zxid, cx: &mut Cx) {
         let State::Leading(leading) = &mut self.state else {
             return;
@@ -102,7 +102,8 @@ impl Zab {
         self.advance_commit(cx);
     }
 
-    /// Commits what a quorum has acknowledged. What came before the epoch was committed when it was established.
+    /// Commits the transactions that a quorum has acknowledged. Those of earlier epochs were committed when this epoch
+    /// was established.
     pub(super) fn advance_commit(&mut self, cx: &mut Cx) {
         let State::Leading(leading) = &self.state else {
             return;
@@ -127,7 +128,7 @@ impl Zab {
         }
     }
 
-    /// Everything up to here is committed.
+    /// Commits up to `zxid`. A leader also notifies its learners.
     pub(super) fn commit_to(&mut self, zxid: Zxid, counted: bool, cx: &mut Cx) {
         if zxid <= self.committed {
             return;

@@ -21,7 +21,7 @@ impl Zab {
             .get(&from)
             .is_some_and(|learner| learner.session == session)
         {
-            // It asks again since it was not answered yet.
+            // A retransmission.
             return;
         }
         let learner = Learner {
@@ -39,7 +39,7 @@ impl Zab {
         }
         match leading.epoch {
             0 => self.find_epoch(cx),
-            // It has agreed to the epoch of somebody who came to nothing, and could never follow this one.
+            // The learner accepted a later epoch from a failed leader, so it could never follow this one.
             epoch if epoch < accepted => {
                 self.rules.reach(Place::LaterEpochHeard as u8);
                 self.begin_election("a learner has agreed to a later epoch", cx);
@@ -48,7 +48,7 @@ impl Zab {
         }
     }
 
-    /// Chooses the epoch once a quorum has said what it agreed to.
+    /// Chooses the new epoch once a quorum has reported its accepted epochs.
     pub(super) fn find_epoch(&mut self, cx: &mut Cx) {
         let quorum = self.rules.quorum(self.voters.len());
         let State::Leading(leading) = &mut self.state else {
@@ -79,7 +79,7 @@ impl Zab {
         }
     }
 
-    /// Agrees to an epoch; says when that is durable.
+    /// Accepts an epoch, and returns the LSN at which that is durable.
     pub(super) fn accept_epoch(&mut self, epoch: Epoch, cx: &mut Cx) -> Lsn {
         self.epochs.accepted = epoch;
         cx.trace(Trace::EpochAccepted { epoch });
@@ -89,9 +89,9 @@ impl Zab {
         cx.written()
     }
 
-    /// Adopts an epoch at this moment of synchronisation, if it is the right one.
-    pub(super) fn adopt_epoch_at(&mut self, moment: SyncPoint, epoch: Epoch, cx: &mut Cx) {
-        if self.epochs.current != epoch && self.rules.adopts_at(moment) {
+    /// Sets the current epoch if the rules require it at this stage of synchronisation.
+    pub(super) fn adopt_epoch_at(&mut self, point: SyncPoint, epoch: Epoch, cx: &mut Cx) {
+        if self.epochs.current != epoch && self.rules.adopts_at(point) {
             self.adopt_epoch(epoch, cx);
         }
     }
@@ -106,7 +106,7 @@ impl Zab {
         self.epochs_at = cx.append(Record::Epochs(self.durable_epochs()));
     }
 
-    /// What is written of the epochs.
+    /// The epochs as they are persisted.
     pub(super) fn durable_epochs(&self) -> Epochs {
         let Epochs { accepted, current } = self.epochs;
         Epochs {
@@ -119,7 +119,7 @@ impl Zab {
         }
     }
 
-    /// A learner has agreed to the epoch, or had done so before.
+    /// Handles ACKEPOCH. `fresh` is false if the learner had already accepted the epoch.
     pub(super) fn on_ack_epoch(
         &mut self,
         from: NodeId,
@@ -154,13 +154,13 @@ impl Zab {
         if counts && self.rules.ack_counts(fresh) {
             self.count_agreement(from, cx);
         }
-        // Whoever came too late to count is synchronised all the same.
+        // A learner that arrives after discovery is still synchronised.
         if phase != Phase::Discovery {
             self.synchronise_learner(from, cx);
         }
     }
 
-    /// A server's agreement counts.
+    /// Counts an acceptance of the epoch, and starts synchronisation once there is a quorum.
     pub(super) fn count_agreement(&mut self, from: NodeId, cx: &mut Cx) {
         let quorum = self.rules.quorum(self.voters.len());
         let State::Leading(leading) = &mut self.state else {

@@ -13,25 +13,25 @@ use super::types::{Message, PeerState, Timer, Trace, Vote, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::NodeId;
 
-/// Nobody: whom an observer votes for before it has heard of anybody.
+/// The placeholder that an observer votes for until it knows a candidate.
 const NOBODY: NodeId = NodeId(0);
 
 /// The state of a node that looks for a leader.
 #[derive(Clone, Debug)]
 pub(super) struct LeaderSearch {
-    /// What speaks for itself.
+    /// The node's vote for itself.
     own_vote: Vote,
     /// The last vote of each voter in this round.
     votes: BTreeMap<NodeId, Vote>,
-    /// What those say that do not look for a leader.
+    /// The latest notification from each following or leading node.
     settled: BTreeMap<NodeId, SettledNotification>,
-    /// A quorum agrees, and it waits for a better vote.
+    /// Whether a quorum agrees and the final wait for a better vote is running.
     finalizing: bool,
-    /// How long it waits before it votes again.
+    /// The delay before the vote is resent.
     pub(super) wait: Duration,
 }
 
-/// The notification of a node that does not look for a leader.
+/// A notification from a following or leading node.
 #[derive(Clone, Copy, Debug)]
 struct SettledNotification {
     vote: Vote,
@@ -39,7 +39,6 @@ struct SettledNotification {
 }
 
 impl LeaderSearch {
-    /// Nothing was heard yet.
     pub(super) fn new(own: Vote, wait: Duration) -> Self {
         LeaderSearch {
             own_vote: own,
@@ -50,11 +49,11 @@ impl LeaderSearch {
         }
     }
 
-    /// Who is said to lead, by themselves.
+    /// The nodes that claim to be leader.
     pub(super) fn claimants(&self) -> impl Iterator<Item = NodeId> {
         self.settled
             .iter()
-            .filter(|(_, said)| said.leads)
+            .filter(|(_, report)| report.leads)
             .map(|(node, _)| *node)
     }
 }
@@ -104,7 +103,7 @@ impl Zab {
         }
     }
 
-    /// Says to all voters, itself included, whom it votes for.
+    /// Sends the current vote to all other voters, and counts it locally.
     fn broadcast_vote(&mut self, cx: &mut Cx) {
         cx.trace(Trace::Voted {
             round: self.round,
@@ -122,7 +121,6 @@ impl Zab {
         self.count_votes(cx);
     }
 
-    /// Tells one node whom it votes for.
     pub(super) fn send_vote(&self, to: NodeId, cx: &mut Cx) {
         let message = Message::Notification {
             round: self.round,
@@ -132,7 +130,7 @@ impl Zab {
         cx.send_now(to, message);
     }
 
-    /// Nothing was heard for a while (rule 8).
+    /// Resends the vote after a timeout, with exponential backoff (rule 8).
     pub(super) fn vote_again(&mut self, cx: &mut Cx) {
         let State::Looking(search) = &mut self.state else {
             return;
@@ -158,7 +156,7 @@ impl Zab {
     ) {
         let voter = self.is_voter(from);
         if !voter && standing == PeerState::Looking {
-            // It cannot know otherwise (rule 7).
+            // An observer learns votes only from these responses (rule 7).
             self.send_vote(from, cx);
         }
         if !self.rules.has_a_say(voter) {
@@ -172,13 +170,13 @@ impl Zab {
         }
     }
 
-    /// Another node that looks for a leader votes (rule 3).
+    /// Handles a vote from another looking node (rule 3).
     fn on_vote(&mut self, from: NodeId, round: u64, vote: Vote, cx: &mut Cx) {
         if self.settings.election == ElectionMethod::Oracle {
             return;
         }
         if round > self.round {
-            self.take_on_round(round, vote, cx);
+            self.adopt_round(round, vote, cx);
         } else {
             if round < self.round {
                 self.send_vote(from, cx);
@@ -195,7 +193,7 @@ impl Zab {
         self.count_votes(cx);
     }
 
-    fn take_on_round(&mut self, round: u64, vote: Vote, cx: &mut Cx) {
+    fn adopt_round(&mut self, round: u64, vote: Vote, cx: &mut Cx) {
         let State::Looking(search) = &mut self.state else {
             return;
         };
@@ -211,7 +209,7 @@ impl Zab {
         self.broadcast_vote(cx);
     }
 
-    /// Takes a better vote over.
+    /// Adopts the offered vote if it is better.
     fn compare(&mut self, vote: Vote, cx: &mut Cx) {
         let had = self.vote;
         let taken = self.rules.beats(vote, had);
@@ -233,7 +231,7 @@ impl Zab {
         }
     }
 
-    /// Those whose vote of this round is this one, as far as their votes count.
+    /// The voters that cast `vote` in this round.
     fn voters_for(&self, votes: &BTreeMap<NodeId, Vote>, vote: Vote) -> BTreeSet<NodeId> {
         let agree = votes.iter().filter(|(_, other)| **other == vote);
         agree
@@ -246,7 +244,7 @@ impl Zab {
         count >= self.rules.quorum(self.voters.len())
     }
 
-    /// Whether a quorum agrees (rule 4): then it waits a little for a better vote.
+    /// Starts the final wait for a better vote if a quorum agrees (rule 4), and cancels it otherwise.
     fn count_votes(&mut self, cx: &mut Cx) {
         let State::Looking(search) = &self.state else {
             return;
@@ -263,7 +261,7 @@ impl Zab {
         }
     }
 
-    /// No better vote came.
+    /// Ends the election after the final wait.
     pub(super) fn finalize_election(&mut self, cx: &mut Cx) {
         let State::Looking(search) = &self.state else {
             return;
@@ -274,7 +272,7 @@ impl Zab {
         }
     }
 
-    /// A node says that it follows or leads (rule 5).
+    /// Handles a notification from a following or leading node (rule 5).
     fn on_claim(&mut self, from: NodeId, round: u64, vote: Vote, leads: bool, cx: &mut Cx) {
         let State::Looking(search) = &mut self.state else {
             return;
@@ -291,13 +289,14 @@ impl Zab {
         };
         let mut agree = self.voters_for(&search.votes, vote);
         if round != self.round || !self.is_quorum(agree.len()) {
-            // Not of this round: those who say the same of the leader and its epoch.
-            let same =
-                |said: &SettledNotification| (said.vote.leader, said.vote.epoch) == (vote.leader, vote.epoch);
+            // Without a quorum in this round, count the nodes that report the same leader and epoch.
+            let same = |report: &SettledNotification| {
+                (report.vote.leader, report.vote.epoch) == (vote.leader, vote.epoch)
+            };
             agree = search
                 .settled
                 .iter()
-                .filter(|(_, said)| same(said))
+                .filter(|(_, report)| same(report))
                 .map(|(node, _)| *node)
                 .filter(|node| self.rules.has_a_say(self.is_voter(*node)))
                 .collect();
@@ -306,7 +305,7 @@ impl Zab {
             round == self.round
         } else {
             let leader = search.settled.get(&vote.leader);
-            leader.is_some_and(|said| said.leads && said.vote.leader == vote.leader)
+            leader.is_some_and(|report| report.leads && report.vote.leader == vote.leader)
         };
         let quorum = self.is_quorum(agree.len());
         if quorum && !confirmed {
@@ -321,7 +320,6 @@ impl Zab {
         }
     }
 
-    /// Looks no further.
     fn end_election(
         &mut self,
         vote: Vote,
@@ -344,7 +342,7 @@ impl Zab {
         self.take_up(vote.leader, cx);
     }
 
-    /// Leads, or follows.
+    /// Starts leading if `leader` is this node, and following otherwise.
     pub(super) fn take_up(&mut self, leader: NodeId, cx: &mut Cx) {
         cx.disarm(Timer::Finalize);
         cx.disarm(Timer::Notify);

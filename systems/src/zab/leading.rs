@@ -10,7 +10,7 @@ use super::types::{Epoch, Message, Timer, Trace, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::{Lsn, NodeId};
 
-/// How far a leader has got (paper, phases 1 to 3).
+/// A leader's phase (paper, phases 1 to 3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     Discovery,
@@ -18,18 +18,18 @@ pub(super) enum Phase {
     Broadcast,
 }
 
-/// How far a learner has got.
+/// A learner's progress, as its leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SyncStage {
     /// It has asked to follow.
     Asked,
-    /// It has agreed to the epoch.
+    /// It has accepted the epoch.
     Agreed,
     /// It was sent the history.
     Synchronising,
-    /// It has adopted it.
+    /// It has acknowledged NEWLEADER.
     Adopted,
-    /// It was told to serve.
+    /// It was sent UPTODATE.
     UpToDate,
 }
 
@@ -38,9 +38,9 @@ pub(super) enum SyncStage {
 pub(super) struct Learner {
     pub(super) session: u64,
     pub(super) stage: SyncStage,
-    /// The last transaction in its log when it agreed to the epoch, and before which it does not reach back.
+    /// Its last zxid and its last trimmed zxid when it accepted the epoch.
     pub(super) had: (Zxid, Zxid),
-    /// Everything up to here is durable there.
+    /// The last transaction that it acknowledged as durable.
     pub(super) acked: Zxid,
     pub(super) heard_at: Duration,
     /// The last round of heartbeats that it answered.
@@ -55,24 +55,24 @@ pub(super) struct Leading {
     pub(super) epoch: Epoch,
     /// The epoch and the last transaction that it had when it began.
     pub(super) had: (Epoch, Zxid),
-    /// The epochs that servers had agreed to, of those whose say counts.
+    /// The accepted epoch that each voter reported.
     pub(super) accepted: BTreeMap<NodeId, Epoch>,
-    /// The latest one that any learner had agreed to.
+    /// The highest accepted epoch that any server reported, including observers.
     pub(super) latest: Epoch,
-    /// Who agreed to this one.
+    /// The voters that accepted this epoch.
     pub(super) agreed: BTreeSet<NodeId>,
-    /// Once this is durable, it has agreed itself.
+    /// The LSN that must be durable before the leader counts itself in `agreed`.
     pub(super) own_agreement: Option<Lsn>,
-    /// Who adopted its history.
+    /// The voters that adopted its history.
     pub(super) adopted: BTreeSet<NodeId>,
-    /// Once this is durable, it has adopted it itself.
+    /// The LSN that must be durable before the leader counts itself in `adopted`.
     pub(super) own_adoption: Option<Lsn>,
     pub(super) learners: BTreeMap<NodeId, Learner>,
     /// The last round of heartbeats that was begun, and the last that a quorum answered.
     pub(super) round: u64,
     pub(super) confirmed: u64,
     pub(super) syncs: VecDeque<PendingSync>,
-    /// The state with everything that was proposed.
+    /// The state after all proposals, including uncommitted ones.
     pub(super) ahead: StateMachine,
 }
 
@@ -98,7 +98,6 @@ impl Leading {
 }
 
 impl Zab {
-    /// Begins to lead.
     pub(super) fn begin_leading(&mut self, cx: &mut Cx) {
         let had = (self.epochs.current, self.log.last());
         self.state = State::Leading(Box::new(Leading::new(self.me, self.epochs.accepted, had)));
@@ -108,25 +107,24 @@ impl Zab {
         self.find_epoch(cx);
     }
 
-    /// A learner says something.
-    pub(super) fn lead_on(&mut self, from: NodeId, message: Message, cx: &mut Cx) {
+    pub(super) fn on_learner_message(&mut self, from: NodeId, message: Message, cx: &mut Cx) {
         let now = cx.now;
         let leading = match &mut self.state {
             State::Leading(leading) => leading,
             State::Following(_) => {
-                // It shall look elsewhere.
+                // Make the learner look for another leader.
                 if let Message::FollowerInfo { session, .. } = message {
                     cx.send_now(from, Message::Close { session });
                     self.closed_sessions.insert(from, session);
                 }
                 return;
             }
-            // It may lead in a moment.
+            // Keep the session open: this node may be about to lead.
             State::Looking(_) => return,
         };
         if let Message::FollowerInfo { session, accepted } = message {
             if self.closed_sessions.get(&from) == Some(&session) {
-                // The learner does not know yet. What it says was meant for an earlier leadership.
+                // Sent before the learner received `Close`, so it belongs to an earlier leadership.
                 return;
             }
             self.on_follower_info(from, session, accepted, cx);
@@ -160,7 +158,7 @@ impl Zab {
         }
     }
 
-    /// Something is durable: what this leader has itself may count.
+    /// Counts the leader's own acknowledgements once they are durable.
     pub(super) fn count_own(&mut self, lsn: Lsn, cx: &mut Cx) {
         let State::Leading(leading) = &mut self.state else {
             return;
@@ -176,8 +174,8 @@ impl Zab {
         self.advance_commit(cx);
     }
 
-    /// A tick of a leader's clock: a round of heartbeats, and a look at who answers.
-    pub(super) fn look_after_learners(&mut self, cx: &mut Cx) {
+    /// Sends heartbeats, and steps down if no quorum has responded within the sync limit.
+    pub(super) fn leader_tick(&mut self, cx: &mut Cx) {
         self.start_round(cx);
         let State::Leading(leading) = &self.state else {
             return;

@@ -12,12 +12,12 @@ use super::{Cx, State, Zab};
 use crate::replica::NodeId;
 use crate::skeleton::rules::Gate;
 
-/// How far a learner has got.
+/// A learner's progress in joining its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LearnerStage {
     /// It has asked to follow.
     Asking,
-    /// It has agreed to the epoch and receives the history.
+    /// It has accepted the epoch and is receiving the history.
     Synchronising,
     /// It has adopted history and epoch.
     Complete,
@@ -32,15 +32,14 @@ pub(super) struct Following {
     pub(super) session: u64,
     pub(super) step: LearnerStage,
     epoch: Epoch,
-    /// The last transaction that it was told to be committed, while it does not serve yet.
+    /// The last commit that the leader announced before UPTODATE.
     announced_commit: Zxid,
     heard_at: Duration,
-    /// A leader's state that is arriving.
+    /// The snapshot being received.
     pub(super) incoming: Option<IncomingState>,
 }
 
 impl Zab {
-    /// Begins to follow.
     pub(super) fn follow_leader(&mut self, leader: NodeId, cx: &mut Cx) {
         self.session = self.session.wrapping_add(1);
         self.state = State::Following(Box::new(Following {
@@ -68,8 +67,8 @@ impl Zab {
         }
     }
 
-    /// A tick of a learner's clock: whether the leader was heard.
-    pub(super) fn look_after_leader(&mut self, cx: &mut Cx) {
+    /// Resends FOLLOWERINFO, or starts an election if the leader has timed out.
+    pub(super) fn learner_tick(&mut self, cx: &mut Cx) {
         let State::Following(following) = &self.state else {
             return;
         };
@@ -82,7 +81,6 @@ impl Zab {
         }
     }
 
-    /// The leader says something.
     pub(super) fn on_leader_message(&mut self, from: NodeId, message: Message, cx: &mut Cx) {
         let now = cx.now;
         let State::Following(following) = &mut self.state else {
@@ -161,7 +159,7 @@ impl Zab {
         }
     }
 
-    /// What the leader does not have goes out of the log.
+    /// Truncates the transactions that the leader does not have.
     fn on_trunc(&mut self, last: Zxid, cx: &mut Cx) {
         self.begin_sync(cx);
         let after = self.rules.kept(last, self.log.before(last));
@@ -181,7 +179,7 @@ impl Zab {
             return;
         }
         if let Some(incoming) = &mut following.incoming {
-            // It follows the state that is arriving.
+            // Buffer it until the incoming snapshot is installed.
             incoming.txns.push(txn);
             return;
         }
@@ -190,7 +188,7 @@ impl Zab {
         if step == LearnerStage::Complete {
             self.rules.reach(Place::HeardWhileSyncing as u8);
         }
-        // Before that it acknowledges the history as a whole.
+        // Proposals before NEWLEADER are covered by its acknowledgement.
         if step >= LearnerStage::Complete {
             let ack = Message::Ack { session, zxid };
             match self.rules.ack_gate() {
@@ -230,7 +228,7 @@ impl Zab {
         }
     }
 
-    /// The history is complete (paper, step f.2.1): it is durable first, then the epoch is, then the leader is told.
+    /// Handles NEWLEADER (paper, step f.2.1): persists the history, then the epoch, and then acknowledges.
     fn on_new_leader(&mut self, epoch: Epoch, cx: &mut Cx) {
         let State::Following(following) = &mut self.state else {
             return;
@@ -270,16 +268,16 @@ impl Zab {
             return;
         }
         following.step = LearnerStage::Serving;
-        let (epoch, told) = (following.epoch, following.announced_commit);
+        let (epoch, announced) = (following.epoch, following.announced_commit);
         cx.disarm(Timer::Init);
         self.adopt_epoch_at(SyncPoint::UpToDate, epoch, cx);
         cx.trace(Trace::Serving { epoch });
         let last = self.log.last();
-        let committed = self.rules.committed_after_sync(told, last);
+        let committed = self.rules.committed_after_sync(announced, last);
         self.commit_to(committed.min(last), false, cx);
     }
 
-    /// The session ends: what came of a state so far is dropped.
+    /// Discards a partly received snapshot when the session ends.
     pub(super) fn drop_half_state(&mut self, cx: &mut Cx) {
         let State::Following(following) = &mut self.state else {
             return;
@@ -303,7 +301,7 @@ impl Zab {
         }
     }
 
-    /// A part of a leader's state.
+    /// Handles a chunk of the leader's snapshot.
     fn on_snap(
         &mut self,
         (last, whole_from): (Zxid, Zxid),
@@ -321,7 +319,7 @@ impl Zab {
         incoming.keys.extend(keys);
         incoming.clients.extend(clients);
         incoming.complete |= done;
-        // NEWLEADER was to come after it.
+        // NEWLEADER, which normally installs the snapshot, arrived too early.
         if done
             && following.step >= LearnerStage::Complete
             && let Some(incoming) = following.incoming.take()

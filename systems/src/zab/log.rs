@@ -10,7 +10,7 @@ use crate::replica::Lsn;
 struct WrittenTxn {
     txn: Shared,
     lsn: Lsn,
-    /// Later learners are synchronised from it.
+    /// Whether it is available for synchronising learners.
     listed: bool,
 }
 
@@ -64,60 +64,60 @@ impl Log {
         self.slots.is_empty()
     }
 
-    /// The place of the first transaction after this one.
-    fn place_after(&self, zxid: Zxid) -> usize {
+    /// The index of the first transaction after `zxid`.
+    fn index_after(&self, zxid: Zxid) -> usize {
         self.slots.partition_point(|slot| slot.zxid() <= zxid)
     }
 
     /// A transaction by its identifier.
     pub fn get(&self, zxid: Zxid) -> Option<&Shared> {
-        let place = self.place_after(zxid).checked_sub(1)?;
+        let index = self.index_after(zxid).checked_sub(1)?;
         self.slots
-            .get(place)
+            .get(index)
             .map(|slot| &slot.txn)
             .filter(|txn| txn.zxid == zxid)
     }
 
     /// The first transaction after this one.
     pub fn next_after(&self, zxid: Zxid) -> Option<&Shared> {
-        self.slots.get(self.place_after(zxid)).map(|slot| &slot.txn)
+        self.slots.get(self.index_after(zxid)).map(|slot| &slot.txn)
     }
 
     /// The transactions after this one, in order.
     pub fn after(&self, zxid: Zxid) -> impl Iterator<Item = &Shared> {
-        let from = self.place_after(zxid);
+        let from = self.index_after(zxid);
         self.slots.range(from..).map(|slot| &slot.txn)
     }
 
     /// The transactions after this one that are available for synchronising learners.
     pub fn listed_after(&self, zxid: Zxid) -> impl Iterator<Item = &Shared> {
-        let from = self.place_after(zxid);
+        let from = self.index_after(zxid);
         let listed = self.slots.range(from..).filter(|slot| slot.listed);
         listed.map(|slot| &slot.txn)
     }
 
     /// The latest transaction that is not later than this one; none if it was trimmed.
     pub fn at_or_before(&self, zxid: Zxid) -> Option<Zxid> {
-        match self.place_after(zxid).checked_sub(1) {
-            Some(place) => self.slots.get(place).map(WrittenTxn::zxid),
+        match self.index_after(zxid).checked_sub(1) {
+            Some(index) => self.slots.get(index).map(WrittenTxn::zxid),
             None => (self.base <= zxid).then_some(self.base),
         }
     }
 
     /// The one before a transaction of the log.
     pub fn before(&self, zxid: Zxid) -> Zxid {
-        let place = self.slots.partition_point(|slot| slot.zxid() < zxid);
-        place
+        let index = self.slots.partition_point(|slot| slot.zxid() < zxid);
+        index
             .checked_sub(1)
-            .and_then(|place| self.slots.get(place))
+            .and_then(|index| self.slots.get(index))
             .map_or(self.base, WrittenTxn::zxid)
     }
 
     /// The transaction `count` entries before this one, or the last trimmed one if the log is shorter.
     pub fn back_from(&self, zxid: Zxid, count: usize) -> Zxid {
-        let place = self.place_after(zxid).checked_sub(1 + count);
-        place
-            .and_then(|place| self.slots.get(place))
+        let index = self.index_after(zxid).checked_sub(1 + count);
+        index
+            .and_then(|index| self.slots.get(index))
             .map_or(self.base, WrittenTxn::zxid)
     }
 
@@ -135,7 +135,7 @@ impl Log {
 
     /// Removes everything after a transaction.
     pub fn truncate(&mut self, after: Zxid) {
-        self.slots.truncate(self.place_after(after));
+        self.slots.truncate(self.index_after(after));
         self.durable = self.durable.min(self.last());
         self.unsynced.retain(|(_, zxid)| *zxid <= after);
     }
@@ -143,7 +143,7 @@ impl Log {
     /// Drops the transactions up to `through`, which a snapshot covers.
     pub fn trim(&mut self, through: Zxid) {
         if through > self.base {
-            self.slots.drain(..self.place_after(through));
+            self.slots.drain(..self.index_after(through));
             self.base = through;
         }
     }
@@ -200,14 +200,14 @@ mod tests {
 
     fn log(zxids: &[Zxid]) -> Log {
         let mut log = Log::default();
-        for (place, zxid) in zxids.iter().enumerate() {
-            assert!(log.push(txn(*zxid), Lsn(place as u64 + 1), true));
+        for (index, zxid) in zxids.iter().enumerate() {
+            assert!(log.push(txn(*zxid), Lsn(index as u64 + 1), true));
         }
         log
     }
 
     #[test]
-    fn what_is_asked_for_by_identifier_is_found_across_epochs() {
+    fn zxid_lookups_work_across_epochs() {
         let log = log(&[z(1, 1), z(1, 2), z(3, 1), z(3, 2)]);
         assert_eq!(log.at_or_before(z(2, 7)), Some(z(1, 2)));
         assert_eq!(log.at_or_before(z(3, 1)), Some(z(3, 1)));
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_removed_is_not_durable_any_more() {
+    fn truncation_lowers_the_durable_zxid() {
         let mut log = log(&[z(1, 1), z(1, 2), z(1, 3)]);
         log.on_synced(Lsn(2));
         assert_eq!(log.durable(), z(1, 2));
@@ -235,14 +235,14 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_transaction_is_refused_rather_than_put_in_its_place() {
+    fn push_rejects_an_earlier_zxid() {
         let mut log = log(&[z(1, 1), z(2, 1)]);
         assert!(!log.push(txn(z(1, 2)), Lsn(3), true));
         assert_eq!(log.len(), 2);
     }
 
     #[test]
-    fn a_trimmed_log_does_not_know_what_came_before() {
+    fn lookup_before_the_trim_point_returns_none() {
         let mut log = log(&[z(1, 1), z(1, 2), z(2, 1)]);
         log.trim(z(1, 2));
         assert_eq!((log.base(), log.len()), (z(1, 2), 1));

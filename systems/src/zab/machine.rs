@@ -25,11 +25,11 @@ pub struct StateMachine {
 /// How a leader prepares transactions.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Preparing {
-    /// For how many clients the last answer is kept.
+    /// The number of clients whose last response is cached.
     pub(super) capacity: usize,
-    /// Whether it is looked up if the request was carried out before.
+    /// Whether requests are deduplicated.
     pub(super) remembers: bool,
-    /// Whether the transaction holds the operation instead of what came of it.
+    /// Whether the transaction holds the operation instead of its result.
     pub(super) operation: bool,
 }
 
@@ -39,7 +39,7 @@ impl Conduct for Preparing {
     }
 }
 
-/// Applies the leader's decisions without making them again.
+/// Skips deduplication, which the leader has already done.
 struct Decided;
 
 impl Conduct for Decided {
@@ -104,7 +104,7 @@ impl StateMachine {
         Some(reply)
     }
 
-    /// Carries a request out as the transaction `zxid`.
+    /// Executes a request and returns the resulting transaction.
     pub(super) fn prepare(
         &mut self,
         zxid: Zxid,
@@ -145,7 +145,7 @@ impl StateMachine {
             .collect()
     }
 
-    /// Applies the next transaction; says whose request took effect.
+    /// Applies the next transaction, and returns the session whose request took effect.
     pub(super) fn apply(&mut self, txn: &Txn, capacity: usize) -> Option<Session> {
         match &txn.change {
             Change::Values(values) => {

@@ -67,13 +67,13 @@ pub struct Zab {
     settings: Arc<Settings>,
     rules: Rules,
 
-    // What is durable, besides snapshots.
+    // Persistent state, besides snapshots.
     epochs: Epochs,
     /// Where the epochs were last written.
     epochs_at: Lsn,
     log: Log,
 
-    // What is not.
+    // Volatile state.
     committed: Zxid,
     machine: StateMachine,
     /// Transactions applied since the last snapshot was begun.
@@ -83,11 +83,11 @@ pub struct Zab {
     round: u64,
     vote: Vote,
     state: State,
-    /// Sessions with leaders so far, from a number of this incarnation on.
+    /// The ID of the latest session with a leader. IDs count up from a nonce of this incarnation.
     session: u64,
     /// The last session of each learner that this node has ended, as a leader or before it was one.
     closed_sessions: BTreeMap<NodeId, u64>,
-    /// The slow state machine is at work.
+    /// Whether the slow state machine has a batch in progress.
     applying: bool,
     requests: Requests,
 }
@@ -195,7 +195,7 @@ impl Replica for Zab {
         self.established_epoch().map(u64::from)
     }
 
-    // Whatever cannot be parsed is refused elsewhere.
+    // `validate` rejects invalid settings.
     fn promise(cluster: &Cluster) -> Promise {
         match Settings::parse(&cluster.settings).map(|settings| settings.reads) {
             Ok(settings::ReadMode::Local) => Promise::Sequential,
@@ -216,7 +216,7 @@ impl Replica for Zab {
     }
 }
 
-/// The voters: the members but for the last ones, if some are observers.
+/// The members without the observers, which are listed last.
 fn voters(cluster: &Cluster, settings: &Settings) -> Vec<NodeId> {
     let count = cluster.members.len().saturating_sub(settings.observers);
     cluster.members[..count].to_vec()
@@ -234,7 +234,7 @@ impl Zab {
                 standing,
             } => self.on_notification(from, round, vote, standing, cx),
             Message::Close { session } => self.on_close(from, session, cx),
-            message if message.is_from_learner() => self.lead_on(from, message, cx),
+            message if message.is_from_learner() => self.on_learner_message(from, message, cx),
             message => self.on_leader_message(from, message, cx),
         }
     }
@@ -262,7 +262,7 @@ impl Zab {
         self.answer_reads(cx);
     }
 
-    /// One of the two sides has left.
+    /// Handles a peer closing its session.
     fn on_close(&mut self, from: NodeId, session: u64, cx: &mut Cx) {
         match &mut self.state {
             State::Following(following) if following.leader == from && following.session == session => {
@@ -293,8 +293,8 @@ impl Zab {
     fn heartbeat(&mut self, cx: &mut Cx) {
         match &self.state {
             State::Looking(_) => return,
-            State::Following(_) => self.look_after_leader(cx),
-            State::Leading(_) => self.look_after_learners(cx),
+            State::Following(_) => self.learner_tick(cx),
+            State::Leading(_) => self.leader_tick(cx),
         }
         if !matches!(self.state, State::Looking(_)) {
             cx.arm(Timer::Tick, self.settings.tick);

@@ -21,21 +21,21 @@ pub(super) struct LocalRead {
     pub(super) id: RequestId,
     command: Command,
     pub(super) deadline: Duration,
-    /// Apply up to here first; none while that is not known.
+    /// The zxid to apply before reading, or `None` until the sync returns.
     upto: Option<Zxid>,
-    /// A write of the same session that comes first.
+    /// The ticket of an earlier write of the same session, which must complete first.
     after: Option<u64>,
-    /// For a read of the server's own state: the session, and what the client had seen.
+    /// For a local read: the session, and the last zxid that the client had seen.
     local: Option<(Option<Session>, Zxid)>,
 }
 
 /// A sync that waits at the leader for a quorum.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PendingSync {
-    /// Who asks; none for the leader itself.
+    /// The requesting learner, or `None` for the leader itself.
     from: Option<NodeId>,
     ticket: u64,
-    /// What was committed when it came.
+    /// The last committed zxid when the sync arrived.
     zxid: Zxid,
     /// The round of heartbeats that confirms it.
     round: u64,
@@ -86,7 +86,7 @@ impl Zab {
         }
     }
 
-    /// What is committed by now? (the leader)
+    /// Handles a sync at the leader, which returns the committed zxid once a quorum has confirmed its leadership.
     pub(super) fn on_sync(&mut self, from: Option<NodeId>, ticket: u64, cx: &mut Cx) {
         let zxid = self.committed;
         let State::Leading(leading) = &mut self.state else {
@@ -95,7 +95,7 @@ impl Zab {
         if leading.phase != Phase::Broadcast {
             return;
         }
-        let under_way = leading.confirmed < leading.round;
+        let in_progress = leading.confirmed < leading.round;
         let sync = PendingSync {
             from,
             ticket,
@@ -107,8 +107,8 @@ impl Zab {
             return;
         }
         leading.syncs.push_back(sync);
-        // One that is under way may have begun before: the next one covers all that come meanwhile.
-        if !under_way {
+        // A round in progress started too early to confirm this sync. The next one covers all that arrive meanwhile.
+        if !in_progress {
             self.start_round(cx);
         }
     }

@@ -78,10 +78,10 @@ impl Zab {
             self.machine = contents.restore();
         }
         for (lsn, record) in durable.records {
-            let void = replaced && lsn < snapshot_lsn;
+            let superseded = replaced && lsn < snapshot_lsn;
             match record {
                 Record::Epochs(epochs) => self.epochs = epochs,
-                _ if void => {}
+                _ if superseded => {}
                 Record::Txn(txn) => txns.push((txn, lsn)),
                 Record::Remove { after } => txns.retain(|(txn, _)| txn.zxid <= after),
                 Record::Restart { txns: follow, .. } => {
@@ -92,12 +92,12 @@ impl Zab {
         }
         let covered = self.log.base();
         for (txn, lsn) in txns.into_iter().filter(|(txn, _)| txn.zxid > covered) {
-            // One that the log has already was written twice, with a state that came from a leader.
+            // Ignore duplicates: installing a leader's snapshot writes the transactions after it twice.
             let _ = self.log.push(txn, lsn, true);
         }
         self.log.on_synced(durable.end);
         if replaced {
-            // What is void must stay so when another snapshot takes this one's place.
+            // The superseded records must stay superseded when a later snapshot replaces this one.
             let base = self.log.base();
             let txns = self.log.after(base).cloned().collect();
             cx.append(Record::Restart { base, txns });

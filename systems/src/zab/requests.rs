@@ -14,19 +14,19 @@ use super::{Cx, State, Zab};
 use crate::api::{Command, Failure, MicroOp, Reply, Request, Response, Session};
 use crate::replica::{NodeId, RequestId};
 
-/// The most requests that may wait at a server; more are refused.
+/// The maximum number of pending writes at a server. Further ones are rejected.
 const MAX_WAITING: usize = 20_000;
 
-/// Why a leader does not take a request.
+/// Why a leader rejects a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refusal {
     /// It does not lead, or its epoch is not established.
     NotLeading,
-    /// It needs another epoch.
+    /// The zxid counter has reached its limit, so a new epoch is needed.
     Exhausted,
 }
 
-/// A request that changes something and whose client waits.
+/// A write whose client is waiting.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WaitingWrite {
     id: RequestId,
@@ -45,7 +45,7 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    /// Requests whose tickets begin at `nonce`: what an earlier incarnation asked must not match.
+    /// Starts tickets at `nonce`, so that responses to an earlier incarnation's requests do not match.
     pub(super) fn new(nonce: u64) -> Self {
         Requests {
             tickets: nonce,
@@ -58,7 +58,7 @@ impl Requests {
         self.tickets
     }
 
-    /// The last request of a client's that waits here.
+    /// The ticket of a client's last pending write.
     pub(super) fn open_write(&self, client: u64) -> Option<u64> {
         let of_client =
             |waiting: &WaitingWrite| waiting.session.is_some_and(|session| session.client == client);
@@ -127,7 +127,7 @@ impl Zab {
         }
     }
 
-    /// A learner passes a request on.
+    /// Handles a write that a learner forwarded.
     pub(super) fn on_forward(
         &mut self,
         from: NodeId,
@@ -151,7 +151,7 @@ impl Zab {
         }
     }
 
-    /// The leader did not take a request.
+    /// Fails a write that the leader rejected.
     pub(super) fn on_refused(&mut self, ticket: u64, cx: &mut Cx) {
         if let Some(waiting) = self.requests.writes.remove(&ticket) {
             let refusal = self.unavailable("the leader does not take requests");
@@ -159,7 +159,7 @@ impl Zab {
         }
     }
 
-    /// A transaction was applied: its client, if it waits here, is told.
+    /// Responds to the client of an applied transaction, if it is waiting at this server.
     pub(super) fn answer_applied(&mut self, txn: &Txn, cx: &mut Cx) {
         if self.rules.may_answer(WriteStage::Applied) {
             self.answer_write(txn, cx);
@@ -184,7 +184,7 @@ impl Zab {
         self.answer_client(id, result, cx);
     }
 
-    /// The leader is lost: what it took may or may not be committed; a read has no outcome.
+    /// Ends pending requests after losing the leader. Writes are indeterminate, and reads definitely fail.
     pub(super) fn give_up_requests(&mut self, cx: &mut Cx) {
         for (_, waiting) in std::mem::take(&mut self.requests.writes) {
             self.settle_request(waiting.id, None, Err(unknown("the leader was lost")), cx);
@@ -231,7 +231,7 @@ impl Zab {
         }
     }
 
-    /// What is said rests on what is committed, and that is durable where it has to be: nothing to wait for.
+    /// Responds without waiting for an fsync: results depend only on committed transactions, which are already durable.
     pub(super) fn answer_client(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
         let response = Response {
             node: self.me,
@@ -243,7 +243,7 @@ impl Zab {
         cx.reply_now(id, response);
     }
 
-    /// Surely not applied.
+    /// A definite failure: the request was not applied.
     pub(super) fn unavailable(&self, reason: &str) -> Failure {
         Failure::Unavailable {
             leader: self.leader().filter(|leader| *leader != self.me),

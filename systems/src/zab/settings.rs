@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_option_is_refused_with_what_would_be_right() {
+    fn invalid_settings_are_rejected_with_a_hint() {
         let cases = [
             ("read-only=on", "reads=local"),
             ("tik-ms=5", "tick-ms"),

@@ -15,12 +15,12 @@ use crate::sessions::SessionState;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SnapshotContents {
-    /// Everything up to here is in it.
+    /// The snapshot includes all transactions up to this one.
     pub(super) last: Zxid,
-    /// Nothing after this is.
+    /// It includes no transaction after this one.
     whole_from: Zxid,
     pub(super) epochs: Epochs,
-    /// It replaced the log before it: what was written earlier is void, and these follow it.
+    /// For a leader's snapshot, which supersedes the earlier log: the transactions that follow it.
     pub(super) replaces: Option<Vec<Shared>>,
     keys: Vec<(Arc<str>, Versioned)>,
     clients: Vec<(u64, SessionState)>,
@@ -29,12 +29,12 @@ pub(super) struct SnapshotContents {
 /// A snapshot that is being written.
 #[derive(Clone, Debug)]
 pub(super) struct Shot {
-    /// What was applied when it was begun.
+    /// The last applied transaction when the snapshot started.
     last: Zxid,
     keys: Vec<(Arc<str>, Versioned)>,
 }
 
-/// A leader's state that is arriving, and what follows it.
+/// A snapshot being received from the leader, and the transactions after it.
 #[derive(Clone, Debug)]
 pub(super) struct IncomingState {
     pub(super) last: Zxid,
@@ -64,7 +64,6 @@ impl SnapshotContents {
         postcard::from_bytes(bytes).ok()
     }
 
-    /// The state.
     pub(super) fn restore(self) -> StateMachine {
         StateMachine::from_snapshot(self.keys, self.clients, self.last, self.whole_from)
     }
@@ -87,7 +86,7 @@ impl Zab {
         self.snapshot_piece(cx);
     }
 
-    /// Takes some more keys; the snapshot is written when there are no more.
+    /// Copies the next chunk of keys, and writes the snapshot after the last one.
     pub(super) fn snapshot_piece(&mut self, cx: &mut Cx) {
         let Some(shot) = &mut self.shot else {
             return;
@@ -136,7 +135,7 @@ impl Zab {
         clients.map(|(client, known)| (*client, known.clone()))
     }
 
-    /// Lets go of the part of the write-ahead log that nothing needs any more.
+    /// Releases the obsolete prefix of the write-ahead log.
     fn release(&mut self, cx: &mut Cx) {
         self.write_epochs(cx);
         let rewritten = self.epochs_at;
@@ -147,7 +146,7 @@ impl Zab {
         cx.release(before, self.rules.release_after(cx.written()));
     }
 
-    /// Sends a learner the state, as it is applied, a piece at a time.
+    /// Sends a learner the applied state in chunks.
     pub(super) fn send_state(&mut self, to: NodeId, session: u64, cx: &mut Cx) {
         let (last, whole_from) = (self.machine.applied(), self.machine.whole_from());
         let piece = self.settings.piece;
@@ -179,8 +178,8 @@ impl Zab {
         cx.send_now(to, message);
     }
 
-    /// A leader's state, with what follows it, replaces this node's: in one write, for what is committed must never
-    /// be missing.
+    /// Installs a leader's snapshot and the transactions after it in one write, so that a crash cannot lose committed
+    /// transactions.
     pub(super) fn install_snapshot(&mut self, incoming: IncomingState, cx: &mut Cx) {
         let IncomingState {
             last,

@@ -9,7 +9,7 @@ use super::{Cx, State, Zab};
 use crate::replica::NodeId;
 
 impl Zab {
-    /// Sends a learner what it needs to have the leader's history.
+    /// Sends a learner the leader's history by DIFF, TRUNC or SNAP.
     pub(super) fn synchronise_learner(&mut self, node: NodeId, cx: &mut Cx) {
         let voter = self.is_voter(node);
         let counts = self.rules.has_a_say(voter);
@@ -18,7 +18,7 @@ impl Zab {
             return;
         };
         let (phase, epoch) = (leading.phase, leading.epoch);
-        // An observer gets what is committed, so it has to wait.
+        // Observers receive only committed transactions, so they wait for the broadcast phase.
         if phase == Phase::Discovery || (phase == Phase::Synchronisation && !counts) {
             return;
         }
@@ -105,7 +105,7 @@ impl Zab {
         self.advance_commit(cx);
     }
 
-    /// A server's adoption counts.
+    /// Counts a NEWLEADER acknowledgement, and establishes the epoch once there is a quorum.
     pub(super) fn count_adoption(&mut self, from: NodeId, cx: &mut Cx) {
         let counts = self.rules.has_a_say(self.is_voter(from));
         let quorum = self.rules.quorum(self.voters.len());
@@ -123,7 +123,7 @@ impl Zab {
         }
     }
 
-    /// The epoch is established: its history is committed, and it is broadcast from now on.
+    /// Commits the initial history and enters the broadcast phase.
     pub(super) fn establish_epoch(&mut self, cx: &mut Cx) {
         let last = self.log.last();
         let State::Leading(leading) = &mut self.state else {
@@ -133,7 +133,7 @@ impl Zab {
         cx.disarm(Timer::Init);
         cx.trace(Trace::Established { epoch: leading.epoch });
         for learner in leading.learners.values_mut() {
-            // So far nobody was asked for a sign of life.
+            // Heartbeat timeouts start now.
             learner.heard_at = cx.now;
         }
         self.commit_to(last, true, cx);

@@ -16,7 +16,7 @@ pub struct Acceptor {
     pub promised: Ballot,
     /// The last vote.
     pub accepted: Option<Vote>,
-    /// When it was asked last.
+    /// When it last received a Prepare or an Accept.
     last_asked_at: Duration,
 }
 
@@ -186,7 +186,7 @@ impl BasicPaxos {
         true
     }
 
-    /// Tells a proposer what is chosen, if this node knows: its promises and votes are of no use any more.
+    /// Sends the chosen value, if known, since promises and votes no longer matter. Returns whether it did.
     fn send_chosen(&mut self, to: NodeId, key: &Key, cx: &mut Cx) -> bool {
         let chosen = self
             .instances

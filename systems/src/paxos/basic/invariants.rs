@@ -22,7 +22,7 @@ struct Commitments {
 }
 
 /// An acceptor's statement, which counts once it is durable: a promise, or a vote for a value.
-type Said = (Key, Ballot, Option<u64>);
+type Statement = (Key, Ballot, Option<u64>);
 
 /// Checks a cluster's invariants.
 #[derive(Clone, Debug)]
@@ -30,12 +30,12 @@ pub struct Invariants {
     acceptors: BTreeSet<NodeId>,
     ledger: Ledger<Key>,
     requested: BTreeMap<Key, BTreeSet<u64>>,
-    /// What each acceptor has said durably, by register.
+    /// Each acceptor's durable commitments, by register.
     durable: BTreeMap<Key, BTreeMap<NodeId, Commitments>>,
-    /// What it has said in this incarnation, by register.
+    /// Each acceptor's commitments in its current incarnation, including unsynced ones.
     current: BTreeMap<NodeId, BTreeMap<Key, Commitments>>,
-    pending: Unsynced<Said>,
-    /// What was promised on disks that are lost: their nodes are silent from then on.
+    pending: Unsynced<Statement>,
+    /// The promises on wiped disks. They still hold, because those nodes no longer respond.
     lost: BTreeMap<Key, BTreeMap<NodeId, Ballot>>,
 }
 
@@ -60,10 +60,10 @@ impl invariants::Invariants<BasicPaxos> for Invariants {
     }
 
     fn on_wiped(&mut self, node: NodeId) {
-        for (key, words) in &mut self.durable {
-            if let Some(word) = words.remove(&node) {
+        for (key, states) in &mut self.durable {
+            if let Some(state) = states.remove(&node) {
                 let lost = self.lost.entry(key.clone()).or_default().entry(node).or_default();
-                *lost = (*lost).max(word.promised);
+                *lost = (*lost).max(state.promised);
             }
         }
     }
@@ -99,15 +99,15 @@ impl Invariants {
     /// Counts the statements that have become durable.
     fn promote_durable(&mut self, node: NodeId, durable: Lsn) -> Result<(), Broken> {
         while let Some((key, ballot, vote)) = self.pending.pop_durable(node, durable) {
-            let word = self
+            let state = self
                 .durable
                 .entry(key.clone())
                 .or_default()
                 .entry(node)
                 .or_default();
-            word.promised = word.promised.max(ballot);
+            state.promised = state.promised.max(ballot);
             if let Some(value) = vote {
-                word.voted = word.voted.max(ballot);
+                state.voted = state.voted.max(ballot);
                 let acceptors = &self.acceptors;
                 self.ledger
                     .check_voted((node, &key), (ballot, value), |some| is_majority(some, acceptors))?;
@@ -150,12 +150,12 @@ impl Invariants {
                     ));
                 }
                 self.ledger.check_proposed(key, *ballot, *value)?;
-                let words = self.durable.get(key).into_iter().flatten();
-                let words = words.map(|(node, word)| (*node, word.promised));
+                let states = self.durable.get(key).into_iter().flatten();
+                let states = states.map(|(node, state)| (*node, state.promised));
                 let lost = self.lost.get(key).into_iter().flatten();
                 let lost = lost.map(|(node, ballot)| (*node, *ballot));
-                // Those of lost disks last: nothing was promised since.
-                let promises = words.chain(lost).collect();
+                // Promises on wiped disks take precedence, because those nodes have made none since.
+                let promises = states.chain(lost).collect();
                 let acceptors = &self.acceptors;
                 self.ledger.shows_safe(key, (*ballot, *value), &promises, |some| {
                     is_majority(some, acceptors)
@@ -166,7 +166,7 @@ impl Invariants {
         }
     }
 
-    /// An acceptor promises or votes.
+    /// Checks and records a promise or vote.
     fn check_commitment(
         &mut self,
         node: NodeId,
@@ -174,15 +174,15 @@ impl Invariants {
         (ballot, vote): (Ballot, Option<u64>),
         at: Lsn,
     ) -> Result<(), Broken> {
-        let word = self
+        let state = self
             .current
             .entry(node)
             .or_default()
             .entry(key.clone())
             .or_default();
         let (verb, bound) = match vote {
-            None => ("promises", word.promised),
-            Some(_) => ("accepts in", word.promised.max(word.voted)),
+            None => ("promises", state.promised),
+            Some(_) => ("accepts in", state.promised.max(state.voted)),
         };
         if ballot < bound {
             return Err((
@@ -190,25 +190,25 @@ impl Invariants {
                 format!("it {verb} {ballot} for {key} after promising {bound}"),
             ));
         }
-        word.promised = word.promised.max(ballot);
+        state.promised = state.promised.max(ballot);
         if vote.is_some() {
-            word.voted = ballot;
+            state.voted = ballot;
         }
         self.pending.push(node, at, (key.clone(), ballot, vote));
         Ok(())
     }
 
-    /// A node is back: what it had said durably, it must still know.
+    /// Checks that a restarted node still has its durable promises and votes.
     fn check_recovered(&mut self, node: NodeId, paxos: &BasicPaxos) -> Result<(), Broken> {
-        // What was not durable is gone, and was told to nobody.
+        // Unsynced promises and votes are lost, but were never sent.
         self.pending.forget(node);
         let current = self.current.entry(node).or_default();
         current.clear();
-        for (key, words) in &self.durable {
-            let Some(word) = words.get(&node) else {
+        for (key, states) in &self.durable {
+            let Some(state) = states.get(&node) else {
                 continue;
             };
-            current.insert(key.clone(), *word);
+            current.insert(key.clone(), *state);
             let instance = paxos.instances().get(key);
             if instance.is_some_and(|instance| instance.chosen().is_some()) {
                 continue;
@@ -220,10 +220,10 @@ impl Invariants {
                 .accepted
                 .as_ref()
                 .map_or(Ballot::NONE, |(ballot, _)| *ballot);
-            if known.promised < word.promised || voted < word.voted {
+            if known.promised < state.promised || voted < state.voted {
                 let what = format!(
                     "it had promised {} for {key} and voted in {}, but restarted with {} and {voted}",
-                    word.promised, word.voted, known.promised
+                    state.promised, state.voted, known.promised
                 );
                 return Err((ACCEPTORS, what));
             }

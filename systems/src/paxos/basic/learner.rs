@@ -9,7 +9,7 @@ use crate::paxos::Ballot;
 use crate::replica::NodeId;
 
 impl BasicPaxos {
-    /// An acceptor told that it accepted.
+    /// Counts an acceptor's vote.
     pub(super) fn on_accepted(&mut self, from: NodeId, key: Key, ballot: Ballot, offer: Offer, cx: &mut Cx) {
         if !self.acceptors.contains(&from) {
             return;
@@ -44,7 +44,7 @@ impl BasicPaxos {
         }
     }
 
-    /// Another node told what is chosen.
+    /// Learns the chosen value from another node.
     pub(super) fn on_chosen(&mut self, key: Key, ballot: Ballot, offer: Offer, cx: &mut Cx) {
         if self
             .instances
@@ -75,7 +75,7 @@ impl BasicPaxos {
             cx,
         );
         if proposed {
-            // Who hears it need not count votes, which may be lost on the way.
+            // Announce the value, because other learners may have missed votes.
             for node in self.nodes.clone().iter().filter(|node| **node != self.me) {
                 let (key, offer) = (key.clone(), offer.clone());
                 cx.send_now(*node, Message::Chosen { key, ballot, offer });

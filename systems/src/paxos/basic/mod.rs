@@ -52,9 +52,9 @@ pub struct BasicPaxos {
     identity: Identity,
     registration: Registration,
     instances: BTreeMap<Key, Instance>,
-    /// The registers that somebody waits for.
+    /// The registers with pending requests.
     busy: BTreeSet<Key>,
-    /// How many wait.
+    /// The number of pending requests.
     waiting: usize,
     /// How many registers are known to be written.
     decided: u64,
@@ -69,20 +69,20 @@ pub struct Instance {
     /// The last round that this proposer used, or heard of.
     round: u64,
     acceptor: Acceptor,
-    /// What is chosen, with a ballot in which it was.
+    /// The chosen value, and a ballot in which it was chosen.
     chosen: Option<Vote>,
     /// The votes that the learner has heard of.
     votes: Vec<(NodeId, Ballot, Offer)>,
     attempt: Option<OpenBallot>,
-    /// Ballots that came to nothing.
+    /// The number of failed ballots.
     in_vain: u32,
-    /// Not before this is another ballot begun.
+    /// The end of the backoff before the next ballot.
     resume_at: Duration,
     waiting: Vec<WaitingClient>,
 }
 
 impl Instance {
-    /// What the first client that waits to write wants.
+    /// The value of the first pending write.
     fn wanted_value(&self) -> Option<Offer> {
         self.waiting.iter().find_map(|waiting| match &waiting.request {
             RegisterRequest::Propose(offer) => Some(offer.clone()),

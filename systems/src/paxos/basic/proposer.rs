@@ -12,10 +12,11 @@ use super::{BasicPaxos, Cx};
 use crate::paxos::Ballot;
 use crate::replica::NodeId;
 
-/// A disk that is not registered has so many rounds for itself, as a power of two, unless two names are almost the same.
+/// The number of low bits dropped from an unregistered disk's random ID to get its starting round. Two disks share
+/// rounds only if their IDs are very close.
 const ROUNDS_OF_A_DISK_BITS: u32 = 16;
 
-/// How often the longest back-off doubles.
+/// The maximum number of times that the backoff limit doubles.
 const MAX_DOUBLINGS: u32 = 5;
 
 /// A ballot in progress.
@@ -39,7 +40,7 @@ pub enum BallotPhase {
 }
 
 impl BasicPaxos {
-    /// Begins a ballot for a register that somebody waits for.
+    /// Starts a ballot if the register is undecided and has pending requests.
     pub(super) fn begin_ballot(&mut self, key: &Key, cx: &mut Cx) {
         let before = self.round_before_first();
         let instance = self.instances.entry(key.clone()).or_default();
@@ -76,8 +77,8 @@ impl BasicPaxos {
         }
     }
 
-    /// The round after which this proposer begins. A disk that is not known by the others may be a second one, whose
-    /// proposer does not know which rounds it used with the first: so it has rounds of its own, drawn with its name.
+    /// The round after which this proposer starts. An unregistered disk may replace one whose used rounds are unknown,
+    /// so it starts at a round derived from its random ID.
     fn round_before_first(&self) -> u64 {
         if self.identity.registered {
             0
@@ -147,7 +148,7 @@ impl BasicPaxos {
         }
     }
 
-    /// Proposes once a quorum has promised: what the promises demand, or else what a client wants.
+    /// Once a quorum has promised, proposes the highest reported vote, or else a client's value.
     fn propose_when_promised(&mut self, key: &Key, cx: &mut Cx) {
         let acceptors = self.acceptors.len();
         let Some(instance) = self.instances.get_mut(key) else {
@@ -173,7 +174,7 @@ impl BasicPaxos {
         }
         let adopted = self.rules.value_to_adopt(&reports);
         let adopted = adopted
-            .and_then(|place| promises[place].1.clone())
+            .and_then(|index| promises[index].1.clone())
             .map(|(_, offer)| offer);
         if adopted.is_some() {
             self.rules.reach(Place::ValueAdopted as u8);
@@ -183,7 +184,7 @@ impl BasicPaxos {
                 let proposes = wish.is_some() || self.rules.read_proposes(true);
                 if !proposes {
                     instance.attempt = None;
-                    self.answer_looking(key, Some(&offer), cx);
+                    self.answer_readers(key, Some(&offer), cx);
                     self.begin_ballot(key, cx);
                     return;
                 }
@@ -201,7 +202,7 @@ impl BasicPaxos {
                         if let Some(instance) = self.instances.get_mut(key) {
                             instance.attempt = None;
                         }
-                        // Those who came meanwhile want a ballot of their own.
+                        // Reads that arrived during this ballot need a new one.
                         self.begin_ballot(key, cx);
                     }
                 }
@@ -235,8 +236,8 @@ impl BasicPaxos {
         }
     }
 
-    /// Leaves a ballot and waits a while, longer and longer, so that two proposers do not disturb each other for ever
-    /// (Paxos Made Simple §2.4).
+    /// Abandons a ballot with randomized exponential backoff, so that duelling proposers do not livelock (Paxos Made
+    /// Simple §2.4).
     fn give_up(&mut self, key: &Key, cx: &mut Cx) {
         let Some(instance) = self.instances.get_mut(key) else {
             return;
@@ -256,7 +257,7 @@ impl BasicPaxos {
         self.arm_retry(cx);
     }
 
-    /// Looks after the registers that somebody waits for.
+    /// Times out requests and ballots, and starts new ballots after their backoff.
     pub(super) fn retry(&mut self, cx: &mut Cx) {
         let keys: Vec<Key> = self.busy.iter().cloned().collect();
         for key in keys {
@@ -278,7 +279,7 @@ impl BasicPaxos {
         self.arm_retry(cx);
     }
 
-    /// The timer runs out when the next of these things is due.
+    /// Arms the timer for the earliest request deadline, ballot deadline or end of a backoff.
     pub(super) fn arm_retry(&mut self, cx: &mut Cx) {
         let due = self.busy.iter().filter_map(|key| {
             let instance = self.instances.get(key)?;

@@ -20,7 +20,7 @@ struct SnapshotContents {
     registers: Vec<StoredRegister>,
 }
 
-/// A register, as a snapshot holds it: of one that is decided nothing but that.
+/// A register in a snapshot. The promise and vote are omitted once a value is chosen.
 #[derive(Serialize, Deserialize)]
 struct StoredRegister {
     key: Key,
@@ -106,13 +106,13 @@ impl BasicPaxos {
         Ok(identity)
     }
 
-    /// Writes a record; after many, the whole state, which makes them superfluous.
+    /// Appends a record and counts it towards the next snapshot.
     pub(super) fn write(&mut self, record: Record, cx: &mut Cx) {
         cx.append(record);
         self.records += 1;
     }
 
-    /// Writes the whole state anew once enough records were written since the last time.
+    /// Takes a snapshot once enough records were written since the last one.
     pub(super) fn snapshot_when_due(&mut self, cx: &mut Cx) {
         let every = self.settings.snapshot_every;
         if every == 0 || self.records < every {

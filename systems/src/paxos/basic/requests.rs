@@ -9,7 +9,7 @@ use super::{BasicPaxos, Cx};
 use crate::api::{Command, Failure, Reply, Request, Response, Session, Value};
 use crate::replica::RequestId;
 
-/// The most requests that may wait at a node; more are refused.
+/// The maximum number of pending requests at a node. Further ones are rejected.
 const MAX_WAITING: usize = 20_000;
 
 /// The version of a register that is written: it changes once.
@@ -18,11 +18,11 @@ const WRITTEN_VERSION: u64 = 1;
 /// A client's request for a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RegisterRequest {
-    /// To write this, if nothing is written yet.
+    /// Writes this value if the register is unwritten.
     Propose(Offer),
-    /// To know what is written.
+    /// Reads the value.
     Read,
-    /// To replace what is written, if it is this: which never happens.
+    /// A compare-and-set that expects this non-nil value. It always fails, because registers are write-once.
     Compare(Value),
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct WaitingClient {
     pub(crate) id: RequestId,
     pub(crate) request: RegisterRequest,
     pub(crate) deadline: Duration,
-    /// It came before the ballot that is under way began.
+    /// Whether it arrived before the current ballot started.
     pub(crate) joined: bool,
     /// Its proposal was sent to acceptors.
     pub(crate) sent: bool,
@@ -105,7 +105,7 @@ impl BasicPaxos {
         }
     }
 
-    /// What is chosen is known: everybody is told.
+    /// Responds to all pending requests once the chosen value is known.
     pub(super) fn answer_waiting(&mut self, key: &Key, cx: &mut Cx) {
         let Some(instance) = self.instances.get_mut(key) else {
             return;
@@ -125,21 +125,23 @@ impl BasicPaxos {
         }
     }
 
-    /// A quorum has promised a ballot and none of it has voted: when it was asked, nothing was chosen. That answers
-    /// those who asked before, and do not want to write.
+    /// A quorum promised without reporting a vote, so no value was chosen when the ballot started. Responds to the
+    /// non-writing requests that arrived before then.
     pub(super) fn answer_unwritten(&mut self, key: &Key, cx: &mut Cx) {
-        self.answer_looking(key, None, cx);
+        self.answer_readers(key, None, cx);
     }
 
-    /// Answers those of the ballot under way that only look, with what was found.
-    pub(super) fn answer_looking(&mut self, key: &Key, found: Option<&Offer>, cx: &mut Cx) {
+    /// Responds with `found` to the non-writing requests that arrived before the current ballot.
+    pub(super) fn answer_readers(&mut self, key: &Key, found: Option<&Offer>, cx: &mut Cx) {
         let Some(instance) = self.instances.get_mut(key) else {
             return;
         };
-        let looks = |waiting: &WaitingClient| {
+        let is_reader = |waiting: &WaitingClient| {
             waiting.joined && !matches!(waiting.request, RegisterRequest::Propose(_))
         };
-        let (done, left) = std::mem::take(&mut instance.waiting).into_iter().partition(looks);
+        let (done, left) = std::mem::take(&mut instance.waiting)
+            .into_iter()
+            .partition(is_reader);
         instance.waiting = left;
         let done: Vec<WaitingClient> = done;
         self.waiting -= done.len();
@@ -209,7 +211,7 @@ impl BasicPaxos {
         }
     }
 
-    /// What is said rests on what a quorum has on disk: nothing to wait for.
+    /// Responds without waiting for an fsync: results depend only on state that is durable on a quorum.
     pub(super) fn answer_client(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
         let response = Response {
             node: self.me,

@@ -22,8 +22,8 @@ pub struct Vote {
 }
 
 impl Paxos {
-    /// Whether this node may promise and vote where it is known by `expected` (none for an initial member); one that
-    /// may not stays silent.
+    /// Whether this node may promise and vote, given the disk that a configuration expects (`None` for an initial
+    /// member). If not, it does not respond.
     pub(super) fn may_use_vote(&self, expected: Option<Disk>) -> bool {
         let may = self.rules.may_use_vote(self.is_known_by(expected));
         if !may {
@@ -32,7 +32,7 @@ impl Paxos {
         may
     }
 
-    /// Whether its disk is the one by which it is known (none for an initial member, whose disk is registered).
+    /// Whether this node has the expected disk. For an initial member (`None`), its disk must be registered.
     pub(super) fn is_known_by(&self, expected: Option<Disk>) -> bool {
         match expected {
             Some(disk) => disk == self.identity.disk,
@@ -40,7 +40,7 @@ impl Paxos {
         }
     }
 
-    /// Whether its disk is the only one that it had as a member from the start.
+    /// Whether its disk is registered as its first. Only initial members need to register.
     pub(super) fn is_registered(&self) -> bool {
         self.identity.registered || !self.initial.voters.contains(&self.me)
     }
@@ -77,7 +77,7 @@ impl Paxos {
         self.report_accepted(from, ballot, first, cx);
     }
 
-    /// Promises a higher ballot: whoever leads in a lower one does not lead this node any more.
+    /// Promises a higher ballot.
     pub(super) fn promise(&mut self, ballot: Ballot, cx: &mut Cx) {
         self.promised = ballot;
         self.covered = self.highest_accepted();
@@ -86,19 +86,19 @@ impl Paxos {
             ballot,
             at: cx.written(),
         });
-        self.be_bound(ballot, cx);
+        self.abandon_lower_ballots(ballot, cx);
     }
 
-    /// What follows from a higher ballot, promised or accepted: nobody leads this node in a lower one any more, and no
-    /// lease of a lower one counts, since who leads in this one does not wait for it.
-    fn be_bound(&mut self, ballot: Ballot, cx: &mut Cx) {
+    /// Drops the leader, candidacy and read lease of lower ballots after a higher one is promised or accepted. The new
+    /// leader will not wait for this node's old lease.
+    fn abandon_lower_ballots(&mut self, ballot: Ballot, cx: &mut Cx) {
         self.round = self.round.max(ballot.round);
         self.leader = None;
         self.read_lease = None;
         self.stop_leading_below(ballot, cx);
     }
 
-    /// Tells a proposer what it has accepted.
+    /// Sends a Promise with the votes from slot `first` on.
     pub(super) fn report_accepted(&mut self, to: NodeId, ballot: Ballot, first: Slot, cx: &mut Cx) {
         let trimmed = self.rules.reported_trim(self.trimmed);
         if self.trimmed >= first {
@@ -157,7 +157,7 @@ impl Paxos {
         }
     }
 
-    /// Accepts, if that is allowed. What is trimmed is chosen already, and not accepted again.
+    /// Accepts a value if the promise allows it. Trimmed slots are already chosen, and are rejected.
     pub(super) fn vote(&mut self, slot: Slot, ballot: Ballot, value: Value, cx: &mut Cx) -> bool {
         let promised = if slot > self.covered {
             self.rules.promise_for_new_slot(self.promised)
@@ -175,7 +175,7 @@ impl Paxos {
         }
         if ballot > self.promised {
             self.promised = ballot;
-            self.be_bound(ballot, cx);
+            self.abandon_lower_ballots(ballot, cx);
         }
         let digest = value.digest();
         let at = cx.append(Record::Accepted {

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_configuration_decides_the_slots_from_its_first_on() {
+    fn configuration_applies_from_its_effective_slot() {
         let config = |voters: &[u16]| Config::initial(&voters.iter().map(|n| NodeId(*n)).collect::<Vec<_>>());
         let mut configs = Configs::new(config(&[1, 2, 3]));
         configs.push(15, config(&[1, 2, 3, 4]));

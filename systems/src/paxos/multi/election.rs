@@ -15,7 +15,7 @@ use crate::paxos::Ballot;
 use crate::replica::NodeId;
 
 impl Paxos {
-    /// Draws a new election timeout.
+    /// Chooses a new random election timeout.
     pub(super) fn arm_election(&self, cx: &mut Cx) {
         let shortest = self.settings.election_timeout.as_micros() as u64;
         let timeout = cx.rng.random_range(shortest..=2 * shortest);
@@ -59,7 +59,7 @@ impl Paxos {
         self.report_accepted(self.me, ballot, from, cx);
     }
 
-    /// Asks those for their promise who have not given it.
+    /// Sends Prepare to the acceptors that have not promised yet.
     pub(super) fn send_prepares(&self, cx: &mut Cx) {
         let (ballot, from, reports, transfer) = match &self.state {
             State::Candidate(candidate) => (
@@ -84,7 +84,7 @@ impl Paxos {
         }
     }
 
-    /// Everybody who decides a slot from the next one on, each with the disk by which it is known.
+    /// The acceptors of the current and pending configurations, each with its expected disk.
     pub(super) fn acceptors(&self) -> BTreeMap<NodeId, Option<u64>> {
         let configs = self.configs.in_force_from(self.executed() + 1);
         let voters = configs.flat_map(|config| {
@@ -96,17 +96,17 @@ impl Paxos {
         voters.collect()
     }
 
-    /// The disk by which a node is known that decides a slot from the next one on; none for one that decides none.
+    /// A node's expected disk, or `None` if it is not an acceptor of a current or pending configuration.
     pub(super) fn acceptor_disk(&self, node: NodeId) -> Option<Option<u64>> {
         let configs = self.configs.in_force_from(self.executed() + 1);
         let latest = configs.filter(|config| config.voters.contains(&node)).last();
         latest.map(|config| config.disks.get(&node).copied())
     }
 
-    /// Whether a quorum of every configuration that decides a slot from the next one on does so.
-    pub(super) fn all_quorums_agree(&self, does: impl Fn(NodeId) -> bool) -> bool {
+    /// Whether `agrees` holds for a quorum of every current and pending configuration.
+    pub(super) fn all_quorums_agree(&self, agrees: impl Fn(NodeId) -> bool) -> bool {
         let mut configs = self.configs.in_force_from(self.executed() + 1);
-        configs.all(|config| config.agrees_by(&does))
+        configs.all(|config| config.agrees_by(&agrees))
     }
 
     pub(super) fn on_promise(
@@ -156,7 +156,7 @@ impl Paxos {
         };
         let executed = self.executed();
         let recovered_to = reports.highest_slot().max(reports.trimmed).max(from - 1);
-        // Whoever has not promised may read by a lease of an earlier leader, also one that has been removed since.
+        // A node that has not promised may hold an earlier leader's read lease, even if it has since been removed.
         let nodes = self.nodes.iter().copied();
         let unbound = nodes.filter(|node| !reports.from.contains(node));
         let until = cx.now + self.settings.election_timeout;
@@ -213,7 +213,7 @@ impl Paxos {
         }
     }
 
-    /// Goes on with a higher ballot that nobody has promised: only a planted mistake does.
+    /// Continues in a higher ballot without phase 1. Only a mutant does so.
     fn raise_ballot(&mut self, cx: &mut Cx) {
         self.round += 1;
         let ballot = Ballot {
@@ -234,7 +234,7 @@ impl Paxos {
         }
     }
 
-    /// Stops leading, or wanting to, in a ballot below this one.
+    /// Ends any leadership or candidacy in a lower ballot.
     pub(super) fn stop_leading_below(&mut self, ballot: Ballot, cx: &mut Cx) {
         match &self.state {
             State::Leader(leader) if leader.ballot < ballot => self.step_down(cx),
@@ -243,7 +243,7 @@ impl Paxos {
         }
     }
 
-    /// Stops leading. What was proposed may be chosen all the same; what waits for a slot will not.
+    /// Stops leading. Proposed commands may still be chosen, but queued ones will not.
     pub(super) fn step_down(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = std::mem::replace(&mut self.state, State::Follower) else {
             return;

@@ -25,7 +25,7 @@ impl Paxos {
         let recovered = self.is_recovered();
         let replicas = self.settings.reads == ReadMode::Replicas;
         let length = self.settings.election_timeout;
-        // Out of order, perhaps: clients are told when what is before it is chosen too.
+        // Include slots chosen out of order, whose clients get a response as soon as the gaps are filled.
         let last = self.chosen.last_key_value();
         let chosen = last.map_or(executed, |(slot, _)| executed.max(*slot));
         let State::Leader(leader) = &mut self.state else {
@@ -33,8 +33,8 @@ impl Paxos {
         };
         leader.round += 1;
         let number = leader.round;
-        let told = leader.peers.iter().filter(|_| replicas);
-        let clocks = told.filter_map(|(node, peer)| Some((*node, peer.clock?)));
+        let peers = leader.peers.iter().filter(|_| replicas);
+        let clocks = peers.filter_map(|(node, peer)| Some((*node, peer.clock?)));
         leader.rounds.push_back(Round {
             number,
             began: cx.now,
@@ -43,8 +43,8 @@ impl Paxos {
         if leader.rounds.len() > REMEMBERED_ROUNDS {
             leader.rounds.pop_front();
         }
-        // A lease counts from what the reader's clock showed before a round that a quorum has answered since: whoever
-        // is elected later is elected later than that.
+        // A lease starts at a reading of the holder's clock from before a confirmed round, so any later leader is
+        // elected after the lease started.
         let confirmed = leader
             .rounds
             .iter()
@@ -52,7 +52,7 @@ impl Paxos {
             .cloned();
         for node in members.into_iter().filter(|node| *node != self.me) {
             let config = self.configs.for_slot(executed + 1);
-            // What one never accepts that has lost its disk would wait for its lease, again and again.
+            // No lease for a wiped node: it accepts nothing, so writes would keep waiting for its lease to expire.
             let disk = config.disks.get(&node).copied();
             let votes = leader.peers.get(&node).is_some_and(|peer| peer.may_vote(disk));
             let voter = votes && config.voters.contains(&node);
@@ -60,11 +60,11 @@ impl Paxos {
                 .as_ref()
                 .filter(|_| recovered && voter && !leader.handed_over)
                 .and_then(|round| round.clocks.get(&node).copied())
-                // One that is over is not worth waiting for.
-                .filter(|(_, told)| cx.now < *told + length);
-            if let Some((_, told)) = grant {
+                // Do not grant a lease that has already expired.
+                .filter(|(_, received_at)| cx.now < *received_at + length);
+            if let Some((_, received_at)) = grant {
                 let until = leader.readers.entry(node).or_default();
-                *until = (*until).max(told + length);
+                *until = (*until).max(received_at + length);
             }
             let message = Message::Heartbeat {
                 ballot: leader.ballot,
@@ -78,11 +78,11 @@ impl Paxos {
 
     /// The heartbeat timer.
     pub(super) fn heartbeat(&mut self, cx: &mut Cx) {
-        let patience = 2 * self.settings.election_timeout;
+        let timeout = 2 * self.settings.election_timeout;
         let State::Leader(leader) = &self.state else {
             return;
         };
-        if cx.now.saturating_sub(leader.heard_quorum) > patience || self.waits_in_vain(patience, cx.now) {
+        if cx.now.saturating_sub(leader.heard_quorum) > timeout || self.catch_up_stalled(timeout, cx.now) {
             self.step_down(cx);
             return;
         }
@@ -92,9 +92,9 @@ impl Paxos {
         cx.arm(Timer::Heartbeat, self.settings.heartbeat);
     }
 
-    /// Whether it gets nowhere with what others have forgotten: whoever could tell it may be gone. The promises for a
-    /// later ballot come from those who are left.
-    fn waits_in_vain(&mut self, patience: Duration, now: Duration) -> bool {
+    /// Whether the leader is stuck fetching slots that others have trimmed. The nodes that have them may be gone, and a
+    /// new ballot would get its promises from the remaining nodes.
+    fn catch_up_stalled(&mut self, timeout: Duration, now: Duration) -> bool {
         let bytes = self.incoming.as_ref().map_or(0, IncomingSnapshot::next_offset);
         let progress = (self.executed(), bytes);
         let State::Leader(leader) = &mut self.state else {
@@ -103,7 +103,7 @@ impl Paxos {
         if progress.0 >= leader.reports.trimmed || progress != leader.caught_up.0 {
             leader.caught_up = (progress, now);
         }
-        now.saturating_sub(leader.caught_up.1) > patience
+        now.saturating_sub(leader.caught_up.1) > timeout
     }
 
     /// A leader of this ballot is alive.
@@ -179,7 +179,7 @@ impl Paxos {
         peer.executed = peer.executed.max(executed);
         peer.disk = Some(disk);
         peer.registered = registered;
-        // Whoever lost its disk may have promised another leader, and confirms nothing.
+        // A wiped node may have promised another leader, so it cannot confirm a round.
         if peer.may_vote(known_by) {
             peer.confirmed = peer.confirmed.max(round);
         }
@@ -190,7 +190,7 @@ impl Paxos {
         self.confirm_rounds(cx);
     }
 
-    /// Which rounds has a quorum answered?
+    /// Records the latest heartbeat round that a quorum has acknowledged.
     pub(super) fn confirm_rounds(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = &self.state else {
             return;
@@ -203,7 +203,7 @@ impl Paxos {
         }
     }
 
-    /// The members are others: who has answered until now may be no quorum of them.
+    /// Recomputes the confirmed round after a membership change, because the old quorum may no longer be one.
     pub(super) fn confirm_anew(&mut self) {
         let confirmed = self.confirmed_after(0).unwrap_or(0);
         if let State::Leader(leader) = &mut self.state {
@@ -211,7 +211,7 @@ impl Paxos {
         }
     }
 
-    /// The last round that a quorum of every configuration from the next slot on has answered, of those after this one.
+    /// The latest round after `round` that a quorum of every current and pending configuration has acknowledged.
     fn confirmed_after(&self, round: u64) -> Option<u64> {
         let State::Leader(leader) = &self.state else {
             return None;
@@ -219,18 +219,19 @@ impl Paxos {
         let answered =
             |round| self.all_quorums_agree(|node| node == self.me || leader.has_answered(node, round));
         let rounds = leader.rounds.iter().rev().map(|round| round.number);
-        let mut news = rounds.take_while(|later| *later > round);
-        news.find(|round| answered(*round))
+        let mut newer_rounds = rounds.take_while(|later| *later > round);
+        newer_rounds.find(|round| answered(*round))
     }
 
-    /// Whether everything that earlier leaders may have got chosen is executed: what a quorum of those told who decide
-    /// from the next slot on, who may be others than those that it was elected by.
+    /// Whether all slots that earlier leaders may have got chosen are executed. This needs promises from quorums of the
+    /// current and pending configurations, which may differ from those that elected this leader.
     pub(super) fn is_recovered(&self) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        let told = leader.recovered_to.max(leader.reports.highest_slot());
-        self.machine.applied() >= told && self.all_quorums_agree(|node| leader.reports.from.contains(&node))
+        let reported = leader.recovered_to.max(leader.reports.highest_slot());
+        self.machine.applied() >= reported
+            && self.all_quorums_agree(|node| leader.reports.from.contains(&node))
     }
 
     /// The last executed slot.

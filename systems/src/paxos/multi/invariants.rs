@@ -22,16 +22,16 @@ use crate::skeleton::Unsynced;
 
 /// P-I6 for whole replicas: a gap-free prefix of the same decrees, and so equal states (PMMC §2).
 const EXECUTION: (&str, &str) = ("P-I6", "equal executions");
-/// P-I7: nobody begins to lead beside a lease (Paxos Made Live §5.2).
+/// P-I7: no other node becomes leader during a lease (Paxos Made Live §5.2).
 const LEASE: (&str, &str) = ("P-I7", "one lease");
-/// P-I8: only what a snapshot covers is trimmed, and an acceptor says so.
+/// P-I8: only slots that a snapshot covers are trimmed, and acceptors report them as trimmed.
 const TRIMMING: (&str, &str) = ("P-I8", "trimming");
 /// P-I10: a request takes effect once (PMMC §2.1).
 const ONCE: (&str, &str) = ("P-I10", "at most once");
-/// P-I11: a read sees everything that was answered before it came.
+/// P-I11: a read sees every write that was acknowledged before it was invoked.
 const READS: (&str, &str) = ("P-I11", "linearizable reads");
 
-/// P-I12: the members are changed from those in force, one change after the other (PMMC §4.4).
+/// P-I12: membership changes happen one at a time, each based on the active configuration (PMMC §4.4).
 const MEMBERS: (&str, &str) = ("P-I12", "one membership change at a time");
 
 /// The replicas' executions, by their traces.
@@ -112,7 +112,7 @@ impl Commitments {
 }
 
 /// An acceptor's statement, which counts once it is durable: a promise, or a vote for a value in a slot.
-type Said = (Ballot, Option<(Slot, u64)>);
+type Statement = (Ballot, Option<(Slot, u64)>);
 
 /// Checks a cluster's invariants.
 #[derive(Clone, Debug)]
@@ -121,14 +121,14 @@ pub struct Invariants {
     configs: Configs,
     ledger: Ledger<Slot>,
     requested: BTreeSet<u64>,
-    /// What each acceptor has said durably, and in this incarnation.
+    /// Each acceptor's durable commitments. `current` also includes the unsynced ones.
     durable: BTreeMap<NodeId, Commitments>,
     current: BTreeMap<NodeId, Commitments>,
-    pending: Unsynced<Said>,
-    /// What was promised on disks that are lost, by nodes that have not joined again since: they are silent.
+    pending: Unsynced<Statement>,
+    /// The promises on wiped disks. They hold until the node rejoins, because it does not respond until then.
     lost: BTreeMap<NodeId, Ballot>,
     executions: Executions,
-    /// The highest ballot in which anybody led, and who.
+    /// The highest ballot that had a leader, and that leader.
     leader: (Ballot, Option<NodeId>),
     acknowledged: Slot,
     floors: FxHashMap<(NodeId, RequestId), Slot>,
@@ -156,9 +156,9 @@ impl invariants::Invariants<Paxos> for Invariants {
 
     fn on_wiped(&mut self, node: NodeId) {
         self.pending.forget(node);
-        if let Some(word) = self.durable.remove(&node) {
+        if let Some(acceptor) = self.durable.remove(&node) {
             let lost = self.lost.entry(node).or_default();
-            *lost = (*lost).max(word.promised);
+            *lost = (*lost).max(acceptor.promised);
         }
     }
 
@@ -197,10 +197,10 @@ impl Invariants {
     /// Counts the statements that have become durable.
     fn promote_durable(&mut self, node: NodeId, durable: Lsn) -> Result<(), Broken> {
         while let Some((ballot, vote)) = self.pending.pop_durable(node, durable) {
-            let word = self.durable.entry(node).or_default();
-            word.promised = word.promised.max(ballot);
+            let acceptor = self.durable.entry(node).or_default();
+            acceptor.promised = acceptor.promised.max(ballot);
             if let Some((slot, value)) = vote {
-                word.votes.insert(slot, ballot);
+                acceptor.votes.insert(slot, ballot);
                 let config = self.configs.for_slot(slot);
                 self.ledger.check_voted((node, &slot), (ballot, value), |some| {
                     is_majority(some, &config.voters)
@@ -219,15 +219,15 @@ impl Invariants {
                 Ok(())
             }
             Trace::Promised { ballot, at } => {
-                let word = self.current.entry(node).or_default();
-                let promised = word.promised;
+                let acceptor = self.current.entry(node).or_default();
+                let promised = acceptor.promised;
                 if *ballot < promised {
                     return Err((
                         ACCEPTORS,
                         format!("it promises {ballot} after promising {promised}"),
                     ));
                 }
-                word.promised = *ballot;
+                acceptor.promised = *ballot;
                 self.pending.push(node, *at, (*ballot, None));
                 Ok(())
             }
@@ -237,14 +237,14 @@ impl Invariants {
                 value,
                 at,
             } => {
-                let word = self.current.entry(node).or_default();
-                let bound = word.promised.max(word.vote(*slot));
+                let acceptor = self.current.entry(node).or_default();
+                let bound = acceptor.promised.max(acceptor.vote(*slot));
                 if *ballot < bound {
                     let what = format!("it accepts in {ballot} for slot {slot} after promising {bound}");
                     return Err((ACCEPTORS, what));
                 }
-                word.promised = word.promised.max(*ballot);
-                word.votes.insert(*slot, *ballot);
+                acceptor.promised = acceptor.promised.max(*ballot);
+                acceptor.votes.insert(*slot, *ballot);
                 self.pending.push(node, *at, (*ballot, Some((*slot, *value))));
                 Ok(())
             }
@@ -280,7 +280,7 @@ impl Invariants {
                     })
             }
             Trace::Learned { slot, value } => self.ledger.check_learned(slot, *value),
-            // The first that executes it says who decides the slots from α later on; the rule is stated once more here.
+            // The first execution sets the acceptors from α slots later, computed independently of the rule under test.
             Trace::ConfigExecuted { slot, voters, .. } => {
                 let effective = slot + self.alpha;
                 let pending = self.configs.latest().0;
@@ -320,8 +320,11 @@ impl Invariants {
 
     /// The durable promises of all nodes, also on lost disks.
     fn promises(&self) -> BTreeMap<NodeId, Ballot> {
-        let said = self.durable.iter().map(|(node, word)| (*node, word.promised));
-        let mut promises: BTreeMap<NodeId, Ballot> = said.collect();
+        let on_disk = self
+            .durable
+            .iter()
+            .map(|(node, acceptor)| (*node, acceptor.promised));
+        let mut promises: BTreeMap<NodeId, Ballot> = on_disk.collect();
         for (node, lost) in &self.lost {
             let promised = promises.entry(*node).or_default();
             *promised = (*promised).max(*lost);
@@ -329,8 +332,8 @@ impl Invariants {
         promises
     }
 
-    /// Whether those who decide from now on have promised a ballot. Whoever knows only former members may begin to lead by
-    /// their promises, and gets nothing chosen until it has those of the present ones.
+    /// Whether quorums of the current and pending configurations have promised a ballot. A node with a stale
+    /// configuration can be elected by former members, but gets nothing chosen until the current ones promise.
     fn is_in_force(&self, ballot: Ballot) -> bool {
         let promises = self.promises().into_iter();
         let promised = promises
@@ -366,23 +369,23 @@ impl Invariants {
         Ok(())
     }
 
-    /// A node is back: what it had said durably, it must still know, but for what is trimmed.
+    /// Checks that a restarted node still has its durable promise and its untrimmed durable votes.
     fn check_recovered(&mut self, node: NodeId, paxos: &Paxos) -> Result<(), Broken> {
-        // What was not durable is gone, and was told to nobody.
+        // Unsynced promises and votes are lost, but were never sent.
         self.pending.forget(node);
-        let word = self.durable.entry(node).or_default();
+        let acceptor = self.durable.entry(node).or_default();
         let trimmed = paxos.trimmed();
-        word.votes = word.votes.split_off(&(trimmed + 1));
-        self.current.insert(node, word.clone());
-        if paxos.promised() < word.promised {
+        acceptor.votes = acceptor.votes.split_off(&(trimmed + 1));
+        self.current.insert(node, acceptor.clone());
+        if paxos.promised() < acceptor.promised {
             let what = format!(
                 "it had promised {}, but restarted with {}",
-                word.promised,
+                acceptor.promised,
                 paxos.promised()
             );
             return Err((ACCEPTORS, what));
         }
-        for (slot, ballot) in &word.votes {
+        for (slot, ballot) in &acceptor.votes {
             let known = paxos
                 .accepted()
                 .get(slot)
@@ -453,7 +456,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_of_former_members_leads_beside_no_lease() {
+    fn leader_elected_by_former_members_does_not_violate_a_lease() {
         let members: Vec<NodeId> = (1..=5).map(NodeId).collect();
         let cluster = Cluster {
             nodes: members.clone(),
@@ -462,19 +465,19 @@ mod tests {
             mutant: None,
             traitors: BTreeMap::new(),
         };
-        let mut watch = Invariants::new(&cluster);
-        watch.configs.push(10, Config::initial(&members[..3]));
-        watch.acknowledged = 20;
+        let mut checker = Invariants::new(&cluster);
+        checker.configs.push(10, Config::initial(&members[..3]));
+        checker.acknowledged = 20;
         let ballot = |node| Ballot {
             round: 7,
             node: NodeId(node),
         };
-        watch.leader = (ballot(2), Some(NodeId(2)));
+        checker.leader = (ballot(2), Some(NodeId(2)));
         let mut reads = |promised: &[u16]| {
             for node in promised {
-                watch.durable.entry(NodeId(*node)).or_default().promised = ballot(2);
+                checker.durable.entry(NodeId(*node)).or_default().promised = ballot(2);
             }
-            watch.check_served(NodeId(1), RequestId(1), 20, Some(ballot(1)))
+            checker.check_served(NodeId(1), RequestId(1), 20, Some(ballot(1)))
         };
         assert_eq!(reads(&[2, 4, 5]), Ok(()), "n2 cannot get anything chosen");
         assert_eq!(reads(&[3]).map_err(|(name, _)| name), Err(LEASE));

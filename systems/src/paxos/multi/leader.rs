@@ -12,15 +12,15 @@ use super::{Cx, Paxos, State};
 use crate::paxos::Ballot;
 use crate::replica::{NodeId, RequestId};
 
-/// How many rounds of heartbeats a leader remembers the beginning of.
+/// The number of heartbeat rounds whose start times a leader keeps.
 pub(super) const REMEMBERED_ROUNDS: usize = 64;
 
-/// The votes that promises reported: for each slot the vote of the highest ballot, and what is forgotten.
+/// The merged promises: each slot's vote with the highest ballot, and the highest trimmed slot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reports {
     pub(crate) votes: BTreeMap<Slot, (Ballot, Value)>,
     pub(crate) trimmed: Slot,
-    /// Whose promises.
+    /// The acceptors that have promised.
     pub(crate) from: BTreeSet<NodeId>,
 }
 
@@ -50,7 +50,7 @@ pub(crate) struct Candidate {
     pub(crate) transfer: bool,
 }
 
-/// A slot for which a leader has proposed and not a quorum accepted.
+/// A slot that is proposed but not yet chosen.
 #[derive(Clone, Debug)]
 pub(crate) struct OpenSlot {
     pub(crate) value: Value,
@@ -63,7 +63,7 @@ pub(crate) struct Leader {
     pub(crate) ballot: Ballot,
     pub(crate) from: Slot,
     pub(crate) reports: Reports,
-    /// Up to here an earlier leader may have got something chosen.
+    /// The last slot in which an earlier leader may have got a value chosen.
     pub(crate) recovered_to: Slot,
     /// The next slot to propose in.
     pub(crate) next: Slot,
@@ -72,7 +72,7 @@ pub(crate) struct Leader {
     pub(crate) queue: VecDeque<QueuedCommand>,
     /// Proposals that are to be sent.
     pub(crate) outbox: Vec<(Slot, Value)>,
-    /// The last notice that was sent.
+    /// The slot in the last commit notice sent.
     pub(crate) last_notice: Slot,
     pub(crate) peers: BTreeMap<NodeId, Peer>,
     pub(crate) round: u64,
@@ -80,15 +80,15 @@ pub(crate) struct Leader {
     pub(crate) rounds: VecDeque<Round>,
     /// When a quorum was heard last.
     pub(crate) heard_quorum: Duration,
-    /// How far it is with what others have forgotten (slot, bytes of a snapshot), and since when.
+    /// Progress in fetching trimmed slots, as (executed slot, snapshot bytes), and when it was recorded.
     pub(crate) caught_up: ((Slot, u64), Duration),
     pub(crate) reads: VecDeque<super::reads::LeaderRead>,
-    /// Until when others may read by a lease, on this node's clock.
+    /// The expiry of each replica's read lease, on this node's clock.
     pub(crate) readers: BTreeMap<NodeId, Duration>,
     pub(crate) change: Option<MembershipChange>,
-    /// Another node was told to lead, for this client, and until when that is waited for.
+    /// The request and deadline of a pending leadership transfer.
     pub(crate) handing_over: Option<(RequestId, Duration)>,
-    /// Another node was told to lead, in this ballot: leases are of no use any more.
+    /// Whether a transfer was started in this ballot, which makes leases unsafe.
     pub(crate) handed_over: bool,
 }
 
@@ -104,16 +104,16 @@ impl Leader {
 pub(crate) struct Peer {
     /// The last round that it answered.
     pub(crate) confirmed: u64,
-    /// Its clock, as it told it last, and when that came.
+    /// Its last reported clock reading, and the local time at which that arrived.
     pub(crate) clock: Option<(ClockReading, Duration)>,
     pub(crate) executed: Slot,
     pub(crate) disk: Option<u64>,
-    /// Whether it may vote as a member from the start.
+    /// Whether it may vote as an initial member.
     pub(crate) registered: bool,
 }
 
 impl Peer {
-    /// Whether it accepts what it is sent, if it is known by this disk.
+    /// Whether it may vote, given the disk that the configuration expects.
     pub(super) fn may_vote(&self, known_by: Option<u64>) -> bool {
         known_by.map_or(self.registered, |disk| self.disk == Some(disk))
     }
@@ -124,12 +124,12 @@ impl Peer {
 pub(crate) struct Round {
     pub(crate) number: u64,
     pub(crate) began: Duration,
-    /// The others' clocks, as they had told them by then, and when.
+    /// Each peer's last clock reading when the round started, with its arrival time.
     pub(crate) clocks: BTreeMap<NodeId, (ClockReading, Duration)>,
 }
 
 impl Paxos {
-    /// Proposes whatever may be proposed now: what earlier leaders may have got chosen first, then clients' commands.
+    /// Proposes in all available slots: values recovered in phase 1 first, then client commands.
     pub(super) fn propose_pending(&mut self, cx: &mut Cx) {
         while let Some((slot, value)) = self.next_proposal() {
             self.propose(slot, value, cx);
@@ -145,7 +145,7 @@ impl Paxos {
         leader.next = leader.next.max(executed + 1);
         let slot = leader.next;
         if slot <= leader.reports.trimmed {
-            // Others have forgotten what is chosen there, and must tell it.
+            // An acceptor has trimmed this slot, so its chosen value must be fetched.
             self.rules.reach(Place::CaughtUpBehindTrim as u8);
             return None;
         }
@@ -174,7 +174,7 @@ impl Paxos {
         } else if let Some(queued) = leader.queue.pop_front() {
             queued.assign_slot(slot, &mut self.requests)
         } else if slot < self.configs.latest().0 {
-            // What sets the members is to come into force soon.
+            // Pad with no-ops so that the pending configuration takes effect.
             Decree::Noop.into()
         } else {
             return None;
@@ -212,7 +212,7 @@ impl Paxos {
         }
     }
 
-    /// Sends what was proposed in this step, or else that more is chosen.
+    /// Sends this step's proposals, or else a commit notice if more slots were executed.
     pub(super) fn flush(&mut self, cx: &mut Cx) {
         let commit = self.executed();
         let State::Leader(leader) = &mut self.state else {
@@ -220,9 +220,9 @@ impl Paxos {
         };
         let ballot = leader.ballot;
         let outbox = std::mem::take(&mut leader.outbox);
-        let news = commit > leader.last_notice;
+        let commit_advanced = commit > leader.last_notice;
         leader.last_notice = leader.last_notice.max(commit);
-        if outbox.is_empty() && !news {
+        if outbox.is_empty() && !commit_advanced {
             return;
         }
         let acceptors = self.acceptors();
@@ -246,7 +246,7 @@ impl Paxos {
                         cx.send_now(*node, message);
                     }
                 }
-                _ if news => cx.send_now(*node, Message::Commit { ballot, commit }),
+                _ if commit_advanced => cx.send_now(*node, Message::Commit { ballot, commit }),
                 _ => {}
             }
         }
@@ -268,7 +268,7 @@ impl Paxos {
         }
     }
 
-    /// Calls chosen what a quorum has accepted, and every replica that may read by a lease.
+    /// Marks slots as chosen once a quorum and all holders of read leases have accepted them.
     pub(super) fn choose(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -299,7 +299,7 @@ impl Paxos {
         }
     }
 
-    /// Sends again what was proposed and is not accepted.
+    /// Resends unacknowledged Accepts and Prepares.
     pub(super) fn resend_proposals(&mut self, cx: &mut Cx) {
         let commit = self.executed();
         let acceptors = self.acceptors();

@@ -14,19 +14,19 @@ use crate::paxos::Ballot;
 use crate::replica::NodeId;
 use crate::snapshot_transfer::{Chunk, ChunkResult, IncomingSnapshot};
 
-/// The most slots that one notice is held against.
+/// The maximum number of slots processed for one commit notice.
 const MAX_NOTICED: Slot = 1_000;
 
-/// A node that was asked so often in vain may have nothing to tell, or be gone.
+/// The number of unanswered fetches after which another peer is tried. This one may lack the slots or be down.
 const MAX_TRIES: u32 = 3;
 
 /// An open request for missing decrees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PendingFetch {
     from: NodeId,
-    /// When it is asked again.
+    /// When to retry.
     due: Duration,
-    /// How often it was asked in vain.
+    /// The number of unanswered attempts.
     tries: u32,
 }
 
@@ -54,7 +54,7 @@ fn request(value: &Value) -> Option<&Request> {
 }
 
 impl Paxos {
-    /// This is chosen.
+    /// Records a chosen value.
     pub(super) fn learn(&mut self, slot: Slot, value: Value, cx: &mut Cx) {
         if slot <= self.executed() || self.chosen.contains_key(&slot) {
             return;
@@ -66,8 +66,8 @@ impl Paxos {
         self.chosen.insert(slot, value);
     }
 
-    /// A leader says that everything up to `commit` is chosen: what this node accepted in that leader's ballot is what
-    /// was chosen; for the rest it asks.
+    /// Handles a notice that all slots up to `commit` are chosen. Values accepted in the notice's ballot are the chosen
+    /// ones; the others must be fetched.
     pub(super) fn on_notice(&mut self, from: NodeId, ballot: Ballot, commit: Slot, cx: &mut Cx) {
         let executed = self.executed();
         if commit <= executed {
@@ -76,7 +76,7 @@ impl Paxos {
         let mut known = Vec::new();
         let mut missing = false;
         let slots = executed + 1..=commit.min(executed + MAX_NOTICED);
-        // Both hold most of these slots, so that going along with them is faster than looking each one up.
+        // Both maps hold most of these slots, so iterating is faster than a lookup per slot.
         let mut chosen = self.chosen.range(slots.clone()).map(|(slot, _)| *slot).peekable();
         let mut accepted = self.accepted.range(slots.clone()).peekable();
         for slot in slots {
@@ -145,8 +145,8 @@ impl Paxos {
         self.configs.trim(self.executed());
     }
 
-    /// A slot needs no votes any more. If it was decided otherwise than this leader proposed, then in a higher ballot:
-    /// whoever accepted the proposal would take a notice in this ballot for that.
+    /// Closes an executed slot. If a higher ballot chose a different value, the leader steps down: otherwise its next
+    /// commit notice would make acceptors of its own proposal learn the wrong value.
     fn close(&mut self, slot: Slot, value: &Value, cx: &mut Cx) {
         if let State::Leader(leader) = &mut self.state
             && let Some(open) = leader.open.remove(&slot)
@@ -163,7 +163,7 @@ impl Paxos {
             .disks
             .iter()
             .filter(|(node, disk)| known.get(node) != Some(disk));
-        // What it has promised itself stands on the disk that it has: nobody asks it again.
+        // Keep the leader's own promise, which is on its current disk and would never be requested again.
         let mine = (self.me, self.identity.disk);
         let changed: Vec<NodeId> = changed
             .filter(|(node, disk)| (**node, **disk) != mine)
@@ -176,7 +176,7 @@ impl Paxos {
         }
     }
 
-    /// Asks a node for what is missing, unless somebody was asked a moment ago.
+    /// Requests missing decrees, unless a recent request is pending.
     pub(super) fn fetch_from(&mut self, from: NodeId, cx: &mut Cx) {
         if self.fetching.is_none_or(|fetching| fetching.due <= cx.now) {
             self.request_decrees(from, 0, cx);
@@ -204,8 +204,8 @@ impl Paxos {
         cx.arm(Timer::Fetch, self.settings.heartbeat);
     }
 
-    /// Still waiting: asks again, the leader if there is one; who leads asks one after the other, since few may have what
-    /// others have forgotten.
+    /// Retries a fetch with the leader if that is another node. Otherwise tries the peers in turn, since few may have
+    /// the trimmed slots.
     pub(super) fn fetch_again(&mut self, cx: &mut Cx) {
         let Some(PendingFetch { from, tries, .. }) = self.fetching.take() else {
             return;
@@ -220,12 +220,12 @@ impl Paxos {
         }
     }
 
-    /// The node behind this one, going round, itself apart.
+    /// The next peer after `node` in round-robin order.
     fn next_peer(&self, node: NodeId) -> NodeId {
         let count = self.nodes.len();
-        let place = self.nodes.iter().position(|one| *one == node).unwrap_or(0);
-        let behind = (1..=count).map(|step| self.nodes[(place + step) % count]);
-        behind.into_iter().find(|one| *one != self.me).unwrap_or(node)
+        let index = self.nodes.iter().position(|one| *one == node).unwrap_or(0);
+        let following = (1..=count).map(|step| self.nodes[(index + step) % count]);
+        following.into_iter().find(|one| *one != self.me).unwrap_or(node)
     }
 
     pub(super) fn on_fetch(&mut self, from: NodeId, first: Slot, snapshot: Option<(Slot, u64)>, cx: &mut Cx) {
@@ -263,7 +263,7 @@ impl Paxos {
             self.learn(slot, value, cx);
         }
         self.execute(cx);
-        // An answer that says nothing new asks nothing: else each copy of an answer would ask, which is answered in turn.
+        // Fetch more only after progress; otherwise every duplicate response would start another chain of requests.
         if self.executed() > before {
             self.fetching = None;
             if self.known_chosen > self.executed() {
@@ -289,7 +289,7 @@ impl Paxos {
                     self.request_decrees(from, 0, cx);
                 }
             }
-            // As above: a piece that brings nothing asks for nothing.
+            // As in `on_decided`, fetch more only after progress.
             ChunkResult::Wanted(wanted) if wanted > before => self.request_decrees(from, 0, cx),
             ChunkResult::Wanted(_) => {}
         }

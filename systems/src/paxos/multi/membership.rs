@@ -11,20 +11,19 @@ use super::{Cx, Paxos, State};
 use crate::api::{Failure, Reconfigure, Reply};
 use crate::replica::{NodeId, RequestId};
 
-/// A change under way.
+/// A membership change in progress.
 #[derive(Clone, Debug)]
 pub(crate) struct MembershipChange {
-    /// The client that waits; none once it was told that it takes too long.
+    /// The waiting client request, or `None` once it has timed out.
     pub(crate) id: Option<RequestId>,
     step: ChangeStage,
     leaves: Option<NodeId>,
     joins: Option<NodeId>,
-    /// The members once what is proposed is in force.
+    /// The expected configuration once the latest proposal takes effect.
     wanted: Config,
     deadline: Duration,
 }
 
-/// How far a change has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ChangeStage {
     /// The joining node learns without a vote.
@@ -34,11 +33,11 @@ enum ChangeStage {
 }
 
 struct ChangePlan {
-    /// A configuration to begin with.
+    /// A configuration to propose first.
     first: Option<Config>,
-    /// Who is to leave once the other has joined.
+    /// The node to remove when `joins` is promoted.
     leaves: Option<NodeId>,
-    /// Who is to catch up and to join.
+    /// The node to promote once it has caught up.
     joins: Option<NodeId>,
 }
 
@@ -99,8 +98,8 @@ impl Paxos {
         (!may).then(|| self.unavailable("another change of the members is under way"))
     }
 
-    /// Whether the last change that this leader knows of is in force, and none is proposed, or chosen and not executed:
-    /// slots are chosen in any order.
+    /// Whether the latest configuration is in effect and no other is queued, proposed or chosen. Slots are chosen out
+    /// of order, so a chosen change may not be executed yet.
     fn members_are_settled(&self) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
@@ -114,8 +113,8 @@ impl Paxos {
             && !waiting.any(|value| matches!(***value, Decree::Config { .. }))
     }
 
-    /// Whether a majority of these acceptors is known to vote: a node that lost its disk does not, and a configuration in
-    /// which it is needed would never decide anything.
+    /// Whether a majority of `next` is known to be able to vote. A wiped node cannot, so a configuration that needs its
+    /// vote would never choose a value.
     fn can_decide(&self, next: &Config) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
@@ -128,7 +127,7 @@ impl Paxos {
         next.voters.iter().filter(votes).count() > next.voters.len() / 2
     }
 
-    /// The plan of a change; none if everything is as it wants it already.
+    /// Validates and plans a change. Returns `None` if it is already in effect.
     fn plan(&self, config: &Config, change: Reconfigure) -> Result<Option<ChangePlan>, String> {
         let learn = |node: NodeId| {
             let mut next = config.clone();
@@ -189,19 +188,19 @@ impl Paxos {
         }
     }
 
-    /// Carries a change on, and has a leader stop that is no member any more.
+    /// Advances the pending change, and steps down if this leader was removed.
     pub(super) fn advance_change(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = &self.state else {
             return;
         };
         if leader.change.is_some() && self.members_are_settled() {
-            self.carry_on(cx);
+            self.promote_or_finish(cx);
         }
         self.leave_when_removed(self.executed(), cx);
     }
 
-    /// What was proposed last is decided: promotes a node that has caught up, or ends the change.
-    fn carry_on(&mut self, cx: &mut Cx) {
+    /// Once the last proposal is decided, promotes a learner that has caught up or finishes the change.
+    fn promote_or_finish(&mut self, cx: &mut Cx) {
         let version = self.executed();
         let config = self.configs.latest().1;
         let State::Leader(leader) = &mut self.state else {
@@ -236,7 +235,7 @@ impl Paxos {
         }
     }
 
-    /// Nothing of the change is left to do; its client is told, if it still waits.
+    /// Ends the change and responds to its client, if that is still waiting.
     fn end_change(&mut self, answer: Result<Reply, Failure>, cx: &mut Cx) {
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -246,7 +245,7 @@ impl Paxos {
         }
     }
 
-    /// A leader that no configuration names any more stops once everybody can know.
+    /// Once the leader's own removal is in effect, sends a last commit notice, transfers leadership and steps down.
     fn leave_when_removed(&mut self, executed: Slot, cx: &mut Cx) {
         let named = self
             .configs
@@ -261,21 +260,20 @@ impl Paxos {
         self.rules.reach(Place::LeaderRemoved as u8);
         let ballot = leader.ballot;
         let (peers, config) = (&leader.peers, self.configs.for_slot(executed + 1));
-        let fittest = config
+        let most_up_to_date = config
             .voters
             .iter()
             .max_by_key(|node| peers.get(node).map_or(0, |peer| peer.executed));
-        let fittest = fittest.copied();
+        let most_up_to_date = most_up_to_date.copied();
         self.flush(cx);
-        if let Some(to) = fittest {
+        if let Some(to) = most_up_to_date {
             cx.trace(Trace::HandedOver { to });
             cx.send(to, Message::TakeOver { ballot });
         }
         self.step_down(cx);
     }
 
-    /// Gives up waiting for a learner that does not catch up, which stays a learner; and tells the client of a change
-    /// that takes too long, while the change goes on.
+    /// Times out the client's request. A learner that is still catching up stays a learner; any other change continues.
     pub(super) fn expire_change(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -298,7 +296,7 @@ impl Paxos {
         }
     }
 
-    /// A client asks the leader to hand over.
+    /// Starts a leadership transfer to `to`, or by default to the most up-to-date acceptor.
     pub(super) fn transfer(&mut self, id: RequestId, to: Option<NodeId>, cx: &mut Cx) {
         if let Some(refusal) = self.refusal() {
             self.answer_client(id, Err(refusal), cx);
@@ -310,16 +308,16 @@ impl Paxos {
             return;
         };
         let others = voters.iter().filter(|node| **node != me);
-        let fittest = others
+        let most_up_to_date = others
             .max_by_key(|node| leader.peers.get(node).map_or(0, |peer| peer.executed))
             .copied();
         let chosen = to.filter(|node| voters.contains(node) && *node != me);
-        let Some(to) = (if to.is_some() { chosen } else { fittest }) else {
+        let Some(to) = (if to.is_some() { chosen } else { most_up_to_date }) else {
             let reason = "it is not another acceptor".to_owned();
             self.answer_client(id, Err(Failure::Invalid { reason }), cx);
             return;
         };
-        // From here on no lease: the other's election does not wait for it to end.
+        // Give up the lease, because the target's election does not wait for it to expire.
         leader.handing_over = Some((id, cx.now + self.settings.request_timeout));
         leader.handed_over = true;
         let ballot = leader.ballot;

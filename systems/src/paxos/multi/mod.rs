@@ -71,13 +71,13 @@ pub struct Paxos {
     /// The highest slot in which it had accepted anything when it promised.
     covered: Slot,
     accepted: BTreeMap<Slot, Vote>,
-    /// Up to here votes are forgotten; a snapshot covers them.
+    /// The last slot whose vote was trimmed. A snapshot covers it.
     trimmed: Slot,
 
     // The replica.
-    /// What is known to be chosen, executed or not, beyond what is trimmed.
+    /// The known chosen values after `trimmed`, executed or not.
     chosen: BTreeMap<Slot, Value>,
-    /// Up to here everything is said to be chosen.
+    /// The slot up to which other nodes have reported all slots as chosen.
     known_chosen: Slot,
     configs: Configs,
     machine: StateMachine,
@@ -92,7 +92,7 @@ pub struct Paxos {
     leader: Option<NodeId>,
     /// When a leader was heard last.
     heard_at: Option<Duration>,
-    /// Tells this incarnation's clock and commands from those of others.
+    /// A random ID that distinguishes this incarnation's clock readings and commands.
     incarnation: u64,
     read_lease: Option<ReadLease>,
     reads_ready: bool,
@@ -187,7 +187,7 @@ impl Replica for Paxos {
         }
     }
 
-    // Whoever wants to lead needs promises for slots that a later configuration decides, too.
+    // A candidate also needs promises from pending configurations.
     fn quorums_of(&self) -> Vec<Vec<NodeId>> {
         let configs = self.configs.in_force_from(self.executed() + 1);
         configs
@@ -286,7 +286,7 @@ impl Paxos {
         }
     }
 
-    /// The work at the end of every step: hear oneself, choose, execute, propose, carry on with changes, answer.
+    /// Runs after every event.
     fn finish_step(&mut self, cx: &mut Cx) {
         while let Some(message) = self.loopback.pop_ready(cx) {
             self.receive(self.me, message, cx);

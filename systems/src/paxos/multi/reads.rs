@@ -16,7 +16,7 @@ use crate::replica::RequestId;
 pub(crate) struct LeaderRead {
     pub(crate) id: RequestId,
     pub(crate) command: Command,
-    /// The round that confirms it: one that began after it came.
+    /// The first heartbeat round that starts after the read arrived.
     pub(crate) round: u64,
     pub(crate) deadline: Duration,
 }
@@ -29,11 +29,11 @@ pub(crate) struct LeaseRead {
     pub(crate) deadline: Duration,
 }
 
-/// A lease to read with.
+/// A replica's lease for local reads.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReadLease {
     until: Duration,
-    /// What was chosen when it was given.
+    /// The highest chosen slot when the lease was granted.
     chosen: Slot,
     /// The ballot of the leader that gave it.
     ballot: Ballot,
@@ -88,8 +88,7 @@ impl Paxos {
         self.arm_sweep(cx);
     }
 
-    /// Answers the reads that are confirmed, at a leader that has recovered, and those of a replica that has executed
-    /// all that it knows of.
+    /// Serves confirmed reads once the leader has recovered, and lease reads once the replica has caught up.
     pub(super) fn answer_reads(&mut self, cx: &mut Cx) {
         let recovered = self.is_recovered();
         let mut ready = Vec::new();
@@ -148,8 +147,8 @@ impl Paxos {
         self.answer_client(id, result, cx);
     }
 
-    /// The highest slot that it has accepted in a ballot: what that leader calls chosen while this node has a lease of it,
-    /// this node has accepted then. Votes of earlier ballots may never be chosen, and nothing waits for them.
+    /// The highest slot accepted in `ballot`. During this node's lease, that leader chooses only slots that this node
+    /// has accepted. Reads do not wait for votes of earlier ballots, which may never be chosen.
     fn highest_accepted_in(&self, ballot: Ballot) -> Slot {
         let mut votes = self.accepted.iter().rev();
         votes
@@ -157,7 +156,7 @@ impl Paxos {
             .map_or(0, |(slot, _)| *slot)
     }
 
-    /// The leader gave this node a lease to read with.
+    /// Stores a read lease that the leader granted.
     pub(super) fn take_read_lease(&mut self, ballot: Ballot, grant: LeaseGrant) {
         let LeaseGrant { anchor, chosen } = grant;
         if anchor.incarnation != self.incarnation {
@@ -174,8 +173,8 @@ impl Paxos {
         self.reads_ready = true;
     }
 
-    /// Whether a quorum answered a round of heartbeats so recently that nobody else can have begun to lead, or to lead
-    /// without waiting.
+    /// Whether a quorum acknowledged a heartbeat so recently that any other node either cannot have been elected or is
+    /// still waiting for leases to expire.
     fn leader_lease_holds(&self, now: Duration) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;

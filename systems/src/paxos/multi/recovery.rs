@@ -63,8 +63,8 @@ impl Paxos {
                 return paxos;
             }
         }
-        // A leader may have a lease of what this node promised before it stopped: it heard one just now, for all it
-        // knows.
+        // A lease that this node confirmed before it stopped may still be valid, so it acts as if it had just heard
+        // from the leader.
         let backs_lease = paxos
             .rules
             .backs_lease_after_restart(paxos.promised > Ballot::NONE);

@@ -11,20 +11,20 @@ use super::{Cx, Paxos, State};
 use crate::api::{Command, Failure, Reply, Request, Response};
 use crate::replica::{NodeId, RequestId};
 
-/// The most requests that may wait at a node; more are refused.
+/// The maximum number of pending requests at a node. Further ones are rejected.
 const MAX_WAITING: usize = 20_000;
 
 /// A command that waits for a slot.
 #[derive(Clone, Debug)]
 pub(crate) struct QueuedCommand {
-    /// The client that waits; none for what the leader wants itself.
+    /// The client request, or `None` for the leader's own decrees.
     pub(crate) id: Option<RequestId>,
     pub(crate) value: Value,
     pub(crate) deadline: Duration,
 }
 
 impl QueuedCommand {
-    /// It is proposed in this slot.
+    /// Tracks the client request under `slot`, and returns the value to propose.
     pub(crate) fn assign_slot(self, slot: Slot, requests: &mut Requests) -> Value {
         if let Some(id) = self.id {
             let proposal = Proposal {
@@ -92,7 +92,7 @@ impl Paxos {
         self.arm_sweep(cx);
     }
 
-    /// Why this node takes no commands now, if it does not.
+    /// The reason, if any, why this node currently rejects commands.
     pub(super) fn refusal(&self) -> Option<Failure> {
         match &self.state {
             State::Leader(leader) if leader.handing_over.is_some() => {
@@ -107,7 +107,7 @@ impl Paxos {
         }
     }
 
-    /// A slot was executed: the client whose command was proposed there, if it waits here, is told what came of it.
+    /// Responds to the client whose command was proposed in an executed slot, if it is waiting at this node.
     pub(super) fn answer_proposal(
         &mut self,
         slot: Slot,
@@ -119,7 +119,7 @@ impl Paxos {
             return;
         };
         if proposal.value != value.digest() {
-            // It was proposed here alone, and something else is chosen.
+            // A definite failure: the command was proposed only in this slot.
             self.answer_client(
                 proposal.id,
                 Err(self.unavailable("another leader's command took its slot")),
@@ -136,7 +136,7 @@ impl Paxos {
         self.answer_client(proposal.id, outcome, cx);
     }
 
-    /// A snapshot took the place of these slots: what came of them is not known here.
+    /// Reports the proposals up to `last` as indeterminate, because an installed snapshot hides their results.
     pub(super) fn lose_proposals(&mut self, last: Slot, cx: &mut Cx) {
         let left = self.requests.proposals.split_off(&(last + 1));
         for proposal in std::mem::replace(&mut self.requests.proposals, left).into_values() {
@@ -148,8 +148,8 @@ impl Paxos {
         }
     }
 
-    /// A leader lost its place. What it proposed may be chosen, and is answered when it is executed here; what waits
-    /// for a slot will never have one.
+    /// Ends pending requests on stepping down. Queued commands definitely fail. Proposed ones may still be chosen, so
+    /// they wait until their slots are executed.
     pub(super) fn give_up_leading(&mut self, leader: Leader, cx: &mut Cx) {
         for QueuedCommand { id, .. } in leader.queue {
             if let Some(id) = id {
@@ -171,7 +171,7 @@ impl Paxos {
         cx.ensure_armed(Timer::Sweep, self.settings.heartbeat);
     }
 
-    /// Gives up on requests that waited too long: the outcome of what was proposed is not known.
+    /// Times out requests. Proposed commands are indeterminate.
     pub(super) fn expire_requests(&mut self, cx: &mut Cx) {
         let now = cx.now;
         let proposals = self.requests.proposals.iter();
@@ -198,7 +198,7 @@ impl Paxos {
             waiting |= !leader.queue.is_empty() || !leader.reads.is_empty() || leader.change.is_some();
             waiting |= leader.handing_over.is_some();
             if leader.handing_over.is_some_and(|(_, until)| until <= now) {
-                // The other one did not take over: this one goes on.
+                // The transfer timed out, so keep leading.
                 refused.extend(leader.handing_over.take().map(|(id, _)| id));
             }
         }
@@ -211,7 +211,7 @@ impl Paxos {
         }
     }
 
-    /// What is said rests on what is chosen, and that is durable where it has to be: nothing to wait for.
+    /// Responds without waiting for an fsync: results depend only on chosen values, which are already durable.
     pub(super) fn answer_client(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
         let response = Response {
             node: self.me,
@@ -223,7 +223,7 @@ impl Paxos {
         cx.reply_now(id, response);
     }
 
-    /// Surely not applied.
+    /// A definite failure: the request was not applied.
     pub(super) fn unavailable(&self, reason: &str) -> Failure {
         Failure::Unavailable {
             leader: self.leader.filter(|leader: &NodeId| *leader != self.me),

@@ -40,7 +40,7 @@ impl SnapshotContents {
 }
 
 impl Paxos {
-    /// Takes a snapshot if enough was executed since the last one, and forgets the votes in front of it.
+    /// Takes a snapshot and trims the log once enough slots were executed since the last one.
     pub(super) fn snapshot_when_due(&mut self, cx: &mut Cx) {
         let every = self.settings.snapshot_every;
         let last = self.executed();
@@ -69,8 +69,8 @@ impl Paxos {
         });
     }
 
-    /// Forgets the votes, and what was chosen, up to a slot that a snapshot covers. The snapshot is written already, and
-    /// the log is let go of once it is durable.
+    /// Drops the votes and chosen values up to `to`, which an already written snapshot covers. The write-ahead log is
+    /// released once that snapshot is durable.
     fn trim_log(&mut self, to: Slot, cx: &mut Cx) {
         if to > self.trimmed {
             self.rules.reach(Place::LogTrimmed as u8);
@@ -103,7 +103,7 @@ impl Paxos {
         });
         self.trim_log(last, cx);
         self.lose_proposals(last, cx);
-        // What another leader got chosen there may be something else than this one proposed.
+        // The values chosen in these slots may differ from this leader's open proposals.
         if let super::State::Leader(leader) = &self.state
             && leader.open.range(..=last).next().is_some()
         {

@@ -315,7 +315,7 @@ mod tests {
     use crate::api::Command;
 
     #[test]
-    fn what_is_written_and_sent_can_be_read_again() {
+    fn records_and_messages_round_trip() {
         let command = Command::Write {
             key: "x".into(),
             value: crate::Value::Int(7),

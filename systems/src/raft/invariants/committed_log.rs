@@ -36,7 +36,7 @@ pub struct CommittedEntry {
 /// The one committed log.
 #[derive(Clone, Debug, Default)]
 pub struct CommittedLog {
-    /// By place, from 1 on; some may be unknown, since they were compacted before they could be seen.
+    /// Entries from index 1 on; `None` if one was compacted before it was observed.
     entries: Vec<Option<CommittedEntry>>,
     proposed: FxHashMap<(NodeId, RequestId), Position>,
 }
@@ -81,7 +81,7 @@ impl CommittedLog {
         self.entries[offset] = Some(committed);
     }
 
-    /// The configuration, as the last entry has it if it is the same: few entries change it.
+    /// Reuses the last entry's allocation if the configuration is unchanged, as it usually is.
     fn share_config(&self, config: &Config) -> Arc<Config> {
         match self.entries.last() {
             Some(Some(last)) if *last.config == *config => Arc::clone(&last.config),
@@ -89,7 +89,7 @@ impl CommittedLog {
         }
     }
 
-    /// Notes what is committed and checks what is relied upon; says up to where this step committed by counting.
+    /// Records new commits and checks the step against them. Returns the index that it committed by counting replicas.
     pub(super) fn check(&mut self, step: &NodeStep<'_>) -> Result<Option<Index>, String> {
         let mut counted_to = None;
         for (position, trace) in step.traces.iter().enumerate() {
@@ -103,17 +103,20 @@ impl CommittedLog {
                     let config = config_in_force(step, position);
                     self.check_committed(step, *index, *term, counted.then_some(config))?;
                 }
-                Trace::Applied { at, digest, .. } => self.relied_on("it applied", *at, Some(*digest))?,
-                // The other invariants take what a snapshot covers for held, so it has to end with a committed entry.
+                Trace::Applied { at, digest, .. } => {
+                    self.require_committed("it applied", *at, Some(*digest))?
+                }
+                // The other invariants treat entries that a snapshot covers as present, so its last entry must be
+                // committed.
                 Trace::SnapshotTaken { last, .. } | Trace::SnapshotInstalled { last, .. } => {
-                    self.relied_on("its snapshot ends with", *last, None)?;
+                    self.require_committed("its snapshot ends with", *last, None)?;
                 }
                 Trace::Proposed { id, at } => {
                     self.proposed.insert((step.node, *id), *at);
                 }
                 Trace::Acked { id, .. } => {
                     if let Some(at) = self.proposed.remove(&(step.node, *id)) {
-                        self.relied_on("it acknowledged", at, None)?;
+                        self.require_committed("it acknowledged", at, None)?;
                     }
                 }
                 _ => {}
@@ -122,7 +125,7 @@ impl CommittedLog {
         Ok(counted_to)
     }
 
-    /// `config` is the one under which a leader counted, if it did.
+    /// `config` is the configuration in which the leader counted replicas, or `None` for a follower's commit.
     fn check_committed(
         &mut self,
         step: &NodeStep<'_>,
@@ -134,7 +137,7 @@ impl CommittedLog {
         let running = step.before.filter(|before| before.running);
         let from = running.map_or(log.base().index, |before| before.commit) + 1;
         for place in from..=index {
-            // A leader may have taken a snapshot in the same step; a follower is asked what it applied.
+            // A leader may have compacted the entry in this step. A follower's entries are checked when applied.
             let compacted = || running.filter(|_| config.is_some())?.log.entry(place);
             let there = log.entry(place).map(|entry| (entry.at, entry.digest()));
             let Some((at, digest)) = there.or_else(compacted) else {
@@ -149,13 +152,13 @@ impl CommittedLog {
                 };
                 self.put(place, committed);
             } else {
-                self.relied_on("it committed", at, Some(digest))?;
+                self.require_committed("it committed", at, Some(digest))?;
             }
         }
         Ok(())
     }
 
-    fn relied_on(&self, what: &str, at: Position, digest: Option<u64>) -> Result<(), String> {
+    fn require_committed(&self, what: &str, at: Position, digest: Option<u64>) -> Result<(), String> {
         let Position { term, index } = at;
         match self.get(index) {
             None => Err(format!(
@@ -177,7 +180,7 @@ impl CommittedLog {
         for (node, raft) in nodes {
             for index in raft.log().base().index + 1..=raft.commit() {
                 if let Some(entry) = raft.log().entry(index) {
-                    self.relied_on("it holds", entry.at, Some(entry.digest()))
+                    self.require_committed("it holds", entry.at, Some(entry.digest()))
                         .map_err(|what| InvariantViolation::new(NAME, *node, what))?;
                 }
             }
@@ -186,7 +189,7 @@ impl CommittedLog {
     }
 }
 
-/// The configuration at one of a step's traces: a later one of the same step may have been appended after it.
+/// The configuration that was active at a trace, ignoring any appended later in the same step.
 fn config_in_force<'a>(step: &NodeStep<'a>, position: usize) -> &'a Config {
     let later = step.traces[position..].iter().find_map(|trace| match trace {
         Trace::ConfigAppended { index, .. } => Some(*index),

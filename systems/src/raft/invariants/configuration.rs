@@ -13,15 +13,15 @@ pub(super) const NAME: (&str, &str) = ("R-I10", "one configuration");
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Configuration {
-    /// The configurations that are committed, by place.
+    /// The committed configurations, by log index.
     committed: BTreeMap<Index, Config>,
-    /// What was compacted of each node's log, and where the configuration in force was, when it was judged last.
+    /// Each node's compaction index and active configuration index at its last check.
     checked: NodeMap<(Index, Index)>,
 }
 
 impl Hash for Configuration {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        // What was judged and has not changed need not be told apart.
+        // `checked` is only a cache, so it must not distinguish states.
         self.committed.hash(state);
     }
 }
@@ -72,7 +72,7 @@ impl Configuration {
         }
     }
 
-    /// The one in force stands in the log, or is what the snapshot should say.
+    /// Checks that the active configuration is in the log, or is the one committed as of the compaction index.
     fn check_in_force(&self, step: &NodeStep<'_>) -> Result<(), String> {
         let (log, configs) = (step.raft.log(), step.raft.configs());
         let (index, config) = (configs.latest_index(), configs.latest());

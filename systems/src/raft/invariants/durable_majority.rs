@@ -27,7 +27,7 @@ pub(super) fn check(
             held_by_majority(step, oracle, place, "committed")?;
         }
     }
-    // What this node held before and does not hold any more.
+    // Recheck the entries that this node may have lost.
     if let Some(before) = step.before
         && lost_anything(step, before)
     {
@@ -53,8 +53,8 @@ fn lost_anything(step: &NodeStep<'_>, before: &ObservedNode) -> bool {
         })
 }
 
-/// Whether the node that stepped holds an entry, durably.
-fn itself_holds(log: &Log, at: Position) -> bool {
+/// Whether the stepping node's log has the entry durably.
+fn log_holds_durably(log: &Log, at: Position) -> bool {
     log.durable() >= at.index && (at.index <= log.base().index || log.term_at(at.index) == Some(at.term))
 }
 
@@ -72,10 +72,10 @@ fn held_by_majority(
         index,
     };
     let holds = |node: NodeId| {
-        // No protocol can help it that a disk is lost: what was on it counts as held.
+        // No protocol can prevent disk loss, so entries on a lost disk still count.
         let lost = || step.lost.get(node).is_some_and(|log| log.holds_durably(at));
         let there = if node == step.node {
-            itself_holds(step.raft.log(), at)
+            log_holds_durably(step.raft.log(), at)
         } else {
             step.views
                 .get(node)
@@ -83,13 +83,13 @@ fn held_by_majority(
         };
         there || lost()
     };
-    // Once more than half of them hold it, the others need not be asked.
+    // Stops at the first majority.
     let majority = |voters: &BTreeSet<NodeId>| {
         let mut holders = voters.iter().filter(|node| holds(**node));
         holders.nth(voters.len() / 2).is_some()
     };
     let all = |config: &Config| majority(&config.voters) && config.outgoing.as_ref().is_none_or(majority);
-    // Members may have changed since: then a majority of a later committed configuration is as good.
+    // After a membership change, a majority of a later committed configuration also suffices.
     let later = || {
         let after = oracle.committed_after(index).map(|(_, later)| &*later.config);
         after

@@ -36,7 +36,7 @@ impl LogMatching {
         for trace in step.traces {
             match trace {
                 Trace::Appended { first, last, .. } => self.check_added(log, *first, *last)?,
-                // What was found on a disk or kept behind a snapshot has to follow from what is before it, too.
+                // Entries that were recovered, or kept after a snapshot, must also match their predecessors.
                 Trace::Recovered { .. } | Trace::SnapshotInstalled { .. } => {
                     self.check_added(log, log.base().index + 1, log.last().index)?;
                 }
@@ -49,7 +49,7 @@ impl LogMatching {
     fn check_added(&mut self, log: &Log, first: Index, last: Index) -> Result<(), String> {
         for index in first..=last {
             let Some(entry) = log.entry(index) else {
-                // Compacted in the same step, or removed again by a planted mistake.
+                // Compacted in the same step, or removed by a mutant.
                 continue;
             };
             let digest = entry.digest();

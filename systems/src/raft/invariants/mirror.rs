@@ -5,11 +5,10 @@ use std::collections::VecDeque;
 use crate::raft::log::Log;
 use crate::raft::types::{Index, Position, Term, Trace};
 
-/// Where an entry is, and a hash of what it does.
+/// An entry's position and payload hash.
 pub(super) type Seen = (Position, u64);
 
-/// The terms and hashes of a log's entries. It is brought up to date from what a step says that it changed; the log
-/// itself need not be copied.
+/// The terms and hashes of a log's entries. It is updated from each step's traces, to avoid copying the log.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogMirror {
     base: Position,
@@ -18,7 +17,6 @@ pub(crate) struct LogMirror {
 }
 
 impl LogMirror {
-    /// The log as it is.
     pub(super) fn of(log: &Log) -> Self {
         let mut mirror = LogMirror {
             base: log.base(),
@@ -29,7 +27,7 @@ impl LogMirror {
         mirror
     }
 
-    /// The log changed in a step with these traces.
+    /// Updates the mirror after a step with these traces.
     pub(super) fn follow_log(&mut self, log: &Log, traces: &[Trace]) {
         let mut from = Index::MAX;
         for trace in traces {
@@ -62,7 +60,6 @@ impl LogMirror {
         }
     }
 
-    /// Takes over what the log has beyond the end.
     fn copy_new_entries(&mut self, log: &Log) {
         let next = self.base.index + 1 + self.entries.len() as u64;
         self.entries.extend(
@@ -89,7 +86,7 @@ impl LogMirror {
         Some((Position { term, index }, digest))
     }
 
-    /// The terms of what is durable, for telling logs apart by what they hold.
+    /// The terms of the durable entries, as a fingerprint of the log.
     pub(super) fn durable_terms(&self) -> String {
         let places = self.base.index + 1..=self.durable;
         let terms: Vec<_> = places

@@ -46,19 +46,19 @@ pub(crate) struct NodeStep<'a> {
     pub(crate) traces: &'a [Trace],
     /// How far the node's write-ahead log is durable.
     pub(crate) durable: Lsn,
-    /// The node as it was before.
+    /// The node before the step.
     pub(crate) before: Option<&'a ObservedNode>,
-    /// The nodes as they were before, this one included.
+    /// All nodes before the step, including this one.
     pub(crate) views: ObservedNodes<'a>,
-    /// The logs that went with disks that were lost.
+    /// The logs of wiped disks.
     pub(crate) lost: &'a NodeMap<LogMirror>,
 }
 
-/// Nodes as they were.
+/// The last observed state of each node.
 pub(crate) enum ObservedNodes<'a> {
-    /// All of them, kept together.
+    /// Stored in one map.
     Kept(&'a NodeMap<ObservedNode>),
-    /// Each kept elsewhere.
+    /// Borrowed from the nodes' separate histories.
     Gathered(NodeMap<&'a ObservedNode>),
 }
 
@@ -79,7 +79,7 @@ impl<'a> ObservedNodes<'a> {
     }
 }
 
-/// A node as it was seen last; kept while it is down.
+/// A node's last observed state, which is kept while it is down.
 #[derive(Clone, Debug)]
 pub(crate) struct ObservedNode {
     pub(crate) log: LogMirror,
@@ -87,16 +87,16 @@ pub(crate) struct ObservedNode {
     pub(crate) applied: Index,
     pub(crate) term: Term,
     pub(crate) vote: Option<NodeId>,
-    /// Whether both are surely durable.
+    /// Whether the term and vote are known to be durable.
     pub(crate) promised: bool,
     /// The term that it leads.
     pub(crate) leads: Option<Term>,
-    /// Whether it has run without a break since.
+    /// False if the node has stopped since it was observed.
     pub(crate) running: bool,
 }
 
 impl ObservedNode {
-    /// A node that runs.
+    /// Captures a running node.
     fn of(raft: &Raft, durable: Lsn) -> Self {
         ObservedNode {
             log: LogMirror::of(raft.log()),
@@ -110,9 +110,8 @@ impl ObservedNode {
         }
     }
 
-    /// Whether the node is now as it was in everything that is judged when a step records nothing, but for what it
-    /// knows of its followers.
-    fn is_still(&self, raft: &Raft, durable: Lsn) -> bool {
+    /// Whether all state that is checked in a step without traces is unchanged, apart from follower progress.
+    fn is_unchanged(&self, raft: &Raft, durable: Lsn) -> bool {
         self.running
             && self.term == raft.term()
             && self.vote == raft.vote()
@@ -163,8 +162,11 @@ impl invariants::Invariants<Raft> for Invariants {
             move |what: String| InvariantViolation::new(name, node, what)
         };
         if traces.is_empty() {
-            // Most steps: nothing of what the others judge has happened, and mostly nothing at all.
-            if step.before.is_some_and(|before| before.is_still(raft, durable)) {
+            // Fast path: most steps have no traces, so they need few checks, and usually change nothing.
+            if step
+                .before
+                .is_some_and(|before| before.is_unchanged(raft, durable))
+            {
                 return self
                     .monotone
                     .check(&step)
@@ -207,7 +209,7 @@ impl invariants::Invariants<Raft> for Invariants {
                 .map_err(invariant_violation(log_matching::NAME))?;
         }
         let mut committed = None;
-        if any(COMMITTED | APPLIED | ASKED) {
+        if any(COMMITTED | APPLIED | CLIENT) {
             own_term::check(step.traces).map_err(invariant_violation(own_term::NAME))?;
             committed = self
                 .oracle
@@ -228,7 +230,7 @@ impl invariants::Invariants<Raft> for Invariants {
         self.configuration
             .check(&step, &self.oracle)
             .map_err(invariant_violation(configuration::NAME))?;
-        if any(ASKED) {
+        if any(CLIENT) {
             self.reads
                 .check(&step)
                 .map_err(invariant_violation(reads::NAME))?;
@@ -310,12 +312,12 @@ const APPENDED: u8 = 1;
 const COMMITTED: u8 = 2;
 /// Entries were applied.
 const APPLIED: u8 = 4;
-/// Clients asked or were answered.
-const ASKED: u8 = 8;
-/// Anything else: elections, terms, members, snapshots, a start. Everybody looks at that.
+/// A client request or response.
+const CLIENT: u8 = 8;
+/// Anything else: elections, terms, membership, snapshots, recovery. It triggers every check.
 const RARE: u8 = 16;
 
-/// The kinds of a step's traces, as bits: most steps record one or two of these, which few of the invariants are about.
+/// The kinds of a step's traces as a bit set, used to skip unaffected invariants. Most steps have one or two kinds.
 fn trace_kinds(traces: &[Trace]) -> u8 {
     let kind = |trace: &Trace| match trace {
         Trace::Appended { .. } => APPENDED,
@@ -324,13 +326,13 @@ fn trace_kinds(traces: &[Trace]) -> u8 {
         Trace::Proposed { .. }
         | Trace::Acked { .. }
         | Trace::ReadInvoked { .. }
-        | Trace::ReadServed { .. } => ASKED,
-        _ => RARE | APPENDED | COMMITTED | APPLIED | ASKED,
+        | Trace::ReadServed { .. } => CLIENT,
+        _ => RARE | APPENDED | COMMITTED | APPLIED | CLIENT,
     };
     traces.iter().fold(0, |kinds, trace| kinds | kind(trace))
 }
 
-/// A log without its middle is no log: nothing may start from one.
+/// Reports a node that halted during recovery, as it does if its log has a hole.
 fn check_no_holes(step: &NodeStep<'_>) -> Result<(), String> {
     let halted = step.traces.iter().find_map(|trace| match trace {
         Trace::Halted { reason } => Some(reason),

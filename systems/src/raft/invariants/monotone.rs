@@ -60,19 +60,19 @@ impl Monotone {
             matched.clear();
         }
         let mut same = matched.len() == progress.len();
-        let mut places = matched.iter();
+        let mut previous = matched.iter();
         for (node, progress) in progress.iter() {
             let (is, next) = (progress.matched, progress.next);
             if is >= next || next > last + 1 {
                 return Err(format!("for {node} it has match {is}, next {next}, last {last}"));
             }
-            // Both are in the order of nodes, so mostly it is in the same place.
-            same = same && places.next() == Some(&(node, is, progress.disk));
+            // Both are sorted by node, so they usually line up.
+            same = same && previous.next() == Some(&(node, is, progress.disk));
         }
         if !same {
             for (node, was, disk) in matched.iter() {
                 let now = progress.get(*node);
-                // What is known of a follower is known of its disk.
+                // The match index may decrease if the follower's disk was replaced.
                 if let Some(now) = now.filter(|now| now.matched < *was && now.disk == *disk) {
                     let is = now.matched;
                     return Err(format!("its match index for {node} decreased from {was} to {is}"));

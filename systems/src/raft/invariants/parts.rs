@@ -137,17 +137,17 @@ impl ClusterHistory {
         self.reads.on_stopped(node);
     }
 
-    /// Checks a step against the cluster's history. `owns` has each node's history, including that of the stepping node.
+    /// Checks a step against the cluster's history. `nodes` has each node's history, including the stepping node's.
     ///
     /// # Errors
     /// The first invariant violation found.
     pub fn observe<'a>(
         &mut self,
         observed: ObservedStep<'_>,
-        owns: impl Iterator<Item = &'a NodeHistory>,
+        nodes: impl Iterator<Item = &'a NodeHistory>,
     ) -> Result<(), InvariantViolation> {
         let (node, lost) = (observed.node, NodeMap::default());
-        let views = ObservedNodes::Gathered(owns.flat_map(|own| own.views.iter()).collect());
+        let views = ObservedNodes::Gathered(nodes.flat_map(|own| own.views.iter()).collect());
         let step = observed.step(views, &lost);
         self.election_safety
             .check(&step)

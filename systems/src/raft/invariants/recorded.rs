@@ -16,7 +16,7 @@ pub struct TraceChecker {
     counted: BTreeMap<(NodeId, Term), NodeId>,
     cast: CastVotes,
     terms: BTreeMap<NodeId, Term>,
-    /// For a node that came back empty, the last term that it had voted in. It may have lost its disk, which is no breach.
+    /// The last term voted in by each node that restarted empty. It may have lost its disk, which is not a violation.
     lost_terms: BTreeMap<NodeId, Term>,
     state_hash: state_hash::StateHash,
     effects: effects::Effects,
@@ -76,13 +76,13 @@ impl CheckTrace<Trace> for TraceChecker {
 
     // A vote that was counted must have been cast.
     fn finish(&mut self) -> Result<(), InvariantViolation> {
-        let made_up = |(&(voter, term), &candidate): (&(NodeId, Term), &NodeId)| {
+        let never_cast = |(&(voter, term), &candidate): (&(NodeId, Term), &NodeId)| {
             (!self.cast.ever_voted(voter, term, candidate)).then(|| {
                 let what = format!("it counted a vote of {voter} in term {term}, which {voter} never cast");
                 InvariantViolation::new(votes::NAME, candidate, what)
             })
         };
-        self.counted.iter().find_map(made_up).map_or(Ok(()), Err)
+        self.counted.iter().find_map(never_cast).map_or(Ok(()), Err)
     }
 }
 
@@ -108,8 +108,7 @@ impl TraceChecker {
         Ok(())
     }
 
-    /// A vote that was counted had left its voter, so it was durable: the voter never votes otherwise afterwards,
-    /// nor comes back without it.
+    /// A counted vote was sent, so it was durable. Checks that the voter neither changed it nor lost it in a restart.
     fn note_vote_seen(&self, voter: NodeId, term: Term) -> Result<(), String> {
         let Some(&candidate) = self.counted.get(&(voter, term)) else {
             return Ok(());
@@ -154,7 +153,7 @@ impl CastVotes {
         last.map_or(0, |(term, _)| *term)
     }
 
-    /// Marks the terms that a node came back without, and names them.
+    /// Marks the votes in terms after `recovered` as lost, and returns those terms.
     fn find_forgotten_vote(&mut self, voter: NodeId, recovered: Term) -> Vec<Term> {
         let Some(terms) = self.0.get_mut(&voter) else {
             return Vec::new();
@@ -172,7 +171,7 @@ impl CastVotes {
         self.votes(voter, term).contains(&Some(candidate))
     }
 
-    /// What came last, if it came after the last vote for this candidate and differs from it.
+    /// What superseded a vote for `candidate`, if anything: another vote, or `Some(None)` for a restart that lost it.
     fn after(&self, voter: NodeId, term: Term, candidate: NodeId) -> Option<Option<NodeId>> {
         let votes = self.votes(voter, term);
         let last = *votes.last()?;

@@ -21,11 +21,11 @@ impl Terms {
             _ => None,
         });
         self.begun.extend(campaigns);
-        let made_up = traces.iter().find_map(|trace| match trace {
+        let without_candidate = traces.iter().find_map(|trace| match trace {
             Trace::TermChanged { term } if !self.begun.contains(term) => Some(*term),
             _ => None,
         });
-        made_up.map_or(Ok(()), |term| {
+        without_candidate.map_or(Ok(()), |term| {
             Err(format!("it adopted term {term}, in which no node has campaigned"))
         })
     }
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_term_in_which_nobody_campaigned_is_made_up() {
+    fn term_without_a_candidate_is_a_violation() {
         let mut terms = Terms::default();
         let campaign = [Trace::TermChanged { term: 1 }, Trace::Campaigned { term: 1 }];
         assert_eq!(terms.check(&campaign), Ok(()));

@@ -15,7 +15,7 @@ pub(super) const NAME: (&str, &str) = ("R-I7", "terms and votes");
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Votes {
-    /// The term and the vote that are surely durable.
+    /// The term and vote that are known to be durable.
     durable: NodeMap<(Term, Option<NodeId>)>,
     /// The latest term of this incarnation.
     terms: NodeMap<Term>,
@@ -76,13 +76,13 @@ impl Votes {
         Ok(())
     }
 
-    /// Forgets the votes of terms that a node has left: it cannot vote in them again without its term falling.
+    /// Drops a node's votes from earlier terms. Voting in one again would be detected as a decreasing term.
     pub(super) fn forget_before(&mut self, node: NodeId, term: Term) {
         self.incarnation
             .retain(|(voter, voted), _| *voter != node || *voted >= term);
     }
 
-    /// What is durable of a node's term and vote, and how it voted in this incarnation.
+    /// A node's durable term and vote, and its votes in this incarnation.
     pub(super) fn of(&self, node: NodeId) -> impl std::fmt::Debug {
         let votes: Vec<_> = self
             .incarnation

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_is_over_for_the_slowest_leader_before_the_fastest_voter_is_free() {
+    fn lease_on_slowest_clock_expires_before_election_timeout_on_fastest() {
         let timeout = Duration::from_millis(300);
         for drift_ppm in [0, 1, 500, 40_000, 100_000, 500_000, 900_000] {
             let lease = lease_length(timeout, drift_ppm).as_secs_f64();

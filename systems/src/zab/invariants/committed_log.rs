@@ -48,7 +48,7 @@ impl CommittedLog {
         &self.txns[from..]
     }
 
-    /// Those that were not known when there were `known`.
+    /// The committed transactions after the first `known`.
     pub(super) fn committed_since(&self, known: usize) -> &[CommittedTxn] {
         &self.txns[known..]
     }
@@ -59,12 +59,12 @@ impl CommittedLog {
 
     /// The successor of a transaction in the committed history, if it is known.
     pub(super) fn next_of(&self, zxid: Zxid) -> Option<Zxid> {
-        let place = if zxid == Zxid::default() {
+        let index = if zxid == Zxid::default() {
             0
         } else {
             self.index_of(zxid)? + 1
         };
-        self.txns.get(place).map(|txn| txn.zxid)
+        self.txns.get(index).map(|txn| txn.zxid)
     }
 
     /// No two proposals have the same identifier.
@@ -106,16 +106,16 @@ impl CommittedLog {
         Ok(())
     }
 
-    /// Notes what is committed, and checks what is relied upon.
+    /// Records new commits, and checks the step's committed and applied transactions against them.
     pub(super) fn check_commits(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         let log = step.zab.log();
-        // Where it was before this step; a state that came from a leader is committed as it is.
+        // Start at the previous commit point. An installed snapshot is taken to be committed.
         let mut from = step.earlier().map_or(log.base(), |before| before.committed);
         for trace in step.traces {
             match trace {
                 Trace::SnapshotInstalled { last, .. } => from = *last,
                 Trace::Committed { zxid, epoch, counted } => {
-                    // What was trimmed in the same step was there before it.
+                    // Transactions trimmed in this step are still in the mirror.
                     let seen = step.before().map(|before| before.log.txns_after(from));
                     let trimmed = seen.into_iter().flatten().filter(|(seen, _)| *seen <= log.base());
                     let there = log.after(from).map(|txn| (txn.zxid, txn.digest()));
@@ -125,7 +125,7 @@ impl CommittedLog {
                     }
                     from = *zxid;
                 }
-                Trace::Applied { zxid, digest, .. } => self.relied_on(*zxid, *digest)?,
+                Trace::Applied { zxid, digest, .. } => self.require_committed(*zxid, *digest)?,
                 _ => {}
             }
         }
@@ -150,7 +150,7 @@ impl CommittedLog {
             self.txns.push(CommittedTxn { zxid, digest, epoch });
             return Ok(());
         }
-        self.relied_on(zxid, digest)?;
+        self.require_committed(zxid, digest)?;
         match self.next_of(before) {
             Some(next) if next != zxid => Err(format!(
                 "it committed {zxid} right after {before}, where {next} is committed"
@@ -159,8 +159,8 @@ impl CommittedLog {
         }
     }
 
-    fn relied_on(&self, zxid: Zxid, digest: u64) -> Result<(), String> {
-        match self.index_of(zxid).map(|place| self.txns[place]) {
+    fn require_committed(&self, zxid: Zxid, digest: u64) -> Result<(), String> {
+        match self.index_of(zxid).map(|index| self.txns[index]) {
             None => Err(format!("it relied on {zxid}, which is not committed")),
             Some(known) if known.digest != digest => Err(format!(
                 "it relied on a transaction {zxid} that differs from the committed one"
@@ -176,7 +176,7 @@ impl CommittedLog {
             .after(log.base())
             .take_while(|txn| txn.zxid <= zab.committed())
         {
-            self.relied_on(txn.zxid, txn.digest())?;
+            self.require_committed(txn.zxid, txn.digest())?;
         }
         Ok(())
     }

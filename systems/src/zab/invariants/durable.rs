@@ -29,7 +29,7 @@ pub(super) fn check(step: &NodeStep<'_>, oracle: &CommittedLog, known: usize) ->
         return Ok(());
     };
     let until = before.log.durable();
-    // From where either log begins: a snapshot can be lost too.
+    // Start at the earlier base, because a snapshot can be lost too.
     let base = before.log.base().min(step.zab.log().base());
     let mut lost = oracle
         .committed_after(base)
@@ -38,7 +38,7 @@ pub(super) fn check(step: &NodeStep<'_>, oracle: &CommittedLog, known: usize) ->
     lost.try_for_each(|committed| held_by_quorum(step, committed, "still committed"))
 }
 
-/// A leader has everything that earlier epochs committed, so that nobody has to drop it for a later one.
+/// Checks that a truncation keeps all transactions committed in earlier epochs, which the leader must have.
 fn keeps_committed(step: &NodeStep<'_>, oracle: &CommittedLog, after: Zxid) -> Result<(), String> {
     let Some(before) = step.before() else {
         return Ok(());
@@ -58,7 +58,7 @@ fn held_by_quorum(step: &NodeStep<'_>, committed: &CommittedTxn, word: &str) -> 
     let log = step.zab.log();
     let itself = log.durable() >= zxid
         && (zxid <= log.base() || log.get(zxid).is_some_and(|txn| txn.digest() == digest));
-    // A state that has just replaced the log is not durable yet, and then what was before still is.
+    // A newly installed snapshot is not durable yet, so the previous log still counts.
     let replaced = step
         .traces
         .iter()

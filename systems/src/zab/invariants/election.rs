@@ -14,11 +14,11 @@ const NAME: (&str, &str) = ("Z-I9", "elections");
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Elections {
-    /// What each node had itself in each round. After a restart it may go through the same round again.
+    /// Each node's votes for itself, by round. A restarted node may repeat a round.
     own: FxHashMap<(NodeId, u64), Vec<Vote>>,
     /// Whom each node voted for in each round.
     cast: FxHashMap<(NodeId, u64), BTreeSet<NodeId>>,
-    /// Who joined a leader in which round: its vote is the one that elected the leader, long ago perhaps.
+    /// The rounds in which nodes joined an existing leader. They adopt its winning vote, which may be old.
     joined: FxHashSet<(NodeId, u64)>,
 }
 
@@ -85,7 +85,7 @@ impl Elections {
     }
 }
 
-/// The order of votes, stated apart from the rule that it judges.
+/// The order of votes, implemented independently of the rule under test.
 fn beats(one: Vote, other: Vote) -> bool {
     let rank = |vote: Vote| (vote.epoch, vote.zxid.epoch, vote.zxid.counter, vote.leader.0);
     rank(one) > rank(other)

@@ -56,7 +56,7 @@ pub(super) fn check(step: &NodeStep<'_>) -> Result<(), String> {
 pub(super) struct EpochLeaders {
     established: BTreeMap<Epoch, NodeId>,
     counted: BTreeMap<(Epoch, NodeId), NodeId>,
-    /// Where the history of an epoch's leader ended.
+    /// The zxid and hash of the last transaction in each leader's initial history.
     initial: BTreeMap<(Epoch, NodeId), (Zxid, Option<u64>)>,
 }
 
@@ -84,7 +84,7 @@ impl EpochLeaders {
         }
     }
 
-    /// Whether those who are counted have adopted what they should.
+    /// Checks that each node whose NEWLEADER acknowledgement is counted has the epoch and history on disk.
     pub(super) fn check_adoptions(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         for trace in step.traces {
             match trace {

@@ -9,22 +9,21 @@ use crate::zab::{Log, Zab};
 
 pub(super) const NAME: (&str, &str) = ("Z-I8", "no gaps");
 
-/// The identifiers and hashes of a log's transactions. It is brought up to date from what a step says that it changed;
-/// the log itself need not be copied.
+/// The zxids and hashes of a log's transactions. It is updated from each step's traces, to avoid copying the log.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogMirror {
     base: Zxid,
     txns: VecDeque<(Zxid, u64)>,
     durable: Zxid,
-    /// While a leader's state that replaced the log is not durable, the log before is still on the disk.
+    /// The previous log, which stays on disk until the snapshot that replaced it is durable.
     shadow: Option<(Lsn, Box<LogMirror>)>,
 }
 
 impl LogMirror {
-    /// The log changed in a step with these traces.
+    /// Updates the mirror after a step with these traces.
     ///
     /// # Errors
-    /// A gap.
+    /// If the log has a gap.
     pub(super) fn follow_log(&mut self, zab: &Zab, traces: &[Trace], durable: Lsn) -> Result<(), String> {
         let log = zab.log();
         if self.shadow.as_ref().is_some_and(|(until, _)| durable >= *until) {
@@ -62,7 +61,6 @@ impl LogMirror {
         self.copy_new_entries(log)
     }
 
-    /// Takes over what the log has beyond the end.
     fn copy_new_entries(&mut self, log: &Log) -> Result<(), String> {
         let mut last = self.last();
         for txn in log.after(last) {
@@ -96,8 +94,8 @@ impl LogMirror {
 
     /// Whether the node holds this transaction, durably.
     pub(super) fn holds_durably(&self, zxid: Zxid, digest: u64) -> bool {
-        let place = self.txns.partition_point(|(other, _)| *other < zxid);
-        let there = self.txns.get(place) == Some(&(zxid, digest));
+        let index = self.txns.partition_point(|(other, _)| *other < zxid);
+        let there = self.txns.get(index) == Some(&(zxid, digest));
         let held = self.durable >= zxid && (zxid <= self.base || there);
         held || self
             .shadow

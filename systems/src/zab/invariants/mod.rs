@@ -32,7 +32,7 @@ pub(crate) struct NodeStep<'a> {
     pub(crate) node: NodeId,
     pub(crate) zab: &'a Zab,
     pub(crate) traces: &'a [Trace],
-    /// The nodes as they were before, this one included.
+    /// All nodes before the step, including this one.
     pub(crate) views: &'a NodeMap<ObservedNode>,
 }
 
@@ -41,22 +41,22 @@ impl NodeStep<'_> {
         self.views.get(self.node)
     }
 
-    /// As it was before, if it has run without a break since.
+    /// The node before the step, unless it has restarted since.
     pub(crate) fn earlier(&self) -> Option<&ObservedNode> {
         self.before().filter(|before| before.running)
     }
 }
 
-/// A node as it was seen last; kept while it is down.
+/// A node's last observed state, which is kept while it is down.
 #[derive(Clone, Debug)]
 pub(crate) struct ObservedNode {
     pub(crate) log: LogMirror,
     pub(crate) committed: Zxid,
     pub(crate) epochs: Epochs,
-    /// What is surely durable of them, and what is written and is not yet.
+    /// The epochs known to be durable. `written_epochs` holds those that await an fsync.
     pub(crate) durable_epochs: Epochs,
     written_epochs: VecDeque<(Lsn, Epochs)>,
-    /// Whether it has run without a break since.
+    /// False if the node has stopped since it was observed.
     pub(crate) running: bool,
 }
 

@@ -18,7 +18,7 @@ pub struct TraceChecker {
     sessions: sessions::SessionOrder,
     proposed: committed_log::CommittedLog,
     applied: FxHashMap<Zxid, u64>,
-    /// What each node has agreed to and adopted; what was not durable when it stopped is forgotten lawfully.
+    /// Each node's epochs. They are reset on recovery, because a crash may lose unsynced writes.
     known: BTreeMap<NodeId, Epochs>,
 }
 

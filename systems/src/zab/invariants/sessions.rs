@@ -117,7 +117,7 @@ impl Barriers {
         self.asked.retain(|(at, _), _| *at != node);
     }
 
-    /// `committed` is the last transaction that is.
+    /// `committed` is the cluster's last committed transaction.
     pub(super) fn check(&mut self, node: NodeId, traces: &[Trace], committed: Zxid) -> Result<(), String> {
         for trace in traces {
             match trace {
