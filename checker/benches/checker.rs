@@ -1,10 +1,9 @@
-//! How fast histories are checked and what memory that takes: `cargo bench -p perjury-checker`.
+//! Measures the time and memory of linearizability checks: `cargo bench -p perjury-checker`.
 //!
-//! Prints a table in Markdown. What is measured is the check of a history that lies in memory: CPU time of the
-//! whole process and the time on the clock, the fastest of several goes each; the memory that the history takes; and the
-//! most memory allocated at once during a check, beyond the history itself. Short checks have more goes, since a machine
-//! that others use has slow moments that last longer than they do. `PERJURY_HISTORIES` names the folder of the recorded
-//! etcd logs; without it their row is left out. A name, or a part of one, as argument picks the rows.
+//! Prints a Markdown table for in-memory histories: process CPU time and wall time (each the best of several runs), the
+//! history's size, and the check's additional peak memory. Short checks run more often, to outlast slow periods on a
+//! shared machine. `PERJURY_HISTORIES` names the folder of the recorded etcd logs; without it their row is omitted.
+//! Arguments filter the rows by substring.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::hint::black_box;
@@ -19,43 +18,43 @@ use perjury_checker::generate::{Load, Recipe, linearizable, make_stale};
 use perjury_checker::models::Cell;
 use perjury_checker::{Event, History, Method, Options, Verdict, check};
 
-/// The system's allocator, counting what is held.
+/// Wraps the system allocator and counts the allocated bytes.
 struct Counting;
 
 static HELD: AtomicUsize = AtomicUsize::new(0);
-static MOST: AtomicUsize = AtomicUsize::new(0);
+static PEAK: AtomicUsize = AtomicUsize::new(0);
 
 fn hold(bytes: usize) {
     let held = HELD.fetch_add(bytes, Ordering::Relaxed) + bytes;
-    MOST.fetch_max(held, Ordering::Relaxed);
+    PEAK.fetch_max(held, Ordering::Relaxed);
 }
 
 #[expect(unsafe_code, reason = "an allocator cannot be written without")]
-// SAFETY: every call goes to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         hold(layout.size());
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         hold(layout.size());
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.alloc_zeroed(layout) }
     }
 
     unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
         HELD.fetch_sub(layout.size(), Ordering::Relaxed);
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.dealloc(at, layout) }
     }
 
     unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        // Old and new may be held at once while it moves.
+        // The old and new blocks may coexist during the copy.
         hold(size);
         HELD.fetch_sub(layout.size(), Ordering::Relaxed);
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.realloc(at, layout, size) }
     }
 }
@@ -67,12 +66,11 @@ fn now(clock: ClockId) -> Duration {
     Duration::from(clock_gettime(clock).expect("every system has this clock"))
 }
 
-/// The CPU time of the process, and the time.
+/// Process CPU time and wall time.
 fn clocks() -> [Duration; 2] {
     [ClockId::CLOCK_PROCESS_CPUTIME_ID, ClockId::CLOCK_MONOTONIC].map(now)
 }
 
-/// What a piece of work cost.
 #[derive(Clone, Copy)]
 struct Cost {
     cpu: Duration,
@@ -82,30 +80,30 @@ struct Cost {
 
 fn measured<T>(work: impl FnOnce() -> T) -> (Cost, T) {
     let before = HELD.load(Ordering::Relaxed);
-    MOST.store(before, Ordering::Relaxed);
+    PEAK.store(before, Ordering::Relaxed);
     let before_it = clocks();
     let result = black_box(work());
     let after_it = clocks();
     let [cpu, wall] = [0, 1].map(|clock| after_it[clock] - before_it[clock]);
-    let bytes = MOST.load(Ordering::Relaxed).saturating_sub(before);
+    let bytes = PEAK.load(Ordering::Relaxed).saturating_sub(before);
     (Cost { cpu, wall, bytes }, result)
 }
 
-/// Goes of each check at least, and how long they go on.
-const GOES: usize = 5;
-const GO_ON: Duration = Duration::from_millis(500);
+/// The minimum number of runs of each check, and their minimum total duration.
+const MIN_RUNS: usize = 5;
+const MIN_DURATION: Duration = Duration::from_millis(500);
 
 fn fastest<T>(work: impl FnMut() -> T) -> (Cost, T) {
-    fastest_of(GO_ON, work)
+    fastest_of(MIN_DURATION, work)
 }
 
-/// The fastest of some goes, which last so long together at least.
+/// The fastest of several runs, repeated for `at_least` in total.
 fn fastest_of<T>(at_least: Duration, mut work: impl FnMut() -> T) -> (Cost, T) {
     let (mut best, mut result) = measured(&mut work);
-    let (mut goes, mut spent) = (1, best.wall);
-    while goes < GOES || spent < at_least {
+    let (mut runs, mut spent) = (1, best.wall);
+    while runs < MIN_RUNS || spent < at_least {
         let (cost, next) = measured(&mut work);
-        goes += 1;
+        runs += 1;
         spent += cost.wall;
         best.cpu = best.cpu.min(cost.cpu);
         best.wall = best.wall.min(cost.wall);
@@ -115,7 +113,7 @@ fn fastest_of<T>(at_least: Duration, mut work: impl FnMut() -> T) -> (Cost, T) {
     (best, result)
 }
 
-/// The history of these events, and the bytes that it holds.
+/// Builds the history and measures its size in bytes.
 fn history(events: Vec<Event>) -> (History, usize) {
     let before = HELD.load(Ordering::Relaxed);
     let history = History::from_events(events.iter().cloned()).expect("generated histories are well-formed");
@@ -138,7 +136,7 @@ fn ms(cpu: Duration) -> String {
     }
 }
 
-/// The rows that were asked for.
+/// The output table, with its row filters.
 struct Table {
     wanted: Vec<String>,
 }
@@ -268,7 +266,7 @@ impl Table {
         }
     }
 
-    /// Many seeds of a family with lies in each; those that are illegal, each for itself.
+    /// Injects stale reads into the histories of 100 seeds, and measures each invalid one separately.
     fn illegal(&self, recipe: &Recipe) {
         let Recipe {
             clients,

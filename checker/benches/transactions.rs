@@ -1,4 +1,4 @@
-//! How fast histories of transactions are read and judged: `cargo bench -p perjury-checker --bench transactions`.
+//! Measures the parsing and checking of transactions: `cargo bench -p perjury-checker --bench transactions`.
 //!
 //! Prints a table in Markdown: the fastest of several runs in CPU time, and the peak memory of each row. The generated histories
 //! are valid by construction, and 2 % of their outcomes are unknown.
@@ -28,20 +28,20 @@ fn cpu() -> Duration {
     Duration::from(clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).expect("every system has this clock"))
 }
 
-/// The fastest of some goes.
-fn fastest<T>(goes: usize, mut work: impl FnMut() -> T) -> (Duration, T) {
+/// The fastest of several runs.
+fn fastest<T>(runs: usize, mut work: impl FnMut() -> T) -> (Duration, T) {
     let (mut least, mut result) = (Duration::MAX, None);
-    for _ in 0..goes {
+    for _ in 0..runs {
         drop(result.take());
         let before = cpu();
         result = Some(black_box(work()));
         least = least.min(cpu() - before);
     }
-    (least, result.expect("at least one go"))
+    (least, result.expect("at least one run"))
 }
 
-/// The most memory that the process has taken, in megabytes; 0 where the system does not tell.
-fn most_memory() -> u64 {
+/// The peak memory of the process in megabytes, or 0 if unavailable.
+fn peak_memory() -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok())
@@ -59,13 +59,13 @@ fn print_row(name: &str, file: &Path, level: &str, with_adya: bool) {
     // Resets the peak of memory, on Linux.
     let _ = fs::write("/proc/self/clear_refs", "5");
     let megabytes = fs::metadata(file).expect("it was just written").len() as f64 / 1e6;
-    let goes = if megabytes > 10.0 { 1 } else { 3 };
+    let runs = if megabytes > 10.0 { 1 } else { 3 };
     let open = || BufReader::with_capacity(1 << 18, fs::File::open(file).expect("it was just written"));
-    let (reading, history) = fastest(goes, || {
+    let (reading, history) = fastest(runs, || {
         read(open()).expect("what was written can be read").transactions
     });
-    let (judging, verdict) = fastest(goes, || analyse(&history).finding(level).verdict);
-    let memory = most_memory();
+    let (checking, verdict) = fastest(runs, || analyse(&history).finding(level).verdict);
+    let memory = peak_memory();
     let adya = std::env::var_os("ADYA").filter(|_| with_adya).map(|program| {
         let model = match history.object() {
             Object::Lists => "list-append",
@@ -75,9 +75,9 @@ fn print_row(name: &str, file: &Path, level: &str, with_adya: bool) {
         command.args(["check", "-m", model, "-c", level.name()]).arg(file);
         measure_program(&mut command)
     });
-    let [reading, judging] = [reading, judging].map(|time| time.as_secs_f64() * 1e3);
+    let [reading, checking] = [reading, checking].map(|time| time.as_secs_f64() * 1e3);
     println!(
-        "| {name} | {level} | {} | {megabytes:.1} MB | {reading:.1} | {judging:.1} | {memory} MB | {verdict} | {} |",
+        "| {name} | {level} | {} | {megabytes:.1} MB | {reading:.1} | {checking:.1} | {memory} MB | {verdict} | {} |",
         history.len(),
         adya.unwrap_or_default()
     );

@@ -26,7 +26,7 @@ impl Forgetful {
 
 fn main() -> Result<(), Box<dyn Error>> {
     let register = Forgetful::default();
-    // The place in the history says what came before what; here that is all the time there is.
+    // The order of events defines real time, so all timestamps can be 0.
     let recorder = Mutex::new(HistoryBuilder::default());
     let record = |change: &dyn Fn(&mut HistoryBuilder) -> Result<(), perjury_checker::HistoryError>| {
         let mut recorder = recorder.lock().unwrap_or_else(|poisoned| poisoned.into_inner());

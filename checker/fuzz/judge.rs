@@ -1,12 +1,12 @@
-//! What has to hold of any bytes that are read as a history.
+//! Invariants of the history parsers that hold for arbitrary input.
 
 use perjury_checker::formats::{FileFormat, mark_as_own, open, read_as};
 use perjury_checker::{Event, History, Value};
 
-/// Reads the bytes; whether they are a history.
+/// Parses the bytes and returns whether they are a history.
 ///
 /// # Panics
-/// If the error names no line of the text or no mend, or if the history is another one after it was written and
+/// If an error has no hint or names a line that does not exist, or if the history changes when it is written and
 /// read again.
 pub fn judge(bytes: &[u8], format: Option<FileFormat>) -> bool {
     let lines = bytes.iter().filter(|byte| **byte == b'\n').count() as u64 + 1;
@@ -18,7 +18,7 @@ pub fn judge(bytes: &[u8], format: Option<FileFormat>) -> bool {
         }
         Ok(parsed) => {
             assert!(parsed.torn.is_none_or(|line| (1..=lines).contains(&line)));
-            // What is read as its recorder meant it is no less of a history.
+            // The history must still be well-formed after the recorder's conventions are applied.
             if let Ok(reading) = open(bytes, format) {
                 let events = reading.history.into_events();
                 let paired = History::from_events(events).map(drop);
@@ -49,7 +49,7 @@ fn again(events: &[Event], format: FileFormat) -> Option<History> {
     parsed.torn.is_none().then_some(parsed.history)
 }
 
-/// Whether a reader of JSON goes as deep as its values do.
+/// Whether the event's values are within the JSON parser's nesting limit.
 fn shallow(event: &Event) -> bool {
     fn depth(value: &Value) -> usize {
         match value {

@@ -1,4 +1,4 @@
-//! Any bytes as a file of this format.
+//! Fuzzes the parser of this format.
 #![no_main]
 
 #[path = "../judge.rs"]

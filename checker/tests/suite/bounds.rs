@@ -1,4 +1,4 @@
-//! Sets and counters against their definitions, followed to the letter.
+//! Compares the set and counter checkers with direct implementations of their definitions.
 
 use crate::size::size;
 use crate::support;
@@ -13,16 +13,16 @@ fn histories() -> u64 {
     size(3_000, 100_000)
 }
 
-/// Process, function, argument, and how it ended.
+/// An operation in flight: process, function, argument, and its completion once that is decided.
 type Open = (u64, Function, Value, Option<(EventKind, Value)>);
 
-/// Draws a history of an object on which every operation is legal; `effect` changes the state and answers.
-fn draw(
+/// Generates a history of an object without preconditions. `effect` applies an operation and returns its result.
+fn generate(
     rng: &mut Rng,
-    invent: &dyn Fn(&mut Rng, u64) -> (Function, Value),
+    next_operation: &dyn Fn(&mut Rng, u64) -> (Function, Value),
     effect: &dyn Fn(&mut Rng, &mut Value, &Function, &Value) -> Value,
-    lie: &dyn Fn(&mut Rng, Value) -> Value,
-    lies: u64,
+    corrupt: &dyn Fn(&mut Rng, Value) -> Value,
+    corrupt_percent: u64,
 ) -> History {
     let mut state = Value::Nil;
     let mut open: Vec<Open> = Vec::new();
@@ -47,7 +47,7 @@ fn draw(
     };
     while started < operations || !open.is_empty() {
         if started < operations && (open.len() as u64) < clients && (open.is_empty() || rng.chance(50)) {
-            let (f, argument) = invent(rng, started);
+            let (f, argument) = next_operation(rng, started);
             record(process, &f, EventKind::Invoke, &argument);
             open.push((process, f, argument, None));
             (started, process) = (started + 1, process + 1);
@@ -69,8 +69,8 @@ fn draw(
                         let result = effect(rng, &mut state, f, argument);
                         (
                             EventKind::Ok,
-                            if read && rng.chance(lies) {
-                                lie(rng, result)
+                            if read && rng.chance(corrupt_percent) {
+                                corrupt(rng, result)
                             } else {
                                 result
                             },
@@ -134,8 +134,8 @@ fn elements(value: &Value) -> Vec<Value> {
     }
 }
 
-fn draw_set(rng: &mut Rng, lies: u64) -> History {
-    draw(
+fn random_set(rng: &mut Rng, corrupt_percent: u64) -> History {
+    generate(
         rng,
         &|rng, started| {
             if rng.chance(50) {
@@ -161,11 +161,11 @@ fn draw_set(rng: &mut Rng, lies: u64) -> History {
             }
             all.into()
         },
-        lies,
+        corrupt_percent,
     )
 }
 
-/// The definition: element by element, read by read.
+/// The expected verdict, from checking every element of every read.
 fn set_verdict(history: &History, every_read: bool) -> Verdict {
     let reads = ok_reads(history);
     let adds: Vec<&Operation> = history
@@ -224,11 +224,11 @@ fn set_verdict(history: &History, every_read: bool) -> Verdict {
 }
 
 #[test]
-fn sets_are_judged_by_their_definition() {
+fn set_verdicts_match_the_definition() {
     let mut rng = Rng(11);
     let mut counts = [0; 3];
     for round in 0..histories() {
-        let history = draw_set(&mut rng, round % 3 * 10);
+        let history = random_set(&mut rng, round % 3 * 10);
         for every_read in [false, true] {
             let finding = if every_read {
                 sets::check_every_read(&history)
@@ -243,7 +243,7 @@ fn sets_are_judged_by_their_definition() {
             );
             counts[finding.verdict as usize] += 1;
             assert_eq!(finding.verdict == Verdict::Invalid, !finding.witnesses.is_empty());
-            // A legal order of adds and reads is enough for every demand.
+            // A linearizable history satisfies every set property, so an invalid one has no legal order.
             if finding.verdict == Verdict::Invalid {
                 let certain = history.operations.iter().filter(|operation| {
                     let Operation { f, completion, .. } = operation;
@@ -276,8 +276,8 @@ fn sets_are_judged_by_their_definition() {
     );
 }
 
-fn draw_counter(rng: &mut Rng, lies: u64, least: i64) -> History {
-    draw(
+fn random_counter(rng: &mut Rng, corrupt_percent: u64, least: i64) -> History {
+    generate(
         rng,
         &|rng, _| {
             let delta = least + rng.below((3 - least) as u64) as i64;
@@ -299,7 +299,7 @@ fn draw_counter(rng: &mut Rng, lies: u64, least: i64) -> History {
             Value::Int(value) => Value::Int(value + rng.below(5) as i64 - 2),
             other => other,
         },
-        lies,
+        corrupt_percent,
     )
 }
 
@@ -341,17 +341,17 @@ fn every_read_is_a_subset_sum(history: &History) -> bool {
 }
 
 #[test]
-fn counters_are_judged_by_their_definition_and_never_falsely_accused() {
+fn counter_verdicts_match_the_definition_without_false_positives() {
     let mut rng = Rng(12);
     let mut counts = [0; 3];
-    let mut sharper = 0;
+    let mut stricter = 0;
     for round in 0..histories() {
-        let history = draw_counter(&mut rng, round % 3 * 10, if round % 2 == 0 { -2 } else { 1 });
+        let history = random_counter(&mut rng, round % 3 * 10, if round % 2 == 0 { -2 } else { 1 });
         let finding = counter::check(&history, 0);
         if !every_read_is_a_subset_sum(&history) {
             assert_eq!(finding.verdict, Verdict::Invalid, "{}", show(&history, &finding));
         } else {
-            sharper += u64::from(finding.verdict == Verdict::Invalid);
+            stricter += u64::from(finding.verdict == Verdict::Invalid);
         }
         if finding.verdict == Verdict::Invalid {
             let step = |operation: &Operation, state: &Value| {
@@ -369,7 +369,7 @@ fn counters_are_judged_by_their_definition_and_never_falsely_accused() {
             let certain: Vec<&Operation> = history.operations.iter().filter(counts).collect();
             assert!(
                 !ordered(&certain, &Value::Int(0), &step),
-                "falsely accused: {}",
+                "false positive: {}",
                 show(&history, &finding)
             );
             let witness: Vec<&Operation> = finding.witnesses[0].operations.iter().collect();
@@ -381,7 +381,7 @@ fn counters_are_judged_by_their_definition_and_never_falsely_accused() {
         }
         counts[finding.verdict as usize] += 1;
     }
-    println!("{counts:?}, {sharper} only by comparing reads");
+    println!("{counts:?}, {stricter} only by comparing reads");
     assert!(
         counts[0] > histories() / 10 && counts[2] > histories() / 10,
         "too one-sided: {counts:?}"

@@ -1,4 +1,4 @@
-//! Stores that are cut in two, and what they are: consistent, available, neither or broken.
+//! Tests the classification of partitioned stores: consistent, available, neither or broken.
 
 use std::collections::BTreeMap;
 
@@ -8,21 +8,21 @@ use perjury_checker::quorum::Promise;
 use perjury_checker::{Event, EventKind, Function, History, Options, Process, Value};
 
 const MS: u64 = 1_000_000;
-/// Each phase in milliseconds; final reads follow.
+/// The length of each phase in milliseconds. Final reads follow the last phase.
 const PHASE: u64 = 1_000;
 
 /// How a toy store behaves while n1 is cut off from n2 and n3.
 #[derive(Clone, Copy)]
 struct Store {
-    /// Whether n1 answers reads, and writes.
+    /// Whether n1 serves (reads, writes).
     alone: (bool, bool),
-    /// Whether the others do.
+    /// Whether n2 and n3 serve (reads, writes).
     others: (bool, bool),
-    /// Whether n1 serves again afterwards.
+    /// Whether n1 is available after the partition heals.
     returns: bool,
     /// Whether requests time out instead of being refused.
     hangs: bool,
-    /// What becomes of what n1 wrote alone.
+    /// What happens to n1's writes when the partition heals.
     merges: Merge,
 }
 
@@ -80,8 +80,8 @@ impl Recorder {
     }
 }
 
-/// Each node writes a key of its own and reads those of all, in turn.
-fn play(store: Store, promise: Promise) -> Probed {
+/// Simulates and classifies a store. Each node writes its own key and reads every node's key in turn.
+fn simulate(store: Store, promise: Promise) -> Probed {
     let mut recorder = Recorder { events: Vec::new() };
     let mut copies: [BTreeMap<String, i64>; 3] = Default::default();
     let mut value = 0;
@@ -111,7 +111,7 @@ fn play(store: Store, promise: Promise) -> Probed {
                 _ => store.others,
             };
             let at = (ms + node as u64 * 3) * MS;
-            // The key stays the same for a while, so that the last write before the end of the cut is not overwritten.
+            // One key per phase, so that the last write during the partition is not overwritten.
             let key = format!("n{}-{}", node + 1, ms / PHASE);
             value += 1;
             recorder.operation(
@@ -166,7 +166,7 @@ fn play(store: Store, promise: Promise) -> Probed {
 }
 
 #[test]
-fn a_store_is_what_its_clients_saw() {
+fn stores_are_classified_from_the_client_history() {
     let cases = [
         (
             "serves a majority",
@@ -253,7 +253,7 @@ fn a_store_is_what_its_clients_saw() {
         ),
     ];
     for (name, store, promise, kind, words) in cases {
-        let probed = play(store, promise);
+        let probed = simulate(store, promise);
         assert_eq!(probed.kind, kind, "{name}: {}", probed.sentence);
         assert!(probed.sentence.contains(words), "{name}: {}", probed.sentence);
         assert!(!probed.operations.is_empty(), "{name}: nothing is quoted");
@@ -262,7 +262,7 @@ fn a_store_is_what_its_clients_saw() {
 
 #[test]
 fn each_side_is_measured_in_each_phase() {
-    let probed = play(AP, Promise::Eventual);
+    let probed = simulate(AP, Promise::Eventual);
     assert_eq!(probed.stretches.len(), 6);
     for stretch in &probed.stretches {
         assert_eq!(stretch.reads.answered, stretch.reads.asked);
@@ -273,15 +273,15 @@ fn each_side_is_measured_in_each_phase() {
         );
     }
     assert_eq!(probed.fate.agreed_after_ns, Some(0));
-    let probed = play(CP, Promise::Linearizable);
+    let probed = simulate(CP, Promise::Linearizable);
     let alone = probed.stretches.iter().filter(|one| one.side == "{n1}");
     let served: Vec<u64> = alone.map(|one| one.writes.answered).collect();
     assert_eq!(served, [100, 0, 100]);
 }
 
 #[test]
-fn lag_grows_while_cut_and_a_bound_on_staleness_is_enforced() {
-    let mut probed = play(AP, Promise::Eventual);
+fn lag_grows_during_a_partition_and_the_staleness_bound_is_enforced() {
+    let mut probed = simulate(AP, Promise::Eventual);
     let lags: Vec<_> = probed.lags.iter().map(|lag| lag.versions).collect();
     assert_eq!((lags[0], lags[2]), ([0; 5], [0; 5]));
     assert!(lags[1].is_sorted() && lags[1][4] >= 98, "{lags:?}");
@@ -292,9 +292,9 @@ fn lag_grows_while_cut_and_a_bound_on_staleness_is_enforced() {
 }
 
 #[test]
-fn each_session_guarantee_is_broken_by_its_own_pattern() {
+fn each_session_guarantee_violation_is_detected() {
     use Guarantee::*;
-    // Process, read or write, key, value; 0 is nil. Process 0 is the one that is wronged.
+    // Each step is process, read or write, key, value (0 is nil). Only process 0 observes violations.
     let cases: [(&str, &[Guarantee]); 8] = [
         ("1wx1 0rx0 0rx1", &[]),
         ("0wx1 0rx0", &[ReadYourWrites]),
@@ -335,7 +335,7 @@ fn each_session_guarantee_is_broken_by_its_own_pattern() {
 }
 
 #[test]
-fn a_members_list_is_held_against_the_outages() {
+fn membership_lists_are_checked_against_outages() {
     use perjury_checker::Verdict::{Invalid, Valid};
     let outage = |from: u64, until: u64, effect| Outage {
         from: from * MS,

@@ -1,4 +1,4 @@
-//! What a caller relies on: budgets hold, threads do not matter, names and formats are understood.
+//! Tests budgets, determinism across thread counts, model and format names, and explanations.
 
 use std::num::NonZero;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ fn history(recipe: &Recipe) -> History {
 }
 
 #[test]
-fn a_spent_budget_is_unknown_and_says_so() {
+fn exhausted_budget_gives_unknown_with_the_reason() {
     let recipe = Recipe {
         load: Load::CasRegister,
         values: Some(5),
@@ -49,7 +49,7 @@ fn a_spent_budget_is_unknown_and_says_so() {
     );
 }
 
-/// A model of a user's whose states never meet again: what was appended, in order. It counts its steps.
+/// A user-defined list model that counts its steps. Each order gives a distinct state, which defeats memoization.
 struct Endless(Arc<AtomicU64>);
 
 impl Model for Endless {
@@ -77,7 +77,7 @@ impl Model for Endless {
         if append {
             Some([&state[..], &[value]].concat())
         } else {
-            // Nobody can have read this.
+            // Never true for the test's read of -1.
             (state.iter().sum::<i64>() == value).then(|| state.clone())
         }
     }
@@ -92,7 +92,7 @@ impl Model for Endless {
 }
 
 /// Sixteen appends in flight at once, and then a read that none of their orders explains.
-fn hopeless() -> History {
+fn intractable_history() -> History {
     let mut recorder = HistoryBuilder::default();
     for process in 0..16 {
         recorder
@@ -108,8 +108,8 @@ fn hopeless() -> History {
 }
 
 #[test]
-fn budgets_hold_inside_a_users_model() {
-    let history = hopeless();
+fn budgets_apply_to_user_defined_models() {
+    let history = intractable_history();
     let steps = Arc::new(AtomicU64::new(0));
     let model = Endless(Arc::clone(&steps));
     for method in [Method::Cheapest, Method::Search, Method::Frontier] {
@@ -124,7 +124,7 @@ fn budgets_hold_inside_a_users_model() {
             assert_eq!(finding.verdict, Verdict::Unknown, "{}", finding.sentence);
             (finding.sentence, steps.load(Ordering::Relaxed))
         };
-        // However long one step takes: the clock is read at every configuration, and each tries 17 steps at most.
+        // Steps may be slow, so the deadline is polled at every configuration, which tries at most 17 steps.
         let clock = Arc::clone(&steps);
         let late = Budget::unlimited().until(move || clock.load(Ordering::Relaxed) > 1000);
         let (sentence, taken) = within(late);
@@ -139,27 +139,27 @@ fn budgets_hold_inside_a_users_model() {
 }
 
 #[test]
-fn a_proven_violation_wins_over_a_key_that_is_not_decided() {
+fn violation_takes_precedence_over_an_undecided_key() {
     let mut events = linearizable(&Recipe {
         keys: 2,
         operations: 400,
         ..Recipe::default()
     });
-    // One key gets an operation that no method for registers knows; the other one a lie.
+    // k0 gets a stale read, and k1 an operation that registers do not support.
     events.retain(|event| event.key.as_deref() == Some("k0"));
     make_stale(&mut events, 500, 5).unwrap();
-    let mut strange = events[0].clone();
-    (strange.key, strange.f) = (Some("k1".into()), "increment".into());
-    (strange.index, strange.process) = (u64::MAX, perjury_checker::Process::Client(9999));
-    events.push(strange);
+    let mut unsupported = events[0].clone();
+    (unsupported.key, unsupported.f) = (Some("k1".into()), "increment".into());
+    (unsupported.index, unsupported.process) = (u64::MAX, perjury_checker::Process::Client(9999));
+    events.push(unsupported);
     let history = History::from_events(events).unwrap();
     let finding = check(&history, &Cell::register(), &Options::default());
     assert_eq!(finding.verdict, Verdict::Invalid, "{}", finding.sentence);
 }
 
-/// Histories of many keys, or long ones shared by threads, are dealt out to their keys first.
+/// Histories with many keys, and long ones checked on several threads, are first split by key.
 #[test]
-fn keys_that_are_dealt_out_are_judged_as_by_the_search() {
+fn splitting_by_key_gives_the_same_verdict_as_the_search() {
     let mut counts = [0; 2];
     let few = |seed| (20, 600, 1 + seed % 3);
     let long = [(1, 120_000, 2), (9, 110_000, 3)];
@@ -188,10 +188,10 @@ fn keys_that_are_dealt_out_are_judged_as_by_the_search() {
             let finding = check(&history, &Cell::register(), &options);
             (finding.verdict, finding.operations, finding.witnesses.len())
         };
-        let dealt = by(Method::Cheapest, threads);
-        assert_eq!(dealt, by(Method::Zones, 1), "{recipe:?}");
+        let split = by(Method::Cheapest, threads);
+        assert_eq!(split, by(Method::Zones, 1), "{recipe:?}");
         let (verdict, ..) = by(Method::Search, 1);
-        assert_eq!(dealt.0, verdict, "{recipe:?}");
+        assert_eq!(split.0, verdict, "{recipe:?}");
         counts[usize::from(verdict == Verdict::Valid)] += 1;
     }
     assert!(counts.iter().all(|&count| count > size(2, 20)), "{counts:?}");
@@ -225,7 +225,7 @@ fn the_finding_does_not_depend_on_the_number_of_threads() {
 }
 
 #[test]
-fn a_stale_read_late_in_a_long_history_is_explained_in_three_operations() {
+fn late_stale_read_has_a_small_counterexample() {
     let mut events = linearizable(&Recipe {
         operations: 20_000,
         ..Recipe::default()
@@ -251,7 +251,7 @@ fn a_stale_read_late_in_a_long_history_is_explained_in_three_operations() {
 }
 
 #[test]
-fn every_name_of_a_model_and_of_a_format_is_understood() {
+fn model_and_format_names_round_trip() {
     for model in ModelName::ALL {
         assert_eq!(model.name().parse(), Ok(model));
         assert!(!model.describe().is_empty());
@@ -304,7 +304,7 @@ const JSONL: &str = r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"cas"
 "#;
 
 #[test]
-fn each_format_is_detected_and_read_as_it_is_meant() {
+fn each_format_is_detected_and_parsed() {
     for (text, format, model, initial, verdict) in [
         (
             STALE_EDN,
@@ -328,7 +328,7 @@ fn each_format_is_detected_and_read_as_it_is_meant() {
             None,
             Verdict::Valid,
         ),
-        // It failed because it saw nil, and expected nil.
+        // The CAS failed although it observed the expected value, nil.
         (
             JSONL,
             FileFormat::Jsonl,
@@ -351,7 +351,7 @@ fn each_format_is_detected_and_read_as_it_is_meant() {
 }
 
 #[test]
-fn a_read_of_nil_says_nothing_in_knossos_files() {
+fn nil_reads_are_ignored_in_knossos_files() {
     let text = STALE_EDN.replace(":value 0}", ":value nil}");
     let parsed = FileFormat::Edn.read(text.as_bytes()).unwrap();
     let finding = ModelName::Register.check(&parsed.history, &parsed.options, &Options::default());
@@ -366,10 +366,10 @@ fn a_read_of_nil_says_nothing_in_knossos_files() {
 }
 
 #[test]
-fn a_file_that_was_cut_short_is_read_up_to_its_last_line() {
+fn truncated_file_is_read_up_to_its_torn_line() {
     for (text, torn, operations) in [
         (STALE_EDN, Some(5), 2),
-        // The last line of a log may only lack its line break.
+        // A log's last line may be complete except for its line break, so it does not count as torn.
         (ETCD, None, 3),
         (KV, Some(6), 3),
         (JSONL, Some(2), 1),
@@ -379,7 +379,7 @@ fn a_file_that_was_cut_short_is_read_up_to_its_last_line() {
         assert_eq!(whole.torn, None);
         let cut = read(&text.as_bytes()[..text.len() - 4], None).unwrap();
         assert_eq!((cut.torn, cut.history.operations.len()), (torn, operations));
-        // With a byte-order mark, and in the smallest pieces that a pipe may hand out.
+        // With a byte-order mark, and one byte at a time, as a pipe may deliver it.
         let marked = ["\u{feff}", text].concat();
         let slow = std::io::BufReader::with_capacity(1, marked.as_bytes());
         assert_eq!(read(slow, None).unwrap(), whole);
@@ -394,7 +394,7 @@ const ELLE_JSON: &str = r#"[{"index":0,"process":0,"type":"invoke","value":[["w"
 "#;
 
 #[test]
-fn what_is_no_history_is_refused_with_the_mend() {
+fn non_history_input_is_rejected_with_a_hint() {
     for (text, word) in [
         (&b""[..], "empty"),
         (b"\n \n", "empty"),
@@ -408,7 +408,7 @@ fn what_is_no_history_is_refused_with_the_mend() {
 }
 
 #[test]
-fn malformed_files_are_errors_with_the_line() {
+fn parse_errors_report_the_line() {
     for (format, text, line) in [
         (
             FileFormat::Edn,
@@ -441,8 +441,8 @@ fn malformed_files_are_errors_with_the_line() {
     }
 }
 
-/// What is said of a key-value history whose lines are given without their braces; times in milliseconds.
-fn told(lines: &[&str]) -> (String, String) {
+/// The headline and conclusion for an invalid key-value history. `lines` are JSON events without braces, 10 ms apart.
+fn explanation(lines: &[&str]) -> (String, String) {
     let finding = checked(lines, Some(Value::from("")));
     (
         finding.sentence,
@@ -466,7 +466,7 @@ fn checked(lines: &[&str], initial: Option<Value>) -> Finding {
 }
 
 #[test]
-fn orders_begin_with_what_operations_that_are_not_shown_had_left() {
+fn counterexample_orders_start_from_the_state_left_by_omitted_operations() {
     let cas = |kind: &str, process: u64, from: u64, to: u64| {
         format!(r#""process":{process},"type":"{kind}","f":"cas","key":"x","value":[{from},{to}]"#)
     };
@@ -490,7 +490,7 @@ fn orders_begin_with_what_operations_that_are_not_shown_had_left() {
              process 5 cannot be next: the value is 4."
         ]
     );
-    // And it says what was considered of the write that never completed.
+    // The explanation also accounts for the write that never completed.
     let considered = witness.story.last().expect("a story");
     assert!(
         considered.starts_with("The write of 77 by process 9 is indeterminate"),
@@ -516,8 +516,8 @@ const FOUR_READS_A: [&str; 2] = [
 ];
 
 #[test]
-fn a_text_that_was_shorter_before_is_not_called_a_phantom() {
-    let (sentence, story) = told(&[ONE_APPENDS_A, TWO_APPENDS_B, FOUR_READS_A].concat());
+fn earlier_prefix_of_a_string_is_not_reported_as_a_phantom() {
+    let (sentence, story) = explanation(&[ONE_APPENDS_A, TWO_APPENDS_B, FOUR_READS_A].concat());
     assert_eq!(
         story,
         "The append of \"b\" by process 2 had completed 10.0 ms before the read of x by process 4 began, but the \
@@ -527,15 +527,15 @@ fn a_text_that_was_shorter_before_is_not_called_a_phantom() {
         sentence,
         "A lost write (\"b\" is missing for process 4): key x is not linearizable for the model key-value."
     );
-    let (_, story) = told(&[ONE_APPENDS_A, TWO_APPENDS_B, FOUR_READS_A, THREE_READS_AB].concat());
+    let (_, story) = explanation(&[ONE_APPENDS_A, TWO_APPENDS_B, FOUR_READS_A, THREE_READS_AB].concat());
     assert!(story.ends_with("a stale read."), "{story}");
-    let (_, story) = told(&[ONE_APPENDS_A, THREE_READS_AB, FOUR_READS_A].concat());
+    let (_, story) = explanation(&[ONE_APPENDS_A, THREE_READS_AB, FOUR_READS_A].concat());
     assert!(story.ends_with("a phantom value."), "{story}");
 }
 
 #[test]
-fn a_stale_read_is_told_with_what_replaced_the_value_and_when() {
-    let (sentence, story) = told(&[
+fn stale_read_report_names_the_overwrite_and_its_time() {
+    let (sentence, story) = explanation(&[
         r#""process":1,"type":"invoke","f":"write","key":"x","value":7"#,
         r#""process":1,"type":"ok","f":"write","key":"x","value":7"#,
         r#""process":2,"type":"invoke","f":"write","key":"x","value":9"#,

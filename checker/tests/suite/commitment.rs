@@ -1,9 +1,9 @@
-//! Transactions over several rows: what each property catches, and what it lets pass.
+//! Tests the atomic commitment properties of multi-row transactions.
 
 use perjury_checker::{Finding, HistoryBuilder, Outcome, Value, Verdict, commitment};
 
-/// One operation after the other, each by a client of its own: `txn` or the row that is read, the parts or what was read,
-/// and how it ended.
+/// One operation of a sequential history, with its own client: `txn` or the row to read, the transaction's steps or the
+/// value read, and the outcome.
 type Step<'t> = (&'t str, &'t str, Outcome);
 
 const PROPERTIES: [&str; 5] = ["atomicity", "permanence", "validity", "answers", "exactly once"];
@@ -39,14 +39,14 @@ const OTHER: &str = r#"[["append","k0.1",2],["append","k0.2",2]]"#;
 const REFUSED: &str = r#"[["append","k0.1",1],["add","empty.2",-1]]"#;
 
 #[test]
-fn every_property_catches_what_breaks_it_and_nothing_else() {
+fn each_property_detects_only_its_own_violations() {
     use Outcome::{Fail, Info, Ok};
     let cases: [(&[Step], &[&str]); 13] = [
         (
             &[("txn", BOTH, Ok), ("k0.1", "[1]", Ok), ("k0.2", "[1]", Ok)],
             &[],
         ),
-        // Nobody knows whether it happened: it may happen between two reads.
+        // An indeterminate transaction may commit between the two reads.
         (
             &[("txn", BOTH, Info), ("k0.1", "null", Ok), ("k0.2", "[1]", Ok)],
             &[],
@@ -99,7 +99,7 @@ fn every_property_catches_what_breaks_it_and_nothing_else() {
 }
 
 #[test]
-fn where_nothing_isolates_transactions_only_those_that_read_count() {
+fn without_isolation_only_transactional_reads_count() {
     use Outcome::{Info, Ok};
     let half = [("txn", BOTH, Info), ("k0.1", "[1]", Ok), ("k0.1", "null", Ok)];
     assert_eq!(
@@ -116,7 +116,7 @@ fn where_nothing_isolates_transactions_only_those_that_read_count() {
 }
 
 #[test]
-fn the_accounts_of_each_key_are_counted_apart_also_if_transactions_are_filed_under_none() {
+fn account_groups_are_summed_separately_without_operation_keys() {
     let deposit = |key: &str| format!(r#"[["add","{key}.1",50],["add","{key}.2",50]]"#);
     let (one, two) = (deposit("k0"), deposit("k1"));
     let read = r#"[["read","k0.1",50],["read","k0.2",50]]"#;
@@ -133,7 +133,7 @@ fn the_accounts_of_each_key_are_counted_apart_also_if_transactions_are_filed_und
 }
 
 #[test]
-fn money_is_neither_made_nor_lost_nor_spent_twice() {
+fn transfers_are_checked_for_conservation_and_overdrafts() {
     use Outcome::{Info, Ok};
     let deposit = r#"[["add","k0.1",50],["add","k0.2",50]]"#;
     let transfer = r#"[["add","k0.1",-10],["add","k0.2",10]]"#;

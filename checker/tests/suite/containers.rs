@@ -1,4 +1,4 @@
-//! Queues and stacks, by every method, against an oracle that tries every order.
+//! Compares the checking methods for queues and stacks with a brute-force oracle.
 
 use crate::support;
 
@@ -7,7 +7,7 @@ use perjury_checker::{EventKind, Function, History, Outcome, Value};
 use support::Rng;
 use support::plays::{Ended, Play, agree, draw, histories, legal};
 
-/// Something that values are put into and taken out of.
+/// A simulated queue or stack that sometimes misbehaves.
 struct Container {
     inside: Vec<i64>,
     ever: Vec<i64>,
@@ -36,13 +36,13 @@ impl Play for Container {
             self.ever.push(*value);
             return (EventKind::Ok, argument.clone(), None);
         }
-        let lies = rng.chance(self.lie_percent);
+        let misbehaves = rng.chance(self.lie_percent);
         let nothing = if rng.chance(50) {
             EventKind::Ok
         } else {
             EventKind::Fail
         };
-        match (lies, rng.below(4)) {
+        match (misbehaves, rng.below(4)) {
             (true, 0) => return (nothing, Value::Nil, None),
             (true, 1) if !self.ever.is_empty() => {
                 let value = self.ever[rng.below(self.ever.len() as u64) as usize];
@@ -53,7 +53,7 @@ impl Play for Container {
         if self.inside.is_empty() {
             return (nothing, Value::Nil, None);
         }
-        let place = match (lies || self.any, self.newest) {
+        let place = match (misbehaves || self.any, self.newest) {
             (true, _) => rng.below(self.inside.len() as u64) as usize,
             (false, true) => self.inside.len() - 1,
             (false, false) => 0,
@@ -76,8 +76,8 @@ fn containers(rng: &mut Rng, newest: bool, any: bool, names: [&'static str; 2], 
     draw(rng, &mut container, info_percent)
 }
 
-/// A container by its definition: the state is the list of what is inside, the oldest first.
-fn contained(history: &History, newest: bool, any: bool) -> bool {
+/// Whether the history is legal, by brute force. The state is the list of elements, oldest first.
+fn is_legal(history: &History, newest: bool, any: bool) -> bool {
     legal(history, vec![Vec::new().into()], &|operation, state| {
         let Value::List(inside) = state else {
             return Vec::new();
@@ -112,9 +112,9 @@ fn contained(history: &History, newest: bool, any: bool) -> bool {
 }
 
 #[test]
-fn no_method_errs_on_fifo_queues() {
+fn methods_match_oracle_on_fifo_queues() {
     let names = ["enqueue", "dequeue"];
-    let oracle = |history: &History| contained(history, false, false);
+    let oracle = |history: &History| is_legal(history, false, false);
     let mut unique = |rng: &mut Rng| containers(rng, false, false, names, false);
     let own = agree(&FifoQueue, 1, &mut unique, &oracle, true);
     assert!(own * 10 > 9 * histories(), "{own}");
@@ -123,9 +123,9 @@ fn no_method_errs_on_fifo_queues() {
 }
 
 #[test]
-fn no_method_errs_on_stacks() {
+fn methods_match_oracle_on_stacks() {
     let names = ["push", "pop"];
-    let oracle = |history: &History| contained(history, true, false);
+    let oracle = |history: &History| is_legal(history, true, false);
     let mut unique = |rng: &mut Rng| containers(rng, true, false, names, false);
     let own = agree(&Stack, 3, &mut unique, &oracle, true);
     assert!(own * 10 > 9 * histories(), "{own}");
@@ -134,9 +134,9 @@ fn no_method_errs_on_stacks() {
 }
 
 #[test]
-fn no_method_errs_on_unordered_queues() {
+fn methods_match_oracle_on_unordered_queues() {
     let names = ["enqueue", "dequeue"];
-    let oracle = |history: &History| contained(history, false, true);
+    let oracle = |history: &History| is_legal(history, false, true);
     let mut unique = |rng: &mut Rng| containers(rng, false, true, names, false);
     let own = agree(&Nondeterministic(UnorderedQueue), 5, &mut unique, &oracle, true);
     assert!(own * 10 > 9 * histories(), "{own}");

@@ -27,7 +27,7 @@ fn transactions(path: &Path) -> Transactions {
         fs::read(path).unwrap()
     };
     if read(&text[..]).is_err() {
-        // In some test histories a process runs several transactions at a time: their ends alone are a history.
+        // In some histories a process runs several transactions at once, so only the completions can be used.
         let ends = String::from_utf8(text).unwrap();
         let ends: Vec<&str> = ends.lines().filter(|line| !line.contains("invoke")).collect();
         text = ends.join("\n").into_bytes();
@@ -57,10 +57,10 @@ fn implied(table: &Value, name: &str) -> BTreeSet<String> {
     all
 }
 
-/// Cycles, the worst first.
+/// Cycle anomalies, most severe first.
 const WORST: [&str; 5] = ["G0", "G1c", "G-single-item", "G-nonadjacent-item", "G2-item"];
 
-/// Whether a level is refuted by anything but reads of values that nobody wrote, which Elle does not look for.
+/// Whether a level is violated, ignoring garbage reads, which Elle does not detect.
 fn refuted(analysis: &Analysis, level: Level) -> bool {
     let seen = analysis
         .phenomena()
@@ -69,10 +69,10 @@ fn refuted(analysis: &Analysis, level: Level) -> bool {
     seen.into_iter().any(|one| level.forbids(one.anomaly, one.order))
 }
 
-/// Elle's test histories, with its options. Where it does not look for values that nobody wrote, they are found in addition.
+/// Uses Elle's options for each history. Perjury also reports garbage reads that Elle does not detect.
 #[test]
 #[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
-fn verdicts_on_its_test_histories_are_those_of_elle() {
+fn verdicts_match_elle_on_its_test_histories() {
     let folder = recorded_histories("elle");
     let table = &json(&folder.join("elle-lattice.json"))["anomaly_implies"];
     let mut paths: Vec<PathBuf> = fs::read_dir(folder.join("elle-unit"))
@@ -102,7 +102,7 @@ fn verdicts_on_its_test_histories_are_those_of_elle() {
         let transactions = match versions {
             None => transactions(&history),
             Some(places) => {
-                // What Elle is told apart stands in the history here.
+                // Elle takes the transaction order as an option; Perjury reads it from the events.
                 let told = fs::read_to_string(&history).unwrap();
                 let told = told.lines().map(|line| {
                     let mut event: Value = serde_json::from_str(line).unwrap();
@@ -127,7 +127,7 @@ fn verdicts_on_its_test_histories_are_those_of_elle() {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         let mut problem =
             |what: String| wrong.push(format!("{name}: {what}; found {names:?}, expected {expected}"));
-        // An empty graph makes Elle answer unknown; what it found nevertheless stands in `not`.
+        // Elle returns unknown for an empty graph, but still lists the violated levels in `not`.
         if invalid != (expected["valid"] == Value::Bool(false)) {
             problem(format!("invalid is {invalid}"));
         }
@@ -142,7 +142,7 @@ fn verdicts_on_its_test_histories_are_those_of_elle() {
             }
         }
         for anomaly in texts(&expected["anomaly_types"]) {
-            // Of each knot of transactions only the worst is told.
+            // Only the most severe cycle of each strongly connected component is reported.
             let worse = WORST
                 .iter()
                 .take_while(|name| **name != anomaly)
@@ -160,7 +160,6 @@ fn verdicts_on_its_test_histories_are_those_of_elle() {
     );
 }
 
-/// Whole histories, with what is true of them.
 #[test]
 #[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
 fn known_histories_get_their_true_verdicts() {
@@ -247,7 +246,6 @@ fn known_histories_get_their_true_verdicts() {
     );
 }
 
-/// Histories of other models than lists and registers.
 #[test]
 #[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
 fn banks_and_long_forks_get_their_true_verdicts() {
@@ -276,10 +274,10 @@ fn banks_and_long_forks_get_their_true_verdicts() {
     assert_eq!(forked.verdict, Verdict::Invalid, "{}", forked.sentence);
 }
 
-/// Histories that were recorded on MariaDB and PostgreSQL: what must be found, what must hold, and what must not.
+/// Histories from MariaDB and PostgreSQL. Each case has the expected anomalies, a level that holds and a violated one.
 #[test]
 #[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
-fn real_databases_are_convicted_of_what_they_do_and_of_nothing_else() {
+fn real_databases_show_their_known_anomalies_without_false_positives() {
     let folder = recorded_histories("real");
     let expected: [(&str, &[&str], &str, &str); 6] = [
         (

@@ -1,4 +1,4 @@
-//! Witnesses that prove what they are shown for, and verdicts that stand when the time is up.
+//! Tests that counterexamples are invalid on their own, and that verdicts stay sound when the deadline expires.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +12,7 @@ use perjury_checker::{
     quorum,
 };
 
-/// The history of events that are given without their braces and indexes.
+/// Parses JSON events that are given without braces, index and time.
 fn history(events: &[&str]) -> History {
     let line = |(index, event): (usize, &&str)| format!("{{\"index\":{index},\"time\":{index},{event}}}\n");
     let text: String = events.iter().enumerate().map(line).collect();
@@ -30,7 +30,7 @@ fn recorded(operations: &[(u64, &str, Value, Outcome, Value)]) -> History {
 }
 
 /// The first witness's operations as a history of their own.
-fn alone(finding: &Finding) -> History {
+fn witness_history(finding: &Finding) -> History {
     let mut operations = finding.witnesses[0].operations.clone();
     for (id, operation) in operations.iter_mut().enumerate() {
         operation.id = id;
@@ -41,12 +41,12 @@ fn alone(finding: &Finding) -> History {
     }
 }
 
-fn proves_alone<M: Model>(history: &History, model: &M) -> String {
+fn assert_self_contained<M: Model>(history: &History, model: &M) -> String {
     let options = Options::default();
     let finding = check(history, model, &options);
     assert_eq!(finding.verdict, Verdict::Invalid, "{}", finding.sentence);
     let story = finding.witnesses[0].story.join("\n");
-    let again = check(&alone(&finding), model, &options);
+    let again = check(&witness_history(&finding), model, &options);
     assert_eq!(again.verdict, Verdict::Invalid, "{story}");
     story
 }
@@ -61,40 +61,40 @@ fn read(process: u64, value: &str, version: u64) -> [String; 2] {
 }
 
 #[test]
-fn a_version_from_nowhere_is_shown_with_all_that_excludes_its_writers() {
+fn phantom_version_counterexample_rules_out_every_writer() {
     let model = VersionedRegister::default();
-    let told = |groups: &[Vec<String>]| {
+    let history_of = |groups: &[Vec<String>]| {
         let lines = groups.concat();
         history(&lines.iter().map(String::as_str).collect::<Vec<_>>())
     };
     let lost = vec![r#""process":9,"type":"invoke","f":"write","key":"x","value":7"#.to_owned()];
-    // The initial value cannot be there again.
-    let again = told(&[read(0, "null", 0).to_vec(), read(1, "null", 2).to_vec()]);
-    proves_alone(&again, &model);
-    // One unknown write makes one version.
-    let twice = told(&[lost.clone(), read(0, "7", 3).to_vec(), read(1, "7", 5).to_vec()]);
-    proves_alone(&twice, &model);
-    // The write was asked for when a later version had been told.
+    // The initial value cannot reappear at a later version.
+    let again = history_of(&[read(0, "null", 0).to_vec(), read(1, "null", 2).to_vec()]);
+    assert_self_contained(&again, &model);
+    // An indeterminate write creates at most one version.
+    let twice = history_of(&[lost.clone(), read(0, "7", 3).to_vec(), read(1, "7", 5).to_vec()]);
+    assert_self_contained(&twice, &model);
+    // The write was invoked after a later version had been returned.
     let [begun, ended] = read(1, "7", 3);
     let made = vec![
         r#""process":2,"type":"invoke","f":"write","key":"x","value":8"#.to_owned(),
         r#""process":2,"type":"ok","f":"write","key":"x","version":4"#.to_owned(),
     ];
-    let late = told(&[vec![begun], made, lost, vec![ended]]);
-    proves_alone(&late, &model);
-    // A compare-and-set that differed did not see the value that a read tells of its version.
+    let late = history_of(&[vec![begun], made, lost, vec![ended]]);
+    assert_self_contained(&late, &model);
+    // A failed CAS reports the version but not the value, so the counterexample must use the read.
     let denied = history(&[
         r#""process":1,"type":"invoke","f":"cas","key":"x","value":[0,1]"#,
         r#""process":1,"type":"fail","f":"cas","key":"x","error":"precondition-failed","version":3"#,
         r#""process":0,"type":"invoke","f":"read","key":"x""#,
         r#""process":0,"type":"ok","f":"read","key":"x","value":7,"version":3"#,
     ]);
-    let story = proves_alone(&denied, &model);
+    let story = assert_self_contained(&denied, &model);
     assert!(!story.contains("compare"), "{story}");
 }
 
 #[test]
-fn an_element_that_came_too_late_is_shown_with_the_read_that_lacks_it() {
+fn set_counterexample_includes_the_read_that_misses_an_element() {
     let history = history(&[
         r#""process":2,"type":"invoke","f":"read""#,
         r#""process":0,"type":"invoke","f":"add","value":1"#,
@@ -105,18 +105,18 @@ fn an_element_that_came_too_late_is_shown_with_the_read_that_lacks_it() {
         r#""process":3,"type":"invoke","f":"read""#,
         r#""process":3,"type":"ok","f":"read","value":[1,2]"#,
     ]);
-    proves_alone(&history, &models::Set);
+    assert_self_contained(&history, &models::Set);
 }
 
 #[test]
-fn a_list_that_was_written_and_read_too_late_is_a_stale_read() {
+fn overwritten_list_value_is_a_stale_read() {
     let list = |one: i64| Value::from(vec![Value::Int(one), Value::Int(5)]);
     let history = recorded(&[
         (0, "write", list(1), Outcome::Ok, Value::Nil),
         (0, "write", list(2), Outcome::Ok, Value::Nil),
         (1, "read", Value::Nil, Outcome::Ok, list(1)),
     ]);
-    let story = proves_alone(&history, &Cell::register());
+    let story = assert_self_contained(&history, &Cell::register());
     assert!(story.contains("stale") && !story.contains("phantom"), "{story}");
 }
 
@@ -138,7 +138,7 @@ fn a_stale_read_is_not_blamed_on_a_write_that_failed() {
         let finding = quorum::regularity(&history);
         assert_eq!(finding.verdict, Verdict::Invalid);
         assert!(finding.sentence.contains("stale"), "{}", finding.sentence);
-        let again = quorum::regularity(&alone(&finding));
+        let again = quorum::regularity(&witness_history(&finding));
         assert_eq!(again.verdict, Verdict::Invalid, "{}", finding.sentence);
     }
     let dirty = recorded(&[
@@ -150,36 +150,36 @@ fn a_stale_read_is_not_blamed_on_a_write_that_failed() {
 }
 
 #[test]
-fn a_key_that_is_not_a_registers_hides_no_violation_of_another_one() {
+fn unsupported_key_does_not_hide_a_violation_on_another() {
     let mut recorder = HistoryBuilder::default();
     recorder.invoke(0, 1, "increment", "a", 1).unwrap();
     recorder.complete(0, 2, Outcome::Ok, 1).unwrap();
-    let strange = recorder.clone().finish();
+    let unsupported = recorder.clone().finish();
     recorder.invoke(0, 3, "read", "b", Value::Nil).unwrap();
     recorder.complete(0, 4, Outcome::Ok, 5).unwrap();
     let phantom = recorder.finish();
-    for judge in [quorum::regularity, quorum::validity] {
-        let finding = judge(&phantom);
+    for check_property in [quorum::regularity, quorum::validity] {
+        let finding = check_property(&phantom);
         assert_eq!(finding.verdict, Verdict::Invalid, "{}", finding.sentence);
         assert_eq!(finding.witnesses.len(), 1);
-        let finding = judge(&strange);
+        let finding = check_property(&unsupported);
         assert_eq!(finding.verdict, Verdict::Unknown, "{}", finding.sentence);
     }
 }
 
-/// A budget whose time is up after so many looks at the clock, and how often it was looked at.
-fn looks(most: u64) -> (Options, Arc<AtomicU64>) {
-    let looked = Arc::new(AtomicU64::new(0));
-    let clock = Arc::clone(&looked);
+/// Options whose deadline expires after `most` polls, and the poll counter.
+fn expiring_after(most: u64) -> (Options, Arc<AtomicU64>) {
+    let polls = Arc::new(AtomicU64::new(0));
+    let clock = Arc::clone(&polls);
     let options = Options {
         budget: Budget::default().until(move || clock.fetch_add(1, Ordering::Relaxed) >= most),
         ..Options::default()
     };
-    (options, looked)
+    (options, polls)
 }
 
 #[test]
-fn what_is_not_sequentially_consistent_is_never_valid_however_late_it_is() {
+fn deadline_never_makes_a_sequential_consistency_violation_valid() {
     let mut operations = Vec::new();
     for process in 0..3 {
         for turn in 0..4 {
@@ -193,7 +193,7 @@ fn what_is_not_sequentially_consistent_is_never_valid_however_late_it_is() {
     let history = recorded(&operations);
     let mut invalid = 0;
     for most in 0..400 {
-        let finding = quorum::sequential_consistency(&history, &looks(most).0);
+        let finding = quorum::sequential_consistency(&history, &expiring_after(most).0);
         assert_ne!(finding.verdict, Verdict::Valid, "{most}: {}", finding.sentence);
         let proven = finding.verdict == Verdict::Invalid;
         assert_eq!(
@@ -207,7 +207,7 @@ fn what_is_not_sequentially_consistent_is_never_valid_however_late_it_is() {
     assert!(invalid > 100, "{invalid}");
 }
 
-/// A register that counts how often it is asked for a step.
+/// A register that counts calls of `step`.
 struct Counting(AtomicU64);
 
 impl Model for Counting {
@@ -233,7 +233,7 @@ impl Model for Counting {
 }
 
 #[test]
-fn a_violation_is_explained_by_more_operations_when_the_time_is_up() {
+fn deadline_stops_shrinking_but_keeps_the_counterexample() {
     let mut recorder = HistoryBuilder::default();
     for turn in 0..30_i64 {
         for process in 0..6 {
@@ -250,25 +250,25 @@ fn a_violation_is_explained_by_more_operations_when_the_time_is_up() {
     let history = recorder.finish();
     let checked = |most| {
         let model = Counting(AtomicU64::new(0));
-        let (options, looked) = looks(most);
+        let (options, polls) = expiring_after(most);
         let finding = check(&history, &model, &options);
         let steps = model.0.load(Ordering::Relaxed);
-        (finding, steps, looked.load(Ordering::Relaxed))
+        (finding, steps, polls.load(Ordering::Relaxed))
     };
-    let (free, steps, asked) = checked(u64::MAX);
+    let (free, steps, total_polls) = checked(u64::MAX);
     assert_eq!(free.verdict, Verdict::Invalid, "{}", free.sentence);
-    let late = (0..asked)
+    let late = (0..total_polls)
         .map(checked)
         .find(|(finding, ..)| finding.verdict == Verdict::Invalid);
     let (late, fewer, _) = late.expect("the verdict comes before the explanation");
     assert!(fewer < steps, "{fewer} of {steps} steps");
     assert!(!late.witnesses.is_empty());
-    let again = check(&alone(&late), &Cell::register(), &Options::default());
+    let again = check(&witness_history(&late), &Cell::register(), &Options::default());
     assert_eq!(again.verdict, Verdict::Invalid, "{:?}", late.witnesses[0].story);
 }
 
 #[test]
-fn a_counter_that_lost_an_increment_early_is_explained_without_all_of_its_reads() {
+fn early_lost_increment_has_a_small_counterexample() {
     let mut operations = Vec::new();
     for count in 0..30_000_i64 {
         operations.push((0, "increment", Value::Int(1), Outcome::Ok, Value::Nil));
@@ -291,7 +291,7 @@ fn a_counter_that_lost_an_increment_early_is_explained_without_all_of_its_reads(
 }
 
 #[test]
-fn accounts_are_recognised_however_they_are_worded_and_each_operation_once() {
+fn story_lines_match_each_operation_once_regardless_of_wording() {
     let mut recorder = HistoryBuilder::default();
     for at in [1_000, 3_000] {
         recorder.invoke(1, at, "read", "x", Value::Nil).unwrap();
@@ -311,7 +311,7 @@ fn accounts_are_recognised_however_they_are_worded_and_each_operation_once() {
 }
 
 #[test]
-fn a_missing_element_is_called_stale_only_if_it_comes_back() {
+fn missing_element_is_stale_only_if_it_reappears() {
     let add = |element: i64| (0, "add", element.into(), Outcome::Ok, element.into());
     let read = |elements: &[i64]| {
         let elements: Vec<Value> = elements.iter().copied().map(Value::Int).collect();

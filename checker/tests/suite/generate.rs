@@ -1,4 +1,4 @@
-//! Made histories are legal, planted violations are found whatever else happens, and every format says it all.
+//! Tests the history generator: validity, detection of planted anomalies, and round trips through file formats.
 
 use perjury_checker::formats::{FileFormat, read_as};
 use perjury_checker::generate::{Generator, Load, Plant, Recipe};
@@ -8,7 +8,7 @@ use perjury_checker::{Event, Finding, History, Options, Verdict};
 
 use crate::size::size;
 
-fn judge(load: Load, events: Vec<Event>) -> Finding {
+fn check_events(load: Load, events: Vec<Event>) -> Finding {
     let history = History::from_events(events).unwrap();
     load.model()
         .check(&history, &ModelOptions::default(), &Options::default())
@@ -33,10 +33,10 @@ fn recipes(load: Load) -> impl Iterator<Item = Recipe> {
 }
 
 #[test]
-fn what_is_made_is_legal_and_what_is_planted_is_found() {
+fn generated_histories_are_valid_unless_an_anomaly_is_planted() {
     for load in Load::ALL {
         for recipe in recipes(load).skip(size(3, 0)) {
-            let finding = judge(load, Generator::new(&recipe).collect());
+            let finding = check_events(load, Generator::new(&recipe).collect());
             assert_eq!(
                 finding.verdict,
                 Verdict::Valid,
@@ -44,7 +44,7 @@ fn what_is_made_is_legal_and_what_is_planted_is_found() {
                 finding.sentence
             );
             for plant in Plant::ALL.into_iter().filter(|plant| plant.fits(load)) {
-                // Also when there is hardly any room for it.
+                // Planting must also work in a minimal history.
                 for operations in [recipe.operations, 1] {
                     let recipe = Recipe {
                         plant: Some(plant),
@@ -55,7 +55,7 @@ fn what_is_made_is_legal_and_what_is_planted_is_found() {
                     let events: Vec<Event> = generator.by_ref().collect();
                     let planted = generator.planted().expect("it is played to the end");
                     assert!(planted < events.len() as u64);
-                    let finding = judge(load, events);
+                    let finding = check_events(load, events);
                     assert_eq!(
                         finding.verdict,
                         Verdict::Invalid,
@@ -69,7 +69,7 @@ fn what_is_made_is_legal_and_what_is_planted_is_found() {
 }
 
 #[test]
-fn what_is_written_is_read_again() {
+fn generated_histories_round_trip_through_formats() {
     for load in Load::ALL {
         for recipe in recipes(load) {
             let keyless = |mut event: Event| {
@@ -94,7 +94,7 @@ fn what_is_written_is_read_again() {
                     .map(|event| format.write(event, &mut text))
                     .collect();
                 if let Err(error) = written {
-                    // Not every format has words for everything.
+                    // The log formats cannot represent every operation.
                     assert!(
                         matches!(format, FileFormat::KvLog | FileFormat::EtcdLog),
                         "{format}: {error}"
@@ -111,7 +111,7 @@ fn what_is_written_is_read_again() {
                     continue;
                 }
                 if matches!(format, FileFormat::Json | FileFormat::Edn) {
-                    assert_eq!(parsed.history, distrusted(original), "{format} {load:?}");
+                    assert_eq!(parsed.history, as_external(original), "{format} {load:?}");
                     continue;
                 }
                 let shown = |history: &History| -> Vec<String> {
@@ -148,8 +148,8 @@ fn what_is_written_is_read_again() {
     }
 }
 
-/// A history as it is read from formats of others: the word for a failure is no evidence there of what a key held.
-fn distrusted(mut history: History) -> History {
+/// The history as read from an external format, where `precondition-failed` alone implies nothing about the value.
+fn as_external(mut history: History) -> History {
     for operation in &mut history.operations {
         let completion = &mut operation.completion;
         if completion.error.as_deref() == Some(PRECONDITION_FAILED) && completion.observed.is_none() {

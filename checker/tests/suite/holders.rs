@@ -1,4 +1,4 @@
-//! Leases and unique ids against their definitions, followed to the letter.
+//! Compares the lease and unique-id checkers with direct implementations of their definitions.
 
 use crate::size::size;
 use crate::support;
@@ -14,8 +14,8 @@ fn histories() -> u64 {
     size(1_000, 10_000)
 }
 
-/// A few processes that acquire, renew and release at random, without anybody to keep them apart.
-fn draw_lease(rng: &mut Rng) -> History {
+/// Generates random acquires, renewals and releases by a few processes, without mutual exclusion.
+fn random_leases(rng: &mut Rng) -> History {
     let mut recorder = HistoryBuilder::default();
     let (processes, events) = (2 + rng.below(2), 8 + rng.below(10));
     let mut open: BTreeMap<u64, &str> = BTreeMap::new();
@@ -40,7 +40,7 @@ fn draw_lease(rng: &mut Rng) -> History {
             Outcome::Fail,
             Outcome::Info,
         ];
-        // Now and then less, or more, is granted than was asked for.
+        // Sometimes the granted duration differs from the requested one.
         let granted = if f != "release" && rng.chance(25) {
             Value::Int(rng.below(9) as i64)
         } else {
@@ -52,7 +52,7 @@ fn draw_lease(rng: &mut Rng) -> History {
     recorder.finish()
 }
 
-/// Who holds the lease for certain at an instant.
+/// The processes that definitely hold the lease at `instant`.
 fn holders(operations: &[Operation], instant: u64) -> BTreeSet<u64> {
     let holds = |grant: &&Operation| {
         let length = match (&grant.completion.value, &grant.argument) {
@@ -62,11 +62,11 @@ fn holders(operations: &[Operation], instant: u64) -> BTreeSet<u64> {
         let granted = grant.completion.outcome == Outcome::Ok
             && grant.f.name() != "release"
             && grant.completion.at.is_some_and(|at| at.time <= instant);
-        let given_back = operations.iter().any(|release| {
+        let released = operations.iter().any(|release| {
             let of_it = release.process == grant.process && release.id > grant.id;
             release.f.name() == "release" && of_it && release.invoked.time <= instant
         });
-        granted && instant < grant.invoked.time + length && !given_back
+        granted && instant < grant.invoked.time + length && !released
     };
     operations
         .iter()
@@ -80,11 +80,11 @@ fn lease_is_broken(operations: &[Operation]) -> bool {
 }
 
 #[test]
-fn leases_are_judged_by_their_definition() {
+fn lease_verdicts_match_the_definition() {
     let mut rng = Rng(21);
     let mut broken = 0;
     for _ in 0..histories() {
-        let history = draw_lease(&mut rng);
+        let history = random_leases(&mut rng);
         let finding = leases::check(&history);
         let expected = if lease_is_broken(&history.operations) {
             Verdict::Invalid
@@ -108,7 +108,7 @@ fn leases_are_judged_by_their_definition() {
                 witness.story,
                 show(&history)
             );
-            // Two grants, and whatever cut them short: without either grant nothing is broken.
+            // The counterexample is minimal: two grants, both necessary, and any releases that ended them.
             let grants = shown.iter().filter(|operation| operation.f.name() != "release");
             assert_eq!(grants.clone().count(), 2);
             for grant in grants {
@@ -139,7 +139,7 @@ fn lease(steps: &[(u64, u64, &str, Outcome, i64, u64)]) -> Finding {
 }
 
 #[test]
-fn a_lease_is_held_from_the_answer_until_its_length_has_passed_since_the_question() {
+fn lease_starts_at_the_response_and_expires_relative_to_the_request() {
     use Outcome::{Info, Ok};
     let first = (0, 100, "acquire", Ok, 50, 110);
     // It ends at 150, not at 160.
@@ -151,7 +151,7 @@ fn a_lease_is_held_from_the_answer_until_its_length_has_passed_since_the_questio
         lease(&[first, (1, 120, "acquire", Ok, 50, 149)]).verdict,
         Verdict::Invalid
     );
-    // A renewal goes on, unless nobody heard that it was granted.
+    // A renewal extends the lease only if it was acknowledged.
     let second = (1, 170, "acquire", Ok, 50, 180);
     assert_eq!(
         lease(&[first, (0, 140, "renew", Ok, 50, 145), second]).verdict,
@@ -161,7 +161,7 @@ fn a_lease_is_held_from_the_answer_until_its_length_has_passed_since_the_questio
         lease(&[first, (0, 140, "renew", Info, 50, 145), second]).verdict,
         Verdict::Valid
     );
-    // Whoever has asked to release it holds it no longer, whatever came of that.
+    // Invoking a release ends the hold, whatever its outcome.
     assert_eq!(
         lease(&[
             first,
@@ -174,7 +174,7 @@ fn a_lease_is_held_from_the_answer_until_its_length_has_passed_since_the_questio
 }
 
 #[test]
-fn what_says_nothing_about_a_lease_is_unknown() {
+fn untimed_or_unsupported_lease_operations_give_unknown() {
     use Outcome::Ok;
     let untimed = lease(&[(0, 0, "acquire", Ok, 50, 0)]);
     assert_eq!(untimed.verdict, Verdict::Unknown, "{}", untimed.sentence);
@@ -182,11 +182,15 @@ fn what_says_nothing_about_a_lease_is_unknown() {
     assert_eq!(two.verdict, Verdict::Unknown, "{}", two.sentence);
     let backwards = lease(&[(0, 1, "acquire", Ok, -5, 2)]);
     assert!(backwards.sentence.contains("negative"), "{}", backwards.sentence);
-    let foreign = lease(&[(0, 1, "acquire", Ok, 5, 2), (0, 3, "steal", Ok, 5, 4)]);
-    assert!(foreign.sentence.contains("`steal`"), "{}", foreign.sentence);
+    let unsupported = lease(&[(0, 1, "acquire", Ok, 5, 2), (0, 3, "steal", Ok, 5, 4)]);
+    assert!(
+        unsupported.sentence.contains("`steal`"),
+        "{}",
+        unsupported.sentence
+    );
 }
 
-fn draw_ids(rng: &mut Rng) -> History {
+fn random_ids(rng: &mut Rng) -> History {
     let mut recorder = HistoryBuilder::default();
     for process in 0..2 + rng.below(6) {
         recorder
@@ -210,18 +214,18 @@ fn draw_ids(rng: &mut Rng) -> History {
 }
 
 #[test]
-fn ids_are_judged_by_their_definition() {
+fn unique_id_verdicts_match_the_definition() {
     let mut rng = Rng(22);
     let mut counts = [0; 3];
     for _ in 0..histories() {
-        let history = draw_ids(&mut rng);
+        let history = random_ids(&mut rng);
         let finding = unique_ids::check(&history);
         let given: Vec<&Operation> = history
             .operations
             .iter()
             .filter(|operation| operation.completion.outcome == Outcome::Ok)
             .collect();
-        let untold = given.iter().any(|one| one.completion.value == Value::Nil);
+        let has_unrecorded = given.iter().any(|one| one.completion.value == Value::Nil);
         let given: Vec<&Operation> = given
             .into_iter()
             .filter(|one| one.completion.value != Value::Nil)
@@ -232,7 +236,7 @@ fn ids_are_judged_by_their_definition() {
             .collect();
         let expected = match (given.len(), different.len()) {
             (0, _) => Verdict::Unknown,
-            (all, different) if all == different && untold => Verdict::Unknown,
+            (all, different) if all == different && has_unrecorded => Verdict::Unknown,
             (all, different) if all == different => Verdict::Valid,
             _ => Verdict::Invalid,
         };
@@ -259,7 +263,7 @@ fn ids_are_judged_by_their_definition() {
 }
 
 #[test]
-fn an_operation_that_gives_out_no_id_is_named() {
+fn unique_id_check_names_an_unsupported_operation() {
     let mut recorder = HistoryBuilder::default();
     recorder.invoke(0, 0, "draw", "ids", Value::Nil).unwrap();
     recorder.complete(0, 1, Outcome::Ok, 1).unwrap();

@@ -1,5 +1,4 @@
-//! The weaker properties against their definitions, followed to the letter, and a history for each that has it and one
-//! that has not.
+//! Tests the consistency models weaker than linearizability, against brute force and on examples.
 
 use crate::size::size;
 use crate::support;
@@ -14,7 +13,7 @@ use perjury_checker::{
 };
 use support::{Kind, Rng, Shape, draw, ordered};
 
-/// Histories; `PERJURY_ORACLE_HISTORIES` asks for more.
+/// The number of random histories. `PERJURY_ORACLE_HISTORIES` overrides it.
 fn histories() -> u64 {
     std::env::var("PERJURY_ORACLE_HISTORIES")
         .ok()
@@ -22,7 +21,7 @@ fn histories() -> u64 {
         .unwrap_or(size(1_500, 12_000))
 }
 
-fn judge(history: &History, cell: &Cell) -> Finding {
+fn check_levels(history: &History, cell: &Cell) -> Finding {
     let options = Options {
         levels: true,
         threads: NonZero::<usize>::MIN,
@@ -36,7 +35,7 @@ fn level<'f>(finding: &'f Finding, name: &str) -> &'f Level {
     found.unwrap_or_else(|| panic!("{name} is not among {:#?}", finding.levels))
 }
 
-/// What an operation saw, what it wrote, and what it was told the value not to be.
+/// The value that an operation read, the value that it wrote, and the value that a failed CAS rules out.
 type Claim = (Option<Value>, Option<Value>, Option<Value>);
 
 fn claim(operation: &Operation) -> Option<Claim> {
@@ -65,8 +64,8 @@ fn pending(operation: &Operation) -> bool {
     operation.completion.outcome == Outcome::Info
 }
 
-/// Whether the processes' operations can be interleaved so that all results are right. What is pending may come
-/// whenever its process has done what came before, or never.
+/// Sequential consistency by brute force. An indeterminate operation may take effect at any point after the earlier
+/// operations of its process, or never.
 fn interleaved(operations: &[(&Operation, Claim)], placed: &mut Vec<bool>, state: &Value) -> bool {
     if (0..operations.len()).all(|index| placed[index] || pending(operations[index].0)) {
         return true;
@@ -91,11 +90,11 @@ fn interleaved(operations: &[(&Operation, Claim)], placed: &mut Vec<bool>, state
     false
 }
 
-/// Regular and safe, read by read, over all pairs of writes.
+/// Whether the register is (regular, safe), by checking each read against all pairs of writes.
 fn regular(operations: &[(&Operation, Claim)]) -> (bool, bool) {
     let (mut regular, mut safe) = (true, true);
     for (read, (saw, _, denied)) in operations.iter().filter(|(read, _)| !pending(read)) {
-        // From where to where each write goes, and its value; the initial one is before everything.
+        // The start, end and value of each write. The initial write precedes everything.
         let mut writes: Vec<(i64, i64, Value)> = vec![(-2, -1, Value::Nil)];
         for (write, (_, wrote, _)) in operations.iter().filter(|(write, _)| write.id != read.id) {
             let end = i64::try_from(write.returned()).unwrap_or(i64::MAX);
@@ -145,8 +144,7 @@ fn smallest_k(operations: &[(&Operation, Claim)]) -> Option<usize> {
     })
 }
 
-/// Whether some order of the values, the initial one first, agrees with all these pairs of one that is not after
-/// another.
+/// Whether `order` can be extended by a permutation of `rest` so that `a <= b` for each `(a, b)` in `pairs`.
 fn in_order(order: &mut Vec<Value>, rest: &mut Vec<Value>, pairs: &[(Value, Value)]) -> bool {
     if rest.is_empty() {
         let place = |value: &Value| order.iter().position(|other| other == value);
@@ -163,8 +161,8 @@ fn in_order(order: &mut Vec<Value>, rest: &mut Vec<Value>, pairs: &[(Value, Valu
     false
 }
 
-/// Monotonic reads, monotonic writes, read your writes, writes follow reads; the second and the last together with
-/// the first.
+/// Whether monotonic reads, monotonic writes, read your writes and writes follow reads hold. The second and fourth are
+/// checked together with monotonic reads.
 fn sessions(operations: &[(&Operation, Claim)]) -> [bool; 4] {
     let mut values: Vec<Value> = Vec::new();
     let mut pairs: [Vec<(Value, Value)>; 4] = Default::default();
@@ -198,7 +196,7 @@ fn sessions(operations: &[(&Operation, Claim)]) -> [bool; 4] {
     ]
 }
 
-/// Pending writes that nobody saw put nothing in order.
+/// Drops indeterminate operations whose writes were never read, since they impose no order.
 fn seen(operations: Vec<(&Operation, Claim)>) -> Vec<(&Operation, Claim)> {
     let mut seen: Vec<Value> = Vec::new();
     loop {
@@ -218,7 +216,7 @@ fn seen(operations: Vec<(&Operation, Claim)>) -> Vec<(&Operation, Claim)> {
 }
 
 #[test]
-fn no_level_errs() {
+fn weaker_levels_match_their_definitions() {
     let mut rng = Rng(31);
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     for round in 0..histories() {
@@ -237,7 +235,7 @@ fn no_level_errs() {
             fail_percent: 0,
         };
         let history = draw(&shape, &mut rng);
-        let finding = judge(&history, &Cell::cas_register());
+        let finding = check_levels(&history, &Cell::cas_register());
         if finding.verdict != Verdict::Invalid {
             assert!(finding.levels.is_empty() && finding.still().is_none());
             continue;
@@ -281,23 +279,23 @@ fn no_level_errs() {
                 expect("monotonic writes", writes, true);
                 expect("writes follow reads", follow, true);
             } else {
-                // Then nobody can say that it was these.
+                // Without monotonic reads, a violation cannot be attributed to these guarantees.
                 for name in ["monotonic writes", "writes follow reads"] {
                     assert_ne!(level(&finding, name).verdict, Verdict::Invalid, "{}", about());
                 }
             }
         }
         let k = smallest_k(&claims);
-        let told = finding
+        let reported = finding
             .levels
             .iter()
             .find(|level| level.name.ends_with("-atomic"));
-        let told = told.unwrap_or_else(|| panic!("{}", about()));
+        let reported = reported.unwrap_or_else(|| panic!("{}", about()));
         *counts
-            .entry(format!("{}: {}", told.name, told.verdict))
+            .entry(format!("{}: {}", reported.name, reported.verdict))
             .or_default() += 1;
-        match (k, told.verdict) {
-            (Some(k), Verdict::Valid) => assert_eq!(told.name, format!("{k}-atomic"), "{}", about()),
+        match (k, reported.verdict) {
+            (Some(k), Verdict::Valid) => assert_eq!(reported.name, format!("{k}-atomic"), "{}", about()),
             (None, Verdict::Invalid) => {}
             (Some(k), Verdict::Unknown) => assert!(k > 5, "{k}: {}", about()),
             (None, Verdict::Unknown) => {}
@@ -356,17 +354,18 @@ fn history(operations: &[(u64, &str, i64, u64, u64)]) -> History {
 }
 
 #[test]
-fn each_level_has_a_history_that_has_it_and_one_that_has_not() {
+fn example_histories_satisfy_the_expected_levels() {
     let none = Cell::register();
-    let still =
-        |operations: &[(u64, &str, i64, u64, u64)]| judge(&history(operations), &none).still().unwrap();
-    // A read that is late, of a process that knows no better.
+    let still = |operations: &[(u64, &str, i64, u64, u64)]| {
+        check_levels(&history(operations), &none).still().unwrap()
+    };
+    // A stale read by a process that has not seen the newer value.
     let stale = [(0, "write", 1, 0, 1), (0, "write", 2, 2, 3), (1, "read", 1, 4, 5)];
     assert_eq!(
         still(&stale),
         "Not linearizable; still: sequentially consistent per key, 2-atomic."
     );
-    // Reads of two processes that see an overlapping write, and then do not.
+    // A new-old inversion: one process reads a concurrent write, then another reads the old value.
     let inversion = [
         (0, "write", 1, 0, 1),
         (0, "write", 2, 2, 9),
@@ -388,7 +387,7 @@ fn each_level_has_a_history_that_has_it_and_one_that_has_not() {
         still(&back),
         "Not linearizable; still: regular, 2-atomic, monotonic reads, read your writes, writes follow reads."
     );
-    let finding = judge(&history(&back), &none);
+    let finding = check_levels(&history(&back), &none);
     assert_eq!(level(&finding, "monotonic writes").verdict, Verdict::Invalid);
     // A process that does not see what it wrote.
     let forgotten = [
@@ -398,19 +397,19 @@ fn each_level_has_a_history_that_has_it_and_one_that_has_not() {
         (2, "read", 2, 6, 7),
         (0, "read", 2, 8, 9),
     ];
-    let finding = judge(&history(&forgotten), &none);
+    let finding = check_levels(&history(&forgotten), &none);
     assert_eq!(level(&finding, "read your writes").verdict, Verdict::Invalid);
     assert_eq!(level(&finding, "monotonic reads").verdict, Verdict::Valid);
     // A value that nobody wrote.
     let phantom = [(0, "write", 1, 0, 1), (1, "read", 7, 2, 3)];
-    let finding = judge(&history(&phantom), &none);
+    let finding = check_levels(&history(&phantom), &none);
     let broken = ["sequentially consistent per key", "regular", "safe", "k-atomic"];
     assert!(
         broken
             .iter()
             .all(|name| level(&finding, name).verdict == Verdict::Invalid)
     );
-    // Other objects are judged by interleaving their processes.
+    // Other models are only checked for sequential consistency.
     let late = [
         (0, "enqueue", 1, 0, 1),
         (1, "enqueue", 2, 2, 3),
@@ -428,7 +427,7 @@ fn each_level_has_a_history_that_has_it_and_one_that_has_not() {
 }
 
 #[test]
-fn levels_of_a_long_history_are_judged_in_little_more_than_the_check() {
+fn levels_of_a_long_history_are_decided() {
     let mut operations = vec![(0, "write", 0, 0, 1)];
     for value in 1..size(2_000, 20_000) {
         let at = 4 * value as u64;
@@ -436,7 +435,7 @@ fn levels_of_a_long_history_are_judged_in_little_more_than_the_check() {
         // Always the value before the last.
         operations.push((1 + at % 3, "read", (value - 1).max(0), at + 2, at + 3));
     }
-    let finding = judge(&history(&operations), &Cell::register());
+    let finding = check_levels(&history(&operations), &Cell::register());
     assert_eq!(
         finding.still().unwrap(),
         "Not linearizable; still: sequentially consistent per key, 2-atomic."

@@ -1,7 +1,7 @@
-//! Readers against damaged files: none panics or hangs, errors name a line that the file has, and what can be read
-//! can be written and read again.
+//! Tests the parsers on corrupted files: no panics or hangs, errors name an existing line, and accepted files
+//! round-trip.
 //!
-//! The short, deterministic version of the targets in `fuzz/`, which share their judgement with it.
+//! A short, deterministic version of the targets in `fuzz/`, with the same assertions.
 
 #[path = "../../fuzz/judge.rs"]
 mod judge;
@@ -12,12 +12,12 @@ use perjury_checker::formats::FileFormat;
 use perjury_checker::generate::{Generator, Load, Recipe};
 use support::Rng;
 
-/// How many damaged files of each format are read; more where the environment says so.
+/// The number of corrupted files per format. `PERJURY_MUTATIONS` overrides it.
 fn files() -> u64 {
     std::env::var("PERJURY_MUTATIONS").map_or(size(200, 4_000), |number| number.parse().unwrap())
 }
 
-const BY_HAND: [&str; 15] = [
+const SAMPLES: [&str; 15] = [
     "; a comment\n[{:process 0, :type :invoke, :f :write, :value 1}\n {:f :write :type :ok :process 0 :value 1, :time 5}\n \
      {:process :nemesis, :type :info, :f :start, :value #{\"a\" \\newline}}]",
     "#jepsen.history.Op{:process 0, :type :invoke, :f :read, :value [7 nil]} #_ {:x}\n\
@@ -47,8 +47,8 @@ const BY_HAND: [&str; 15] = [
 ];
 
 fn corpus(format: FileFormat) -> Vec<Vec<u8>> {
-    let mut files: Vec<Vec<u8>> = BY_HAND.iter().map(|text| text.as_bytes().to_vec()).collect();
-    // Formats that cannot be written need more of their own files among the others.
+    let mut files: Vec<Vec<u8>> = SAMPLES.iter().map(|text| text.as_bytes().to_vec()).collect();
+    // Read-only formats get no generated files, so their fixed samples need more weight.
     let own = files.iter().filter(|file| format.read(&file[..]).is_ok());
     files.extend(vec![own.cloned().collect::<Vec<_>>(); 4].concat());
     for load in Load::ALL {
@@ -68,15 +68,15 @@ fn corpus(format: FileFormat) -> Vec<Vec<u8>> {
     files
 }
 
-/// Bytes that mean something to a reader.
-const TELLING: &[u8] = b"{}[]()\"\\:;,#_'\n\t 0-9eEN\xff\xc3\x00/unl";
+/// Bytes that are significant to some parser.
+const SYNTAX_BYTES: &[u8] = b"{}[]()\"\\:;,#_'\n\t 0-9eEN\xff\xc3\x00/unl";
 
 /// Damages a file in one to four places.
 fn damage(file: &mut Vec<u8>, other: &[u8], rng: &mut Rng) {
     for _ in 0..=rng.below(4) {
         let length = file.len() as u64;
         let at = rng.below(length + 1) as usize;
-        let byte = TELLING[rng.below(TELLING.len() as u64) as usize];
+        let byte = SYNTAX_BYTES[rng.below(SYNTAX_BYTES.len() as u64) as usize];
         let end = (at + 1 + rng.below(20) as usize).min(file.len());
         match rng.below(7) {
             0 => file.truncate(at),
@@ -99,7 +99,7 @@ fn damage(file: &mut Vec<u8>, other: &[u8], rng: &mut Rng) {
 }
 
 #[test]
-fn damaged_files_are_refused_or_read_but_never_harm() {
+fn corrupted_files_are_parsed_or_rejected_without_panic() {
     for (seed, format) in (1..).zip(FileFormat::ALL) {
         let corpus = corpus(format);
         let mut rng = Rng(seed);

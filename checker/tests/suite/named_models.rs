@@ -1,4 +1,4 @@
-//! Models by name: what a history does not tell is unknown, whichever model is asked.
+//! Tests the models selected by `ModelName`, mainly that missing information gives an unknown verdict.
 
 use perjury_checker::formats::{self, FileFormat};
 use perjury_checker::models::{ModelName, ModelOptions, NilRead};
@@ -9,7 +9,7 @@ use ModelName::{
 };
 
 /// Operations that succeed, one after the other: process, function, argument, result. Times in milliseconds.
-fn told(operations: &[(u64, &str, Value, Value)]) -> History {
+fn sequential_history(operations: &[(u64, &str, Value, Value)]) -> History {
     let mut recorder = HistoryBuilder::default();
     let mut time = 0;
     for (process, f, argument, result) in operations {
@@ -57,7 +57,7 @@ fn a_history_without_operations_is_not_valid() {
 }
 
 #[test]
-fn a_log_of_which_every_line_is_skipped_is_refused() {
+fn log_without_any_event_line_is_rejected() {
     let line = "2015-01-01 12:00:00,000 INFO  jepsen.core - 0 begins\n";
     let error = formats::read_as(line.as_bytes(), Some(FileFormat::EtcdLog)).unwrap_err();
     assert_eq!(error.line, 1, "{error}");
@@ -66,7 +66,7 @@ fn a_log_of_which_every_line_is_skipped_is_refused() {
 }
 
 #[test]
-fn a_read_of_nil_says_nothing_to_any_model_where_the_recorder_did_not_keep_what_was_read() {
+fn models_ignore_nil_reads_when_nil_means_unknown() {
     let read = (1, "read", Value::Nil, Value::Nil);
     for (model, operation) in [
         (Set, (0, "add", Value::Int(1), Value::Nil)),
@@ -75,7 +75,7 @@ fn a_read_of_nil_says_nothing_to_any_model_where_the_recorder_did_not_keep_what_
         (LinearizableCounter, (0, "increment", Value::Int(1), Value::Nil)),
         (VersionedRegister, (0, "write", Value::Int(1), Value::Nil)),
     ] {
-        let history = told(&[operation, read.clone()]);
+        let history = sequential_history(&[operation, read.clone()]);
         let finding = checked(model, &history, NilRead::Unknown);
         assert_ne!(
             finding.verdict,
@@ -89,9 +89,9 @@ fn a_read_of_nil_says_nothing_to_any_model_where_the_recorder_did_not_keep_what_
 }
 
 #[test]
-fn transactions_that_read_nil_read_an_absent_register_unless_that_says_nothing() {
+fn multi_register_respects_the_nil_read_option() {
     let (write, read) = (access("w", Value::Int(1)), access("r", Value::Nil));
-    let history = told(&[(0, "txn", write.clone(), write), (1, "txn", read.clone(), read)]);
+    let history = sequential_history(&[(0, "txn", write.clone(), write), (1, "txn", read.clone(), read)]);
     for (nil_read, verdict) in [
         (NilRead::Absent, Verdict::Invalid),
         (NilRead::Unknown, Verdict::Valid),
@@ -102,7 +102,7 @@ fn transactions_that_read_nil_read_an_absent_register_unless_that_says_nothing()
 }
 
 #[test]
-fn an_id_that_was_not_recorded_is_none_that_was_given_out_twice() {
+fn unrecorded_ids_are_not_duplicates() {
     let none = (0, "generate", Value::Nil, Value::Nil);
     let one = (0, "generate", Value::Nil, Value::Int(1));
     for (operations, verdict) in [
@@ -110,13 +110,13 @@ fn an_id_that_was_not_recorded_is_none_that_was_given_out_twice() {
         (vec![one.clone(), none.clone()], Verdict::Unknown),
         (vec![one.clone(), none, one], Verdict::Invalid),
     ] {
-        let finding = checked(UniqueIds, &told(&operations), NilRead::Absent);
+        let finding = checked(UniqueIds, &sequential_history(&operations), NilRead::Absent);
         assert_eq!(finding.verdict, verdict, "{}", finding.sentence);
     }
 }
 
 #[test]
-fn an_operation_that_a_model_does_not_have_excuses_what_came_after_it_and_nothing_before() {
+fn unsupported_operation_excuses_only_later_violations() {
     let (second, int) = (Value::Int(1_000_000_000), Value::Int);
     let acquire = |process| (process, "acquire", second.clone(), Value::Nil);
     for (model, correct, broken) in [
@@ -165,17 +165,17 @@ fn an_operation_that_a_model_does_not_have_excuses_what_came_after_it_and_nothin
         ),
     ] {
         for (operations, verdict) in [(correct, Verdict::Unknown), (broken, Verdict::Invalid)] {
-            let finding = checked(model, &told(&operations), NilRead::Absent);
+            let finding = checked(model, &sequential_history(&operations), NilRead::Absent);
             assert_eq!(finding.verdict, verdict, "{operations:?}: {}", finding.sentence);
         }
     }
 }
 
 #[test]
-fn a_sum_beyond_64_bits_is_no_violation_where_it_was_not_read() {
+fn unobserved_counter_overflow_is_valid() {
     let add = |more| (0, "increment", Value::Int(more), Value::Nil);
     let read = (0, "read", Value::Nil, Value::Int(i64::MAX));
-    let history = told(&[add(i64::MAX), add(1), add(-1), read]);
+    let history = sequential_history(&[add(i64::MAX), add(1), add(-1), read]);
     for model in [Counter, LinearizableCounter] {
         let finding = checked(model, &history, NilRead::Absent);
         assert_eq!(finding.verdict, Verdict::Valid, "{model:?}: {}", finding.sentence);
@@ -183,8 +183,8 @@ fn a_sum_beyond_64_bits_is_no_violation_where_it_was_not_read() {
 }
 
 #[test]
-fn a_counter_that_begins_with_no_integer_is_not_judged() {
-    let history = told(&[(0, "read", Value::Nil, Value::Int(0))]);
+fn non_integer_initial_counter_gives_unknown() {
+    let history = sequential_history(&[(0, "read", Value::Nil, Value::Int(0))]);
     for (initial, verdict) in [
         (Value::from("ten"), Verdict::Unknown),
         (Value::Int(10), Verdict::Invalid),
@@ -202,8 +202,8 @@ fn a_counter_that_begins_with_no_integer_is_not_judged() {
 }
 
 #[test]
-fn a_counter_that_misses_a_decrement_is_told_so() {
-    let history = told(&[
+fn lost_decrement_is_named_in_the_headline() {
+    let history = sequential_history(&[
         (0, "increment", Value::Int(-2), Value::Nil),
         (0, "read", Value::Nil, Value::Int(0)),
     ]);

@@ -1,5 +1,5 @@
-//! Sets, locks, versioned registers and objects that leave a choice, by every method, against an oracle that tries
-//! every order.
+//! Compares the checking methods for sets, locks, versioned registers and nondeterministic models with a brute-force
+//! oracle.
 
 use crate::support;
 
@@ -12,7 +12,7 @@ use perjury_checker::{EventKind, Function, History, Operation, Outcome, Value};
 use support::Rng;
 use support::plays::{Ended, Play, agree, draw, histories, legal};
 
-/// A set that is changed and asked.
+/// A simulated set that sometimes misbehaves.
 struct Elements {
     inside: BTreeSet<i64>,
     grows: bool,
@@ -38,30 +38,30 @@ impl Play for Elements {
     }
 
     fn effect(&mut self, rng: &mut Rng, f: &Function, argument: &Value, _: u64) -> Ended {
-        let lies = rng.chance(self.lie_percent);
+        let misbehaves = rng.chance(self.lie_percent);
         let element = if let Value::Int(element) = argument {
             *element
         } else {
             0
         };
         match f.name() {
-            "add" if !self.grows && rng.chance(30) && self.inside.contains(&element) != lies => {
+            "add" if !self.grows && rng.chance(30) && self.inside.contains(&element) != misbehaves => {
                 (EventKind::Fail, argument.clone(), None)
             }
-            "remove" if rng.chance(50) && self.inside.contains(&element) == lies => {
+            "remove" if rng.chance(50) && self.inside.contains(&element) == misbehaves => {
                 (EventKind::Fail, argument.clone(), None)
             }
-            "add" if !lies => {
+            "add" if !misbehaves => {
                 self.inside.insert(element);
                 (EventKind::Ok, argument.clone(), None)
             }
-            "remove" if !lies => {
+            "remove" if !misbehaves => {
                 self.inside.remove(&element);
                 (EventKind::Ok, argument.clone(), None)
             }
             "contains" => (
                 EventKind::Ok,
-                Value::Bool(self.inside.contains(&element) != lies),
+                Value::Bool(self.inside.contains(&element) != misbehaves),
                 None,
             ),
             "read" => {
@@ -71,9 +71,9 @@ impl Play for Elements {
                     .rev()
                     .map(|&element| Value::Int(element))
                     .collect();
-                if lies && !shown.is_empty() && rng.chance(70) {
+                if misbehaves && !shown.is_empty() && rng.chance(70) {
                     shown.remove(rng.below(shown.len() as u64) as usize);
-                } else if lies {
+                } else if misbehaves {
                     shown.push(Value::Int(rng.below(3) as i64));
                 }
                 (EventKind::Ok, shown.into(), None)
@@ -124,7 +124,7 @@ fn contains(history: &History) -> bool {
 }
 
 #[test]
-fn no_method_errs_on_sets() {
+fn methods_match_oracle_on_sets() {
     for (seed, grows, reads) in [(7, true, true), (8, false, false), (9, false, true)] {
         let mut sets = |rng: &mut Rng| {
             let mut elements = Elements {
@@ -141,7 +141,7 @@ fn no_method_errs_on_sets() {
     }
 }
 
-/// A register that tells its versions.
+/// A simulated register that returns versions.
 struct Versions {
     value: i64,
     version: u64,
@@ -161,16 +161,16 @@ impl Play for Versions {
     }
 
     fn effect(&mut self, rng: &mut Rng, f: &Function, argument: &Value, _: u64) -> Ended {
-        let lies = rng.chance(self.lie_percent);
-        let told = |rng: &mut Rng, version, percent| (!rng.chance(percent)).then_some(version);
+        let misbehaves = rng.chance(self.lie_percent);
+        let reported = |rng: &mut Rng, version, percent| (!rng.chance(percent)).then_some(version);
         match (f, argument) {
             (Function::Read, _) => {
-                let version = if lies {
+                let version = if misbehaves {
                     rng.below(self.version + 1)
                 } else {
                     self.version
                 };
-                let value = if lies && rng.chance(50) {
+                let value = if misbehaves && rng.chance(50) {
                     rng.below(3) as i64
                 } else {
                     self.value
@@ -178,13 +178,13 @@ impl Play for Versions {
                 (
                     EventKind::Ok,
                     Value::Int(value),
-                    told(rng, version, self.silent_percent),
+                    reported(rng, version, self.silent_percent),
                 )
             }
-            (Function::Cas, Value::List(pair)) if pair[0] != Value::Int(self.value) && !lies => (
+            (Function::Cas, Value::List(pair)) if pair[0] != Value::Int(self.value) && !misbehaves => (
                 EventKind::Fail,
                 argument.clone(),
-                told(rng, self.version, self.silent_percent),
+                reported(rng, self.version, self.silent_percent),
             ),
             (_, new) => {
                 self.version += 1 + rng.below(2);
@@ -194,13 +194,13 @@ impl Play for Versions {
                 } else {
                     new
                 };
-                if let (Value::Int(new), false) = (new, lies && rng.chance(50)) {
+                if let (Value::Int(new), false) = (new, misbehaves && rng.chance(50)) {
                     self.value = *new;
                 }
                 (
                     EventKind::Ok,
                     argument.clone(),
-                    told(rng, version, self.silent_percent),
+                    reported(rng, version, self.silent_percent),
                 )
             }
         }
@@ -208,7 +208,7 @@ impl Play for Versions {
 }
 
 #[test]
-fn no_method_errs_on_versioned_registers() {
+fn methods_match_oracle_on_versioned_registers() {
     // More versions than any history makes.
     const VERSIONS: i64 = 24;
     let state = |value: &Value, version: i64| Value::from(vec![value.clone(), Value::Int(version)]);
@@ -224,8 +224,8 @@ fn no_method_errs_on_versioned_registers() {
                 return Vec::new();
             };
             let completion = &operation.completion;
-            let told = completion.version.map(|version| version as i64);
-            let same = told.is_none_or(|told| told == *version);
+            let reported = completion.version.map(|version| version as i64);
+            let same = reported.is_none_or(|reported| reported == *version);
             let stays = |holds: bool| {
                 if holds && same {
                     vec![current.clone()]
@@ -234,7 +234,8 @@ fn no_method_errs_on_versioned_registers() {
                 }
             };
             let becomes = |value: &Value| {
-                let next = (*version + 1..VERSIONS).filter(|next| told.is_none_or(|told| told == *next));
+                let next =
+                    (*version + 1..VERSIONS).filter(|next| reported.is_none_or(|reported| reported == *next));
                 next.map(|next| state(value, next)).collect()
             };
             match (&operation.f, &operation.argument) {
@@ -271,7 +272,7 @@ struct Tokens {
     holder: Option<u64>,
     token: i64,
     lie_percent: u64,
-    /// Whether each process holds the lock, as far as it knows.
+    /// The processes that believe they hold the lock.
     believes: BTreeSet<u64>,
 }
 
@@ -282,20 +283,24 @@ impl Play for Tokens {
     }
 
     fn effect(&mut self, rng: &mut Rng, f: &Function, _: &Value, process: u64) -> Ended {
-        let lies = rng.chance(self.lie_percent);
+        let misbehaves = rng.chance(self.lie_percent);
         match f.name() {
-            "acquire" if self.holder.is_none() || lies => {
-                self.token += rng.below(if lies { 2 } else { 3 }) as i64 + i64::from(!lies);
+            "acquire" if self.holder.is_none() || misbehaves => {
+                self.token += rng.below(if misbehaves { 2 } else { 3 }) as i64 + i64::from(!misbehaves);
                 self.holder = Some(process);
                 self.believes.insert(process);
-                let told = rng.chance(80);
+                let reported = rng.chance(80);
                 (
                     EventKind::Ok,
-                    if told { Value::Int(self.token) } else { Value::Nil },
+                    if reported {
+                        Value::Int(self.token)
+                    } else {
+                        Value::Nil
+                    },
                     None,
                 )
             }
-            "release" if self.holder == Some(process) || lies => {
+            "release" if self.holder == Some(process) || misbehaves => {
                 self.holder = None;
                 (EventKind::Ok, Value::Nil, None)
             }
@@ -305,14 +310,14 @@ impl Play for Tokens {
 }
 
 #[test]
-fn no_method_errs_on_fenced_locks() {
+fn methods_match_oracle_on_fenced_locks() {
     const TOKENS: i64 = 40;
     let oracle = |history: &History| {
         let mut history = history.clone();
-        // A lock that was refused says nothing.
+        // Failed lock operations impose no constraint.
         let happened = |operation: &Operation| operation.completion.outcome != Outcome::Fail;
         history.operations.retain(happened);
-        // Below any that are told, with room for those that are not.
+        // Below every reported token, with room for unreported ones.
         let initial = vec![Value::from(vec![Value::Nil, Value::Int(-9)])];
         legal(&history, initial, &|operation, state| {
             let Value::List(pair) = state else {
@@ -348,7 +353,7 @@ fn no_method_errs_on_fenced_locks() {
     agree(&FencedLock, 13, &mut locks, &oracle, false);
 }
 
-/// A die that is rolled without being looked at.
+/// A counter that each `roll` increases by an unreported amount.
 struct Die;
 
 impl NondeterministicModel for Die {
@@ -378,7 +383,7 @@ impl NondeterministicModel for Die {
                 .then_some(*state)
                 .into_iter()
                 .collect(),
-            // At most the argument further than before.
+            // A roll adds at most its argument.
             Value::Int(most) => (*state..=state + most).collect(),
             _ => Vec::new(),
         }
@@ -412,17 +417,17 @@ impl Play for Rolls {
             self.value += rng.below(*most as u64 + 1) as i64;
             return (EventKind::Ok, argument.clone(), None);
         }
-        let lie = if rng.chance(self.lie_percent) {
+        let error = if rng.chance(self.lie_percent) {
             rng.below(3) as i64 - 1
         } else {
             0
         };
-        (EventKind::Ok, Value::Int(self.value + lie), None)
+        (EventKind::Ok, Value::Int(self.value + error), None)
     }
 }
 
 #[test]
-fn no_method_errs_on_objects_that_leave_a_choice() {
+fn methods_match_oracle_on_nondeterministic_models() {
     let oracle = |history: &History| {
         legal(history, vec![Value::Int(0)], &|operation, state| {
             let Value::Int(value) = state else {

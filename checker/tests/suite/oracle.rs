@@ -1,4 +1,4 @@
-//! Every method against an oracle that tries every order, on a great many small random histories.
+//! Compares every linearizability method with a brute-force oracle on many small random histories.
 
 use crate::size::size;
 use crate::support;
@@ -11,8 +11,8 @@ use perjury_checker::{
 };
 use support::{Kind, Rng, Shape, draw, linearizable, linearizable_if, ordered};
 
-/// Which histories of each family are drawn; `PERJURY_ORACLE_HISTORIES=1000000` asks for more, and
-/// `2000000..3000000` for others, so that a long run can be made in pieces.
+/// The rounds to run for each family. `PERJURY_ORACLE_HISTORIES` takes a count, or a range such as `2000000..3000000`
+/// to split a long run.
 fn rounds() -> Range<u64> {
     let asked =
         std::env::var("PERJURY_ORACLE_HISTORIES").unwrap_or_else(|_| size("1500", "100000").to_owned());
@@ -21,7 +21,7 @@ fn rounds() -> Range<u64> {
     number(from)..number(to)
 }
 
-/// The chance that one round is drawn with: each stands for itself.
+/// An independent RNG for each round.
 fn rng(seed: u64, round: u64) -> Rng {
     let mut rng = Rng(seed << 48 ^ round);
     Rng(rng.next())
@@ -94,20 +94,20 @@ fn agree(model: &Cell, kind: Kind, values: Option<u64>, methods: &[Method], seed
             if !expected && round % 4 == 0 && round < WITNESSES {
                 let witness = &finding.witnesses[0];
                 let sources = witness_holds(&history, witness, kind == Kind::AppendList);
-                // Where values repeat, an operation that is not shown may be an excuse; and who only says what it did
-                // not see names no source.
+                // Minimality cannot always be checked: with repeated values an omitted operation may explain a read,
+                // and a failed CAS without an observed value identifies no writer.
                 let unnamed = |operation: &Operation| {
                     operation.precondition_failed() && operation.completion.observed.is_none()
                 };
                 if kind == Kind::Register || (values.is_none() && !witness.operations.iter().any(unnamed)) {
-                    let mut idle = idle(witness, &sources, kind == Kind::AppendList);
+                    let mut redundant = redundant(witness, &sources, kind == Kind::AppendList);
                     if values.is_some() {
-                        // What the proof needs is there against an excuse that is not shown.
-                        idle.retain(|id| sources.contains(id));
+                        // An operation that the proof needs may serve to rule out an omitted writer.
+                        redundant.retain(|id| sources.contains(id));
                     }
                     assert!(
-                        idle.is_empty(),
-                        "{idle:?} are idle: {:?} {}",
+                        redundant.is_empty(),
+                        "{redundant:?} are redundant: {:?} {}",
                         witness.story,
                         show(&history)
                     );
@@ -115,9 +115,9 @@ fn agree(model: &Cell, kind: Kind, values: Option<u64>, methods: &[Method], seed
             }
         }
     }
-    let drawn = counts.iter().sum::<u64>();
+    let total = counts.iter().sum::<u64>();
     assert!(
-        counts.iter().all(|&count| count * 10 > drawn),
+        counts.iter().all(|&count| count * 10 > total),
         "too one-sided: {counts:?}"
     );
     println!(
@@ -125,7 +125,7 @@ fn agree(model: &Cell, kind: Kind, values: Option<u64>, methods: &[Method], seed
         model.name()
     );
     assert!(
-        decided.iter().all(|&count| count * 10 > drawn),
+        decided.iter().all(|&count| count * 10 > total),
         "hardly ever applies: {methods:?} {decided:?}"
     );
 }
@@ -149,26 +149,25 @@ fn show(history: &History) -> String {
     lines.join("\n")
 }
 
-/// The history with some operations taken at their word, and all others weakened: they may have had their effect
-/// somewhere in their windows, or not.
+/// Whether the history is linearizable if only the `kept` operations are required. Other writes may take effect within
+/// their intervals, or not at all.
 fn weakened(history: &History, kept: &[usize], empty: bool) -> bool {
-    let word = |operation: &&Operation| {
+    let is_relevant = |operation: &&Operation| {
         let keeps = kept.contains(&operation.id);
         keeps || (operation.completion.outcome != Outcome::Fail && operation.f != Function::Read)
     };
-    let operations: Vec<&Operation> = history.operations.iter().filter(word).collect();
+    let operations: Vec<&Operation> = history.operations.iter().filter(is_relevant).collect();
     linearizable_if(&operations, &|operation| kept.contains(&operation.id), empty)
 }
 
-/// The witness proves the violation, it is from the history, it names the first operation that lied, and nothing
-/// in it is idle: every operation is either needed for the proof, or tells where a value came from. Returns those that
-/// only do the latter.
+/// Asserts that the witness comes from the history, proves the violation and blames the first illegal operation. Each
+/// of its operations must be needed for the proof or be the source of a value. Returns those that are only sources.
 fn witness_holds(history: &History, witness: &Witness, empty: bool) -> Vec<usize> {
     let story = witness.story.join(" ");
     let about = || format!("{story} {}", show(history));
     let culprit = witness.culprit.unwrap();
     let end = history.operations[culprit].returned();
-    // What had not completed when the culprit did is only there to tell where a value came from.
+    // Operations that complete after the culprit are only included as sources of values.
     let shown: Vec<usize> = witness.operations.iter().map(|operation| operation.id).collect();
     let kept: Vec<usize> = shown
         .iter()
@@ -197,10 +196,10 @@ fn witness_holds(history: &History, witness: &Witness, empty: bool) -> Vec<usize
         let explains = witness
             .operations
             .iter()
-            .any(|other| other.id != id && tells_of(operation, other));
-        assert!(explains, "operation {id} is idle: {}", about());
+            .any(|other| other.id != id && is_source_of(operation, other));
+        assert!(explains, "operation {id} is redundant: {}", about());
     }
-    // Before the culprit completed, all was well.
+    // The prefix before the culprit's completion must be linearizable.
     let cut = |operation: &Operation| {
         let mut operation = operation.clone();
         if operation.completion.at.is_some_and(|at| at.index >= end) {
@@ -216,7 +215,7 @@ fn witness_holds(history: &History, witness: &Witness, empty: bool) -> Vec<usize
     let before: Vec<Operation> = before.collect();
     assert!(
         linearizable(&before.iter().collect::<Vec<_>>(), empty),
-        "not the first to lie: {}",
+        "the culprit is not the first illegal operation: {}",
         about()
     );
     for order in &witness.orders {
@@ -232,10 +231,9 @@ fn witness_holds(history: &History, witness: &Witness, empty: bool) -> Vec<usize
     sources.into_iter().chain(late).collect()
 }
 
-/// The operations of a witness that could be left out, each together with those that saw what it alone wrote, so
-/// that the rest is a history of its own that is still illegal. Operations that are shown only to tell where a value
-/// came from (`sources`) count for what they wrote.
-fn idle(witness: &Witness, sources: &[usize], empty: bool) -> Vec<usize> {
+/// The redundant operations of a witness: it stays illegal without one of them and the readers that depend on it. A CAS
+/// in `sources` counts as a plain write.
+fn redundant(witness: &Witness, sources: &[usize], empty: bool) -> Vec<usize> {
     let as_source = |operation: &Operation| {
         let mut operation = operation.clone();
         if let (Function::Cas, true) = (&operation.f, sources.contains(&operation.id)) {
@@ -247,11 +245,11 @@ fn idle(witness: &Witness, sources: &[usize], empty: bool) -> Vec<usize> {
     let without = |left_out: usize| {
         let mut rest: Vec<&Operation> = shown.iter().filter(|other| other.id != left_out).collect();
         let orphan = |reader: &Operation, rest: &[&Operation]| {
-            let writers = shown.iter().filter(|writer| tells_of(writer, reader));
+            let writers = shown.iter().filter(|writer| is_source_of(writer, reader));
             writers.map(written).any(|value| {
                 !rest
                     .iter()
-                    .any(|other| written(other) == value && tells_of(other, reader))
+                    .any(|other| written(other) == value && is_source_of(other, reader))
             })
         };
         while let Some(place) = rest.iter().position(|reader| orphan(reader, &rest)) {
@@ -263,7 +261,7 @@ fn idle(witness: &Witness, sources: &[usize], empty: bool) -> Vec<usize> {
     all.filter(|&id| !linearizable(&without(id), empty)).collect()
 }
 
-/// What an operation writes, or asked to write.
+/// The value that an operation wrote or tried to write.
 fn written(writer: &Operation) -> Value {
     match (&writer.f, &writer.argument) {
         (Function::Cas, Value::List(pair)) => pair[1].clone(),
@@ -272,8 +270,8 @@ fn written(writer: &Operation) -> Value {
     }
 }
 
-/// Whether the first writes (or asked to write) what the second saw.
-fn tells_of(writer: &Operation, reader: &Operation) -> bool {
+/// Whether `writer` wrote, or tried to write, a value that `reader` saw.
+fn is_source_of(writer: &Operation, reader: &Operation) -> bool {
     if writer.f == Function::Read {
         return false;
     }
@@ -295,12 +293,12 @@ fn tells_of(writer: &Operation, reader: &Operation) -> bool {
 const FOR_CELLS: [Method; 4] = [Method::Cheapest, Method::Search, Method::Frontier, Method::Zones];
 
 #[test]
-fn no_method_errs_on_registers_with_unique_values() {
+fn methods_match_oracle_on_registers_with_unique_values() {
     agree(&Cell::register(), Kind::Register, None, &FOR_CELLS, 1);
 }
 
 #[test]
-fn no_method_errs_on_registers_with_few_values() {
+fn methods_match_oracle_on_registers_with_few_values() {
     agree(
         &Cell::register(),
         Kind::Register,
@@ -311,12 +309,12 @@ fn no_method_errs_on_registers_with_few_values() {
 }
 
 #[test]
-fn no_method_errs_on_cas_registers_with_unique_values() {
+fn methods_match_oracle_on_cas_registers_with_unique_values() {
     agree(&Cell::cas_register(), Kind::CasRegister, None, &FOR_CELLS, 3);
 }
 
 #[test]
-fn no_method_errs_on_cas_registers_with_few_values() {
+fn methods_match_oracle_on_cas_registers_with_few_values() {
     agree(
         &Cell::cas_register(),
         Kind::CasRegister,
@@ -327,7 +325,7 @@ fn no_method_errs_on_cas_registers_with_few_values() {
 }
 
 #[test]
-fn no_method_errs_on_append_lists() {
+fn methods_match_oracle_on_append_lists() {
     agree(
         &Cell::append_list(),
         Kind::AppendList,
@@ -338,7 +336,7 @@ fn no_method_errs_on_append_lists() {
 }
 
 #[test]
-fn no_method_errs_on_append_lists_with_repeated_elements() {
+fn methods_match_oracle_on_append_lists_with_repeated_elements() {
     agree(
         &Cell::append_list(),
         Kind::AppendList,
@@ -349,7 +347,7 @@ fn no_method_errs_on_append_lists_with_repeated_elements() {
 }
 
 #[test]
-fn no_method_errs_on_keys_and_values() {
+fn methods_match_oracle_on_key_value_stores() {
     agree(
         &Cell::key_value(),
         Kind::KeyValue,
@@ -359,16 +357,16 @@ fn no_method_errs_on_keys_and_values() {
     );
 }
 
-/// The same history with a text for each element and the texts run together for each list.
-fn spelled(mut history: History, spell: &dyn Fn(i64) -> String) -> History {
+/// Replaces each element with a string, and each list with the concatenation of its strings.
+fn as_strings(mut history: History, spell: &dyn Fn(i64) -> String) -> History {
     let text = |value: &Value| match value {
         Value::Int(element) => Value::from(&*spell(*element)),
         Value::List(elements) => {
-            let spelled = elements.iter().map(|element| match element {
+            let as_strings = elements.iter().map(|element| match element {
                 Value::Int(element) => spell(*element),
                 _ => String::new(),
             });
-            Value::from(&*spelled.collect::<String>())
+            Value::from(&*as_strings.collect::<String>())
         }
         _ => Value::from(""),
     };
@@ -402,7 +400,7 @@ fn append_texts(spell: &dyn Fn(i64) -> String, values: Option<u64>, methods: &[M
             &shapes[(round % shapes.len() as u64) as usize],
             &mut rng(seed, round),
         );
-        let history = spelled(history, spell);
+        let history = as_strings(history, spell);
         let claims = |operation: &&Operation| match operation.completion.outcome {
             Outcome::Ok => true,
             Outcome::Fail => false,
@@ -434,17 +432,17 @@ fn append_texts(spell: &dyn Fn(i64) -> String, values: Option<u64>, methods: &[M
             );
         }
     }
-    let drawn = counts.iter().sum::<u64>();
+    let total = counts.iter().sum::<u64>();
     println!("appended texts {values:?}: invalid, valid {counts:?}");
-    assert!(counts.iter().all(|&count| count * 10 > drawn), "{counts:?}");
+    assert!(counts.iter().all(|&count| count * 10 > total), "{counts:?}");
     assert!(
-        by_lists * 2 > drawn || !methods.contains(&Method::Lists),
+        by_lists * 2 > total || !methods.contains(&Method::Lists),
         "{by_lists}"
     );
 }
 
 #[test]
-fn no_method_errs_on_appended_texts() {
+fn methods_match_oracle_on_string_appends() {
     let spell = |element| format!("<{element}>");
     append_texts(
         &spell,
@@ -455,7 +453,7 @@ fn no_method_errs_on_appended_texts() {
 }
 
 #[test]
-fn no_method_errs_on_appended_texts_that_can_be_read_in_several_ways() {
+fn methods_match_oracle_on_ambiguous_string_appends() {
     let spell = |element: i64| ["a", "ab", "b", "ba"][element as usize % 4].to_owned();
     append_texts(
         &spell,

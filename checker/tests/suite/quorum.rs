@@ -1,5 +1,4 @@
-//! What is judged of stores of quorums, against the definitions followed to the letter, on small random histories; and for
-//! each property a history that has it and one that has not.
+//! Tests the checks for quorum stores, against their definitions on small random histories and on examples.
 
 use crate::size::size;
 use crate::support;
@@ -9,7 +8,7 @@ use perjury_checker::quorum::{Promise, evidence, regularity, sequential_consiste
 use perjury_checker::{Function, History, HistoryBuilder, Operation, Outcome, Quorum, Tag, Value, Verdict};
 use support::Rng;
 
-/// Histories; `PERJURY_ORACLE_HISTORIES` asks for more.
+/// The number of random histories. `PERJURY_ORACLE_HISTORIES` overrides it.
 fn histories() -> u64 {
     std::env::var("PERJURY_ORACLE_HISTORIES")
         .ok()
@@ -20,7 +19,7 @@ fn histories() -> u64 {
 const REPLICAS: [u16; 3] = [1, 2, 3];
 
 /// Up to ten operations of three clients on one register; every write has its own value, which is its version's counter too.
-fn drawn(rng: &mut Rng) -> History {
+fn random_history(rng: &mut Rng) -> History {
     let mut builder = HistoryBuilder::default();
     let mut open: [Option<Function>; 3] = [None, None, None];
     let mut values = Vec::new();
@@ -41,7 +40,7 @@ fn drawn(rng: &mut Rng) -> History {
                 };
                 builder
                     .invoke(process, time, &f.to_string(), "x", value)
-                    .expect("it follows");
+                    .expect("events are well-formed");
                 open[client] = Some(f);
             }
             Some(f) => {
@@ -56,7 +55,7 @@ fn drawn(rng: &mut Rng) -> History {
                 };
                 builder
                     .complete(process, time, outcome, result)
-                    .expect("it follows");
+                    .expect("events are well-formed");
                 retired[client] += u64::from(outcome == Outcome::Info);
             }
         }
@@ -65,7 +64,7 @@ fn drawn(rng: &mut Rng) -> History {
     for operation in &mut history.operations {
         if operation.completion.outcome == Outcome::Ok {
             let tag = version(operation);
-            operation.completion.quorum = Some(std::sync::Arc::new(took_part(rng, tag)));
+            operation.completion.quorum = Some(std::sync::Arc::new(random_quorum(rng, tag)));
         }
     }
     history
@@ -82,8 +81,8 @@ fn version(operation: &Operation) -> Option<Tag> {
     }
 }
 
-/// Mostly enough replicas, and mostly none that knows a newer version.
-fn took_part(rng: &mut Rng, tag: Option<Tag>) -> Quorum {
+/// A random quorum. Occasionally it is too small, or a replica has a newer version than `tag`.
+fn random_quorum(rng: &mut Rng, tag: Option<Tag>) -> Quorum {
     let need = 1 + rng.below(3) as u16;
     let fewer = u16::from(rng.below(20) == 0);
     let first = rng.below(3) as usize;
@@ -146,7 +145,7 @@ fn is_written(history: &History, read: &Operation) -> bool {
         || writes(history).any(|write| write.argument == *value && write.invoked.index < ends(read))
 }
 
-/// How many newer writes were over when a read began; none for a read before the first.
+/// The number of newer writes that completed before the read began. `None` if no write had completed.
 fn behind(history: &History, read: &Operation) -> Option<usize> {
     let done = || {
         let over =
@@ -157,30 +156,30 @@ fn behind(history: &History, read: &Operation) -> Option<usize> {
     Some(done().filter(|write| version(write) > version(read)).count())
 }
 
-/// E2, E4 and E5, pair by pair, for regular registers.
+/// Whether a regular register violates rule E2, E4 or E5, by checking all pairs of operations.
 fn has_evidence_against(history: &History) -> bool {
-    let told = |operation: &Operation| operation.completion.quorum.as_deref().cloned();
+    let reported = |operation: &Operation| operation.completion.quorum.as_deref().cloned();
     let acted: Vec<(&Operation, Quorum)> = history
         .operations
         .iter()
-        .filter_map(|operation| Some((operation, told(operation)?)))
+        .filter_map(|operation| Some((operation, reported(operation)?)))
         .collect();
     acted.iter().any(|(operation, quorum)| {
         let read = operation.f == Function::Read;
         let newest = quorum.answers.iter().filter_map(|(_, tag)| *tag).max();
         let short = quorum.answers.len() < usize::from(quorum.need);
-        // Where nothing was returned and answers had a version, versions may not be in one order.
+        // If replicas had versions but the result has none, the versions may not be totally ordered.
         let ordered = quorum.tag.is_some() || quorum.answers.iter().all(|(_, tag)| tag.is_none());
         let older = read && ordered && newest.is_some_and(|newest| quorum.tag != Some(newest));
         let missed = acted.iter().any(|(write, other)| {
-            let meets = usize::from(other.need + quorum.need) > REPLICAS.len();
+            let intersects = usize::from(other.need + quorum.need) > REPLICAS.len();
             let over = write.f == Function::Write && ends(write) < operation.invoked.index;
             let behind = if read {
                 quorum.tag < other.tag && ordered
             } else {
                 quorum.tag <= other.tag
             };
-            meets && over && behind
+            intersects && over && behind
         });
         short || older || missed
     })
@@ -191,23 +190,23 @@ fn verdict(broken: bool) -> Verdict {
 }
 
 #[test]
-fn judgements_are_those_of_the_definitions() {
+fn quorum_verdicts_match_the_definitions() {
     let mut seen = [[0_u64; 2]; 3];
     for seed in 0..histories() {
-        let history = drawn(&mut Rng(seed));
+        let history = random_history(&mut Rng(seed));
         let irregular = reads(&history).any(|read| !is_regular(&history, read));
-        let invented = reads(&history).any(|read| !is_written(&history, read));
+        let has_phantom = reads(&history).any(|read| !is_written(&history, read));
         let against = has_evidence_against(&history);
         let found = [regularity(&history).verdict, validity(&history).verdict];
         assert_eq!(
             found,
-            [verdict(irregular), verdict(invented)],
+            [verdict(irregular), verdict(has_phantom)],
             "seed {seed}: {history:#?}"
         );
         if let Some(finding) = evidence(&history, Promise::Regular) {
             assert_eq!(finding.verdict, verdict(against), "seed {seed}: {finding:#?}");
         }
-        for (count, broken) in seen.iter_mut().zip([irregular, invented, against]) {
+        for (count, broken) in seen.iter_mut().zip([irregular, has_phantom, against]) {
             count[usize::from(broken)] += 1;
         }
     }
@@ -217,8 +216,8 @@ fn judgements_are_those_of_the_definitions() {
     );
 }
 
-/// Whether some order explains the results, puts each process's operations one after the other, and lets those whose
-/// outcome is unknown take effect at any time after what their process had done, or never.
+/// Sequential consistency by brute force. An indeterminate operation may take effect at any point after the earlier
+/// operations of its process, or never.
 fn explains(left: &[&Operation], value: &Value) -> bool {
     let next = |place: &usize| {
         let one = left[*place];
@@ -250,10 +249,10 @@ fn is_sequential(operations: &[Operation]) -> bool {
 }
 
 #[test]
-fn sequential_consistency_is_judged_by_its_definition_and_witnesses_are_as_small_as_they_can_be() {
+fn sequential_consistency_matches_the_definition_with_minimal_witnesses() {
     let mut seen = [0_u64; 2];
     for seed in 0..histories() {
-        let history = drawn(&mut Rng(seed));
+        let history = random_history(&mut Rng(seed));
         let found = sequential_consistency(&history, &Options::default());
         let broken = !is_sequential(&history.operations);
         assert_eq!(found.verdict, verdict(broken), "seed {seed}: {history:#?}");
@@ -275,10 +274,10 @@ fn sequential_consistency_is_judged_by_its_definition_and_witnesses_are_as_small
 }
 
 #[test]
-fn staleness_is_counted_write_by_write() {
+fn staleness_matches_a_brute_force_count() {
     let mut stale = 0;
     for seed in 0..histories() {
-        let history = drawn(&mut Rng(seed));
+        let history = random_history(&mut Rng(seed));
         let Some(measured) = staleness(&history) else {
             continue;
         };
@@ -297,7 +296,7 @@ fn staleness_is_counted_write_by_write() {
     assert!(stale > size(10, 100), "{stale}");
 }
 
-/// Write 1, then write 2 or not, then a read of `value`.
+/// Sequential writes of 1 and 2, then a read of `value`, each with its quorum size and responding nodes.
 fn one_after_the_other(value: i64, quorums: [(u16, &[u16]); 3]) -> History {
     let mut builder = HistoryBuilder::default();
     for (process, f, argument, result) in [
@@ -307,10 +306,10 @@ fn one_after_the_other(value: i64, quorums: [(u16, &[u16]); 3]) -> History {
     ] {
         builder
             .invoke(process, 10 * process, f, "x", argument)
-            .expect("it follows");
+            .expect("events are well-formed");
         builder
             .complete(process, 10 * process + 5, Outcome::Ok, result)
-            .expect("it follows");
+            .expect("events are well-formed");
     }
     let mut history = builder.finish();
     for (operation, (need, nodes)) in history.operations.iter_mut().zip(quorums) {
@@ -329,50 +328,50 @@ fn one_after_the_other(value: i64, quorums: [(u16, &[u16]); 3]) -> History {
 }
 
 #[test]
-fn quorums_that_meet_show_the_last_write() {
+fn intersecting_quorums_that_return_the_last_write_are_valid() {
     let good = one_after_the_other(2, [(2, &[1, 2]), (2, &[2, 3]), (2, &[1, 3])]);
     assert_eq!(regularity(&good).verdict, Verdict::Valid);
-    let found = evidence(&good, Promise::Regular).expect("quorums are told");
+    let found = evidence(&good, Promise::Regular).expect("quorums are recorded");
     assert_eq!(found.verdict, Verdict::Valid, "{found:#?}");
 }
 
 #[test]
-fn a_pair_of_quorums_that_did_not_meet_is_named() {
+fn disjoint_quorums_are_reported() {
     let bad = one_after_the_other(1, [(2, &[1, 2]), (2, &[2, 3]), (2, &[1])]);
     assert_eq!(regularity(&bad).verdict, Verdict::Invalid);
-    let found = evidence(&bad, Promise::Regular).expect("quorums are told");
+    let found = evidence(&bad, Promise::Regular).expect("quorums are recorded");
     assert_eq!(found.verdict, Verdict::Invalid);
-    let told: Vec<&str> = found
+    let reported: Vec<&str> = found
         .witnesses
         .iter()
         .flat_map(|one| &one.story)
         .map(String::as_str)
         .collect();
-    let text = told.join("\n");
+    let text = reported.join("\n");
     assert!(text.contains("no replica took part in both (E5)"), "{text}");
 }
 
 #[test]
-fn a_node_that_is_no_replica_is_told_as_a_stand_in() {
+fn non_replica_in_a_quorum_is_reported_as_a_substitute() {
     let bad = one_after_the_other(2, [(2, &[1, 2]), (3, &[2, 3, 5]), (1, &[3])]);
-    let found = evidence(&bad, Promise::Regular).expect("quorums are told");
+    let found = evidence(&bad, Promise::Regular).expect("quorums are recorded");
     let story = &found.witnesses[0].story;
-    let told = "Of its replicas n1, n2 and n3, n2 (version 2.n1) and n3 (version 2.n1) stored it; n5 (version 2.n1), which \
-                is not a replica, was counted in place of n1; 3 were needed.";
-    assert!(story.iter().any(|line| line == told), "{story:#?}");
+    let reported = "Of its replicas n1, n2 and n3, n2 (version 2.n1) and n3 (version 2.n1) stored it; \
+                n5 (version 2.n1), which is not a replica, was counted in place of n1; 3 were needed.";
+    assert!(story.iter().any(|line| line == reported), "{story:#?}");
 }
 
 #[test]
-fn a_read_that_went_back_behind_what_its_process_knew_is_the_one_that_lied() {
-    let asked = |operations: &[(u64, &str, Value, Value)]| {
+fn read_that_regresses_within_its_process_is_the_culprit() {
+    let explain = |operations: &[(u64, &str, Value, Value)]| {
         let mut builder = HistoryBuilder::default();
         for ((process, f, argument, result), time) in operations.iter().cloned().zip(0_u64..) {
             builder
                 .invoke(process, 10 * time, f, "x", argument)
-                .expect("it follows");
+                .expect("events are well-formed");
             builder
                 .complete(process, 10 * time + 5, Outcome::Ok, result)
-                .expect("it follows");
+                .expect("events are well-formed");
         }
         let found = sequential_consistency(&builder.finish(), &Options::default());
         let witness = found.witnesses.into_iter().next().expect("it is broken");
@@ -383,65 +382,65 @@ fn a_read_that_went_back_behind_what_its_process_knew_is_the_one_that_lied() {
         |process, value| (process, "read", Value::Nil, Value::Int(value)),
     );
 
-    let own = asked(&[write(3, 1), write(4, 2), read(4, 1), read(4, 2)]);
-    let other = asked(&[write(3, 1), write(3, 2), read(4, 2), read(4, 1)]);
+    let own = explain(&[write(3, 1), write(4, 2), read(4, 1), read(4, 2)]);
+    let other = explain(&[write(3, 1), write(3, 2), read(4, 2), read(4, 1)]);
 
-    let said = "The read of x by process 4 returned 1, although the same process had written 2 before, and saw 2 again \
-                afterwards.";
-    assert_eq!(own, (Some(2), said.to_owned()));
-    let said = "The read of x by process 4 returned 1, although the same process had seen 2 before, which process 3 wrote after \
-                it.";
-    assert_eq!(other, (Some(3), said.to_owned()));
+    let expected = "The read of x by process 4 returned 1, although the same process had written 2 before, \
+                and saw 2 again afterwards.";
+    assert_eq!(own, (Some(2), expected.to_owned()));
+    let expected = "The read of x by process 4 returned 1, although the same process had seen 2 before, which \
+                process 3 wrote after it.";
+    assert_eq!(other, (Some(3), expected.to_owned()));
 }
 
 #[test]
-fn less_is_promised_where_quorums_need_not_meet() {
+fn partial_quorums_allow_stale_reads() {
     let stale = one_after_the_other(1, [(1, &[1]), (1, &[2]), (1, &[1])]);
     assert_eq!(validity(&stale).verdict, Verdict::Valid);
-    let found = evidence(&stale, Promise::Eventual).expect("quorums are told");
+    let found = evidence(&stale, Promise::Eventual).expect("quorums are recorded");
     assert_eq!(found.verdict, Verdict::Valid, "{found:#?}");
-    let measured = staleness(&stale).expect("quorums are told");
+    let measured = staleness(&stale).expect("quorums are recorded");
     assert_eq!((measured.share(1), measured.quorums), (1.0, (3, 1, 1)));
 }
 
-/// What is judged of a read that names no version, after a write of 1 and what `change` makes of a write of 2.
-fn verdict_on_nothing(change: impl Fn(&mut [Operation])) -> Verdict {
+/// The verdict for writes of 1 and 2 followed by a read that finds no version, after `change` edits the operations.
+fn verdict_on_empty_read(change: impl Fn(&mut [Operation])) -> Verdict {
     let mut history = one_after_the_other(2, [(2, &[1, 2]), (2, &[2, 3]), (2, &[1, 3])]);
     let operations = &mut history.operations;
     let read = &mut operations[2].completion;
     read.value = Value::Nil;
-    let mut nothing = read.quorum.as_deref().expect("it is told").clone();
+    let mut nothing = read.quorum.as_deref().expect("the quorum is recorded").clone();
     nothing.tag = None;
     nothing.answers.iter_mut().for_each(|(_, tag)| *tag = None);
     read.quorum = Some(std::sync::Arc::new(nothing));
     change(operations);
-    let found = evidence(&history, Promise::Regular).expect("quorums are told");
+    let found = evidence(&history, Promise::Regular).expect("quorums are recorded");
     found.verdict
 }
 
 #[test]
-fn replicas_may_forget_what_was_removed_and_nothing_else() {
+fn replicas_may_drop_only_deleted_keys() {
     let removes = |operation: &mut Operation| {
         operation.f = Function::Delete;
         operation.argument = Value::Nil;
     };
-    assert_eq!(verdict_on_nothing(|_| {}), Verdict::Invalid, "2 was written");
-    assert_eq!(verdict_on_nothing(|all| removes(&mut all[1])), Verdict::Valid);
+    assert_eq!(verdict_on_empty_read(|_| {}), Verdict::Invalid, "2 was written");
+    assert_eq!(verdict_on_empty_read(|all| removes(&mut all[1])), Verdict::Valid);
     let nil = |all: &mut [Operation]| all[1].argument = Value::Nil;
     assert_eq!(
-        verdict_on_nothing(nil),
+        verdict_on_empty_read(nil),
         Verdict::Valid,
-        "a removal by its other name"
+        "a write of nil is a delete"
     );
     let before = |all: &mut [Operation]| removes(&mut all[0]);
-    assert_eq!(verdict_on_nothing(before), Verdict::Invalid, "2 is newer");
-    // What a removal of which nothing is known did may have been the newest.
+    assert_eq!(verdict_on_empty_read(before), Verdict::Invalid, "2 is newer");
+    // An indeterminate delete may have created the newest version.
     for (outcome, verdict) in [(Outcome::Info, Verdict::Valid), (Outcome::Fail, Verdict::Invalid)] {
         let ended = |all: &mut [Operation]| {
             removes(&mut all[1]);
             all[1].completion.outcome = outcome;
             all[1].completion.quorum = None;
         };
-        assert_eq!(verdict_on_nothing(ended), verdict, "{outcome:?}");
+        assert_eq!(verdict_on_empty_read(ended), verdict, "{outcome:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Histories that others write, where it is easy to take one thing for another.
+//! Tests the parsing of external histories that are easy to misinterpret.
 
 use perjury_checker::formats::{FileFormat, FormatError, Parsed, read};
 use perjury_checker::models::ModelName;
@@ -8,7 +8,7 @@ fn parsed(text: &str) -> Parsed {
     read(text.as_bytes(), None).unwrap_or_else(|error| panic!("{error} in {text}"))
 }
 
-fn refused(text: &str) -> FormatError {
+fn parse_error(text: &str) -> FormatError {
     read(text.as_bytes(), None)
         .map(|parsed| parsed.history.operations.len())
         .unwrap_err()
@@ -21,17 +21,17 @@ fn checked(text: &str, model: ModelName) -> Finding {
 
 /// Invocations, each with its completion: `process :f argument :type result`.
 fn edn(lines: &[(u64, &str, &str, &str, &str)]) -> String {
-    let told = |&(process, f, argument, kind, result): &(u64, &str, &str, &str, &str)| {
+    let format_pair = |&(process, f, argument, kind, result): &(u64, &str, &str, &str, &str)| {
         format!(
             "{{:process {process}, :type :invoke, :f :{f}, {argument}}}\n\
              {{:process {process}, :type :{kind}, :f :{f}, {result}}}\n"
         )
     };
-    lines.iter().map(told).collect()
+    lines.iter().map(format_pair).collect()
 }
 
 #[test]
-fn edn_with_keys_is_not_taken_for_a_key_value_log_of_porcupine() {
+fn keyed_edn_is_not_detected_as_a_porcupine_kv_log() {
     let lists = edn(&[
         (0, "append", ":key \"x\", :value 1", "ok", ":key \"x\", :value 1"),
         (
@@ -72,11 +72,11 @@ fn edn_with_keys_is_not_taken_for_a_key_value_log_of_porcupine() {
 }
 
 #[test]
-fn what_no_key_value_log_holds_is_refused_with_its_line_wherever_it_comes() {
+fn invalid_event_late_in_a_kv_log_is_rejected_with_its_line() {
     let (put, got) = (":key \"x\", :value \"a\"", ":key \"x\", :value nil");
     let mut lines = vec![(0, "put", put, "ok", put); 2000];
     lines.push((0, "get", got, "ok", got));
-    let error = refused(&edn(&lines));
+    let error = parse_error(&edn(&lines));
     assert_eq!(error.line, 4002, "{error}");
     assert!(error.mend.contains("edn"), "{error}");
 }
@@ -116,7 +116,7 @@ fn keys(text: &str) -> Vec<Option<String>> {
 }
 
 #[test]
-fn independent_keys_are_found_although_an_operation_that_says_nothing_does_not_tell_its_key() {
+fn independent_keys_tolerate_keyless_operations_without_effect() {
     for odd in [
         (1, "read", ":value [1 nil]", "fail", ":value :timeout"),
         (1, "read", ":value [1 nil]", "info", ":value \"gone\""),
@@ -135,7 +135,7 @@ fn independent_keys_are_found_although_an_operation_that_says_nothing_does_not_t
 }
 
 #[test]
-fn independent_keys_are_found_where_nothing_is_read() {
+fn independent_keys_are_detected_without_reads() {
     let acquired = edn(&[
         (0, "acquire", ":value [1 nil]", "ok", ":value [1 nil]"),
         (1, "acquire", ":value [2 nil]", "ok", ":value [2 nil]"),
@@ -153,22 +153,22 @@ fn independent_keys_are_found_where_nothing_is_read() {
 }
 
 #[test]
-fn an_operation_that_has_to_tell_its_key_and_does_not_is_refused_with_its_line() {
+fn missing_or_mismatched_key_is_rejected_with_its_line() {
     for odd in [
         (1, "write", ":value 7", "ok", ":value 7"),
         (1, "write", ":value 7", "info", ":value 7"),
         (1, "read", ":value [1 nil]", "ok", ":value 5"),
         (1, "read", ":value [1 nil]", "ok", ":value [2 5]"),
     ] {
-        let error = refused(&edn(&[&TWO_KEYS[..], &[odd]].concat()));
+        let error = parse_error(&edn(&[&TWO_KEYS[..], &[odd]].concat()));
         assert_eq!(error.line, 7, "{odd:?}: {error}");
     }
 }
 
 #[test]
-fn pairs_that_may_begin_with_a_key_or_not_are_not_guessed_at() {
+fn ambiguous_key_value_pairs_are_rejected() {
     let cas = |value: &str| edn(&[(0, "cas", value, "ok", value)]);
-    let error = refused(&cas(":value [1 [nil 5]]"));
+    let error = parse_error(&cas(":value [1 [nil 5]]"));
     assert!(error.mend.contains(":key"), "{error}");
     assert_eq!(keys(&cas(":value [1 5]")), [None]);
     assert_eq!(
@@ -180,7 +180,7 @@ fn pairs_that_may_begin_with_a_key_or_not_are_not_guessed_at() {
 }
 
 #[test]
-fn sets_and_maps_are_the_same_in_whatever_order_they_are_written() {
+fn set_and_map_equality_ignores_order() {
     for (written, seen) in [
         ("{:a 1 :b 2}", "{:b 2 :a 1}"),
         ("#{1 2}", "#{2 1}"),
@@ -200,7 +200,7 @@ fn sets_and_maps_are_the_same_in_whatever_order_they_are_written() {
 }
 
 #[test]
-fn json_is_recognised_over_however_many_lines_it_is_spread() {
+fn multiline_json_is_detected() {
     let text = "[\n  {\n    \"process\": 0,\n    \"type\": \"invoke\",\n    \"f\": \"write\",\n    \"value\": 1\n  },\n  \
                 {\n    \"process\": 0,\n    \"type\": \"ok\",\n    \"f\": \"write\",\n    \"value\": 1\n  }\n]\n";
     for text in [text, text.trim_matches(['[', ']', '\n'])] {
@@ -210,13 +210,13 @@ fn json_is_recognised_over_however_many_lines_it_is_spread() {
 }
 
 #[test]
-fn no_event_stands_where_pending_operations_end() {
+fn index_reserved_for_pending_operations_is_rejected() {
     let line = |index: u64, kind: &str| {
         format!(
             "{{\"index\":{index},\"time\":0,\"process\":1,\"type\":\"{kind}\",\"f\":\"read\",\"value\":5}}\n"
         )
     };
-    let error = refused(&(line(u64::MAX - 1, "invoke") + &line(u64::MAX, "ok")));
+    let error = parse_error(&(line(u64::MAX - 1, "invoke") + &line(u64::MAX, "ok")));
     assert_eq!(error.line, 2, "{error}");
     assert_eq!(
         parsed(&(line(0, "invoke") + &line(u64::MAX - 1, "ok")))

@@ -132,7 +132,7 @@ fn knossos_fixtures_get_their_known_verdicts() {
     }
 }
 
-/// Whatever `perjury check FILE` says of it: the verdict, or a word of why there is none.
+/// The result of `perjury check FILE`: the verdict and headline, or the error.
 fn as_recorded(file: &Path, initial: Option<Value>) -> String {
     let text = fs::read(file).unwrap();
     let question = Question {
@@ -151,7 +151,7 @@ fn as_recorded(file: &Path, initial: Option<Value>) -> String {
 
 #[test]
 #[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
-fn what_other_recorders_wrote_is_read_as_they_meant_it() {
+fn external_recorder_histories_get_their_known_verdicts() {
     let folder = recorded_histories("readers");
     for (name, right) in [
         ("elle-cli-lines.json", "valid"),

@@ -116,7 +116,7 @@ fn a_transactional_headline_names_only_the_anomaly_of_the_first_counterexample()
 }
 
 #[test]
-fn each_meaning_of_a_null_read_has_its_own_words() {
+fn nil_read_modes_have_distinct_descriptions() {
     let words = ["absent", "unknown", "either"].map(|meaning| {
         let read_as = perjury_checker::judging::ReadAs {
             nil_read: Some(meaning),

@@ -128,7 +128,7 @@ fn a_long_history_is_invalid_only_with_a_planted_anomaly() {
         .into_iter()
         .flat_map(|one| (0..size(1, 3)).map(move |seed| (one, seed)))
     {
-        // Only in a queue can a timeout hide a message for good.
+        // Only in a queue can a timeout hide a message permanently.
         let correct = check(&long_load(kind, Bugs::None).history(seed), &Options::default());
         let expected = if kind == Kind::Queue {
             Verdict::Unknown
@@ -155,7 +155,7 @@ fn a_long_history_is_invalid_only_with_a_planted_anomaly() {
 }
 
 #[test]
-fn checks_that_need_no_search_stop_when_their_time_is_up() {
+fn search_free_checks_stop_at_the_deadline() {
     let options = || {
         let polls = AtomicU32::new(0);
         Options {
@@ -195,7 +195,7 @@ fn checks_that_need_no_search_stop_when_their_time_is_up() {
 }
 
 #[test]
-fn every_checker_stops_when_its_time_is_up() {
+fn every_checker_stops_at_the_deadline() {
     for (name, kind, check) in CHECKS {
         let load = Load {
             operations: 30_000,

@@ -66,7 +66,7 @@ fn has_order<S>(left: &[&Operation], state: S, step: &dyn Fn(&S, &Operation) -> 
         })
 }
 
-/// Whether each of `takers` can get one of `offers` for itself.
+/// Whether each of `takers` can be matched with a distinct element of `offers`.
 fn has_matching<A, B: Clone>(takers: &[A], offers: &[B], fits: &dyn Fn(&A, &B) -> bool) -> bool {
     takers.split_first().is_none_or(|(first, rest)| {
         let without = |index: usize| [&offers[..index], &offers[index + 1..]].concat();
@@ -218,7 +218,7 @@ pub fn counter(history: &History) -> bool {
     })
 }
 
-/// Each element of a read has an add of its own. A complete read has all that was acknowledged or read before it.
+/// Each element of a read matches a distinct add. A final read contains every element acknowledged or read before it.
 pub fn set(history: &History, only_last: bool) -> bool {
     each_key(history, |operations| {
         let (adds, reads) = (
@@ -248,8 +248,8 @@ pub fn set(history: &History, only_last: bool) -> bool {
     })
 }
 
-/// Each delivery has an enqueue, with `exactly_once` one of its own. Each message that was acknowledged before the final drain has
-/// a delivery of its own, or a dequeue that timed out.
+/// Each delivery matches an enqueue, a distinct one with `exactly_once`. Each message acknowledged before the final
+/// drain matches a distinct delivery or timed-out dequeue.
 pub fn queue(history: &History, exactly_once: bool) -> bool {
     each_key(history, |operations| {
         let enqueues = named(operations, "enqueue", &[Outcome::Ok, Outcome::Info]);
@@ -505,7 +505,7 @@ impl<'h> Steps<'h> {
     }
 }
 
-/// Some choice of the transactions that committed has a log for each key that explains all responses.
+/// Whether, for some choice of committed transactions, each key has a log that explains all responses.
 pub fn logs(history: &History) -> bool {
     let steps = Steps::of(history);
     let unknown: BTreeSet<usize> = steps

@@ -13,13 +13,13 @@ pub type Rng = ChaCha8Rng;
 pub enum Kind {
     /// Perjury's sends, polls and transactions.
     Log,
-    /// Jepsen's, with consumers that assign or subscribe.
+    /// Jepsen's Kafka operations, with consumers that assign or subscribe.
     Consumers,
     Watch,
     Queue,
-    /// Holders in the arguments, and tokens.
+    /// A lock with fencing tokens whose holder is the argument.
     Lock,
-    /// Tokens, and processes as holders.
+    /// A lock with fencing tokens whose holder is the process.
     FencedLock,
     Set,
     /// Increments return the new sum.
@@ -43,7 +43,7 @@ pub struct Load {
     pub operations: usize,
     pub clients: usize,
     pub keys: usize,
-    /// The share of operations that time out. As many fail.
+    /// The fraction of operations that time out. The same fraction fails.
     pub timeouts: f64,
     /// Whether clients send messages again, and keep their process after a timeout.
     pub retries: bool,
@@ -137,7 +137,7 @@ impl Load {
         let mut history = world.history.finish();
         for operation in &mut history.operations {
             operation.key = operation.key.take().filter(|key| !key.is_empty());
-            // Readers keep `:seek-to-beginning?` there.
+            // The parsers store `:seek-to-beginning?` in `observed`.
             if operation.f.name() == "assign" {
                 operation.completion.observed = Some(Value::Bool(true));
             }
@@ -172,8 +172,8 @@ impl World {
                         )
                     }
                     ..2.0 => {
-                        // A bug applies what is reported as failed.
-                        if self.slips() {
+                        // Injected bug: the operation takes effect but is reported as failed.
+                        if self.has_random_bug() {
                             self.execute(client, &call, Outcome::Fail);
                         }
                         (Outcome::Fail, call.argument.clone())
@@ -338,7 +338,7 @@ impl World {
     }
 
     /// Whether a random bug happens.
-    fn slips(&mut self) -> bool {
+    fn has_random_bug(&mut self) -> bool {
         matches!(self.load.bugs, Bugs::Random(share) if self.rng.random_bool(share))
     }
 
@@ -347,12 +347,12 @@ impl World {
         let is_due = matches!(self.load.bugs, Bugs::PlantedAfter(count) if self.invoked > count);
         let plants = is_due && outcome == Outcome::Ok && !self.is_planted;
         self.is_planted |= plants;
-        plants || self.slips()
+        plants || self.has_random_bug()
     }
 
     fn append(&mut self, key: usize, message: &Value, outcome: Outcome) -> i64 {
         let (is_lost, has_gap) = (self.misbehaves(outcome), self.rng.random_bool(0.1));
-        let (is_doubled, is_misreported) = (self.slips(), self.slips());
+        let (is_duplicated, is_misreported) = (self.has_random_bug(), self.has_random_bug());
         let is_deduplicated = self.load.retries && self.rng.random_bool(0.7);
         let entries = &mut self.keys[key].entries;
         let mut known = entries.iter().filter(|_| is_deduplicated);
@@ -362,13 +362,13 @@ impl World {
         entries.extend(has_gap.then_some(None));
         entries.push((!is_lost).then_some(int(message)));
         let offset = entries.len() as i64 - 1;
-        entries.extend(is_doubled.then_some(Some(int(message))));
+        entries.extend(is_duplicated.then_some(Some(int(message))));
         (offset - i64::from(is_misreported)).max(0)
     }
 
     /// Up to three records below `end`, and the offset after them.
     fn fetch(&mut self, key: usize, from: i64, end: usize) -> (Value, i64) {
-        let from = (from + i64::from(self.slips()) - i64::from(self.slips())).max(0);
+        let from = (from + i64::from(self.has_random_bug()) - i64::from(self.has_random_bug())).max(0);
         let entries = self.keys[key].entries.get(from as usize..end).unwrap_or_default();
         let mut records: Vec<(i64, i64)> = (from..)
             .zip(entries)
@@ -378,10 +378,10 @@ impl World {
         let next = records
             .last()
             .map_or(from.max(end as i64), |(offset, _)| offset + 1);
-        if self.slips() {
+        if self.has_random_bug() {
             records.reverse();
         }
-        if self.slips() && !records.is_empty() {
+        if self.has_random_bug() && !records.is_empty() {
             records[0].1 += 1;
         }
         let records = records
@@ -405,7 +405,7 @@ impl World {
                 ),
             };
             let length = self.keys[key].entries.len();
-            let end = if self.slips() {
+            let end = if self.has_random_bug() {
                 length
             } else {
                 *ends.entry(key).or_insert(length)
@@ -453,7 +453,7 @@ impl World {
                 self.keys[key].entries = vec![Some(int(argument))];
                 Value::Nil
             }
-            "delete" => Value::Bool(self.keys[key].entries.pop().is_some() != self.slips()),
+            "delete" => Value::Bool(self.keys[key].entries.pop().is_some() != self.has_random_bug()),
             "read" if self.load.kind == Kind::KeyValue => match self.misbehaves(outcome) {
                 true => Value::Int(101),
                 false => self.keys[key]
@@ -472,12 +472,12 @@ impl World {
                 argument.clone()
             }
             "enqueue" => {
-                let is_lost = self.slips();
+                let is_lost = self.has_random_bug();
                 self.keys[key].queue.extend((!is_lost).then_some(int(argument)));
                 Value::Nil
             }
             "dequeue" => {
-                let (stays, overtakes) = (self.slips(), self.slips());
+                let (stays, overtakes) = (self.has_random_bug(), self.has_random_bug());
                 let message = self.keys[key].queue.remove(usize::from(overtakes));
                 self.keys[key].queue.extend(message.filter(|_| stays));
                 // A timeout could excuse a loss, so the planted anomaly is a phantom.
@@ -497,7 +497,7 @@ impl World {
             "acquire" => {
                 // Nobody would release it.
                 let is_orphan = outcome == Outcome::Info && !self.load.retries;
-                if is_orphan || self.keys[key].holder.is_some() && !self.slips() {
+                if is_orphan || self.keys[key].holder.is_some() && !self.has_random_bug() {
                     return (Outcome::Fail, Value::Nil);
                 }
                 let is_stale = self.keys[key].number > 0 && self.misbehaves(outcome);
@@ -510,12 +510,12 @@ impl World {
                 Value::Nil
             }
             "add" => {
-                let copies = 1 + usize::from(self.slips()) - usize::from(self.misbehaves(outcome));
+                let copies = 1 + usize::from(self.has_random_bug()) - usize::from(self.misbehaves(outcome));
                 self.keys[key].entries.extend(vec![Some(int(argument)); copies]);
                 Value::Nil
             }
             "read" if self.load.kind == Kind::Set => {
-                let lag = usize::from(self.slips());
+                let lag = usize::from(self.has_random_bug());
                 self.keys[key]
                     .entries
                     .iter()
@@ -528,7 +528,7 @@ impl World {
                     .into()
             }
             "increment" => {
-                self.keys[key].number += if self.slips() { 0 } else { int(argument) };
+                self.keys[key].number += if self.has_random_bug() { 0 } else { int(argument) };
                 self.keys[key].number.into()
             }
             _ => {
@@ -536,7 +536,7 @@ impl World {
                 (if is_stale {
                     0
                 } else {
-                    self.keys[key].number - i64::from(self.slips())
+                    self.keys[key].number - i64::from(self.has_random_bug())
                 })
                 .into()
             }

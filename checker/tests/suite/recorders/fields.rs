@@ -26,8 +26,8 @@ fn check(file: &str, words: &str) -> Result<(Verdict, Notes), FormatError> {
     Ok((judgement.finding.verdict, notes))
 }
 
-/// A table with one-character separators as CSV, TSV, JSON Lines, a JSON array and, if it has events, EDN. A cell `-` is a
-/// missing field.
+/// Renders a table, with `/` between rows, as CSV, TSV, JSON Lines, a JSON array and, if it has events, EDN. A cell `-`
+/// is a missing field.
 fn spellings(table: &str) -> Vec<String> {
     let rows: Vec<Vec<&str>> = table
         .split('/')
@@ -220,7 +220,7 @@ fn a_field_that_cannot_change_the_verdict_is_only_listed() {
 }
 
 #[test]
-fn every_role_can_have_another_name() {
+fn field_roles_can_be_mapped_to_custom_names() {
     for (table, mapping) in [
         (
             "who phase type n at / a ok read 9 4 / a invoke read null 3",
@@ -230,7 +230,7 @@ fn every_role_can_have_another_name() {
             "verb n t0 t1 how / write 9 1 2 fail / read 9 3 4 ok",
             "f=verb value=n start=t0 end=t1 status=how",
         ),
-        // A type beside the function is the status.
+        // If there is also an `f` column, `type` is the status.
         ("type f value start end / fail write 9 1 2 / ok read 9 3 4", ""),
     ] {
         for file in spellings(table) {
@@ -244,7 +244,7 @@ fn every_role_can_have_another_name() {
 }
 
 #[test]
-fn what_cannot_be_used_is_rejected() {
+fn unusable_mappings_and_records_are_rejected() {
     let events = ok(0, "write", "1", "1");
     let log = "0 :invoke :read nil\n";
     for (file, mapping, words) in [
@@ -309,7 +309,7 @@ fn named_processes_get_numbers_that_no_other_process_has() {
 }
 
 #[test]
-fn keys_in_values_have_several_spellings() {
+fn keys_are_extracted_from_several_value_shapes() {
     let write = ok(0, "write", "[:x 1]", "[:x 1]") + &ok(0, "write", "[:y 5]", "[:y 5]");
     let three = write.clone() + &ok(0, "cas", "[:x 1 2]", "[:x 1 2]");
     let maps = ok(0, "write", "{:key :x :value 2}", "nil") + &ok(0, "write", "{:key :y :value 5}", "nil");
@@ -331,7 +331,7 @@ fn keys_in_values_have_several_spellings() {
 }
 
 #[test]
-fn a_flag_counts_in_either_event() {
+fn final_flag_is_read_from_invocation_or_completion() {
     let final_read = "[1 nil] :final? true";
     for (argument, result, flagged) in [
         (final_read, "[1 5]", true),

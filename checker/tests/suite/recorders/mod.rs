@@ -1,4 +1,4 @@
-//! Histories as recorders of all sorts write them, each with the right answer and no option given.
+//! Tests that histories from many kinds of recorders get the right verdict without options.
 
 mod fields;
 mod sessions;
@@ -19,7 +19,7 @@ fn checked(file: &str) -> Judgement {
     checked_as(file.as_bytes(), &Question::default())
 }
 
-/// Checks the verdict, and that what is said has these words.
+/// Asserts the verdict, and that the output contains each of `words`.
 fn expect(file: &str, verdict: Verdict, words: &[&str]) {
     let Judgement { finding, read_as } = checked(file);
     let stories = finding.witnesses.iter().flat_map(|witness| &witness.story);
@@ -34,7 +34,7 @@ fn expect(file: &str, verdict: Verdict, words: &[&str]) {
     }
 }
 
-/// An operation of process `process` in EDN: what it was invoked with, and how it ended.
+/// The invocation and completion of an operation, in EDN.
 fn edn(process: u64, f: &str, argument: &str, kind: &str, result: &str) -> String {
     format!(
         "{{:process {process}, :type :invoke, :f :{f}, :value {argument}}}\n\
@@ -47,7 +47,7 @@ fn ok(process: u64, f: &str, argument: &str, result: &str) -> String {
 }
 
 #[test]
-fn keys_in_the_values_of_lines_with_index_and_time_are_taken_out() {
+fn keys_are_extracted_from_values_in_jsonl() {
     let line = |index: u64, kind: &str, f: &str, value: &str| {
         format!(
             "{{\"index\":{index},\"time\":{index},\"process\":0,\"type\":\"{kind}\",\"f\":\"{f}\",\"value\":{value}}}\n"
@@ -76,7 +76,7 @@ const LOST: &str = r#"{"process":0,"type":"invoke","f":"write","key":"x","value"
 "#;
 
 #[test]
-fn a_verdict_that_rests_on_the_reading_of_null_is_none() {
+fn verdict_that_depends_on_the_meaning_of_null_is_unknown() {
     expect(
         LOST,
         Verdict::Unknown,
@@ -93,7 +93,7 @@ fn a_verdict_that_rests_on_the_reading_of_null_is_none() {
         let finding = checked_as(LOST.as_bytes(), &question).finding;
         assert_eq!(finding.verdict, verdict, "{}", finding.sentence);
     }
-    // Where another read proves the violation, it does not matter what null says.
+    // If another read proves a violation, the meaning of null is irrelevant.
     let phantom = LOST.to_owned()
         + "{\"process\":1,\"type\":\"invoke\",\"f\":\"read\",\"key\":\"x\"}\n\
            {\"process\":1,\"type\":\"ok\",\"f\":\"read\",\"key\":\"x\",\"value\":9}\n";
@@ -103,7 +103,7 @@ fn a_verdict_that_rests_on_the_reading_of_null_is_none() {
 }
 
 #[test]
-fn the_error_of_a_foreign_compare_and_set_is_no_evidence() {
+fn external_cas_error_implies_nothing_about_the_value() {
     let file = ok(0, "write", "1", "1")
         + "{:process 1, :type :invoke, :f :cas, :value [1 2]}\n\
            {:process 1, :type :fail, :f :cas, :value [1 2], :error :precondition-failed}\n";
@@ -116,13 +116,13 @@ fn the_error_of_a_foreign_compare_and_set_is_no_evidence() {
 }
 
 #[test]
-fn what_an_operation_did_stands_in_its_completion() {
+fn written_value_can_come_from_the_completion() {
     expect(
         &(ok(0, "write", "nil", "5") + &ok(0, "read", "nil", "5")),
         Verdict::Valid,
         &[],
     );
-    // A write that never told what it wrote may have written anything.
+    // A write without a recorded value may have written anything.
     let blind = "{:process 9, :type :invoke, :f :write, :value nil}\n".to_owned()
         + &ok(0, "write", "nil", "5")
         + &ok(1, "read", "nil", "6");
@@ -143,7 +143,7 @@ fn versions_are_found_in_pairs_and_in_maps() {
 }
 
 #[test]
-fn transactions_and_balances_are_never_judged_as_one_register() {
+fn transactions_and_balances_are_not_checked_as_a_register() {
     let fork = ok(0, "write", "[[:w 0 1]]", "[[:w 0 1]]")
         + &ok(1, "read", "[[:r 0 nil] [:r 1 nil]]", "[[:r 0 1] [:r 1 nil]]");
     let bank = ok(0, "read", "nil", "{0 10, 1 10}");
@@ -163,7 +163,7 @@ fn transactions_and_balances_are_never_judged_as_one_register() {
 }
 
 #[test]
-fn keys_may_be_anything() {
+fn keys_can_be_vectors() {
     let file = ok(0, "write", "[[1 2] 5]", "[[1 2] 5]")
         + &ok(0, "write", "[[1 3] 6]", "[[1 3] 6]")
         + &ok(0, "read", "[[1 2] nil]", "[[1 2] 5]");
@@ -171,7 +171,7 @@ fn keys_may_be_anything() {
 }
 
 #[test]
-fn pairs_that_may_begin_with_a_key_are_read_both_ways() {
+fn ambiguous_pairs_are_checked_with_and_without_keys() {
     let file =
         ok(0, "write", "[1 5]", "[1 5]") + &ok(0, "write", "[2 6]", "[2 6]") + &ok(1, "read", "nil", "[1 5]");
     expect(&file, Verdict::Unknown, &["--keys field", "--keys values"]);
@@ -186,7 +186,7 @@ fn timed(process: u64, kind: &str, f: &str, value: &str, time: u64, index: Optio
 }
 
 #[test]
-fn events_are_put_in_order_by_their_index_or_else_by_their_time() {
+fn events_are_sorted_by_index_or_else_by_time() {
     let operation = |process, f, argument, result, from: u64, to: u64, indexed: bool| {
         let index = |at: u64| indexed.then_some(at / 10);
         timed(process, "invoke", f, argument, from, index(from))
@@ -197,7 +197,7 @@ fn events_are_put_in_order_by_their_index_or_else_by_their_time() {
             + &operation(0, "write", "2", "2", 50, 60, indexed)
             + &operation(1, "read", "nil", "1", 30, 40, indexed);
         expect(&apart, Verdict::Valid, &[by]);
-        // Written down when they ended: the second write had begun before the first, so the first may be the later one.
+        // Logged at completion: the writes overlap, so the one logged first may take effect last.
         let late = operation(0, "write", "1", "1", 20, 30, indexed)
             + &operation(1, "write", "2", "2", 10, 40, indexed)
             + &operation(2, "read", "nil", "1", 50, 60, indexed);
@@ -210,7 +210,7 @@ fn events_are_put_in_order_by_their_index_or_else_by_their_time() {
 }
 
 #[test]
-fn what_has_the_same_time_may_have_overlapped() {
+fn equal_timestamps_count_as_concurrent() {
     let file = timed(1, "invoke", "read", "nil", 20, None)
         + &timed(1, "ok", "read", "nil", 30, None)
         + &timed(0, "invoke", "write", "1", 10, None)
@@ -236,7 +236,7 @@ fn a_completion_before_its_invocation_is_an_error_that_names_both_lines() {
 }
 
 #[test]
-fn compare_and_sets_may_be_objects_and_types_in_capitals() {
+fn cas_objects_and_uppercase_names_are_accepted() {
     let file = r#"{"process":0,"type":"INVOKE","f":"WRITE","key":"x","value":1}
 {"process":0,"type":"OK","f":"WRITE","key":"x","value":1}
 {"process":0,"type":"Invoke","f":"CompareAndSet","key":"x","value":{"old":1,"new":2}}
@@ -253,7 +253,7 @@ fn compare_and_sets_may_be_objects_and_types_in_capitals() {
 }
 
 #[test]
-fn a_whole_number_is_the_same_with_and_without_a_point() {
+fn integral_floats_equal_integers() {
     let file = r#"{"process":0.0,"type":"invoke","f":"read","value":null}
 {"process":0.0,"type":"ok","f":"read","value":0.0}
 {"process":1.0,"type":"invoke","f":"cas","value":[0,3]}
@@ -286,7 +286,7 @@ fn a_whole_number_is_the_same_with_and_without_a_point() {
 }
 
 #[test]
-fn every_text_form_of_jepsen_is_read() {
+fn all_jepsen_text_log_formats_are_parsed() {
     let lines = [
         "0\t:invoke\t:write\t4",
         "0\t:ok\t:write\t4",
@@ -308,7 +308,7 @@ fn every_text_form_of_jepsen_is_read() {
             let lines: Vec<String> = lines.iter().map(|line| format!("{prefix}{line}")).collect();
             format!("{}{end}", lines.join("\n"))
         };
-        // The last line is whole, it only lacks its newline.
+        // A last line that only lacks its newline is complete.
         for end in ["\n", "", "\r\n"] {
             assert_eq!(
                 FileFormat::detect(&text(end)),
@@ -325,7 +325,7 @@ fn every_text_form_of_jepsen_is_read() {
 }
 
 #[test]
-fn one_record_an_operation_is_read_from_json_and_tables() {
+fn operation_records_are_parsed_from_json_and_csv() {
     let json = r#"{"client":0,"op":"put","key":"x","value":"1","call":100,"return":200}
 {"client":1,"op":"get","key":"x","output":"1","call":300,"return":400}
 "#;
@@ -344,7 +344,7 @@ fn one_record_an_operation_is_read_from_json_and_tables() {
             expect(&stale, Verdict::Invalid, &[]);
         }
     }
-    // What has no end may have happened at any time, or never; what says that it failed did not.
+    // An operation without an end is indeterminate. One with the status `fail` had no effect.
     for (end, verdict) in [("", Verdict::Valid), ("90", Verdict::Valid)] {
         let file = format!("client,op,key,value,start,end\n0,write,x,7,10,{end}\n1,read,x,7,300,400\n");
         expect(&file, verdict, &[]);
@@ -387,7 +387,7 @@ fn operations_of_etcds_robustness_tests_are_read() {
         Verdict::Invalid,
         &[],
     );
-    // Nobody knows what became of a request that met with an error.
+    // A request that returned an error is indeterminate.
     let lost = put(1, "8", 310, 320, r#"{"Error":"timeout"}"#);
     for seen in [get("7", 2, 400), get("8", 3, 400)] {
         expect(
@@ -399,20 +399,20 @@ fn operations_of_etcds_robustness_tests_are_read() {
 }
 
 #[test]
-fn the_binary_file_of_jepsen_is_refused_with_what_to_take_instead() {
+fn jepsen_binary_file_is_rejected_with_a_hint() {
     let error = open(&b"JEPSEN\0\0\0\0\x01\xff\xfe"[..], None).unwrap_err();
     assert!(error.mend.contains("history.edn"), "{error}");
 }
 
 #[test]
-fn a_value_that_was_there_from_the_start_is_a_phantom_with_a_hint() {
+fn undeclared_initial_value_is_a_phantom_with_a_hint() {
     let file = ok(0, "read", "nil", "0") + &edn(1, "write", "0", "fail", "0");
     expect(&file, Verdict::Invalid, &["phantom", "--initial 0"]);
     assert!(!checked(&file).finding.sentence.contains("dirty"));
 }
 
 #[test]
-fn a_time_out_that_was_called_a_failure_is_said_first() {
+fn timeout_recorded_as_failure_leads_the_headline() {
     let file = "{:process 0, :type :invoke, :f :write, :value 638}\n\
                 {:process 0, :type :fail, :f :write, :value 638, :error :timeout}\n"
         .to_owned()
@@ -426,13 +426,13 @@ fn a_time_out_that_was_called_a_failure_is_said_first() {
 }
 
 #[test]
-fn a_value_that_was_not_taken_apart_is_named() {
+fn compound_value_treated_as_opaque_gets_a_hint() {
     let file = ok(0, "write", "3", "3") + &ok(1, "read", "nil", "[\"id\" 3]");
     expect(&file, Verdict::Invalid, &["[\"id\" 3]", "treated as one value"]);
 }
 
 #[test]
-fn a_number_that_is_read_as_a_text_is_named() {
+fn number_read_back_as_a_string_gets_a_hint() {
     let file = ok(0, "write", "3", "3") + &ok(1, "read", "nil", "\"3\"");
     expect(&file, Verdict::Invalid, &["two ways"]);
 }
@@ -457,7 +457,7 @@ fn decrements_are_counted_and_queues_are_drained() {
 }
 
 #[test]
-fn a_queue_of_which_nobody_said_that_it_keeps_order_is_not_convicted_for_it() {
+fn reordering_is_unknown_unless_the_queue_model_is_given() {
     let file = ok(0, "enqueue", "1", "1")
         + &ok(0, "enqueue", "2", "2")
         + &ok(1, "dequeue", "nil", "2")
@@ -470,7 +470,7 @@ fn a_queue_of_which_nobody_said_that_it_keeps_order_is_not_convicted_for_it() {
 }
 
 #[test]
-fn fences_in_maps_are_tokens() {
+fn fence_fields_are_read_as_fencing_tokens() {
     let file = ok(0, "acquire", "{:client \"c1\"}", "{:client \"c1\", :fence 5}")
         + &ok(0, "release", "{:client \"c1\"}", "{:client \"c1\"}")
         + &ok(1, "acquire", "{:client \"c2\"}", "{:client \"c2\", :fence 4}");
@@ -490,7 +490,7 @@ fn infinities_are_values() {
 }
 
 #[test]
-fn completions_alone_prove_what_holds_whenever_the_operations_began() {
+fn completion_only_verdicts_hold_for_any_invocation_times() {
     let ended =
         |process: &str, f: &str, value: &str| format!("{{{process}:type :ok, :f :{f}, :value {value}}}\n");
     for (process, verdict, word) in [
@@ -514,7 +514,7 @@ fn completions_alone_prove_what_holds_whenever_the_operations_began() {
 }
 
 #[test]
-fn what_has_the_same_time_is_not_told_apart_by_its_line() {
+fn line_order_does_not_break_timestamp_ties_by_default() {
     let file = |begin: u64| {
         timed(0, "invoke", "write", "1", 1, None)
             + &timed(0, "ok", "write", "1", 2, None)
@@ -532,7 +532,7 @@ fn what_has_the_same_time_is_not_told_apart_by_its_line() {
 }
 
 #[test]
-fn the_history_of_a_run_is_known_wherever_it_was_copied_to() {
+fn native_history_is_recognised_by_its_content() {
     let line = |index: u64, kind: &str, f: &str, value: &str, more: &str| {
         format!(
             "{{\"index\":{index},\"time\":{index},\"process\":0,\"node\":\"n1\",\"type\":\"{kind}\",\"f\":\"{f}\",\
@@ -544,12 +544,12 @@ fn the_history_of_a_run_is_known_wherever_it_was_copied_to() {
         + &line(2, "invoke", "cas", "[1,2]", "")
         + &line(3, "fail", "cas", "[1,2]", ",\"error\":\"precondition-failed\"");
     expect(&file, Verdict::Invalid, &[]);
-    // Somebody else's, who writes spaces: there the word says nothing of the value.
+    // With spaces it counts as an external history, where the error implies nothing about the value.
     expect(&file.replace(':', ": "), Verdict::Valid, &[]);
 }
 
 #[test]
-fn a_text_is_the_same_in_whatever_encoding_it_is_saved() {
+fn encodings_and_line_endings_do_not_change_the_verdict() {
     let text = ok(0, "write", "\"é\"", "\"é\"") + &ok(1, "read", "nil", "\"é\"");
     let wide = |mark: bool, order: fn(u16) -> [u8; 2]| -> Vec<u8> {
         let mark = mark.then_some(0xfeff);

@@ -1,4 +1,4 @@
-//! Times in every spelling, and the order that follows from them.
+//! Tests timestamp formats and the resulting order of events.
 
 use perjury_checker::Verdict;
 use perjury_checker::formats::open;
@@ -6,7 +6,7 @@ use perjury_checker::formats::open;
 use super::expect;
 
 #[test]
-fn times_with_a_fraction_are_seconds_from_the_first_on() {
+fn one_fractional_timestamp_makes_all_timestamps_seconds() {
     let line = |process: u64, kind: &str, f: &str, value: &str, time: &str| {
         format!(
             "{{\"process\":{process},\"type\":\"{kind}\",\"f\":\"{f}\",\"value\":{value},\"time\":{time}}}\n"
@@ -42,7 +42,7 @@ fn tables([a, b, c, d, e, f]: [&str; 6]) -> [String; 2] {
 }
 
 #[test]
-fn every_spelling_of_a_time_gives_the_same_order() {
+fn all_timestamp_formats_give_the_same_order() {
     for pattern in [
         "#",
         "#.5",
@@ -54,7 +54,7 @@ fn every_spelling_of_a_time_gives_the_same_order() {
         "2026-01-31T12:00:0#.5+01:00",
         "2026-01-31 12:00:00.00#",
     ] {
-        // The read comes behind both writes, between them, and behind two that overlap.
+        // The read comes after both writes, between them, and after two concurrent writes.
         for (order, verdict) in [
             ([1, 2, 3, 4, 5, 6], Verdict::Invalid),
             ([1, 2, 5, 6, 3, 4], Verdict::Valid),
@@ -69,7 +69,7 @@ fn every_spelling_of_a_time_gives_the_same_order() {
 }
 
 #[test]
-fn a_fraction_in_an_end_alone_makes_its_beginning_seconds_too() {
+fn fractional_end_time_makes_start_times_seconds_too() {
     for table in tables(["1", "2", "3", "4", "5", "5.5"]) {
         expect(
             &table,
@@ -80,7 +80,7 @@ fn a_fraction_in_an_end_alone_makes_its_beginning_seconds_too() {
 }
 
 #[test]
-fn a_time_that_cannot_be_read_is_never_ignored() {
+fn invalid_or_missing_timestamp_is_an_error() {
     for time in ["4 000", "noon", "-40", "1e30"] {
         for table in tables(["1", "2", "5", "6", "3", time]) {
             let error = open(table.as_bytes(), None).expect_err(&table);
@@ -93,7 +93,7 @@ fn a_time_that_cannot_be_read_is_never_ignored() {
 }
 
 #[test]
-fn times_of_a_clock_that_began_long_before_count_from_the_first_operation() {
+fn large_timestamps_are_shown_relative_to_the_first_operation() {
     for table in tables(["7001.5", "7002", "7003", "7004", "7005", "7006"]) {
         expect(
             &table,

@@ -1,5 +1,4 @@
-//! Random small histories, and an oracle that follows the definition of linearizability to the letter: it tries
-//! every order. It shares no code with the checker.
+//! Small random histories, and a linearizability oracle that tries every order. It shares no code with the checker.
 #![allow(dead_code)]
 
 pub mod plays;
@@ -38,18 +37,18 @@ pub enum Kind {
     KeyValue,
 }
 
-/// What kind of histories to draw.
+/// The parameters of a generated history.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
     pub kind: Kind,
     pub processes: u64,
     pub operations: u64,
-    /// Written values are unique, or drawn from this many.
+    /// The number of distinct values to write. With `None`, every write is unique.
     pub values: Option<u64>,
     pub info_percent: u64,
-    /// How often a result is replaced by another one.
+    /// How often an operation misbehaves.
     pub lie_percent: u64,
-    /// Whether failed compare-and-sets tell what they saw: never, always, or now and then.
+    /// How often a failed compare-and-set reports the value that it observed.
     pub observed_percent: u64,
     pub fail_percent: u64,
 }
@@ -65,8 +64,8 @@ fn int(value: u64) -> Value {
     Value::Int(value as i64)
 }
 
-/// Draws a history: operations that take effect at random instants of their windows on one object, and now and
-/// then answer something else than what happened.
+/// Generates a history of one object. Operations take effect at random points in their intervals, and sometimes return
+/// a wrong result.
 pub fn draw(shape: &Shape, rng: &mut Rng) -> History {
     let mut events = Vec::new();
     let mut state = Value::Nil;
@@ -251,8 +250,8 @@ fn apply(state: &Value, f: &Function, argument: &Value) -> Option<Value> {
     }
 }
 
-/// Whether some subset of the unknown operations, together with all known ones, has an order that agrees with
-/// real time and in which every result is right.
+/// Whether the completed operations and some subset of the indeterminate ones have a legal order that respects real
+/// time.
 pub fn linearizable(operations: &[&Operation], empty_list_is_nil: bool) -> bool {
     linearizable_if(
         operations,
@@ -261,7 +260,7 @@ pub fn linearizable(operations: &[&Operation], empty_list_is_nil: bool) -> bool 
     )
 }
 
-/// The same, if only these operations have to be in the order.
+/// Like `linearizable`, but only the `required` operations must be in the order.
 pub fn linearizable_if(
     operations: &[&Operation],
     required: &dyn Fn(&Operation) -> bool,
@@ -277,7 +276,7 @@ pub fn linearizable_if(
     })
 }
 
-/// The same for any object: `step` gives the state afterwards, or none if the operation is not legal.
+/// Like `linearizable`, for any model: `step` returns the next state, or `None` if the operation is illegal.
 pub fn ordered(
     operations: &[&Operation],
     initial: &Value,
@@ -328,7 +327,7 @@ fn constrains(operation: &Operation) -> bool {
     }
 }
 
-/// Of one operation: the required ones that ended before it began, and those that began when it had ended.
+/// An operation's real-time constraints, as bit masks: its required predecessors, and all its successors.
 struct Window {
     before: u32,
     after: u32,

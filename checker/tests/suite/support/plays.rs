@@ -12,7 +12,7 @@ use perjury_checker::{
 use super::{Rng, ordered};
 use crate::size::size;
 
-/// Histories per object; `PERJURY_ORACLE_HISTORIES` asks for more.
+/// The number of random histories per model. `PERJURY_ORACLE_HISTORIES` overrides it.
 pub fn histories() -> u64 {
     std::env::var("PERJURY_ORACLE_HISTORIES")
         .ok()
@@ -23,15 +23,15 @@ pub fn histories() -> u64 {
 /// How an operation ended: the kind of its completion, its value, and its version.
 pub type Ended = (EventKind, Value, Option<u64>);
 
-/// How an object is played with.
+/// A simulated object and its workload.
 pub trait Play {
-    /// What to ask for next, the how-manieth operation it is, and by whom.
+    /// Chooses the next operation of `process`. `count` is the number of operations so far.
     fn invent(&mut self, rng: &mut Rng, count: u64, process: u64) -> (Function, Value);
-    /// What happens, or a lie.
+    /// Applies an operation and returns its completion, which may be deliberately wrong.
     fn effect(&mut self, rng: &mut Rng, f: &Function, argument: &Value, process: u64) -> Ended;
 }
 
-/// Draws a history of a few operations that take effect somewhere in their windows. Some learn no outcome.
+/// Generates a short history whose operations take effect within their intervals. Some are indeterminate.
 pub fn draw(rng: &mut Rng, play: &mut dyn Play, info_percent: u64) -> History {
     let (clients, operations) = (2 + rng.below(3), 6 + rng.below(3));
     let mut open: Vec<(u64, Function, Value, Option<Ended>)> = Vec::new();
@@ -111,8 +111,7 @@ pub fn show(history: &History) -> String {
     format!("\n{}", lines.join("\n"))
 }
 
-/// Whether the history is legal when the object may be in any of several states; `step` leads from one of them to
-/// all that may follow.
+/// Whether the history is legal for a nondeterministic model. `step` returns all successors of a state.
 pub fn legal(
     history: &History,
     initial: Vec<Value>,
@@ -131,7 +130,7 @@ pub fn legal(
     })
 }
 
-/// Checks many histories by every method. Returns how many the model's own method decided.
+/// Asserts that the methods agree with `oracle`. Returns how many histories the model's own method decided.
 pub fn agree<M: Model>(
     model: &M,
     seed: u64,

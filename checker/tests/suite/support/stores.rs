@@ -44,7 +44,7 @@ pub struct Load {
     pub clients: u64,
     /// The keys in use at a time.
     pub keys: u64,
-    /// The writes after which a key is replaced.
+    /// The number of writes after which a key is replaced.
     pub writes_per_key: u64,
     pub seed: u64,
 }

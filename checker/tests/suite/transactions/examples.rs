@@ -39,7 +39,7 @@ fn story(lines: &[&str], level: &str) -> String {
 }
 
 #[test]
-fn each_level_is_refuted_by_its_anomaly_and_the_next_weaker_one_is_not() {
+fn textbook_anomalies_separate_the_levels() {
     let cases: [(&str, &str, &[&str]); 7] = [
         (
             "cursor-stability",
@@ -84,7 +84,7 @@ fn each_level_is_refuted_by_its_anomaly_and_the_next_weaker_one_is_not() {
 }
 
 #[test]
-fn a_counterexample_says_why_each_overwrite_is_in_that_order() {
+fn counterexample_justifies_each_version_order() {
     let lines = [
         "9: w z 1",
         "0: w x 1, w y 1",
@@ -104,7 +104,7 @@ fn a_counterexample_says_why_each_overwrite_is_in_that_order() {
 }
 
 #[test]
-fn an_overwrite_that_follows_from_the_order_of_a_process_is_explained() {
+fn version_order_implied_by_process_order_is_explained() {
     let story = story(
         &["0: r y 1, w x 1", "1: w x 2, w y 1", "0: r x 2"],
         "strong-session-snapshot-isolation",
@@ -117,7 +117,7 @@ fn an_overwrite_that_follows_from_the_order_of_a_process_is_explained() {
 
 /// Whichever of two writes of `x` comes first, either order of the two writes of `y` closes a cycle.
 #[test]
-fn a_refutation_that_needs_a_case_distinction_lists_its_transactions() {
+fn refutation_by_case_split_lists_its_transactions() {
     let lines = [
         "0: w x 1, w a 1",
         "1: w x 2, w b 1",
@@ -141,7 +141,7 @@ fn a_refutation_that_needs_a_case_distinction_lists_its_transactions() {
 }
 
 #[test]
-fn null_deletes_a_register_and_the_initial_value_can_be_another() {
+fn registers_support_null_deletes_and_custom_initial_values() {
     let strict = "strict-serializable";
     assert_eq!(
         verdict(&parse(&["0: w x 1", "0: w x -", "1: r x -"]), strict),
@@ -171,7 +171,7 @@ fn text_of(load: Load) -> String {
 }
 
 #[test]
-fn long_valid_histories_are_decided_at_every_level_that_they_have() {
+fn long_histories_are_valid_at_every_implied_level() {
     for (store, lists) in Store::ALL
         .into_iter()
         .flat_map(|store| [(store, false), (store, true)])

@@ -1,4 +1,4 @@
-//! Small random histories, from stores that work in several ways and from no store at all.
+//! Generates small random histories from several kinds of simulated stores, sometimes with corrupted reads.
 
 use super::*;
 

@@ -43,7 +43,7 @@ fn lost_writes(txns: &[Txn]) -> usize {
 }
 
 #[test]
-fn a_list_that_continues_without_its_tail_refutes_every_level() {
+fn lost_list_tail_violates_every_level() {
     for tail_was_read in [false, true] {
         let before = Read(0, if tail_was_read { vec![1, 2] } else { vec![1] });
         let txns = sequence(&[
@@ -167,7 +167,7 @@ fn an_element_that_arrives_late_is_not_lost_and_does_not_stop_the_test() {
 }
 
 #[test]
-fn a_lost_update_keeps_its_name() {
+fn lost_update_is_not_reported_as_a_lost_write() {
     for (first_ended, second_began) in [(2, 1), (1, 2)] {
         let txns = [
             txn(0, 0, first_ended, &[Read(0, vec![]), Append(0, 1)]),
@@ -217,7 +217,7 @@ fn read_modify_write(rng: &mut Rng, clients: u64, crash: Option<usize>) -> (Vec<
 }
 
 #[test]
-fn random_stores_are_said_to_lose_writes_only_if_they_crash() {
+fn lost_writes_are_reported_only_for_stores_that_crash() {
     let mut detected = 0;
     for seed in 0..200 {
         let mut rng = Rng(seed);
@@ -235,7 +235,7 @@ fn random_stores_are_said_to_lose_writes_only_if_they_crash() {
 }
 
 #[test]
-fn single_appends_that_disappear_are_lost_writes_too() {
+fn lost_writes_are_detected_without_transactions() {
     let sentence = |operations: &[(&str, &str)]| {
         let events = operations.iter().flat_map(|(f, value)| {
             ["invoke", "ok"].map(|kind| {

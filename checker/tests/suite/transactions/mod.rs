@@ -1,4 +1,4 @@
-//! The checker of transactions, held against brute force and against small histories with known verdicts.
+//! Tests the transaction checker against brute force and on small histories with known verdicts.
 
 mod examples;
 mod generator;
@@ -23,7 +23,7 @@ enum Step {
 struct Txn {
     process: u64,
     began: usize,
-    /// None if nobody ever learned the outcome.
+    /// `None` if the transaction never completed.
     ended: Option<usize>,
     outcome: Outcome,
     steps: Vec<Step>,
@@ -36,7 +36,7 @@ const DELETED: i64 = 0;
 
 type Lists = [Vec<i64>; KEYS];
 
-/// A register has the last element of what would be its list.
+/// Encodes the steps. A register's value is the last element of the corresponding list.
 fn steps_value(steps: &[Step], object: Object, with_results: bool) -> Value {
     let lists = object == Object::Lists;
     let element = |&value: &i64| {

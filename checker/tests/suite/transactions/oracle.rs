@@ -9,7 +9,7 @@ use perjury_checker::transactions::read;
 use super::*;
 use crate::size::size;
 
-/// `PERJURY_ORACLE_HISTORIES=1000000` asks for more histories, and `2000000..3000000` for others.
+/// The rounds to run. `PERJURY_ORACLE_HISTORIES` takes a count, or a range such as `2000000..3000000`.
 fn rounds() -> Range<u64> {
     let asked = std::env::var("PERJURY_ORACLE_HISTORIES").unwrap_or_else(|_| size("300", "6000").to_owned());
     let (from, to) = asked.split_once("..").unwrap_or(("0", &asked));
@@ -17,7 +17,7 @@ fn rounds() -> Range<u64> {
     number(from)..number(to)
 }
 
-/// By transaction: a set of transactions.
+/// An adjacency matrix over transactions, with one bit mask per row.
 type Relation = [u8; 8];
 
 fn union(one: Relation, other: Relation) -> Relation {
@@ -86,7 +86,7 @@ struct Oracle<'a> {
     holds: BTreeSet<&'static str>,
 }
 
-/// One way in which a read came about: how many of its key's writers are before its version, and whose writes it shows.
+/// A possible source of a read: its position in the key's version order, and the mask of writers that it observes.
 #[derive(Clone, Copy)]
 struct Origin {
     version: usize,
@@ -426,7 +426,7 @@ fn show(txns: &[Txn]) -> String {
 }
 
 #[test]
-fn histories_without_invocations_get_the_same_verdicts_where_real_time_does_not_count() {
+fn completion_only_histories_match_oracle_at_levels_without_real_time() {
     for round in rounds().step_by(3) {
         let object = [Object::Lists, Object::Registers][round as usize % 2];
         let mut txns = generator::generate(&mut Rng(Rng(28 << 48 ^ round).next()), false);
@@ -459,13 +459,13 @@ fn histories_without_invocations_get_the_same_verdicts_where_real_time_does_not_
 }
 
 #[test]
-fn lists_get_the_verdict_of_each_definition() {
+fn list_verdicts_match_oracle() {
     compare(Object::Lists, false, rounds());
 }
 
 #[test]
-fn registers_get_the_verdict_of_each_definition() {
-    // In this round, transactions of unknown outcome wrote versions that would have to replace each other.
+fn register_verdicts_match_oracle() {
+    // In round 125,600, the versions of indeterminate transactions would have to overwrite each other.
     compare(Object::Registers, false, rounds().chain([125_600]));
 }
 
