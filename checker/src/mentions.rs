@@ -60,7 +60,7 @@ pub fn split_at_processes(sentence: &str) -> Vec<Span<'_>> {
     spans
 }
 
-/// The number behind a prefix, and what follows it.
+/// Parses the number after `prefix`, and returns it with the remaining text.
 fn number_after<'a>(prefix: &str, text: &'a str) -> Option<(u64, &'a str)> {
     let text = text.strip_prefix(prefix)?;
     let (digits, rest) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());

@@ -8,7 +8,7 @@ use crate::models::ModelName;
 use crate::transactions::{TransactionModel, step_names};
 use crate::words;
 
-/// Models in the order in which they are tried: the first that knows all operations of a history is its own.
+/// The candidate models. The first that supports all operations of a history is chosen.
 const IN_ORDER: [ModelName; 13] = [
     ModelName::Register,
     ModelName::CasRegister,
@@ -54,7 +54,7 @@ pub fn recognise(history: &History) -> Result<ModelName, Unrecognised> {
     let Some(model) = IN_ORDER.into_iter().find(|model| model.knows_all(&functions)) else {
         return Err(Unrecognised::mixed_functions(&functions));
     };
-    let tells_number = |operation: &Operation| {
+    let returns_number = |operation: &Operation| {
         let completion = &operation.completion;
         completion.outcome == Outcome::Ok && matches!(completion.value, Value::Int(_))
     };
@@ -68,11 +68,11 @@ pub fn recognise(history: &History) -> Result<ModelName, Unrecognised> {
         {
             ModelName::VersionedRegister
         }
-        ModelName::Mutex if operations.iter().any(tells_number) => ModelName::FencedLock,
+        ModelName::Mutex if operations.iter().any(returns_number) => ModelName::FencedLock,
         ModelName::Set
             if operations
                 .iter()
-                .any(|operation| operation.f == Function::Read && tells_number(operation)) =>
+                .any(|operation| operation.f == Function::Read && returns_number(operation)) =>
         {
             ModelName::Counter
         }
@@ -87,7 +87,7 @@ pub fn transactions_of(history: &History) -> Option<TransactionModel> {
     transaction_model(history, &functions)?.0.parse().ok()
 }
 
-/// The model that transactions belong to, by its name, with what they are; none if there are no transactions.
+/// The name and description of the history's transaction model. `None` if it has no transactions.
 fn transaction_model(history: &History, functions: &[&Function]) -> Option<(&'static str, &'static str)> {
     let has = |name: &str| functions.iter().any(|function| function.name() == name);
     let steps = || {
@@ -129,7 +129,7 @@ fn fits_long_fork(operation: &Operation) -> bool {
     }
 }
 
-/// Whether a value is a map from accounts to numbers, as maps are read: pairs, in the order of the accounts.
+/// Whether a value is a map from accounts to numbers. Maps are parsed as pairs sorted by key.
 fn are_balances(value: &Value) -> bool {
     let is_decimal = |text: &str| text.contains('.') && text.trim_end_matches('M').parse::<f64>().is_ok();
     let account = |pair: &'_ Value| match pair {
@@ -151,10 +151,10 @@ pub struct Unrecognised(pub String);
 
 impl Unrecognised {
     fn mixed_functions(functions: &[&Function]) -> Self {
-        let strange = functions
+        let first_unsupported = functions
             .iter()
             .find(|function| ModelName::that_know(function.name()).is_empty());
-        Unrecognised(match strange {
+        Unrecognised(match first_unsupported {
             Some(function) => format!("no model has an operation `{function}`"),
             None => {
                 let names: Vec<String> = functions.iter().map(|function| format!("`{function}`")).collect();

@@ -8,7 +8,7 @@ use crate::history::{History, Operation, Outcome, Value};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// The most witnesses that a finding carries.
+/// The maximum number of counterexamples in a finding.
 const MAX_WITNESSES: usize = 10;
 
 /// Checks all generated ids for duplicates.
@@ -41,23 +41,23 @@ pub fn check_within(history: &History, budget: &Budget) -> Classified {
         }
     }
     let given: usize = ids.values().map(Vec::len).sum();
-    let mut doubled: Vec<(&Value, &Vec<&Operation>)> = ids
+    let mut duplicates: Vec<(&Value, &Vec<&Operation>)> = ids
         .iter()
         .filter(|(_, by)| by.len() > 1)
         .map(|(id, by)| (*id, by))
         .collect();
-    doubled.sort_by_key(|(_, by)| by[1].id);
+    duplicates.sort_by_key(|(_, by)| by[1].id);
     if given == 0 && unknown.is_none() {
         unknown = Some("no id was generated".to_owned());
     }
-    let (verdict, sentence) = match (&doubled[..], unknown) {
+    let (verdict, sentence) = match (&duplicates[..], unknown) {
         ([], None) => (
             Verdict::Valid,
             format!("No duplicates among {}.", words::count(given, "id")),
         ),
         ([], Some(reason)) => (Verdict::Unknown, format!("Verdict unknown: {reason}.")),
         ([(id, by), ..], _) => {
-            let others = match doubled.len() - 1 {
+            let others = match duplicates.len() - 1 {
                 0 => String::new(),
                 1 => ", and 1 other id is duplicated".to_owned(),
                 others => format!(", and {others} other ids are duplicated"),
@@ -91,7 +91,7 @@ pub fn check_within(history: &History, budget: &Budget) -> Classified {
     Finding::new("unique ids", verdict, sentence, "all of them")
         .with_evidence(
             history.operations.len() as u64,
-            doubled.iter().take(MAX_WITNESSES).map(explain).collect(),
+            duplicates.iter().take(MAX_WITNESSES).map(explain).collect(),
         )
         .into()
 }

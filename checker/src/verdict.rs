@@ -147,13 +147,13 @@ impl Witness {
 
     /// Returns the lines of the explanation, classified so that a caller can format the operations itself.
     pub fn lines(&self) -> impl Iterator<Item = StoryLine<'_>> {
-        let mut untold: VecDeque<&Operation> = self.operations.iter().collect();
+        let mut unmatched: VecDeque<&Operation> = self.operations.iter().collect();
         self.story.iter().map(move |sentence| {
-            let position = untold
+            let position = unmatched
                 .iter()
                 .position(|operation| words::is_account_of(sentence, operation));
             position
-                .and_then(|position| untold.remove(position))
+                .and_then(|position| unmatched.remove(position))
                 .map_or(StoryLine::Argument(sentence), StoryLine::Operation)
         })
     }
@@ -164,7 +164,7 @@ impl Witness {
             let operation = self.operations.iter().find(|operation| operation.id == id);
             operation.map_or_else(|| format!("operation {id}"), words::name_operation)
         };
-        let told = |order: &Order| {
+        let describe = |order: &Order| {
             let mut line = match &order.start {
                 Some(state) => format!("If earlier operations left {}: ", words::short_value(state)),
                 None => String::new(),
@@ -179,7 +179,7 @@ impl Witness {
             line += &stuck.join("; ");
             format!("{}.", words::capitalize(&line))
         };
-        self.orders.iter().map(told).collect()
+        self.orders.iter().map(describe).collect()
     }
 }
 

@@ -5,10 +5,10 @@ use crate::history::{History, Operation};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words::describe_operations;
 
-/// The most counterexamples that a finding has.
+/// The maximum number of counterexamples in a finding.
 pub(super) const MAX_WITNESSES: usize = 10;
 
-/// A counterexample whose last operation is the one that is wrong.
+/// Builds a counterexample. The last operation is the culprit.
 pub(super) fn witness(evidence: &[&Operation], conclusion: String) -> Witness {
     let mut operations: Vec<Operation> = evidence.iter().copied().cloned().collect();
     operations.sort_by_key(|operation| operation.id);

@@ -18,7 +18,7 @@ use crate::words::{count, duration, sanitize};
 
 /// The function that takes a lock. It may return a fencing token.
 pub const ACQUIRE: &str = "acquire";
-/// The function that gives it back.
+/// The function that releases a lock.
 pub const RELEASE: &str = "release";
 
 /// A hold that has lasted this long may have outlived a lease.
@@ -156,9 +156,9 @@ pub fn mutual_exclusion(history: &History, budget: &Budget) -> Classified {
 #[derive(Default)]
 struct Overlaps<'h> {
     handovers: usize,
-    /// Each grant that met another holder, with that hold; the earliest first.
+    /// Each grant made during another holder's hold, with that hold; earliest first.
     overlaps: Vec<(Hold<'h>, &'h Operation)>,
-    /// A grant that met a hold that may have been released.
+    /// A grant made during a hold that may already have been released.
     doubtful: Option<&'h Operation>,
 }
 

@@ -72,7 +72,7 @@ impl Cell {
         Self::new(CellKind::KeyValue)
     }
 
-    /// What [`super::VersionedRegister`] does to its value.
+    /// The cell that holds the value of a [`super::VersionedRegister`].
     pub(crate) fn apply_versioned() -> Self {
         Self::new(CellKind::Versioned)
     }
@@ -118,7 +118,7 @@ impl Cell {
         self.nil_read == NilRead::Unknown
     }
 
-    /// In a list, absent is empty.
+    /// For lists, `nil` means the empty list.
     fn normalize_value(&self, value: Value) -> Value {
         if self.kind == CellKind::AppendList && value == Value::Nil {
             Value::List(Arc::from([]))

@@ -70,7 +70,7 @@ impl Model for Counter {
 
     fn step(&self, sum: &i128, action: &CounterAction) -> Option<i128> {
         match action {
-            // No history is so long that its increments would not fit.
+            // No history is long enough to overflow an `i128`.
             CounterAction::Increment(more) => sum.checked_add(i128::from(*more)),
             CounterAction::Read(saw) => (i128::from(*saw) == *sum).then_some(*sum),
         }

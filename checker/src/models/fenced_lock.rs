@@ -60,7 +60,7 @@ impl Model for FencedLock {
     fn step(&self, &(holder, last): &Self::State, action: &FencedLockAction) -> Option<Self::State> {
         match (*action, holder) {
             (FencedLockAction::Acquire(process, token), None) => {
-                // A token that nobody told is at least one above the last.
+                // An unreported token is at least one greater than the last.
                 let least = last.map_or(i64::MIN, |last| last.saturating_add(1));
                 let token = match token {
                     Some(token) if token < least => return None,
@@ -177,7 +177,7 @@ impl Model for FencedLock {
 
 #[derive(Default)]
 struct Client {
-    /// Its grant that no successful release has ended.
+    /// The index of its grant, until a release succeeds.
     open: Option<usize>,
     /// Whether it has invoked an indeterminate operation, and whether one of those was an acquire.
     is_indeterminate: bool,

@@ -136,7 +136,7 @@ impl Model for MultiRegister {
     }
 
     fn precondition(&self, action: &Vec<Access>) -> Option<Self::State> {
-        // The first access to a register tells what it held, if it is a read.
+        // If the first access to a register is a read, it gives the register's prior value.
         let mut seen = Vec::new();
         let mut state = BTreeMap::new();
         for access in action {

@@ -137,13 +137,13 @@ impl ModelName {
         }
     }
 
-    /// Whether it knows all of these.
+    /// Whether the model supports all these functions.
     pub(crate) fn knows_all(self, functions: &[&Function]) -> bool {
         let known = self.functions();
         functions.iter().all(|function| known.contains(&function.name()))
     }
 
-    /// The models that know an operation, by their names.
+    /// The names of the models that support a function.
     pub(crate) fn that_know(function: &str) -> Vec<&'static str> {
         let know = |model: &ModelName| model.functions().contains(&function);
         ModelName::ALL

@@ -20,7 +20,7 @@ pub enum QueueAction {
     TakeAny,
 }
 
-/// The action of an operation, given the names of the functions that put in and take out.
+/// Translates an operation. `put` and `take` name the functions that insert and remove.
 fn action_of(
     model: &str,
     put: &str,

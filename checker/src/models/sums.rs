@@ -12,7 +12,7 @@ use super::{Decision, Refutation};
 use crate::budget::{Budget, Deadline};
 use crate::history::Operation;
 
-/// The search leaves the history to the general one after this many steps per operation, and a constant more.
+/// The step limit, after which the general search takes over: this many per operation, plus `MIN_STEPS`.
 const STEPS_PER_OPERATION: u64 = 20;
 const MIN_STEPS: u64 = 200_000;
 

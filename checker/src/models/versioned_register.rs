@@ -150,7 +150,7 @@ impl Model for VersionedRegister {
     }
 
     fn pure(&self, step: &VersionedAction) -> bool {
-        // A read that tells its version may settle which one it is.
+        // A read that reports its version may refine the state by making the version exact.
         step.version.is_none() && step.is_read()
     }
 

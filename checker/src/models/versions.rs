@@ -12,7 +12,7 @@ use crate::history::{Operation, Outcome, Value};
 use crate::models::{CellAction, Decision, Model, Refutation, VersionedRegister};
 use crate::words;
 
-/// Bytes that are held for each operation, at most.
+/// An upper bound on the memory used per operation.
 const BYTES_PER_OPERATION: u64 = 512;
 
 /// The operations that report one version.
@@ -20,17 +20,17 @@ const BYTES_PER_OPERATION: u64 = 512;
 struct VersionOperations<'h> {
     writer: Option<&'h Operation>,
     value: Option<Value>,
-    /// The value that its writer compared with.
+    /// The expected value, if the writer is a compare-and-set.
     expected: Option<Value>,
     reads: Vec<&'h Operation>,
-    /// Those that saw that the value was not this.
+    /// The failed compare-and-sets, each with the value that it rules out.
     denials: Vec<(&'h Operation, Value)>,
 }
 
 type Answer = Result<Decision, Option<Refutation>>;
 
-/// Decides one register; none where an acknowledged operation does not tell its version, or where unknown
-/// compare-and-sets leave a choice.
+/// Decides one register. Returns `None` if an acknowledged operation reports no version, or if indeterminate
+/// compare-and-sets make the order ambiguous.
 pub(crate) fn decide(
     model: &VersionedRegister,
     operations: &[&Operation],
@@ -39,13 +39,13 @@ pub(crate) fn decide(
     if operations.len() as u64 * BYTES_PER_OPERATION > budget.bytes || budget.expired() {
         return None;
     }
-    match judge(model, operations) {
+    match check_versions(model, operations) {
         Ok(decision) => Some(decision),
         Err(refutation) => refutation.map(Decision::Illegal),
     }
 }
 
-fn judge(model: &VersionedRegister, operations: &[&Operation]) -> Answer {
+fn check_versions(model: &VersionedRegister, operations: &[&Operation]) -> Answer {
     let mut clusters: BTreeMap<u64, VersionOperations<'_>> = BTreeMap::new();
     let mut pending: Vec<(&Operation, CellAction)> = Vec::new();
     for &operation in operations {
@@ -82,7 +82,7 @@ fn judge(model: &VersionedRegister, operations: &[&Operation]) -> Answer {
         cluster.check_agreement(*version)?;
     }
     let writers = find_writers(model, &clusters, &pending)?;
-    is_chained(model, &clusters, !pending.is_empty())?;
+    check_cas_chain(model, &clusters, !pending.is_empty())?;
     check_real_time(&clusters, &writers)?;
     Ok(Decision::Legal)
 }
@@ -138,7 +138,7 @@ impl<'h> VersionOperations<'h> {
         ))
     }
 
-    /// Whether those that saw another value than one did.
+    /// Checks that no failed compare-and-set expected this version's value.
     fn check_agreement(&self, version: u64) -> Result<(), Option<Refutation>> {
         for (denial, unwanted) in &self.denials {
             let value = self.value.as_ref().ok_or(None)?;
@@ -172,13 +172,13 @@ impl<'h> VersionOperations<'h> {
     }
 }
 
-/// Who made each version that nobody told to have made; the initial one is left out.
+/// Assigns an indeterminate write to each version without an acknowledged writer, except the initial one.
 fn find_writers<'h>(
     model: &VersionedRegister,
     clusters: &BTreeMap<u64, VersionOperations<'h>>,
     pending: &[(&'h Operation, CellAction)],
 ) -> Result<BTreeMap<u64, &'h Operation>, Option<Refutation>> {
-    // The operation that completes first, of those that tell this version or a later one.
+    // For each version, the first operation to complete with it or a later version.
     let mut deadlines: BTreeMap<u64, Option<&'h Operation>> = BTreeMap::new();
     let mut first: Option<&'h Operation> = None;
     for (&version, cluster) in clusters.iter().rev() {
@@ -197,7 +197,7 @@ fn find_writers<'h>(
             _ => return Err(None),
         }
     }
-    let mut made: BTreeMap<u64, &'h Operation> = BTreeMap::new();
+    let mut assigned: BTreeMap<u64, &'h Operation> = BTreeMap::new();
     for (place, (&version, cluster)) in clusters.iter().enumerate() {
         if cluster.writer.is_some() || (place == 0 && cluster.is_initial(model)) {
             continue;
@@ -212,21 +212,21 @@ fn find_writers<'h>(
         let deadline = deadlines[&version].ok_or(None)?;
         let in_time = writer.filter(|writer| writer.invoked.index < deadline.returned());
         let Some(writer) = in_time else {
-            // It would have to be there already when a later version was told.
+            // The write was invoked after this or a later version had been reported.
             let late = writer.map(|_| deadline);
-            return Err(from_nowhere(model, clusters, &made, version, late));
+            return Err(refute_phantom_version(model, clusters, &assigned, version, late));
         };
-        made.insert(version, writer);
+        assigned.insert(version, writer);
     }
-    Ok(made)
+    Ok(assigned)
 }
 
-/// Why nobody can have made a version: those that saw the same value in earlier ones need each writer that there was,
-/// and the initial value was there before the first version only.
-fn from_nowhere<'h>(
+/// Explains why no write can have created a version: earlier versions with the same value use up all candidate writes,
+/// and the initial state explains only the first version.
+fn refute_phantom_version<'h>(
     model: &VersionedRegister,
     clusters: &BTreeMap<u64, VersionOperations<'h>>,
-    made: &BTreeMap<u64, &'h Operation>,
+    assigned: &BTreeMap<u64, &'h Operation>,
     version: u64,
     late: Option<&'h Operation>,
 ) -> Option<Refutation> {
@@ -237,7 +237,7 @@ fn from_nowhere<'h>(
     let value = cluster.value.as_ref()?;
     let mut core = vec![first];
     let mut others = 0;
-    for (other, writer) in made {
+    for (other, writer) in assigned {
         let other = &clusters[other];
         if other.value == cluster.value {
             core.extend(saw(other).into_iter().chain([*writer]));
@@ -247,13 +247,13 @@ fn from_nowhere<'h>(
     if *value == model.cell().init()
         && let Some((lowest, earlier)) = clusters.first_key_value()
     {
-        let writer = earlier.writer.or(made.get(lowest).copied());
+        let writer = earlier.writer.or(assigned.get(lowest).copied());
         core.extend(writer.or(saw(earlier)));
     }
     let late = late.filter(|late| late.id != first.id);
     core.extend(late);
-    let told = late.and_then(|late| clusters.get(&late.completion.version?));
-    core.extend(told.and_then(|told| told.writer));
+    let reported = late.and_then(|late| clusters.get(&late.completion.version?));
+    core.extend(reported.and_then(|reported| reported.writer));
     let by_then = late.map_or("by then".to_owned(), |late| {
         format!("before {} completed", words::name_operation(late))
     });
@@ -272,8 +272,9 @@ fn from_nowhere<'h>(
     )
 }
 
-/// Whether each compare-and-set found what was there before. Left open where an unknown write may have been.
-fn is_chained(
+/// Checks that each compare-and-set expected the preceding version's value. A mismatch is undecided if an indeterminate
+/// write may have intervened.
+fn check_cas_chain(
     model: &VersionedRegister,
     clusters: &BTreeMap<u64, VersionOperations<'_>>,
     unknown: bool,
@@ -312,11 +313,11 @@ fn is_chained(
 /// Compares the order of the versions with real time.
 fn check_real_time(
     clusters: &BTreeMap<u64, VersionOperations<'_>>,
-    made: &BTreeMap<u64, &Operation>,
+    assigned: &BTreeMap<u64, &Operation>,
 ) -> Result<(), Option<Refutation>> {
     let mut latest: Option<(&Operation, u64)> = None;
     let backwards = |operation: &Operation, version: u64, latest: Option<(&Operation, u64)>| {
-        let Some((earlier, told)) =
+        let Some((earlier, reported)) =
             latest.filter(|(earlier, _)| operation.returned() < earlier.invoked.index)
         else {
             return Ok(());
@@ -325,7 +326,7 @@ fn check_real_time(
         Err(build_refutation(
             &[operation, earlier],
             "versions went backwards".to_owned(),
-            if told == version {
+            if reported == version {
                 format!(
                     "{brief} completed with version {version} before {other}, which created that version, \
                      was invoked."
@@ -333,13 +334,13 @@ fn check_real_time(
             } else {
                 format!(
                     "{brief} completed with version {version} before {other} was invoked, but the later \
-                     operation has version {told}."
+                     operation has version {reported}."
                 )
             },
         ))
     };
     for (&version, cluster) in clusters {
-        let writer = cluster.writer.or(made.get(&version).copied());
+        let writer = cluster.writer.or(assigned.get(&version).copied());
         if let Some(writer) = writer {
             backwards(writer, version, latest)?;
             latest = last_invoked(writer, version, latest);

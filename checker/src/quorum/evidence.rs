@@ -20,13 +20,13 @@ use crate::history::{Function, History, Operation, Outcome, Quorum, Tag, Value};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// Violations that are shown, at most.
+/// The maximum number of counterexamples in a finding.
 const MAX_WITNESSES: usize = 10;
 
 /// Checks the quorums that responses report. Returns `None` if no response reports one.
 pub fn evidence(history: &History, promise: Promise) -> Option<Finding> {
     let (mut told, mut broken, mut witnesses) = (0_u64, 0_u64, Vec::new());
-    let mut convict = |operations: Vec<&Operation>, why: String| {
+    let mut report = |operations: Vec<&Operation>, why: String| {
         broken += 1;
         if witnesses.len() < MAX_WITNESSES {
             witnesses.push(build_witness(operations, why));
@@ -39,12 +39,14 @@ pub fn evidence(history: &History, promise: Promise) -> Option<Finding> {
         operations.retain(|operation| quorum(operation).is_some());
         told += operations.len() as u64;
         for operation in &operations {
-            if let Some(why) = quorum(operation).and_then(|quorum| check_alone(operation, quorum, promise)) {
-                convict(vec![operation], why);
+            if let Some(why) =
+                quorum(operation).and_then(|quorum| check_operation(operation, quorum, promise))
+            {
+                report(vec![operation], why);
             }
         }
         if promise != Promise::Eventual {
-            find_missed_writes(&operations, &removals, promise, &mut convict);
+            find_missed_writes(&operations, &removals, promise, &mut report);
         }
     }
     if told == 0 {
@@ -83,7 +85,7 @@ fn build_witness(operations: Vec<&Operation>, why: String) -> Witness {
     for operation in &operations {
         story.push(precision.describe_operation(operation));
         if let Some(quorum) = quorum(operation) {
-            story.push(took_part(operation, quorum));
+            story.push(describe_quorum(operation, quorum));
         }
     }
     story.push(why);
@@ -96,9 +98,8 @@ fn build_witness(operations: Vec<&Operation>, why: String) -> Witness {
     }
 }
 
-/// `Of its replicas n1, n2 and n3, n1 and n3 answered it; n4, which is none of them, was counted in place of n2; 3 were
-/// needed.`
-fn took_part(operation: &Operation, quorum: &Quorum) -> String {
+/// Describes the replicas that responded, any substitutes for replicas, and the required quorum size.
+fn describe_quorum(operation: &Operation, quorum: &Quorum) -> String {
     let did = if is_read(operation) { "answered" } else { "stored" };
     let (own, others): (Vec<_>, Vec<_>) = quorum
         .answers
@@ -111,7 +112,7 @@ fn took_part(operation: &Operation, quorum: &Quorum) -> String {
         });
         join(&named.collect::<Vec<_>>())
     };
-    let stood_in = if others.is_empty() {
+    let substitutes = if others.is_empty() {
         String::new()
     } else {
         let (which, were) = if others.len() == 1 {
@@ -128,7 +129,7 @@ fn took_part(operation: &Operation, quorum: &Quorum) -> String {
         format!("; {}, {which}, {were} counted{place}", told(&others))
     };
     format!(
-        "Of its replicas {}, {} {did} it{stood_in}; {} {} needed.",
+        "Of its replicas {}, {} {did} it{substitutes}; {} {} needed.",
         names(quorum.of.iter().copied()),
         told(&own),
         quorum.need,
@@ -148,8 +149,8 @@ fn join(names: &[String]) -> String {
     }
 }
 
-/// The violation in an operation, looked at alone.
-fn check_alone(operation: &Operation, quorum: &Quorum, promise: Promise) -> Option<String> {
+/// Checks the invariants that involve a single operation: E1, E2, E4 and E6.
+fn check_operation(operation: &Operation, quorum: &Quorum, promise: Promise) -> Option<String> {
     let brief = || words::capitalize(&words::name_operation(operation));
     let of: BTreeSet<u16> = quorum.of.iter().copied().collect();
     if of.len() < quorum.of.len() {
@@ -198,7 +199,7 @@ fn check_alone(operation: &Operation, quorum: &Quorum, promise: Promise) -> Opti
     None
 }
 
-/// Whether it may have removed the key.
+/// Whether the operation may have deleted the key.
 fn may_remove(operation: &Operation) -> bool {
     let removal = match operation.f {
         Function::Delete => true,
@@ -208,32 +209,32 @@ fn may_remove(operation: &Operation) -> bool {
     removal && operation.completion.outcome != Outcome::Fail
 }
 
-/// Whether a read that names no version may have found a removal, though this version was over before. The removals are in the
-/// order of invocation.
+/// Whether a delete can explain a read without a version, although version `over` completed before it. `removals` are
+/// in invocation order.
 fn newest_may_be_removal(removals: &[&Operation], over: Tag, read: &Operation) -> bool {
     let begun = removals.partition_point(|removal| removal.invoked.index < read.returned());
     let may_be_newer = |removal: &&Operation| {
         let tag = quorum(removal).and_then(|quorum| quorum.tag);
         tag.is_none_or(|tag| tag >= over)
     };
-    // The last ones are mostly the newest.
+    // Search backwards, since later deletes usually have newer versions.
     removals[..begun].iter().rev().any(may_be_newer)
 }
 
-/// Whether versions are in one order: an answer to a read then has a tag wherever the key was written.
+/// Whether versions are totally ordered. If so, a read has a tag whenever one of its replicas has.
 fn is_ordered(quorum: &Quorum) -> bool {
     quorum.tag.is_some() || quorum.answers.iter().all(|(_, tag)| tag.is_none())
 }
 
-/// The newest version that is over, with the operation that shows it, for each number of replicas that took part.
+/// For each write quorum size, the newest completed version and the operation that reported it.
 type Floor<'h> = Vec<(u16, Tag, &'h Operation)>;
 
-/// Operations that missed what was over before they began, though the quorums have to meet (E5).
+/// Reports operations that missed an earlier completed version although the quorums must intersect (E5).
 fn find_missed_writes<'h>(
     operations: &[&'h Operation],
     removals: &[&Operation],
     promise: Promise,
-    convict: &mut impl FnMut(Vec<&'h Operation>, String),
+    report: &mut impl FnMut(Vec<&'h Operation>, String),
 ) {
     let mut ends: Vec<&Operation> = operations.to_vec();
     ends.sort_by_key(|operation| operation.returned());
@@ -250,7 +251,7 @@ fn find_missed_writes<'h>(
             if let Some((quorum, tag)) = quorum(ended).and_then(|quorum| Some((quorum, quorum.tag?)))
                 && counts
             {
-                // Where reads are atomic, what was returned is held by enough replicas for any that ask as many.
+                // An atomic read's result is on enough replicas to intersect any read quorum of the same size.
                 let w = if is_read(ended) {
                     quorum.of.len() as u16 + 1 - quorum.need
                 } else {
@@ -260,17 +261,17 @@ fn find_missed_writes<'h>(
             }
         }
         let Some(quorum) = quorum(operation) else { continue };
-        let meets = |w: u16| usize::from(w + quorum.need) > quorum.of.len();
+        let intersects = |w: u16| usize::from(w + quorum.need) > quorum.of.len();
         let newest = floor
             .iter()
-            .filter(|(w, ..)| meets(*w))
+            .filter(|(w, ..)| intersects(*w))
             .max_by_key(|(_, tag, _)| *tag);
         let Some((_, tag, earlier)) = newest else { continue };
         let behind = if is_read(operation) {
-            let nothing_is_right = || newest_may_be_removal(removals, *tag, operation);
-            quorum.tag < Some(*tag) && !(quorum.tag.is_none() && nothing_is_right())
+            let may_be_deleted = || newest_may_be_removal(removals, *tag, operation);
+            quorum.tag < Some(*tag) && !(quorum.tag.is_none() && may_be_deleted())
         } else {
-            // A writer asks a read quorum for the newest version; how many that are is not told, but as many as have to.
+            // A writer first queries the newest version. That quorum is not reported and is assumed to be large enough.
             quorum.tag.is_some_and(|own| own <= *tag)
         };
         if !behind || (quorum.tag.is_none() && !is_ordered(quorum)) {
@@ -296,7 +297,7 @@ fn find_missed_writes<'h>(
                 .tag
                 .map_or("no version".to_owned(), |own| format!("version {own}")),
         );
-        convict(vec![earlier, operation], why);
+        report(vec![earlier, operation], why);
     }
 }
 

@@ -43,7 +43,7 @@ pub use sequential::sequential_consistency;
 pub use staleness::{Staleness, VISIBILITY_NS, Visibility, staleness};
 pub use wars::{Delays, visible_after_ns};
 
-/// Keys whose violations are shown, at most.
+/// The maximum number of keys that get a counterexample.
 const MAX_WITNESSES: usize = 10;
 
 /// The consistency model that a store guarantees for a register.

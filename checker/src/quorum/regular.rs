@@ -21,7 +21,7 @@ pub(super) fn classify_regularity(history: &History) -> Classified {
     let mut found = Irregularities::new("regularity", history);
     for (key, operations) in group_by_key(history) {
         match levels::irregular_reads(&Cell::register(), &operations) {
-            Some(lies) => found.record_violations(key, &lies, |read| find_staleness(read, &operations)),
+            Some(lies) => found.record_violations(key, &lies, |read| explain_read(read, &operations)),
             None => found.unknown = true,
         }
     }
@@ -42,12 +42,12 @@ pub fn validity(history: &History) -> Finding {
 pub(super) fn classify_validity(history: &History) -> Classified {
     let mut found = Irregularities::new("validity", history);
     for (key, operations) in group_by_key(history) {
-        let strange = |operation: &&Operation| operation.f != Function::Read && !is_write(operation);
-        if operations.iter().any(strange) {
+        let is_unsupported = |operation: &&Operation| operation.f != Function::Read && !is_write(operation);
+        if operations.iter().any(is_unsupported) {
             found.unknown = true;
             continue;
         }
-        // When each value was first asked to be written, by what did not surely fail.
+        // For each value, the first invocation of a write that did not definitely fail.
         let mut first: FxHashMap<&Value, u64> = FxHashMap::default();
         for write in &operations {
             if write.f == Function::Write && write.completion.outcome != Outcome::Fail {
@@ -62,7 +62,7 @@ pub(super) fn classify_validity(history: &History) -> Classified {
             .filter(|read| is_read(read) && !written(&read.completion.value, read.returned()))
             .copied()
             .collect();
-        found.record_violations(key, &lies, |read| find_staleness(read, &operations));
+        found.record_violations(key, &lies, |read| explain_read(read, &operations));
     }
     let measured = staleness(history).map_or(String::new(), |measured| format!(" {}", measured.sentence()));
     found.finish(
@@ -80,8 +80,8 @@ fn is_write(operation: &Operation) -> bool {
     matches!(operation.f, Function::Write | Function::Delete)
 }
 
-/// The write that a read returned, if there is one, and the newest that was over when the read began.
-fn find_staleness<'h>(
+/// Classifies and explains an illegal read, using the write that it returned and the last write completed before it.
+fn explain_read<'h>(
     read: &'h Operation,
     operations: &[&'h Operation],
 ) -> (AnomalyKind, Vec<&'h Operation>, String) {
@@ -101,10 +101,10 @@ fn find_staleness<'h>(
         .filter(succeeded)
         .max_by_key(|write| write.returned())
         .copied();
-    // A write that failed explains nothing where another one wrote the same, or where it was there from the beginning.
+    // A failed write is not blamed if another write, or the initial state, has the same value.
     let failed = operations.iter().filter(written).copied().next();
     let failed = failed.filter(|_| source.is_none() && *value != Value::Nil);
-    let said = format!(
+    let description = format!(
         "{} returned {}",
         words::name_operation(read),
         words::short_value(value)
@@ -119,12 +119,12 @@ fn find_staleness<'h>(
         (Some(source), _) if failed.is_some() => (
             AnomalyKind::AbortedRead,
             vec![source],
-            format!("{said}, although that write definitely failed."),
+            format!("{description}, although that write definitely failed."),
         ),
         (None, _) if *value != Value::Nil => (
             AnomalyKind::PhantomValue,
             vec![],
-            format!("{said}, which had not been written by then."),
+            format!("{description}, which had not been written by then."),
         ),
         (source, Some(newer)) => {
             let core = source.into_iter().chain([newer]).collect();
@@ -132,7 +132,7 @@ fn find_staleness<'h>(
                 AnomalyKind::StaleRead,
                 core,
                 format!(
-                    "{said}, although {} completed before it began: a stale read.",
+                    "{description}, although {} completed before it began: a stale read.",
                     words::name_operation(newer)
                 ),
             )
@@ -140,7 +140,7 @@ fn find_staleness<'h>(
         (source, None) => (
             AnomalyKind::NoLegalOrder,
             source.into_iter().collect(),
-            format!("{said}, which no order explains."),
+            format!("{description}, which no order explains."),
         ),
     };
     core.push(read);
@@ -155,7 +155,7 @@ struct Irregularities {
     reads: u64,
     operations: u64,
     lies: u64,
-    /// Whether some operation is not one of a register.
+    /// Whether the history has an operation that registers do not support.
     unknown: bool,
     witnesses: Vec<(AnomalyKind, Witness)>,
 }
@@ -202,7 +202,7 @@ impl Irregularities {
 
     fn finish(mut self, valid: impl FnOnce(u64) -> String, word: &str) -> Classified {
         let reads = self.reads;
-        // The sentence is that of the witness that is shown first.
+        // The headline comes from the first witness.
         self.witnesses
             .sort_by_key(|(_, witness)| witness.operations.len());
         match self.witnesses.first() {

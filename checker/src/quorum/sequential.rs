@@ -12,7 +12,7 @@ use crate::models::Cell;
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// The most operations that are looked at to make one witness smaller.
+/// The work limit for shrinking one witness, in operations visited.
 const MAX_EFFORT: usize = 20_000_000;
 
 /// Checks that, for every key, one order explains all results and respects the order of each process (Lamport, "How to make a
@@ -64,7 +64,7 @@ pub fn sequential_consistency(history: &History, options: &Options) -> Finding {
         .with_evidence(history.operations.len() as u64, witnesses)
 }
 
-/// As few operations as still prove it. What is proven remains so when the time is up: then these are more.
+/// Shrinks a violation to a witness. If the deadline expires, the witness is larger but still a proof.
 fn build_witness(
     key: Option<&Key>,
     mut core: Vec<&Operation>,
@@ -100,14 +100,14 @@ fn build_witness(
     if effort >= MAX_EFFORT {
         story.push("This counterexample may not be minimal: shrinking stopped at its limit.".to_owned());
     }
-    let (culprit, said) = match culprit.and_then(|read| went_back(read, &core)) {
-        Some((liar, said)) => (Some(liar), said),
+    let (culprit, conclusion) = match culprit.and_then(|read| find_regression(read, &core)) {
+        Some((stale_read, conclusion)) => (Some(stale_read), conclusion),
         None => {
             let name = key.map_or(String::new(), |key| format!("on key {key}, "));
             (culprit, format!("{name}{why}."))
         }
     };
-    story.push(words::capitalize(&said));
+    story.push(words::capitalize(&conclusion));
     Witness {
         key: key.cloned(),
         culprit: culprit.map(|read| read.id),
@@ -117,8 +117,8 @@ fn build_witness(
     }
 }
 
-/// If one process alone proves it: the read that went back, and behind what.
-fn went_back<'h>(last: &'h Operation, core: &[&'h Operation]) -> Option<(&'h Operation, String)> {
+/// If all reads in `core` belong to one process, returns the read that went backwards, with an explanation.
+fn find_regression<'h>(last: &'h Operation, core: &[&'h Operation]) -> Option<(&'h Operation, String)> {
     let alone = |one: &&Operation| !is_read(one) || one.process == last.process;
     let mut own = core
         .iter()
@@ -128,7 +128,7 @@ fn went_back<'h>(last: &'h Operation, core: &[&'h Operation]) -> Option<(&'h Ope
     own.sort_by_key(|one| one.invoked.index);
     let before = own.pop().filter(|_| core.iter().all(alone))?;
     let returned = &last.completion.value;
-    // What it knew already came back: it was the read in between that saw something older.
+    // The process saw A, B, then A again, so the read of B is the stale one.
     if let Some(first) = own.iter().rev().find(|one| known_value(one) == returned)
         && is_read(before)
         && known_value(before) != returned
@@ -160,7 +160,7 @@ fn went_back<'h>(last: &'h Operation, core: &[&'h Operation]) -> Option<(&'h Ope
     Some((last, why))
 }
 
-/// The value that who asked for it knows from an operation.
+/// The value that an operation read or wrote.
 fn known_value(operation: &Operation) -> &Value {
     if is_read(operation) {
         &operation.completion.value
@@ -169,12 +169,12 @@ fn known_value(operation: &Operation) -> &Value {
     }
 }
 
-/// How it came to know it.
+/// The verb for [`known_value`].
 fn describe_knowledge(operation: &Operation) -> &'static str {
     if is_read(operation) { "seen" } else { "written" }
 }
 
-/// Without the reads of what none of these wrote: they would be a violation that the history need not have.
+/// Drops reads whose writes are not among `operations`, since they would look like phantoms.
 fn without_unsourced_reads(operations: Vec<&Operation>) -> Vec<&Operation> {
     let written: FxHashSet<&Value> = operations
         .iter()

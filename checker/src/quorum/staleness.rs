@@ -117,7 +117,7 @@ impl Staleness {
     }
 }
 
-/// With which chance a random read quorum misses a random write quorum.
+/// The probability that a random read quorum does not intersect a random write quorum.
 pub(super) fn miss_probability(n: u16, w: u16, r: u16) -> f64 {
     let mut chance = 1.0;
     for drawn in 0..r {
@@ -190,7 +190,7 @@ fn most_common(numbers: impl Iterator<Item = u16>) -> Option<u16> {
 }
 
 impl Staleness {
-    /// Counts a read of a key whose writes these are, in the order of their ends.
+    /// Records one read. `writes` are the writes of its key, in completion order.
     fn read(&mut self, read: &Operation, tag: Option<Tag>, writes: &[(&Operation, Tag)]) {
         let over = writes.partition_point(|(write, _)| write.returned() < read.invoked.index);
         let over = &writes[..over];
@@ -221,7 +221,7 @@ mod tests {
     use super::miss_probability;
 
     #[test]
-    fn the_chance_to_miss_a_write_is_that_of_random_quorums() {
+    fn miss_probability_matches_known_values() {
         for (n, w, r, percent) in [
             (3, 1, 1, 66.7),
             (3, 1, 2, 33.3),

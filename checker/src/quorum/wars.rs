@@ -56,25 +56,24 @@ mod tests {
     }
 
     #[test]
-    fn a_read_sees_a_write_once_a_replica_that_it_asks_has_stored_it() {
+    fn write_is_visible_once_a_queried_replica_stores_it() {
         let at = |write, acknowledge, read, respond| Delays {
             write,
             acknowledge,
             read,
             respond,
         };
-        // The write is over after 2, with the first; the read takes the second, which stores it after 10 and is asked after 3.
+        // Replica 1 completes the write at 2. The read reaches replica 2 after 3, which stores the write at 10.
         let replicas = [at(1, 1, 9, 9), at(10, 1, 3, 1), at(50, 1, 9, 9)];
         assert_eq!(visible_after_ns(1, 1, &replicas), 10 - 2 - 3);
-        // With two acknowledgements it is over after 11, and there already; with two responses the first one shows it.
+        // With W = 2 the write completes at 11, after replica 2 stored it. With R = 2 the read includes replica 1.
         assert_eq!(visible_after_ns(2, 1, &replicas), 0);
         assert_eq!(visible_after_ns(1, 2, &replicas), 0);
         assert_eq!(visible_after_ns(4, 1, &replicas), u64::MAX);
     }
 
     #[test]
-    fn quorums_that_meet_always_see_it_and_writes_that_go_no_further_are_missed_as_random_quorums_miss_them()
-    {
+    fn miss_rate_without_propagation_matches_random_quorums() {
         for (n, w, r) in [(3, 1, 1), (3, 1, 2), (3, 2, 2), (5, 2, 2), (5, 3, 3), (5, 1, 4)] {
             let (mut missed, mut all) = (0, 0);
             for stored in choices(n, w) {

@@ -170,7 +170,7 @@ pub fn check_eventual_counter(history: &History, initial: i64, budget: &Budget) 
     check_final_sums(history, &is_final, initial, budget)
 }
 
-/// The same, for a caller that knows which reads are final.
+/// Like [`check_eventual_counter`], for a caller that knows which reads are final.
 #[doc(hidden)]
 pub fn check_final_sums(
     history: &History,

@@ -84,7 +84,7 @@ fn is_acknowledged_write(operation: &Operation) -> bool {
 /// The last successful final read of a key at one node.
 struct LastRead<'h> {
     read: &'h Operation,
-    /// Whether the replica had had its time to converge, and was not asked in vain afterwards.
+    /// Whether the convergence time had passed, and no later read at this node went unserved.
     awaited: bool,
 }
 

@@ -4,7 +4,7 @@ use crate::quorum::Promise;
 
 const CONVERGENCE: Duration = Duration::from_secs(10);
 
-/// A step at a second: the node, the function, the outcome, and the argument or result.
+/// The time in seconds, the node, the function, the outcome, and the argument or result.
 type Step = (u64, &'static str, &'static str, Outcome, Value);
 
 fn history(steps: Vec<Step>) -> History {
@@ -48,7 +48,7 @@ fn flagged(promise: Promise, steps: &[Step]) -> String {
 }
 
 #[test]
-fn the_guarantee_decides_only_about_stale_reads() {
+fn set_findings_under_linearizable_and_eventual_guarantees() {
     let (ok, info) = (add(Outcome::Ok), add(Outcome::Info));
     let timeout = (12, "n2", "read", Outcome::Info, Value::Nil);
     let both = |flag| (flag, flag);
@@ -138,7 +138,7 @@ fn an_eventual_counter_may_lag_but_must_catch_up() {
 }
 
 #[test]
-fn registers_agree_only_with_evidence() {
+fn register_convergence_is_unknown_without_conclusive_reads() {
     let read = |second, node, value: i64| (second, node, "read", Outcome::Ok, Value::Int(value));
     let timeout = |node| (2, node, "read", Outcome::Info, Value::Nil);
     let differ = |second| vec![read(second, "n1", 2), read(second, "n2", 1)];
@@ -161,7 +161,7 @@ fn registers_agree_only_with_evidence() {
 }
 
 #[test]
-fn a_committed_append_that_no_replica_gets_back_is_lost_at_every_level() {
+fn append_missing_after_convergence_is_lost_unless_overwritten() {
     let txn = |second, f: &str, value: Value| -> Step {
         let step = Value::from(vec![f.into(), "k".into(), value]);
         (second, "n1", "txn", Outcome::Ok, vec![step].into())

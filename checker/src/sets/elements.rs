@@ -11,8 +11,7 @@ use crate::models::{Cell, Decision, Model, Refutation};
 use crate::verdict::Verdict;
 use crate::words;
 
-/// Decides one set, element by element, each as a register that says whether it is there; none if an element's
-/// budget is spent.
+/// Decides one set by checking each element as a boolean register. Returns `None` if the budget runs out.
 pub(crate) fn decide(model: &Set, operations: &[&Operation], budget: &Budget) -> Option<Decision> {
     let mut elements: BTreeMap<Value, Vec<Operation>> = BTreeMap::new();
     for &operation in operations {

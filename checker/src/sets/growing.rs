@@ -12,10 +12,10 @@ use crate::history::{Function, Operation, Outcome, Value};
 use crate::models::{Decision, Model, Refutation};
 use crate::words;
 
-/// Bytes that are held for each operation and each element of a read, at most.
+/// An upper bound on the memory used per operation and per element read.
 const BYTES_EACH: u64 = 256;
 
-/// Decides one set; none where something is removed, or asked for by itself, or added twice.
+/// Decides one set. Returns `None` if it has a `remove`, a `contains` or a repeated add.
 pub(crate) fn decide(model: &Set, operations: &[&Operation], budget: &Budget) -> Option<Decision> {
     let mut adds: BTreeMap<Value, &Operation> = BTreeMap::new();
     let mut reads: Vec<(BTreeSet<Value>, &Operation)> = Vec::new();
@@ -54,14 +54,14 @@ pub(crate) fn decide(model: &Set, operations: &[&Operation], budget: &Budget) ->
 }
 
 fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operation)]) -> Option<Refutation> {
-    // The operation that was invoked last, of those that are in the order so far.
+    // Among the operations ordered so far, the one invoked last.
     let mut latest: Option<&Operation> = None;
     let nothing = BTreeSet::new();
     let mut before: (_, Option<&Operation>) = (&nothing, None);
     let mut shown: BTreeSet<&Value> = BTreeSet::new();
     for (elements, read) in reads {
         if let Some(missing) = before.0.difference(elements).next() {
-            return Some(find_apart(
+            return Some(refute_incomparable(
                 before.1.unwrap_or(read),
                 read,
                 missing,
@@ -85,7 +85,7 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
                 });
             };
             if let Some(late) = too_late(add, latest) {
-                // The last read before this one lacks the element, and shows whatever was added before.
+                // The previous read lacks this element but contains all that were ordered earlier.
                 let lacks = if late.f == Function::Read {
                     Some(late)
                 } else {
@@ -132,7 +132,7 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
         latest = later(latest, read);
         before = (elements, Some(*read));
     }
-    // What no read shows comes after all of them, and after what they show.
+    // An add that no read contains is ordered after all reads and their elements.
     for (element, add) in adds {
         if shown.contains(element) || add.completion.outcome != Outcome::Ok {
             continue;
@@ -153,7 +153,7 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
     None
 }
 
-/// The operation before it in the order, if that was invoked only when this one had completed.
+/// Returns `latest` if ordering it before `operation` violates real time.
 fn too_late<'h>(operation: &Operation, latest: Option<&'h Operation>) -> Option<&'h Operation> {
     latest.filter(|latest| operation.returned() < latest.invoked.index)
 }
@@ -165,8 +165,8 @@ fn later<'h>(latest: Option<&'h Operation>, operation: &'h Operation) -> Option<
     }
 }
 
-/// Two reads of which each shows what the other lacks.
-fn find_apart(
+/// The refutation for two reads where neither is a subset of the other.
+fn refute_incomparable(
     one: &Operation,
     other: &Operation,
     missing: &Value,

@@ -29,7 +29,7 @@ use crate::models::Unsupported;
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// The most witnesses that a finding carries.
+/// The maximum number of counterexamples in a finding.
 const MAX_WITNESSES: usize = 10;
 
 /// Checks the set of every key, allowing stale reads before the last acknowledgement.
@@ -61,21 +61,21 @@ pub enum Complete {
 #[doc(hidden)]
 pub fn classify(history: &History, complete: Complete, budget: &Budget) -> Classified {
     let mut keys: BTreeMap<Option<&Key>, SetHistory> = BTreeMap::new();
-    let mut strange = None;
+    let mut first_unsupported = None;
     for operation in &history.operations {
         let set = keys.entry(operation.key.as_ref()).or_default();
         match operation.f {
             Function::Add => set.adds.push(operation),
             Function::Read => set.reads.push(operation),
             _ => {
-                strange = strange.or(Some(operation));
-                set.strange.get_or_insert(operation.invoked.index);
+                first_unsupported = first_unsupported.or(Some(operation));
+                set.first_unsupported.get_or_insert(operation.invoked.index);
             }
         }
     }
-    // What an operation that is not known did, nobody can say; only what was over before it still proves something.
+    // An unsupported operation may have any effect, so only reads that completed before it count.
     for set in keys.values_mut() {
-        let until = set.strange.unwrap_or(u64::MAX);
+        let until = set.first_unsupported.unwrap_or(u64::MAX);
         set.reads.retain(|read| read.returned() <= until);
     }
     let mut found = SetAnomalies::default();
@@ -86,7 +86,7 @@ pub fn classify(history: &History, complete: Complete, budget: &Budget) -> Class
     found
         .unknown
         .splice(..0, checked.err().map(|spent| spent.to_string()));
-    if let Some(operation) = strange {
+    if let Some(operation) = first_unsupported {
         found
             .unknown
             .push(Unsupported::function("set", operation).to_string());
@@ -126,7 +126,7 @@ struct SetAnomalies {
     violations: u64,
     lost: u64,
     duplicates: u64,
-    made_up: u64,
+    phantoms: u64,
     reads: u64,
     never_read: usize,
     unknown: Vec<String>,
@@ -139,7 +139,7 @@ impl SetAnomalies {
         for (count, what) in [
             (self.lost, "missing from the set after being acknowledged or read"),
             (self.duplicates, "duplicated in the set"),
-            (self.made_up, "in the set but had not been added"),
+            (self.phantoms, "in the set but had not been added"),
         ] {
             if count > 0 {
                 parts.push(format!("{} {what}.", words::count_is(count, "element")));
@@ -153,8 +153,8 @@ impl SetAnomalies {
 struct SetHistory<'h> {
     adds: Vec<&'h Operation>,
     reads: Vec<&'h Operation>,
-    /// When the first operation was invoked that a set does not have.
-    strange: Option<u64>,
+    /// The invocation position of the first unsupported operation.
+    first_unsupported: Option<u64>,
 }
 
 /// The operations on one element.
@@ -194,7 +194,7 @@ impl<'h> SetHistory<'h> {
             .filter_map(|(rank, element)| Some((elements[element].proof?, rank)));
         let mut proofs: Vec<(&Operation, usize)> = proofs.collect();
         proofs.sort_by_key(|(proof, _)| proof.returned());
-        // The elements that reads must contain by now, without those that one has missed.
+        // `due` holds the elements that reads must contain by now, except those already found missing.
         let (mut upcoming, mut due) = (proofs.into_iter().peekable(), Vec::new());
         let mut reported: FxHashMap<&Value, ()> = FxHashMap::default();
         let mut final_reads = 0;
@@ -224,8 +224,8 @@ impl<'h> SetHistory<'h> {
                 let possible = adds.iter().filter(|add| may_show(add, read)).take(*count).count();
                 if possible == 0 && *count == 1 {
                     if reported.insert(element, ()).is_none() {
-                        found.made_up += 1;
-                        let (kind, explained) = made_up(element, adds, read);
+                        found.phantoms += 1;
+                        let (kind, explained) = phantom(element, adds, read);
                         found.report(kind, key, explained);
                     }
                 } else if *count == possible.max(1) + 1 && reported.insert(element, ()).is_none() {
@@ -366,7 +366,7 @@ fn may_show(add: &Operation, read: &Operation) -> bool {
 
 type Explained<'h> = (Vec<&'h Operation>, Vec<String>);
 
-fn made_up<'h>(element: &Value, adds: &[&'h Operation], read: &'h Operation) -> (AnomalyKind, Explained<'h>) {
+fn phantom<'h>(element: &Value, adds: &[&'h Operation], read: &'h Operation) -> (AnomalyKind, Explained<'h>) {
     let mut story = vec![words::describe_operation(read)];
     let kind = if let Some(failed) = adds.iter().find(|add| add.completion.outcome == Outcome::Fail) {
         story = words::describe_operations([*failed, read]);

@@ -56,25 +56,25 @@ impl Phenomenon {
 pub struct Analysis<'a> {
     pub(super) transactions: &'a Transactions,
     pub(super) writers: Writers,
-    /// The anomalies of single reads, each with the weakest level at which it follows.
+    /// The single-read anomalies, each with the weakest level at which it can be inferred.
     pub(super) read_anomalies: Vec<(Anomaly, IsolationLevel, ReadAnomalies)>,
-    /// Cycles, and the weakest level at which all their edges follow.
+    /// The cycles, each with the weakest level at which all its edges can be inferred.
     pub(super) families: Vec<(IsolationLevel, CycleFamily)>,
     pub(super) losses: Losses,
     /// None for registers.
     pub(super) lists: Option<ListOrders>,
-    /// Versions of registers that would have to replace each other in a circle.
+    /// Cycles in the version orders of registers.
     pub(super) circles: Vec<Vec<u32>>,
     /// Pairs of writers that the caller's facts order.
     pub(super) known_order: Vec<(u32, u32)>,
     pub(super) decisions: Decisions,
-    /// Why nothing can be said.
+    /// Why the history cannot be analysed.
     pub(super) fault: Option<String>,
-    /// The one level that matters, if nobody asks for the strongest that holds.
+    /// The only level to analyse, if the caller does not need the strongest that holds.
     pub(super) only: Option<IsolationLevel>,
 }
 
-/// The weakest of all levels: what follows from it is sure.
+/// The weakest level. Inferences at this level hold at every level.
 const ANY: IsolationLevel = IsolationLevel::new(Rule::ReadUncommitted, Order::Free);
 const READ_COMMITTED: IsolationLevel = IsolationLevel::new(Rule::ReadCommitted, Order::Free);
 
@@ -103,7 +103,7 @@ pub fn analyse_for<'a>(
     build_analysis(transactions, None, true, only, budget)
 }
 
-/// The same for a history that is still growing, where a missing element may yet appear.
+/// Like [`analyse`], for a history that is still growing, where a missing element may yet appear.
 pub(super) fn analyse_unfinished(transactions: &Transactions) -> Analysis<'_> {
     build_analysis(transactions, None, false, None, &Budget::default())
 }
@@ -145,7 +145,7 @@ fn build_analysis<'a>(
     analysis
 }
 
-/// The defect that makes a history useless.
+/// Returns the reason if the history cannot be analysed.
 fn find_defect(transactions: &Transactions, writers: &Writers, needs_unique_values: bool) -> Option<String> {
     if transactions.is_mixed() {
         return Some("some transactions append to lists, others write registers".to_owned());
@@ -174,7 +174,7 @@ impl Analysis<'_> {
         if finished {
             self.losses = Losses::find(transactions, &self.writers);
         }
-        // A transaction of unknown outcome may have been rolled back in part while somebody read uncommitted data.
+        // Under read uncommitted, a read may see an indeterminate transaction that is partly rolled back.
         for (outcome, from) in [(Outcome::Ok, ANY), (Outcome::Info, READ_COMMITTED)] {
             let disordered = find_disordered(transactions, &self.writers, &orders, outcome);
             if disordered.count > 0 {
@@ -205,7 +205,7 @@ impl Analysis<'_> {
         found
     }
 
-    /// Concludes what it can about the order of versions, for counterexamples that are plain cycles. The search does the rest.
+    /// Infers a partial version order, to find counterexamples that are plain cycles. The search decides the rest.
     fn analyse_registers(&mut self, given: Option<Facts>, budget: &Budget) {
         self.look_at_reads(None);
         let mut sufficient = self.only.into_iter().chain([self.top_level()]);
@@ -318,7 +318,7 @@ impl Analysis<'_> {
         }))
     }
 
-    /// Whether the search has the better counterexample. The passes over registers conclude overwrites without keeping why.
+    /// Whether the search has the better counterexample. The register passes infer ww edges without recording why.
     pub(super) fn prefers_search(&self, level: IsolationLevel) -> bool {
         let mut families = self.families.iter();
         let overwrites = |family: &CycleFamily| {
@@ -349,7 +349,7 @@ impl Analysis<'_> {
             .collect()
     }
 
-    /// Where a value stands in its list; [`NONE`] if it was never read.
+    /// The position of a value in its list; [`NONE`] if it was never read.
     pub(super) fn position_in_list(&self, key: u32, value: u32) -> u32 {
         let index = self.writers.index_of(key, value);
         self.lists.as_ref().map_or(NONE, |lists| lists.place[index])
@@ -382,7 +382,7 @@ impl Analysis<'_> {
                 .flat_map(|(_, family)| &family.cycles)
                 .map(|cycle| explain_cycle(self, cycle)),
         );
-        // A lost update explains more than the orders that come of it.
+        // A lost update is more informative than the incompatible orders that it causes.
         evidence.sort_by_key(|evidence| (evidence.members.len(), evidence.anomaly != Anomaly::LostUpdate));
         if self.is_refuted_by_losses(level) {
             // A lost write also causes cycles and incompatible orders, which would mislead.
@@ -415,7 +415,7 @@ impl Analysis<'_> {
     }
 }
 
-/// Whether cycles refute a level whose transactions have at least the edges that follow from another.
+/// Whether cycles whose edges were inferred at level `from` violate `level`.
 fn cycles_forbid(level: IsolationLevel, from: IsolationLevel, family: &CycleFamily) -> bool {
     level.implies(from) && level.forbids_cycle(family.shape, family.order)
 }
@@ -428,5 +428,5 @@ fn reads_forbid(level: IsolationLevel, from: IsolationLevel, anomaly: Anomaly) -
     level.implies(from) && level.forbids(anomaly, Order::Free)
 }
 
-/// How many findings are told in full.
+/// The maximum number of counterexamples in a finding.
 pub(super) const MAX_WITNESSES: usize = 4;

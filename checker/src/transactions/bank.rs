@@ -10,7 +10,7 @@ use crate::linearizability::{Proven, Watch};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// The most witnesses that a finding carries.
+/// The maximum number of counterexamples in a finding.
 const MAX_WITNESSES: usize = 4;
 
 /// The invariants of a bank.
@@ -133,7 +133,7 @@ impl Balances {
     }
 }
 
-/// What an operation means to a bank.
+/// The kind of a bank operation.
 enum Role {
     Read,
     Transfer,
@@ -167,7 +167,7 @@ fn role_of(operation: &Operation) -> Role {
     }
 }
 
-/// What the reads of all banks have shown so far.
+/// The accumulated results of checking all banks.
 #[derive(Default)]
 struct Audit {
     reads: usize,

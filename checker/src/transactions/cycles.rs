@@ -11,7 +11,7 @@ use crate::history::Outcome;
 use super::graph::{CycleShape, Edge, EdgeKind, Graph, Order, cyclic_components, is_base};
 use super::record::{NONE, Transactions};
 
-/// A cycle: each transaction with why it has to come before the next.
+/// A dependency cycle: each transaction with the kind of its edge to the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Cycle {
     pub shape: CycleShape,
@@ -24,21 +24,22 @@ pub(super) struct Cycle {
 pub(super) struct CycleFamily {
     pub shape: CycleShape,
     pub order: Order,
-    /// In how many separate components of transactions it is the worst.
+    /// The number of strongly connected components in which this is the most severe kind.
     pub subgraph: usize,
-    /// Of some of the components a cycle, the shortest first.
+    /// One example each from a few components, shortest first.
     pub cycles: Vec<Cycle>,
 }
 
-/// Of how many components a cycle is looked for, and how many of these are kept.
+/// How many components are searched for an example cycle, and how many examples are kept.
 const MAX_COMPONENTS: usize = 16;
 const SHOWN: usize = 3;
 
-/// How many edges a search for shorter cycles in one component looks at.
+/// The work limit for finding a shorter cycle in one component, in edges visited.
 const MAX_EFFORT: usize = 2_000_000;
 
-/// Edges among the transactions that were not placed, with real time as a chain of barriers: everything that had ended leads
-/// to a barrier, and the barrier to what began after it. That is linear, however many run at the same time.
+/// Adds real-time edges among the transactions in `left`, and returns the new node count. Completed transactions point
+/// to a chain of barrier nodes, which point to later invocations. This keeps the number of edges linear at any
+/// concurrency.
 pub(super) fn with_barriers(
     transactions: &Transactions,
     left: &[u32],
@@ -86,13 +87,13 @@ pub(super) fn with_barriers(
     nodes
 }
 
-/// The edges that can be part of a cycle, over nodes numbered anew: transactions come first.
+/// The edges that can be part of a cycle. Nodes are renumbered, with transactions first.
 struct CyclicSubgraph {
     /// The transactions that the first nodes stand for.
     transactions: Vec<u32>,
     nodes: usize,
     edges: Vec<Edge>,
-    /// Of each node its component.
+    /// The strongly connected component of each node.
     scc: Vec<u32>,
     subgraph: usize,
 }
@@ -140,7 +141,7 @@ impl CyclicSubgraph {
     }
 }
 
-/// New numbers for those that are kept, and the old ones of these.
+/// Renumbers the kept nodes. Returns the old-to-new and new-to-old maps.
 fn renumber_nodes(kept: &[bool]) -> (Vec<u32>, Vec<u32>) {
     let mut old = Vec::new();
     let numbers = kept.iter().enumerate().map(|(node, &kept)| {
@@ -164,10 +165,10 @@ fn renumber_edges(edges: impl Iterator<Item = Edge>, numbers: &[u32]) -> Vec<Edg
         .collect()
 }
 
-/// All kinds of cycles that exist. In each component only those are told that no other one there implies.
+/// Finds all kinds of cycles. A kind is omitted for a component if another kind there implies it.
 ///
-/// `placed` are transactions that a serial order in real time begins with: these lie on no cycle. The result is
-/// incomplete if the budget has expired.
+/// `placed` is a prefix of a serial order that respects real time, so it lies on no cycle. The result is incomplete if
+/// the budget has expired.
 pub(super) fn find_families(
     transactions: &Transactions,
     placed: &[u32],
@@ -189,7 +190,7 @@ pub(super) fn find_families(
             }
             let open = |edge: &Edge| !implied(&known[subgraph.scc[edge.from as usize] as usize]);
             let edges: Vec<Edge> = match shape {
-                // What an aborted transaction wrote may be overwritten at any level, and one of unknown end may have aborted.
+                // Every level allows overwriting aborted writes, and an indeterminate transaction may have aborted.
                 CycleShape::Writes => {
                     let sure = |node: u32| {
                         let own = subgraph.transactions.get(node as usize);
@@ -263,7 +264,7 @@ pub(super) fn find_families(
     families
 }
 
-/// Whether both ends of an edge have a half in the same component.
+/// Whether the ends of an edge share a component in the split-node graph of [`cyclic_components`].
 fn share_component(component: &[Option<u32>], edge: Edge) -> bool {
     let halves = |node: u32| [component[2 * node as usize], component[2 * node as usize + 1]];
     let to = halves(edge.to);
@@ -272,10 +273,9 @@ fn share_component(component: &[Option<u32>], edge: Edge) -> bool {
         .any(|half| half.is_some() && to.contains(half))
 }
 
-/// Those of the rw edges whose end reaches their beginning; all of the first batch that has any.
+/// Finds the rw edges in `anti` whose target reaches their source. Stops after the first batch that has any.
 ///
-/// The edges that may be used have no cycle of their own. So one pass in topological order tells for 64 ends at a time whom
-/// they reach.
+/// `edges` is acyclic, so one pass in topological order computes reachability from 64 targets at a time.
 fn returning_edges(edges: &[Edge], anti: &[Edge], budget: &Budget) -> Vec<Edge> {
     let mut nodes: rustc_hash::FxHashMap<u32, u32> = rustc_hash::FxHashMap::default();
     for node in anti.iter().chain(edges).flat_map(|edge| [edge.to, edge.from]) {
@@ -338,14 +338,14 @@ fn returning_edges(edges: &[Edge], anti: &[Edge], budget: &Budget) -> Vec<Edge> 
 /// Looks for short cycles of one kind.
 struct CycleSearch<'a> {
     graph: &'a Graph,
-    /// Nodes from here on are hubs and barriers, which cost nothing.
+    /// The number of transaction nodes. Higher nodes are hubs and barriers, which add no length.
     transactions: u32,
     shape: CycleShape,
     order: Order,
 }
 
 impl CycleSearch<'_> {
-    /// Edges that every cycle of this kind has one of, where they lie on a cycle.
+    /// The edges to start from: those that lie on a cycle and have a kind that this shape requires.
     fn start_edges(&self, edges: &[Edge], component: &[Option<u32>]) -> Vec<Edge> {
         let together = |from: usize, to: usize| component[from].is_some() && component[from] == component[to];
         let on_cycle = |edge: &&Edge| {
@@ -369,7 +369,7 @@ impl CycleSearch<'_> {
         }
     }
 
-    /// The shortest cycle through any of the edges, as far as a bounded effort tells; there is one through each.
+    /// The shortest cycle through any of `starts` that is found within the work limit. Each lies on some cycle.
     fn shortest_cycle(&self, starts: &[Edge]) -> Option<Vec<(u32, EdgeKind)>> {
         let mut best: Option<Vec<(u32, EdgeKind)>> = None;
         let mut effort = MAX_EFFORT;
@@ -385,9 +385,9 @@ impl CycleSearch<'_> {
         best
     }
 
-    /// The shortest way back along an edge, if it has at most so many transactions.
+    /// The shortest cycle through `start`, if it has at most `longest` transactions.
     ///
-    /// A state is a node and whether rw led there. A way to a hub or barrier costs nothing.
+    /// This is a 0-1 BFS in which hubs and barriers cost 0. A state is a node and whether an rw edge led to it.
     fn shortest_way_back(
         &self,
         start: Edge,
@@ -445,7 +445,7 @@ impl CycleSearch<'_> {
         None
     }
 
-    /// Reads the cycle off from its end.
+    /// Reconstructs the cycle by following predecessors from `end`.
     fn read_cycle(
         &self,
         reached: &rustc_hash::FxHashMap<u32, (u32, EdgeKind)>,
@@ -457,7 +457,7 @@ impl CycleSearch<'_> {
         let mut at = end;
         while at != first {
             let (before, by) = reached[&at];
-            // The leg of a transaction is the edge that leaves it; what hubs and barriers lead on to is part of that leg.
+            // A path through hubs and barriers counts as one edge, of the kind that leaves the transaction.
             if before / 2 < self.transactions {
                 legs.push((before / 2, by));
             }

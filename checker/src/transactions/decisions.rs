@@ -77,7 +77,7 @@ impl Analysis<'_> {
         }
     }
 
-    /// A search whose effort is linear in the size of the history. No read alone may refute the level.
+    /// A search with effort linear in the history's size. Requires that no single-read anomaly violates the level.
     pub(super) fn search_briefly(&self, level: IsolationLevel) -> &Decision {
         self.decisions.of(level).brief.get_or_init(|| {
             let input = self.input();
@@ -133,7 +133,7 @@ impl Analysis<'_> {
                 && matches!(self.search_briefly(level), Decision::Refuted(_))
     }
 
-    /// Whether an anomaly refutes the level, or else the reason why no search can say more; none if it takes a search.
+    /// The verdict, with the reason if it is unknown. `None` if a search is needed.
     fn decide_without_search(&self, level: IsolationLevel) -> Option<(Verdict, String)> {
         Some(match (&self.fault, self.decisions.cut_short) {
             (Some(fault), _) => (Verdict::Unknown, fault.clone()),

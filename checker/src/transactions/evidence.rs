@@ -82,13 +82,13 @@ pub struct Leg {
     pub reason: String,
 }
 
-/// How many elements of a list are written out.
+/// The maximum number of list elements to print.
 const SHOWN_ELEMENTS: usize = 3;
 
-/// A key with what was read of it, a chain and a length, or with two of its values.
+/// Either a read, as (key, chain, length), or a key with two of its values.
 type Version = (u32, u32, u32);
 
-/// Collects the transactions that sentences speak of, and gives them labels.
+/// Collects and labels the transactions that an explanation mentions.
 pub(super) struct EvidenceBuilder<'a> {
     pub analysis: &'a Analysis<'a>,
     members: Vec<(u32, Vec<(MicroOp, String)>)>,
@@ -129,7 +129,7 @@ impl<'a> EvidenceBuilder<'a> {
         plain_text(self.analysis.transactions.keys[key as usize].values.get(value))
     }
 
-    /// `read x = […, 3, 4]`, and notes it.
+    /// Records a read and returns its description: `read x = […, 3, 4]`.
     pub(super) fn read(&mut self, number: u32, key: u32, chain: u32, len: u32) -> String {
         let version = match self.analysis.transactions.intern_version(key, chain, len) {
             Value::List(elements) => {
@@ -148,7 +148,7 @@ impl<'a> EvidenceBuilder<'a> {
         text
     }
 
-    /// `appended 5 to x`, and notes it.
+    /// Records a write and returns its description: `appended 5 to x`.
     pub(super) fn describe_write(&mut self, number: u32, key: u32, value: u32) -> String {
         let verb = match self.analysis.transactions.object() {
             Object::Lists => "appended",
@@ -159,7 +159,7 @@ impl<'a> EvidenceBuilder<'a> {
         text
     }
 
-    /// Why one transaction has to come before another: a few words, and a sentence.
+    /// Explains an edge, as a short label and a sentence.
     pub(super) fn describe_reason(&mut self, from: u32, to: u32, kind: EdgeKind) -> (String, String) {
         let transactions = self.analysis.transactions;
         let (one, other) = (self.name(from), self.name(to));
@@ -215,7 +215,8 @@ impl<'a> EvidenceBuilder<'a> {
         }
     }
 
-    /// A read of one and a write of another of the same key, which the read holds or not; the newest write if there are several.
+    /// Finds a read by `reader` and a write by `writer` of the same key, preferring the newest write. `fits` selects by
+    /// whether the read contains the written value.
     fn find_read_and_write(
         &self,
         reader: u32,
@@ -264,8 +265,8 @@ impl<'a> EvidenceBuilder<'a> {
         super::reads::contains_value(self.analysis.transactions, key, chain, len, value)
     }
 
-    /// The cycle without transactions that only stand between two others: who missed an element of a list missed all that came
-    /// after it, and who saw one saw all before it.
+    /// Skips intermediate transactions in a cycle. A read that missed a list element missed all later ones, and a read
+    /// that saw one saw all earlier ones.
     fn shorten_cycle(&self, cycle: &Cycle) -> Vec<(u32, EdgeKind)> {
         let mut legs = cycle.legs.clone();
         let lists = self.analysis.transactions.object() == Object::Lists;
@@ -273,7 +274,7 @@ impl<'a> EvidenceBuilder<'a> {
         while lists && legs.len() > 2 && kept < legs.len() {
             let next = (at + 1) % legs.len();
             let (one, between, last) = (legs[at], legs[next], legs[(at + 2) % legs.len()]);
-            // In a long fork no two that missed something may follow each other.
+            // A long fork must not get two adjacent rw edges.
             let apart = cycle.shape != CycleShape::Apart || last.1 != EdgeKind::Rw;
             let kind = match (one.1, between.1) {
                 (EdgeKind::Rw, EdgeKind::Ww) if apart => self
@@ -299,7 +300,7 @@ impl<'a> EvidenceBuilder<'a> {
         legs
     }
 
-    /// A key of which one transaction wrote a value and another one a later value, with both.
+    /// Finds a key where `to` wrote a later value than `from`. Returns the key and both values.
     fn find_successive_writes(&self, from: u32, to: u32) -> Option<Version> {
         let transactions = self.analysis.transactions;
         let place = |key: u32, value: u32| self.analysis.position_in_list(key, value);
@@ -317,7 +318,7 @@ impl<'a> EvidenceBuilder<'a> {
         })
     }
 
-    /// Why one write comes before another of the same key: somebody read both, or one without the other.
+    /// Explains a ww edge by a read that saw both writes, or only the first.
     fn explain_overwrite(&mut self, from: u32, to: u32) -> (String, String) {
         let transactions = self.analysis.transactions;
         let (one, other) = (self.name(from), self.name(to));
@@ -361,8 +362,8 @@ impl<'a> EvidenceBuilder<'a> {
         (label, reason)
     }
 
-    /// Why what a transaction wrote to a register came after a version of it: it had read that, or somebody had been done with
-    /// it before the transaction began. A list shows that by itself.
+    /// Explains why a register write follows `version`: the writer read that version, or a transaction that accessed it
+    /// committed before the writer began. Lists need no explanation.
     fn explain_later_write(&mut self, key: u32, version: u32, writer: u32) -> String {
         let transactions = self.analysis.transactions;
         if transactions.object() == Object::Lists || version == 0 {
@@ -380,7 +381,7 @@ impl<'a> EvidenceBuilder<'a> {
             return format!(" after it had {saw} itself");
         }
         let began = transactions.frames[writer as usize].invoked;
-        // They are numbered in the order in which they ended.
+        // Transactions are numbered in completion order.
         let mut done = (0..transactions.len() as u32)
             .filter(|&one| transactions.frames[one as usize].outcome == Outcome::Ok)
             .take_while(|&one| transactions.frames[one as usize].ended < began);
@@ -445,7 +446,7 @@ impl<'a> EvidenceBuilder<'a> {
     }
 }
 
-/// A key or value as people write it.
+/// Formats a key or value, without quotes around strings.
 fn plain_text(value: &Value) -> String {
     match value {
         Value::Text(text) => text.to_string(),
@@ -453,7 +454,7 @@ fn plain_text(value: &Value) -> String {
     }
 }
 
-/// A cycle in words.
+/// Builds the counterexample for a cycle.
 pub(super) fn explain_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
     let mut builder = EvidenceBuilder::new(analysis);
     let steps = builder.shorten_cycle(cycle);
@@ -485,7 +486,7 @@ pub(super) fn explain_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
     }
 }
 
-/// What follows from a cycle of this length.
+/// The conclusion for a cycle of this length.
 pub(super) fn describe_cycle(length: usize) -> String {
     let next = if length == 2 {
         "the other"
@@ -495,7 +496,7 @@ pub(super) fn describe_cycle(length: usize) -> String {
     format!("each would have to come before {next}, which is impossible")
 }
 
-/// A read that missed what had been acknowledged before it began.
+/// Describes a read that missed a write acknowledged before it began.
 fn describe_stale_read(builder: &mut EvidenceBuilder, reader: u32, writer: u32) -> Option<String> {
     let (read, (key, value)) = builder.find_read_and_write(reader, writer, |holds, _| !holds)?;
     let frame = |number: u32| &builder.analysis.transactions.frames[number as usize];

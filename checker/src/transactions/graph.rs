@@ -3,24 +3,24 @@
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::DiGraph;
 
-/// Why one transaction has to come before another.
+/// The kind of dependency from a source transaction to a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum EdgeKind {
-    /// It wrote a version that the other replaced.
+    /// The target overwrote the source's version.
     Ww,
-    /// It wrote a version that the other read.
+    /// The target read the source's version.
     Wr,
-    /// It read a version that the other replaced.
+    /// The target overwrote a version that the source read.
     Rw,
-    /// It was before the other in the same session.
+    /// The source precedes the target in the same session.
     Session,
-    /// It had ended before the other began.
+    /// The source completed before the target began.
     Realtime,
-    /// From a hub: whatever led to the hub leads on.
+    /// An auxiliary edge. From a hub, it continues the edge that entered the hub.
     Link,
 }
 
-/// An edge. Numbers from the count of transactions on are hubs, which stand for edges from each to each.
+/// An edge. Nodes numbered after the transactions are hubs, which represent all-to-all edges compactly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Edge {
     pub from: u32,
@@ -70,7 +70,7 @@ impl Order {
     pub const ALL: [Order; 3] = [Order::Free, Order::Session, Order::Realtime];
 }
 
-/// Whether an edge belongs to the graph of a shape, leaving rw aside, and an order.
+/// Whether cycles of this shape and order may use this kind of edge. Callers handle rw edges separately.
 pub(super) fn is_base(kind: EdgeKind, shape: CycleShape, order: Order) -> bool {
     match kind {
         EdgeKind::Ww => true,
@@ -82,7 +82,7 @@ pub(super) fn is_base(kind: EdgeKind, shape: CycleShape, order: Order) -> bool {
     }
 }
 
-/// Edges by where they begin.
+/// Adjacency lists in compressed sparse row form.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Graph {
     offsets: Vec<u32>,
@@ -115,7 +115,7 @@ impl Graph {
         self.offsets.len() - 1
     }
 
-    /// The nodes in topological order, without those that lie on a cycle or behind one.
+    /// The nodes in topological order, except those reachable from a cycle.
     pub(super) fn sort_topologically(&self) -> Vec<u32> {
         let mut waits = vec![0u32; self.nodes()];
         self.edges.iter().for_each(|&(to, _)| waits[to as usize] += 1);
@@ -182,8 +182,8 @@ pub(super) fn strong_components(nodes: usize, edges: impl Iterator<Item = (u32, 
     component
 }
 
-/// Components of what a shape and an order allow. A node that is reached by rw cannot leave by rw where none may follow
-/// another: so there each node stands for two, `2n` that was reached by something else, and `2n + 1` that rw reached.
+/// The strongly connected components of the edges that a shape and order allow. If the shape forbids adjacent rw edges,
+/// each node `n` is split: rw edges enter `2n + 1` and cannot leave it, and other edges enter `2n`.
 pub(super) fn cyclic_components(
     nodes: usize,
     edges: &[Edge],

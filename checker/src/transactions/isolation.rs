@@ -15,9 +15,9 @@ pub(super) enum Rule {
     CursorStability,
     /// After a transaction has seen a write of another, its later reads see all writes of that one.
     MonotonicAtomicView,
-    /// The same for all of its reads.
+    /// A transaction sees all of another's writes or none, in all its reads.
     ReadAtomic,
-    /// The same for everything that those transactions had seen, transitively.
+    /// Read atomic, with transitive visibility.
     Causal,
     ConsistentView,
     RepeatableRead,
@@ -169,7 +169,7 @@ impl IsolationLevel {
         }
     }
 
-    /// The same as a [`Level`], if it is one.
+    /// Converts to a [`Level`], if there is an equivalent.
     pub(super) fn as_level(self) -> Option<Level> {
         let isolation = match self.rule {
             Rule::ReadUncommitted => Isolation::ReadUncommitted,

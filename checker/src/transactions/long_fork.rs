@@ -13,7 +13,7 @@ use super::record::{MicroOp, Transactions};
 /// Two reads that each saw a write that the other missed form a long fork. Snapshot isolation forbids this; parallel snapshot
 /// isolation allows it.
 pub fn check(transactions: &Transactions) -> Finding {
-    // By the keys that were read: what was seen of them, and by whom.
+    // Keys read → subset seen as written → first such reader.
     let mut groups: BTreeMap<Vec<u32>, BTreeMap<Vec<u32>, u32>> = BTreeMap::new();
     let mut values = vec![0; transactions.keys.len()];
     let mut repeated = None;
@@ -48,8 +48,8 @@ pub fn check(transactions: &Transactions) -> Finding {
         reads += 1;
         seen.sort_unstable();
         let keys = seen.iter().map(|one| one.0).collect();
-        let there = seen.iter().filter(|one| one.1 > 0).map(|one| one.0).collect();
-        groups.entry(keys).or_default().entry(there).or_insert(number);
+        let present = seen.iter().filter(|one| one.1 > 0).map(|one| one.0).collect();
+        groups.entry(keys).or_default().entry(present).or_insert(number);
     }
     let mut finding = Finding::new(
         "long-fork",
@@ -85,7 +85,7 @@ pub fn check(transactions: &Transactions) -> Finding {
     }
     for seen in groups.into_values() {
         let mut seen: Vec<(Vec<u32>, u32)> = seen.into_iter().collect();
-        seen.sort_by_key(|(there, _)| there.len());
+        seen.sort_by_key(|(present, _)| present.len());
         for pair in seen.windows(2) {
             let missed = pair[0].0.iter().find(|key| pair[1].0.binary_search(key).is_err());
             let other = pair[1].0.iter().find(|key| pair[0].0.binary_search(key).is_err());
@@ -107,7 +107,7 @@ pub fn check(transactions: &Transactions) -> Finding {
     finding
 }
 
-/// Each read, with the key that only it saw written.
+/// `one` and `other` are each a reader and the key whose write only it saw.
 fn build_witness(transactions: &Transactions, one: (u32, u32), other: (u32, u32)) -> Witness {
     let mut operations = vec![
         transactions.to_operation(one.0),
@@ -115,7 +115,7 @@ fn build_witness(transactions: &Transactions, one: (u32, u32), other: (u32, u32)
     ];
     operations.sort_by_key(|operation| operation.id);
     let precision = words::Precision::of(&operations);
-    let told = |(number, saw): (u32, u32), missed: u32| {
+    let describe = |(number, saw): (u32, u32), missed: u32| {
         let operation = transactions.to_operation(number);
         let name = |key: u32| words::short_value(transactions.key_names.get(key));
         let (process, when) = (operation.process, precision.describe_window(&operation));
@@ -126,8 +126,8 @@ fn build_witness(transactions: &Transactions, one: (u32, u32), other: (u32, u32)
         )
     };
     let story = vec![
-        told(one, other.1),
-        told(other, one.1),
+        describe(one, other.1),
+        describe(other, one.1),
         "Whichever write came first, one of these reads is impossible: a long fork.".to_owned(),
     ];
     Witness {

@@ -9,7 +9,7 @@ use crate::linearizability::{Proven, Watch};
 use super::analysis::analyse_unfinished;
 use super::{IsolationLevel, Level, Transactions};
 
-/// Looks at everything again when it has grown by one part in so many: all looks together cost that many times the last.
+/// Rechecks whenever the history has grown by `1 / GROWTH`, so all checks cost about `GROWTH` times the last.
 const GROWTH: usize = 16;
 
 /// An invocation that has not ended.
@@ -30,7 +30,7 @@ pub struct Online {
     transactions: Transactions,
     pending: BTreeMap<u64, OpenInvocation>,
     invoked: usize,
-    /// Looks again when there are so many.
+    /// The transaction count that triggers the next check.
     next: usize,
     proven: Option<Proven>,
 }
@@ -77,7 +77,7 @@ impl Online {
         }
     }
 
-    /// Whether the level is refuted by now, whatever becomes of what is still running.
+    /// Whether the level is already violated, whatever the outcomes of the running transactions.
     fn is_refuted(&mut self) -> bool {
         let before = self.transactions.len();
         for (process, pending) in &self.pending {

@@ -10,7 +10,7 @@ use super::levels::Anomaly;
 use super::reads::{ReadAnomaly, contains_value};
 use super::record::{MicroOp, NONE};
 
-/// A single read in words, or what it takes to see what is wrong with it.
+/// Builds the counterexample for a single-read anomaly.
 pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnomaly) -> Evidence {
     let mut builder = EvidenceBuilder::new(analysis);
     let ReadAnomaly {
@@ -25,7 +25,9 @@ pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnoma
         Anomaly::Internal => explain_contradiction(&mut builder, key, reader),
         Anomaly::LostUpdate => lost_update(&mut builder, key, [reader, other]),
         Anomaly::CyclicVersions if lists => describe_disorder(&mut builder, key, value, reader, other),
-        Anomaly::CyclicVersions => describe_circle(&mut builder, key, &analysis.circles[value as usize]),
+        Anomaly::CyclicVersions => {
+            describe_version_cycle(&mut builder, key, &analysis.circles[value as usize])
+        }
         Anomaly::IncompatibleOrder => {
             let [one, other] = [reader, other].map(|number| describe_read(&mut builder, key, NONE, number));
             format!("{one}, and {other}: neither list is a prefix of the other")
@@ -62,7 +64,7 @@ pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnoma
     builder.finish(anomaly, Order::Free, Vec::new(), conclusion)
 }
 
-/// `T1 read x = [1, 2]`: the last read that shows a value, or any.
+/// Describes the transaction's last read of `key` that contains `value` (any, if `NONE`): `T1 read x = [1, 2]`.
 fn describe_read(builder: &mut EvidenceBuilder, key: u32, value: u32, number: u32) -> String {
     if number == NONE {
         return format!("a transaction read {}", builder.key(key));
@@ -108,17 +110,17 @@ fn lost_update(builder: &mut EvidenceBuilder, key: u32, both: [u32; 2]) -> Strin
         let steps = steps_with(builder, number, key);
         let read = steps.iter().find(|step| matches!(step, MicroOp::Read { .. }));
         let write = steps.iter().find(|step| matches!(step, MicroOp::Write { .. }));
-        let told: Vec<String> = read
+        let descriptions: Vec<String> = read
             .into_iter()
             .chain(write)
             .map(|&step| describe_step(builder, number, step))
             .collect();
-        format!("{name} {}", told.join(" and "))
+        format!("{name} {}", descriptions.join(" and "))
     });
     format!("{one}, and {other}: neither saw the other's write")
 }
 
-/// A transaction's own elements in an order that it did not append them in, or only the later of them.
+/// Describes a read that has one transaction's appends out of order, or only the later one.
 fn describe_disorder(
     builder: &mut EvidenceBuilder,
     key: u32,
@@ -139,8 +141,8 @@ fn describe_disorder(
     format!("{name} {first} before it {second}, but {saw}")
 }
 
-/// Versions of a register that would have to replace each other in a circle.
-fn describe_circle(builder: &mut EvidenceBuilder, key: u32, versions: &[u32]) -> String {
+/// Describes a cycle in a register's version order.
+fn describe_version_cycle(builder: &mut EvidenceBuilder, key: u32, versions: &[u32]) -> String {
     let next = versions.iter().cycle().skip(1);
     let reasons: Vec<String> = versions
         .iter()
@@ -154,8 +156,8 @@ fn describe_circle(builder: &mut EvidenceBuilder, key: u32, versions: &[u32]) ->
     )
 }
 
-/// Why one version was there before another: a transaction had found it and left the other, or had ended before somebody found
-/// the other.
+/// Explains why version `one` precedes `other`: a transaction accessed both in that order, or real time or a session
+/// orders two transactions that accessed them.
 fn describe_succession(builder: &mut EvidenceBuilder, key: u32, one: u32, other: u32) -> String {
     let transactions = builder.analysis.transactions;
     let frame = |number: u32| &transactions.frames[number as usize];

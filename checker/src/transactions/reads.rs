@@ -11,26 +11,26 @@ use super::levels::Anomaly;
 use super::record::{MicroOp, NONE, Transactions};
 use super::versions::{ListOrders, Writers};
 
-/// One anomaly, and who shows it.
+/// One anomaly and the transactions involved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ReadAnomaly {
     pub anomaly: Anomaly,
     pub key: u32,
-    /// The value that is wrong, if it is one.
+    /// The offending value, or [`NONE`].
     pub value: u32,
-    /// Who read it, and who else is needed to see what is wrong; [`NONE`] for nobody.
+    /// The reader and the other transaction involved. Either may be [`NONE`].
     pub reader: u32,
     pub other: u32,
 }
 
-/// All of a kind: how many, and the first few.
+/// The anomalies of one kind: their count and the first few.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ReadAnomalies {
     pub count: usize,
     pub first: Vec<ReadAnomaly>,
 }
 
-/// How many of each kind are told.
+/// The maximum number of examples per kind.
 const SHOWN_PER_KIND: usize = 3;
 
 #[derive(Debug, Default)]
@@ -41,7 +41,7 @@ impl FoundReadAnomalies {
         self.add_by(anomaly, key, value, || (reader, other));
     }
 
-    /// The same where it takes a search to know who showed it.
+    /// Like `add`, but finds the transactions lazily, since that takes a scan.
     fn add_by(&mut self, anomaly: Anomaly, key: u32, value: u32, by: impl FnOnce() -> (u32, u32)) {
         let kind = self.0.entry(anomaly).or_default();
         kind.count += 1;
@@ -58,8 +58,8 @@ impl FoundReadAnomalies {
     }
 }
 
-/// Looks at every read on its own. `lists` is none for registers. Also returns those internal anomalies in which a transaction
-/// missed its own write.
+/// Checks each read in isolation. `lists` is `None` for registers. The second result has the internal anomalies in
+/// which a transaction missed its own write.
 pub(super) fn find_read_anomalies(
     transactions: &Transactions,
     writers: &Writers,
@@ -235,7 +235,7 @@ impl ReadSearch<'_> {
     }
 }
 
-/// Whether a value was there when a version was read.
+/// Whether the version that was read contains `value`.
 pub(super) fn contains_value(
     transactions: &Transactions,
     key: u32,
@@ -252,7 +252,7 @@ pub(super) fn contains_value(
     }
 }
 
-/// Finds anomalies in the lists that were read, whoever read them.
+/// Finds the anomalies in observed lists that do not depend on the reader.
 fn check_chains(transactions: &Transactions, writers: &Writers, found: &mut FoundReadAnomalies) {
     // By value: the last chain that had it.
     let mut seen = vec![NONE; writers.values()];
@@ -298,8 +298,7 @@ fn check_chains(transactions: &Transactions, writers: &Writers, found: &mut Foun
     }
 }
 
-/// Transactions with this outcome that appended to a list in another order than reads show, or of whose elements only a later one
-/// was kept.
+/// Finds transactions with this outcome whose appends were read out of order, or without an earlier one.
 pub(super) fn find_disordered(
     transactions: &Transactions,
     writers: &Writers,
@@ -330,7 +329,7 @@ pub(super) fn find_disordered(
     found.0.remove(&Anomaly::CyclicVersions).unwrap_or_default()
 }
 
-/// The first transaction that read so much of a chain. Only asked for what goes into a finding.
+/// The first transaction that read at least `len` elements of a chain. This is a scan, so it is only used for examples.
 fn first_reader(transactions: &Transactions, key: u32, chain: u32, len: u32) -> u32 {
     let reads = |step: &MicroOp| matches!(step, MicroOp::Read { key: k, chain: c, len: l } if *k == key && *c == chain && *l >= len);
     let mut numbers = 0..transactions.len() as u32;

@@ -11,7 +11,7 @@ use crate::words;
 /// The number that stands for "none".
 pub(super) const NONE: u32 = u32::MAX;
 
-/// Values, numbered in the order in which they came up. Small integers are found without hashing.
+/// Numbers values in order of first appearance. Small integers are looked up without hashing.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ValueInterner {
     values: Vec<Value>,
@@ -83,40 +83,40 @@ impl ValueInterner {
     }
 }
 
-/// A key: its values, and for lists what was read of it.
+/// A key's values and, for lists, the versions that were read.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyRecord {
     pub values: ValueInterner,
-    /// Lists of which none is the beginning of another. Where all reads agree there is one: the longest.
+    /// The maximal lists read: none is a prefix of another. If all reads agree, there is only one.
     pub chains: Vec<Vec<u32>>,
 }
 
-/// One thing that a transaction did.
+/// One step of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum MicroOp {
-    /// It wrote or appended the value.
+    /// A write or append.
     Write { key: u32, value: u32 },
-    /// It read a version. Of a list: the first `len` elements of the chain. Of a register: the value `len - 1`, and
-    /// `chain` is 0. In both, 0 is the initial state.
+    /// A read. For a list, it returned the first `len` elements of the chain. For a register, it returned value number
+    /// `len - 1`, and `chain` is 0. A `len` of 0 is the initial state.
     Read { key: u32, chain: u32, len: u32 },
 }
 
 /// A transaction's process, times and outcome.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TransactionHeader {
-    /// Its place among all operations in the order of invocation, as far as that is known.
+    /// Its index among all operations in invocation order, as far as that is known.
     pub operation: u32,
     pub process: u64,
-    /// A number of [`Transactions::nodes`].
+    /// An index into [`Transactions::nodes`].
     pub node: u32,
-    /// Its place in the store's own order of changes, where the store tells; 0 otherwise.
+    /// The commit version that the store reported, or 0.
     pub version: u64,
-    /// None where only the end was recorded.
+    /// `None` if only the completion was recorded.
     pub invoked: Option<Moment>,
-    /// None where no end was recorded.
+    /// `None` if no completion was recorded.
     pub ended: Option<Moment>,
     pub outcome: Outcome,
-    /// Where its steps begin.
+    /// The index of its first step.
     steps: u32,
 }
 
@@ -135,14 +135,14 @@ pub enum Object {
 /// data written, not on how often it was read.
 #[derive(Clone, Debug, Default)]
 pub struct Transactions {
-    /// In the order in which they ended.
+    /// In completion order.
     pub(super) frames: Vec<TransactionHeader>,
     steps: Vec<MicroOp>,
     pub(super) key_names: ValueInterner,
     pub(super) keys: Vec<KeyRecord>,
     pub(super) nodes: Vec<Arc<str>>,
     object: Option<Object>,
-    /// Writes whose function was of the other kind of object.
+    /// Whether the history uses both lists and registers.
     mixed: bool,
     /// The value of every register before its first write.
     initial: Value,
@@ -176,7 +176,7 @@ impl Transactions {
         !self.timeless
     }
 
-    /// Declares that no transaction will have an invocation, and that their ends only order those of one session.
+    /// Declares that transactions have no invocations, and that completions are ordered only within a session.
     pub(crate) fn drop_real_time(&mut self) {
         self.timeless = true;
     }
@@ -186,13 +186,13 @@ impl Transactions {
         self.mixed
     }
 
-    /// The history records a fault.
+    /// Notes that the history contains a fault.
     pub(crate) fn note_fault(&mut self) {
         self.has_faults = true;
     }
 
-    /// Whether the history says anything about the cluster that it ran on. Only then can a write have been lost by it, rather
-    /// than ordered late by a level that ignores real time.
+    /// Whether the history names nodes or records faults. Only then is a missing write treated as lost, rather than as
+    /// ordered late by a level that ignores real time.
     pub(super) fn describes_cluster(&self) -> bool {
         self.has_faults || !self.nodes.is_empty()
     }
@@ -267,7 +267,7 @@ impl Transactions {
         self.steps.len()
     }
 
-    /// Adds a transaction, whose steps follow. `operation` is its place in the order of invocation.
+    /// Starts a transaction, to which later steps are added. `operation` is its index in invocation order.
     pub(crate) fn begin_transaction(
         &mut self,
         operation: usize,
@@ -296,7 +296,7 @@ impl Transactions {
         });
     }
 
-    /// The store tells where the last transaction stands in its order of changes.
+    /// Sets the commit version that the store reported for the last transaction.
     pub(crate) fn stands_at(&mut self, version: Option<u64>) {
         if let (Some(frame), Some(version)) = (self.frames.last_mut(), version) {
             frame.version = version;
@@ -313,7 +313,7 @@ impl Transactions {
         key
     }
 
-    /// The last transaction wrote a value.
+    /// Adds a write to the last transaction.
     pub(crate) fn write(&mut self, object: Object, key: u32, value: &Value) {
         self.mixed |= *self.object.get_or_insert(object) != object;
         self.writes_nil |= *value == Value::Nil;
@@ -321,7 +321,7 @@ impl Transactions {
         self.steps.push(MicroOp::Write { key, value });
     }
 
-    /// The last transaction read a register, or something that was never written.
+    /// Adds a read of a register, or of an unwritten key, to the last transaction.
     pub(crate) fn read_value(&mut self, key: u32, value: &Value) {
         let len = match value {
             Value::Nil => 0,
@@ -339,7 +339,7 @@ impl Transactions {
         self.keys[key as usize].values.value(value)
     }
 
-    /// The last transaction read a list of these elements.
+    /// Adds a read of a list to the last transaction.
     pub(crate) fn read_list(&mut self, key: u32, read: &[u32]) {
         self.mixed |= *self.object.get_or_insert(Object::Lists) != Object::Lists;
         let chains = &mut self.keys[key as usize].chains;
@@ -360,23 +360,23 @@ impl Transactions {
         self.steps.push(MicroOp::Read { key, chain, len });
     }
 
-    /// All were run by one process, whose name nobody told.
+    /// Assigns all transactions to process 0, for a history that names no processes.
     pub(crate) fn are_of_one_process(&mut self) {
         self.frames.iter_mut().for_each(|frame| frame.process = 0);
     }
 
-    /// Takes back the last transaction.
+    /// Removes the last transaction.
     pub(crate) fn forget(&mut self) {
         if let Some(frame) = self.frames.pop() {
             self.steps.truncate(frame.steps as usize);
         }
     }
 
-    /// Adds the steps that stand in a value: `[[function key value] …]`. Reads count only where they have ended well.
+    /// Adds the steps `[[function key value] …]` to the last transaction. Reads are skipped unless `succeeded`.
     ///
     /// # Errors
-    /// What is not a step, in words.
-    pub(crate) fn add_steps(&mut self, steps: &Value, ended_well: bool) -> Result<(), String> {
+    /// Describes the first malformed step.
+    pub(crate) fn add_steps(&mut self, steps: &Value, succeeded: bool) -> Result<(), String> {
         let Value::List(steps) = steps else {
             return match steps {
                 Value::Nil => Ok(()),
@@ -400,7 +400,7 @@ impl Transactions {
                     let key = self.intern_key(key);
                     self.write(object, key, value);
                 }
-                "r" | "read" if !ended_well => {}
+                "r" | "read" if !succeeded => {}
                 "r" | "read" => {
                     let key = self.intern_key(key);
                     if let Value::List(elements) = value {
@@ -450,7 +450,7 @@ impl Transactions {
                 completion.outcome,
             );
             transactions.stands_at(completion.version);
-            // An answer that tells no steps leaves those that were asked for.
+            // If the completion has no steps, use those of the invocation.
             let ok = completion.outcome == Outcome::Ok && completion.value != Value::Nil;
             if ok && let Some(write) = omitted_write(&operation.argument, &completion.value) {
                 let write = words::short_value(write);
@@ -496,7 +496,7 @@ impl Transactions {
         };
         let (mut argument, mut result) = (Vec::new(), Vec::new());
         for &step in self.steps(transaction) {
-            let (key, asked, told, f) = match step {
+            let (key, asked, returned, f) = match step {
                 MicroOp::Write { key, value } => {
                     let value = self.keys[key as usize].values.get(value).clone();
                     (key, value.clone(), value, write.clone())
@@ -510,7 +510,7 @@ impl Transactions {
             };
             let key = self.key_names.get(key).clone();
             argument.push(Value::from(vec![f.clone(), key.clone(), asked]));
-            result.push(Value::from(vec![f, key, told]));
+            result.push(Value::from(vec![f, key, returned]));
         }
         let node = self.nodes.get(frame.node as usize).cloned();
         let ok = frame.outcome == Outcome::Ok;

@@ -23,14 +23,14 @@ pub struct Facts {
     pub versions: bool,
 }
 
-/// A transaction at one key. Versions are numbered from 1, in the order in which they came up; 0 is the initial state.
+/// One transaction's accesses to one key. Versions are numbered from 1 by first appearance; 0 is the initial state.
 #[derive(Clone, Copy, Debug)]
 struct KeyAccess {
     key: u32,
     by: u32,
-    /// What it read before it wrote.
+    /// The version that it read before writing.
     read: u32,
-    /// What it wrote last.
+    /// The last version that it wrote.
     wrote: u32,
 }
 
@@ -110,7 +110,7 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// Pairs of versions of which the first was replaced before the second was there.
+    /// The known version order, as (key, earlier version, later version).
     fn ordered_pairs(&self, facts: Facts) -> Vec<(u32, u32, u32)> {
         let mut pairs = self.rewrites.clone();
         for touches in self.touches.chunk_by(|one, other| one.key == other.key) {
@@ -123,12 +123,13 @@ impl<'a> Registers<'a> {
             }
             if facts.versions {
                 let place = |touch: &KeyAccess| self.transactions.frames[touch.by as usize].version;
-                let told = touches
+                let versioned = touches
                     .iter()
                     .filter(|touch| touch.wrote != NONE && place(touch) > 0);
-                let mut told: Vec<(u64, u32)> = told.map(|touch| (place(touch), touch.wrote)).collect();
-                told.sort_unstable();
-                pairs.extend(told.windows(2).map(|pair| (key, pair[0].1, pair[1].1)));
+                let mut versioned: Vec<(u64, u32)> =
+                    versioned.map(|touch| (place(touch), touch.wrote)).collect();
+                versioned.sort_unstable();
+                pairs.extend(versioned.windows(2).map(|pair| (key, pair[0].1, pair[1].1)));
             }
             match facts.keys {
                 Order::Free => {}
@@ -156,10 +157,10 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// A version that somebody had left when somebody else began who found another one was replaced by that one, or earlier.
-    /// Only pairs with nothing in between are told.
+    /// Version A precedes B if a transaction that ended with A completed before one that started with B was invoked.
+    /// Pairs implied by transitivity are omitted.
     fn order_by_time(&self, touches: &[KeyAccess], pairs: &mut Vec<(u32, u32, u32)>) {
-        let mut versions: Vec<(u32, u64, u64)> = Vec::new(); // A version, when it was first left, when it was last found.
+        let mut versions: Vec<(u32, u64, u64)> = Vec::new(); // (version, earliest completion, latest invocation)
         for touch in touches {
             let frame = &self.transactions.frames[touch.by as usize];
             let left = match frame.outcome {
@@ -196,8 +197,7 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// All dependencies that follow from the facts, and the keys whose versions would have to replace each other in a circle, each
-    /// with such versions.
+    /// Returns all dependencies that follow from the facts, and one cycle for each key whose version order is cyclic.
     pub(super) fn build_edges(&self, facts: Facts) -> (Edges, Vec<(u32, Vec<u32>)>) {
         let mut pairs = self.ordered_pairs(facts);
         // Each key has one node more than values: the initial state.
@@ -212,11 +212,11 @@ impl<'a> Registers<'a> {
         let mut cyclic: Vec<(u32, Vec<u32>)> = Vec::new();
         for pair in pairs.iter().filter(|pair| circular(pair)) {
             if cyclic.last().is_none_or(|last| last.0 != pair.0) {
-                cyclic.push((pair.0, find_circle(&pairs, *pair)));
+                cyclic.push((pair.0, find_version_cycle(&pairs, *pair)));
             }
         }
         pairs.retain(|pair| !circular(pair));
-        // The initial state comes before all that nothing else comes before.
+        // The initial state precedes every version without another predecessor.
         let mut follows = vec![false; nodes];
         for &(key, one, other) in &pairs {
             follows[node(key, other)] |= self.writer(key, one) != self.writer(key, other);
@@ -259,7 +259,7 @@ impl<'a> Registers<'a> {
         self.writers.committed_writer(key, version.checked_sub(1)?)
     }
 
-    /// Pairs of transactions of which the first wrote a key before the second did.
+    /// Pairs of transactions (earlier, later) that wrote the same key.
     pub(super) fn ordered_writers(&self, facts: Facts) -> Vec<(u32, u32)> {
         let pairs = self.ordered_pairs(facts).into_iter();
         let writers =
@@ -268,8 +268,8 @@ impl<'a> Registers<'a> {
     }
 }
 
-/// Versions of a key that replace each other in a circle, which the pair is part of; there are no fewer.
-fn find_circle(pairs: &[(u32, u32, u32)], (key, first, second): (u32, u32, u32)) -> Vec<u32> {
+/// The shortest cycle through the given pair in a key's version order.
+fn find_version_cycle(pairs: &[(u32, u32, u32)], (key, first, second): (u32, u32, u32)) -> Vec<u32> {
     let mut before = BTreeMap::from([(second, first)]);
     let mut queue = VecDeque::from([second]);
     while let Some(at) = queue.pop_front().filter(|&at| at != first) {

@@ -14,8 +14,8 @@ use super::record::{MicroOp, Transactions};
 /// Puts transactions in an order that respects all edges and real time. Returns those that could be placed: all, unless there is
 /// a cycle.
 ///
-/// Real time needs no edges. A transaction may come next only if none that had ended before it began is still missing:
-/// so it has to have begun before the first end among those that are missing.
+/// Real time needs no edges: a transaction can be next only if it began before the earliest completion among the
+/// unplaced transactions.
 pub(super) fn arrange(transactions: &Transactions, committed: &[bool], graph: &Graph) -> Vec<u32> {
     let mut waits = vec![0u32; graph.nodes()];
     for node in 0..graph.nodes() as u32 {
@@ -31,7 +31,7 @@ pub(super) fn arrange(transactions: &Transactions, committed: &[bool], graph: &G
     };
     let mut by_beginning: Vec<u32> = (0..count as u32).filter(|&one| committed[one as usize]).collect();
     by_beginning.sort_unstable_by_key(|&one| (began(one), one));
-    // Transactions are numbered by their ends; one whose end is unknown is before nothing.
+    // Transactions are numbered in completion order. An indeterminate one precedes nothing in real time.
     let ends = |number: u32| transactions.frames[number as usize].outcome == Outcome::Ok;
     let (mut missing, mut begun, mut horizon) = (0u32, 0, 0);
     let mut placed = vec![false; graph.nodes()];
@@ -97,9 +97,9 @@ pub(super) fn session_edges(
 /// The state during a replay of transactions.
 struct ReplayState<'a> {
     transactions: &'a Transactions,
-    /// Of each list its length; of each register one more than its value's number.
+    /// By key: a list's length, or a register's value number plus one.
     now: Vec<u32>,
-    /// Of each list how much of each chain it begins with. A read that names a chain is right if that is all it read.
+    /// By key and chain: the length of the prefix that the list shares with the chain. A correct read has this length.
     agreed: Vec<Vec<u32>>,
 }
 
@@ -116,7 +116,7 @@ impl<'a> ReplayState<'a> {
         }
     }
 
-    /// Does a step. False if it is a read that returned something else than what is there.
+    /// Applies a step. Returns false for a read that does not match the state.
     fn apply_step(&mut self, step: MicroOp) -> bool {
         let lists = self.transactions.object() == Object::Lists;
         match step {
@@ -141,9 +141,8 @@ impl<'a> ReplayState<'a> {
     }
 }
 
-/// Verifies a serial order by the definition of serializability, and of nothing else: one transaction after the other, every
-/// read returns what was written last, every transaction that was acknowledged is there, none that failed, none twice; and
-/// if real time or sessions count, none comes before one that had ended before it began, or that its own process did first.
+/// Verifies a serial order by replaying it, using only the definition of serializability. Every read must return the
+/// latest write, the order must be [`complete`], and it must respect sessions or real time if `order` says so.
 pub(super) fn verify(transactions: &Transactions, serial: &[u32], order: Order) -> bool {
     let mut store = ReplayState::new(transactions);
     let replayed = serial
@@ -155,7 +154,7 @@ pub(super) fn verify(transactions: &Transactions, serial: &[u32], order: Order) 
         && is_in_order(transactions, serial.iter().flat_map(points), order)
 }
 
-/// Whether all that were acknowledged are there, none that failed, and none twice.
+/// Whether `serial` has every acknowledged transaction, no failed one and no duplicate.
 fn complete(transactions: &Transactions, serial: &[u32]) -> bool {
     let mut there = vec![false; transactions.len()];
     let once = serial
@@ -227,14 +226,14 @@ pub(super) fn verify_snapshots(
     complete(transactions, &commits) && is_in_order(transactions, schedule.iter().copied(), order)
 }
 
-/// Whether whatever has to come later takes its snapshot after the commit.
+/// Whether each transaction takes its snapshot after the commits of its predecessors in `order`.
 fn is_in_order(
     transactions: &Transactions,
     schedule: impl DoubleEndedIterator<Item = TransactionPoint>,
     order: Order,
 ) -> bool {
     let frame = |one: u32| &transactions.frames[one as usize];
-    // Of the acknowledged transactions that commit later: the first end, and the first of each process.
+    // Among acknowledged transactions later in the schedule: the earliest completion, and each process's first.
     let mut first_end = u64::MAX;
     let mut open: FxHashMap<u64, u32> = FxHashMap::default();
     schedule.rev().all(|point| match point {

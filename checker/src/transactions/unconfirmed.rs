@@ -22,7 +22,7 @@ fn as_read(step: &Value) -> Option<&Value> {
     }
 }
 
-/// Whether a step of a completion is the one that was invoked. Nil may be a placeholder for what depends on a read.
+/// Whether a completed step matches an invoked one. Nil may be a placeholder for a value that depends on a read.
 fn completes(asked: &Value, done: &Value) -> bool {
     let fits = |asked: &Value, done: &Value| *asked == Value::Nil || asked == done;
     match (as_write(asked), as_write(done), as_read(asked)) {
@@ -32,7 +32,7 @@ fn completes(asked: &Value, done: &Value) -> bool {
     }
 }
 
-/// The steps of both events, unless each step of the invocation is completed in its position.
+/// The steps of both events, or `None` if they match position by position.
 fn differing_steps<'a>(invoked: &'a Value, completed: &'a Value) -> Option<(&'a [Value], &'a [Value])> {
     let (Value::List(asked), Value::List(done)) = (invoked, completed) else {
         return None;
@@ -76,23 +76,24 @@ pub(crate) fn omitted_read(invoked: &Value, completed: &Value) -> bool {
 ///
 /// A client that computes its writes from its reads invokes them with nil, or not at all, and names them in the completion.
 pub(crate) fn possible_writes(invoked: &Value, completed: &Value) -> Value {
-    let Value::List(told) = completed else {
+    let Value::List(reported) = completed else {
         return invoked.clone();
     };
     let asked: &[Value] = match invoked {
         Value::Nil => &[],
-        Value::List(asked) if asked != told => asked,
+        Value::List(asked) if asked != reported => asked,
         _ => return invoked.clone(),
     };
-    let told: Vec<&Value> = told.iter().filter(|step| as_write(step).is_some()).collect();
-    let writes: FxHashSet<_> = told.iter().filter_map(|step| as_write(step)).collect();
+    let reported: Vec<&Value> = reported.iter().filter(|step| as_write(step).is_some()).collect();
+    let writes: FxHashSet<_> = reported.iter().filter_map(|step| as_write(step)).collect();
     let keys: FxHashSet<&Value> = writes.iter().map(|(key, _)| *key).collect();
-    let is_told = |(key, value)| writes.contains(&(key, value)) || *value == Value::Nil && keys.contains(key);
-    if !told.is_empty() && asked.iter().filter_map(as_write).all(is_told) {
-        return Value::List(told.into_iter().cloned().collect());
+    let is_reported =
+        |(key, value)| writes.contains(&(key, value)) || *value == Value::Nil && keys.contains(key);
+    if !reported.is_empty() && asked.iter().filter_map(as_write).all(is_reported) {
+        return Value::List(reported.into_iter().cloned().collect());
     }
     let known: FxHashSet<_> = asked.iter().filter_map(as_write).collect();
-    // For each key that was written, the positions of its nil writes, the first last.
+    // For each written key, the positions of its nil writes in reverse order.
     let mut blanks: FxHashMap<&Value, Vec<usize>> = FxHashMap::default();
     for (position, step) in asked.iter().enumerate().rev() {
         if let Some((key, value)) = as_write(step) {
@@ -103,7 +104,7 @@ pub(crate) fn possible_writes(invoked: &Value, completed: &Value) -> Value {
         }
     }
     let mut steps = asked.to_vec();
-    for step in told {
+    for step in reported {
         let Some((key, value)) = as_write(step).filter(|write| !known.contains(write)) else {
             continue;
         };
@@ -121,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_of_both_events_count_once() {
+    fn invocation_and_completion_writes_are_merged_without_duplicates() {
         // "x1" writes 1 to x, and "x" writes nil.
         let steps = |text: &str| {
             let step = |word: &str| {

@@ -10,14 +10,14 @@ use super::record::{MicroOp, NONE, Object, Transactions};
 /// Writers of all values, and the transactions that took effect.
 #[derive(Clone, Debug)]
 pub(super) struct Writers {
-    /// Where the values of each key begin.
+    /// By key: the index of its first value.
     base: Vec<usize>,
     writer: Vec<u32>,
     /// Whether the writer wrote the key again later.
     replaced: Vec<bool>,
-    /// By transaction: it took effect. One whose end is unknown did if somebody saw something that it wrote.
+    /// By transaction: whether it took effect. An indeterminate one did if one of its writes was read.
     pub committed: Vec<bool>,
-    /// A key and value that two transactions wrote, or one did twice.
+    /// A (key, value) pair that was written more than once.
     pub doubled: Option<(u32, u32)>,
     /// Versions of registers that were written more than once, or that equal the initial state. Each has the transactions that
     /// may have installed it, sorted.
@@ -59,7 +59,7 @@ impl Writers {
         for (number, key, value) in writes() {
             let at = writers.index_of(key, value);
             let other = writers.writer[at];
-            // What failed may have been tried again.
+            // A failed write may have been retried.
             if other == NONE || failed(other) && !failed(number) {
                 writers.writer[at] = number;
             }
@@ -101,7 +101,7 @@ impl Writers {
         self.shared.get(&(key, version)).map(Vec::as_slice)
     }
 
-    /// Marks the transactions of unknown outcome that were seen.
+    /// Marks indeterminate transactions as committed if their writes were read.
     fn mark_observed(&mut self, transactions: &Transactions) {
         if !transactions
             .frames
@@ -140,7 +140,7 @@ impl Writers {
         self.base[key as usize] + value as usize
     }
 
-    /// The writer of a value; [`NONE`] if nobody did.
+    /// The writer of a value, or [`NONE`].
     pub(super) fn find_writer(&self, key: u32, value: u32) -> u32 {
         self.writer[self.index_of(key, value)]
     }
@@ -161,15 +161,15 @@ impl Writers {
     }
 }
 
-/// Edges, and hubs between them.
+/// The edges of a dependency graph, which may pass through hub nodes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Edges {
     pub edges: Vec<Edge>,
-    /// Transactions and hubs.
+    /// The number of transactions and hubs.
     pub nodes: usize,
 }
 
-/// Up to this many, edges from each to each are written out.
+/// The maximum number of all-to-all edges that are added without a hub.
 const MAX_DIRECT_EDGES: usize = 64;
 
 impl Edges {
@@ -179,8 +179,8 @@ impl Edges {
         }
     }
 
-    /// An edge from each of some to each of others, without loops. Both are sorted. Where they are many, a hub keeps that
-    /// linear; those that are on both sides then depend on each other in a ring.
+    /// Connects every node in `from` to every node in `to`, without self-loops. Both are sorted. For large sets, hubs
+    /// keep the edge count linear, and nodes in both sets are connected in a ring.
     pub(super) fn connect_all(&mut self, from: &[u32], to: &[u32], kind: EdgeKind) {
         if from.len().saturating_mul(to.len()) <= MAX_DIRECT_EDGES {
             for &from in from {
@@ -208,14 +208,14 @@ impl Edges {
     }
 }
 
-/// The versions of lists, in order.
+/// The version order of each list.
 #[derive(Clone, Debug)]
 pub(super) struct ListOrders {
-    /// Of each key the chain that counts: the longest.
+    /// By key: the longest chain, which defines the version order.
     pub chain: Vec<u32>,
-    /// Of each value its place in its key's chain.
+    /// By value: its position in that chain.
     pub place: Vec<u32>,
-    /// Values that were read only in lists that contradict that chain: nobody knows their place.
+    /// By value: whether it was read only in lists that contradict that chain, so that its position is unknown.
     pub stray: Vec<bool>,
 }
 
@@ -258,15 +258,14 @@ impl ListOrders {
         }
     }
 
-    /// Who wrote the first committed element at or after a place.
+    /// The writer of the first committed element at or after `place`.
     fn next(&self, transactions: &Transactions, writers: &Writers, key: u32, place: usize) -> Option<u32> {
         let rest = self.list_elements(transactions, key).get(place..)?;
         rest.iter()
             .find_map(|&value| writers.committed_writer(key, value))
     }
 
-    /// All dependencies among transactions that took effect. What was appended and never read comes after everything that
-    /// was read.
+    /// All dependencies among committed transactions. Elements that were never read follow all that were.
     pub(super) fn build_edges(&self, transactions: &Transactions, writers: &Writers) -> Edges {
         let mut edges = Edges {
             edges: Vec::new(),
@@ -284,7 +283,7 @@ impl ListOrders {
                 if let Some(before) = before {
                     edges.add(before, writer, EdgeKind::Ww);
                 }
-                // What holds whether or not those in between were aborted has an edge of its own.
+                // Link acknowledged writers directly too, since indeterminate ones between them may have aborted.
                 if transactions.frames[writer as usize].outcome == Outcome::Ok {
                     if let Some(sure) = sure.filter(|_| sure != before) {
                         edges.add(sure, writer, EdgeKind::Ww);
@@ -318,7 +317,7 @@ impl ListOrders {
                         if let Some(writer) = writer {
                             edges.add(writer, number, EdgeKind::Wr);
                             if writer == number {
-                                continue; // What replaces it is later by its own write.
+                                continue; // The ww edge already orders the next writer.
                             }
                         }
                         let after = read.last().map_or(0, |&value| {

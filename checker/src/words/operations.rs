@@ -232,11 +232,11 @@ fn describe_log_step(step: &Value) -> String {
     }
 }
 
-/// Whether a successful operation's answer says more than that it was done.
+/// Whether a successful operation's response is more than an acknowledgement.
 fn returns_value(operation: &Operation) -> bool {
     match &operation.f {
         Function::Read | Function::Txn => true,
-        // A revision.
+        // A write may return a revision.
         Function::Write => {
             matches!(operation.completion.value, Value::Int(_))
                 && operation.completion.value != operation.argument

@@ -4,7 +4,7 @@ use std::fmt::{self, Write};
 
 use crate::history::{Function, Operation, Outcome, Value};
 
-/// The longest value that is written out.
+/// The maximum printed length of a value, in characters.
 pub(super) const LONGEST: usize = 60;
 
 /// Formats a value, truncated if it is long.
@@ -12,7 +12,7 @@ pub fn short_value(value: &Value) -> String {
     observed_value(value, LONGEST, 0)
 }
 
-/// Stops writing after some characters, so that a megabyte of a value costs no more than what is shown of it.
+/// Stops after a number of characters, so that formatting a huge value costs only the part that is shown.
 struct LimitedWriter {
     text: String,
     left: usize,
@@ -54,21 +54,21 @@ pub fn is_unprintable(c: char) -> bool {
 /// inserts a backslash into sequences that CI runners treat as commands: `::` at the start of a line, and `##[` or `##vso[`
 /// anywhere.
 pub fn sanitize(text: &str, limit: usize) -> String {
-    let mut tame: String = text
+    let mut safe: String = text
         .chars()
         .take(limit)
         .map(|c| if is_unprintable(c) { '\u{fffd}' } else { c })
         .collect();
     if text.chars().nth(limit).is_some() {
-        tame.push('…');
+        safe.push('…');
     }
-    if tame.trim_start().starts_with("::") {
-        tame = tame.replacen("::", "\\::", 1);
+    if safe.trim_start().starts_with("::") {
+        safe = safe.replacen("::", "\\::", 1);
     }
-    if tame.contains("##") {
-        tame = tame.replace("##[", "##\\[").replace("##vso[", "##vso\\[");
+    if safe.contains("##") {
+        safe = safe.replace("##[", "##\\[").replace("##vso[", "##vso\\[");
     }
-    tame
+    safe
 }
 
 /// Sanitises each line of a text without truncating it.
@@ -91,7 +91,7 @@ pub fn abridge(text: &str) -> String {
     sanitize(&shorter, usize::MAX)
 }
 
-/// Appends a text; of one with more than `limit` characters, only `kept` at each end.
+/// Appends `text`. If it exceeds `limit` characters, appends only `kept` from each end.
 fn push_ends(out: &mut String, text: &str, limit: usize, kept: usize) {
     if text.len() <= limit || text.chars().nth(limit).is_none() {
         return out.push_str(text);
@@ -110,7 +110,7 @@ fn push_ends(out: &mut String, text: &str, limit: usize, kept: usize) {
 /// Returns the length of the prefix shared by all lists that these operations read, or 0 if it is too short to be worth
 /// omitting.
 pub fn common_prefix_length(operations: &[Operation]) -> usize {
-    const WORTH_IT: usize = 4;
+    const MIN_PREFIX: usize = 4;
     let lists: Vec<&[Value]> = operations
         .iter()
         .filter(|operation| operation.completion.outcome == Outcome::Ok && operation.f == Function::Read)
@@ -127,7 +127,7 @@ pub fn common_prefix_length(operations: &[Operation]) -> usize {
         .map(|other| first.iter().zip(*other).take_while(|(a, b)| a == b).count())
         .min()
         .unwrap_or(0);
-    if common >= WORTH_IT { common } else { 0 }
+    if common >= MIN_PREFIX { common } else { 0 }
 }
 
 /// Formats a value in about `limit` characters. A long list or string keeps its start and its end. A long list also omits its
@@ -137,7 +137,7 @@ pub fn observed_value(value: &Value, limit: usize, alike: usize) -> String {
     let elements = match value {
         _ if !whole.ends_with('…') => return whole,
         Value::List(elements) => elements,
-        // Appends to a text differ at its end.
+        // Keep the end, where strings built by appends differ.
         Value::Text(text) => {
             let last = text.char_indices().rev().take(limit / 3).last();
             let tail = format!("{:?}", &text[last.map_or(text.len(), |(at, _)| at)..]);
@@ -149,15 +149,15 @@ pub fn observed_value(value: &Value, limit: usize, alike: usize) -> String {
     let (mut head, mut tail) = (Vec::new(), Vec::new());
     let (mut from, mut to) = (alike, elements.len());
     let mut room = limit.saturating_sub(if alike > 0 { 12 } else { 6 });
-    // The beginning and the end by turns, as far as there is room.
+    // Take elements from the front and back alternately while they fit.
     while from < to {
         let first = head.len() <= tail.len();
         let text = truncate(&elements[if first { from } else { to - 1 }], limit / 2);
-        let letters = text.chars().count() + 1;
-        if letters > room {
+        let width = text.chars().count() + 1;
+        if width > room {
             break;
         }
-        room -= letters;
+        room -= width;
         if first {
             head.push(text);
             from += 1;
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_megabyte_of_text_is_cut_and_control_characters_are_shown() {
+    fn long_strings_are_truncated_and_control_characters_replaced() {
         let huge = Value::from("x".repeat(1 << 20).as_str());
         assert_eq!(
             observed_value(&Value::from("abcdefghijklmnö"), 9, 0),

@@ -92,7 +92,7 @@ impl<'h> ObservedLog<'h> {
         polls.filter(move |poll| is_ok(poll.source) && poll.source.invoked.time >= since_ns)
     }
 
-    /// Those of them that name the offset at which they start.
+    /// The successful polls since `since_ns` that have an explicit start offset.
     fn requests_since(&self, since_ns: u64) -> impl Iterator<Item = (&'h Poll<'h>, i64)> + use<'h> {
         self.polls_since(since_ns).filter_map(|poll| match poll.start {
             Start::At(from) => Some((poll, from)),
@@ -132,7 +132,7 @@ impl<'h> ObservedLog<'h> {
         }
     }
 
-    /// A node must not stay at an offset for `settle` after the last write and fault, if the log goes on.
+    /// After the last write and fault, a node must not stall before the end of the log for `settle`.
     fn check_ends(&self, settle: Duration, anomalies: &mut Anomalies) {
         let quiet_ns = self.analysis.final_phase.after.time;
         let (mut last_polls, mut first_asked) = (BTreeMap::new(), BTreeMap::new());

@@ -178,7 +178,7 @@ struct Analysis<'h> {
     terms: &'static Terms,
     delivery: Delivery,
     logs: Logs<'h>,
-    /// The ids of the indeterminate transactions of which a poll returned a message.
+    /// The ids of the indeterminate transactions with a polled message.
     committed: FxHashSet<usize>,
     /// By the position of their invocation: until when polls without a recorded result may have consumed messages.
     unrecorded_polls: PrefixMax<u64, u64>,
@@ -253,7 +253,7 @@ fn node(operation: &Operation) -> &str {
     operation.completion.node.as_deref().unwrap_or("a node")
 }
 
-/// A key as messages name it. A history of one log needs no keys.
+/// The display name of a key. A history of one log needs no keys.
 fn key_name(key: &str) -> String {
     match key {
         "" => "the log".to_owned(),
@@ -268,7 +268,7 @@ struct Anomalies {
 }
 
 impl Anomalies {
-    /// Records an anomaly; the last of the operations is the one that is wrong.
+    /// Records an anomaly. The last operation is the culprit.
     fn record(
         &mut self,
         kind: AnomalyKind,

@@ -135,7 +135,7 @@ impl<'h> Logs<'h> {
         Ok(logs)
     }
 
-    /// The ids of the indeterminate transactions of which a poll returned a message that no other has sent.
+    /// The ids of the indeterminate transactions that are the only possible sender of a polled message.
     pub(super) fn visible_transactions(&self) -> FxHashSet<usize> {
         let mut visible = FxHashSet::default();
         let is_indeterminate = |operation: &Operation| operation.completion.outcome == Outcome::Info;
@@ -387,7 +387,7 @@ fn key_of(name: &Value) -> Key {
     }
 }
 
-/// The elements of a list, or none of nil.
+/// The elements of a list. Nil counts as empty.
 fn list_of(value: &Value) -> Option<&[Value]> {
     matches!(value, Value::List(_) | Value::Nil).then(|| elements_of(value))
 }

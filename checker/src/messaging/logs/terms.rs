@@ -1,11 +1,11 @@
-//! The words in which `kafka` and `watch` name their operations and anomalies.
+//! The terminology of `kafka` and `watch` for operations and anomalies.
 
 use crate::anomaly::AnomalyKind::{self, *};
 use crate::words::capitalize;
 
 use super::{POLL, SEND, WATCH};
 
-/// The operations of a log, and the words of its users.
+/// The function names and terminology of one kind of log.
 #[derive(Debug)]
 pub struct Terms {
     /// The function that appends.
@@ -17,7 +17,7 @@ pub struct Terms {
     pub(super) log: &'static str,
     pub(super) message: &'static str,
     pub(super) offset: &'static str,
-    /// The anomaly of a message that a poll passes over, and of one that no poll returns.
+    /// The anomaly kinds for a message that one poll skips, and for a message that no poll returns.
     pub(super) skipped: AnomalyKind,
     pub(super) lost: AnomalyKind,
 }
@@ -63,7 +63,7 @@ impl Terms {
     }
 }
 
-/// The name of an anomaly as a message begins with it, if `property` is that of a log or a watch.
+/// The anomaly's title in a headline, if `property` is that of a log or a watch.
 pub fn anomaly_title(property: &str, kind: AnomalyKind) -> Option<String> {
     let terms = [&KAFKA, &WATCHES]
         .into_iter()

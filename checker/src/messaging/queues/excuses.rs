@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_serves_again_at_once_has_a_short_backlog() {
+    fn quick_recovery_gives_a_short_backlog() {
         const MS: u64 = 1_000_000;
         let pending_ms = |served_ms: u64| {
             let mut builder = HistoryBuilder::default();
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn the_matching_is_as_large_as_that_of_a_search() {
+    fn matching_size_equals_brute_force() {
         for seed in 0..300 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             let mut window = |_| {

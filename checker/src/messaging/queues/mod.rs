@@ -177,7 +177,7 @@ struct Tally {
     missing: usize,
     duplicated: usize,
     reordered: usize,
-    /// Of these, how many only a dequeue from another time could explain.
+    /// The number of reordered messages for which no indeterminate dequeue was pending at the time.
     maybe_overtaken: usize,
     undecided: Option<String>,
     lost: Vec<(AnomalyKind, Witness)>,
@@ -187,7 +187,7 @@ struct Tally {
 }
 
 impl Queue<'_> {
-    /// Finds the deliveries that no enqueue of their own explains.
+    /// Finds the deliveries that cannot be matched with a distinct enqueue.
     fn find_unexpected(&self, tally: &mut Tally, deadline: &Deadline) -> Result<(), Spent> {
         deadline.step()?;
         tally.delivered += self.deliveries.len();
@@ -251,7 +251,7 @@ impl Queue<'_> {
         Ok(())
     }
 
-    /// A message is late if another was enqueued after it, and dequeued before anybody asked for it.
+    /// A message is late if a later message was dequeued before its own dequeue was invoked.
     fn find_reordered(&self, is_exactly_once: bool, tally: &mut Tally) {
         let mut delivered: Vec<(&Operation, &Operation)> = self.delivered().collect();
         delivered.sort_by_key(|(enqueue, _)| enqueue.invoked.index);

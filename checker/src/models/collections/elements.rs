@@ -7,9 +7,9 @@ use crate::budget::Budget;
 use crate::history::{Operation, Outcome, Value};
 use crate::models::{Decision, QueueAction, Refutation};
 
-/// The completion of what never completed.
+/// The completion position of an operation that never completed.
 pub(super) const NEVER: u64 = u64::MAX;
-/// When a value begins to be removed that never was: after everything.
+/// The position at which a value that is never removed counts as leaving: after every event.
 const END: u64 = u64::MAX - 1;
 
 /// The positions of an invocation and a completion.
@@ -38,18 +38,18 @@ impl Window {
 pub(super) struct Element {
     pub put: Window,
     pub take: Window,
-    /// Places of the operations among the moves.
+    /// The indexes of its insertion and removal in `moves`.
     put_by: usize,
     taken_by: Option<usize>,
 }
 
 impl Element {
-    /// Between these positions it must be inside; none if it may have left as soon as it came.
+    /// The interval in which the value must be present. `None` if its insertion and removal overlap.
     pub(super) fn certain_presence(&self) -> Option<(u64, u64)> {
         (self.put.returned < self.take.invoked).then_some((self.put.returned, self.take.invoked))
     }
 
-    /// Whether nobody was seen to remove it.
+    /// Whether no removal returned the value.
     pub(super) fn is_never_removed(&self) -> bool {
         self.taken_by.is_none()
     }
@@ -59,21 +59,21 @@ impl Element {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EmptyRemoval {
     pub window: Window,
-    /// Its place among the moves.
+    /// Its index in `moves`.
     pub operation: usize,
 }
 
 /// Operations that contradict each other.
 #[derive(Clone, Debug)]
 pub(super) enum Conflict {
-    /// The first was put in before the second, and taken after it or never.
+    /// `first` was inserted before `second`, but removed after it or never.
     Overtaken { first: Element, second: Element },
-    /// All of its window is covered by values that must be inside.
+    /// A removal found nothing, but throughout its window one of these values had to be present.
     NeverEmpty {
         nothing: EmptyRemoval,
         elements: Vec<Element>,
     },
-    /// These have no order in which the last in is the first out.
+    /// These values have no LIFO order.
     Crossed(Vec<Element>),
 }
 
@@ -84,12 +84,12 @@ pub(super) struct CollectionHistory<'m> {
     moves: &'m Moves<'m>,
     elements: Vec<Element>,
     empties: Vec<EmptyRemoval>,
-    /// Removals of which it is not known what they took: their places, in the order of invocation.
+    /// The indexes of the indeterminate removals, in invocation order.
     pending: Vec<usize>,
 }
 
 impl<'m> CollectionHistory<'m> {
-    /// None where a value was put in more than once.
+    /// Returns `None` if a value was inserted more than once.
     pub(super) fn new(moves: &'m Moves<'m>) -> Option<Result<Self, Refutation>> {
         let mut places: FxHashMap<&Value, usize> = FxHashMap::default();
         let mut elements: Vec<Element> = Vec::new();
@@ -120,7 +120,7 @@ impl<'m> CollectionHistory<'m> {
                 continue;
             };
             let Some(&element) = places.get(value) else {
-                return Some(Err(unheard_of(operation, value)));
+                return Some(Err(phantom_removal(operation, value)));
             };
             let element = &mut elements[element];
             let put = moves[element.put_by].0;
@@ -142,7 +142,7 @@ impl<'m> CollectionHistory<'m> {
         }))
     }
 
-    /// A conflict if there is one; none at all if it stays open.
+    /// Returns `None` if undecided, and otherwise the conflict, if any.
     #[expect(
         clippy::option_option,
         reason = "outer: is it decided; inner: is there a conflict"
@@ -154,7 +154,7 @@ impl<'m> CollectionHistory<'m> {
         let Some(first) = self.pending.first().filter(|_| found.is_some()) else {
             return Some(found);
         };
-        // As if every value that stays had a pending removal of its own, as early as any.
+        // The most permissive case: every remaining value gets its own copy of the earliest indeterminate removal.
         let earliest = self.moves[*first].0.invoked.index;
         let freed = self.with_removals(|_| Some(earliest));
         if let Some(found) = conflict(&freed)? {
@@ -179,7 +179,7 @@ impl<'m> CollectionHistory<'m> {
         None
     }
 
-    /// The elements, with removals from these positions on of those that stay.
+    /// The elements, where each one that was never removed gets a removal invoked at `from(index)`, if any.
     fn with_removals(&self, from: impl Fn(usize) -> Option<u64>) -> Vec<Element> {
         let mut elements = self.elements.clone();
         for (index, element) in elements
@@ -214,7 +214,7 @@ impl<'m> CollectionHistory<'m> {
             places.push(element.put_by);
             places.extend(element.taken_by);
         }
-        // Were they left out, it would not be said that they do not help.
+        // Include the indeterminate removals, to show that they cannot explain the conflict.
         if elements.iter().any(Element::is_never_removed) {
             places.extend(&self.pending);
         }
@@ -224,7 +224,7 @@ impl<'m> CollectionHistory<'m> {
     }
 }
 
-fn unheard_of(take: &Operation, value: &Value) -> Refutation {
+fn phantom_removal(take: &Operation, value: &Value) -> Refutation {
     Refutation {
         core: vec![take.id],
         what: format!("{value} was removed but never inserted"),
@@ -248,9 +248,9 @@ fn too_early(put: &Operation, take: &Operation, value: &Value) -> Refutation {
     }
 }
 
-/// An unordered queue that was never said to be empty: every value for itself, also where it was put in more than
-/// once. It is legal exactly if at the completion of every removal there are enough insertions; insertions do
-/// best as soon as they are invoked, removals when they complete, and pending removals not at all.
+/// Decides an unordered queue without empty results by counting each value, which also works for repeated values. It is
+/// legal if and only if enough insertions were invoked by the completion of each removal. The most permissive order
+/// puts insertions at their invocation and removals at their completion, and omits indeterminate removals.
 pub(super) fn check_balance(moves: &Moves<'_>) -> Option<Decision> {
     if moves.iter().any(|(_, action)| *action == QueueAction::Empty) {
         return None;
@@ -282,7 +282,7 @@ pub(super) fn check_balance(moves: &Moves<'_>) -> Option<Decision> {
     Some(Decision::Legal)
 }
 
-/// More copies of a value had come out than can have been put in.
+/// The refutation for a value that was removed more often than it can have been inserted.
 fn too_many(moves: &Moves<'_>, value: &Value, last: &Operation, at: u64) -> Refutation {
     let (mut puts, mut takes): (Vec<&Operation>, Vec<&Operation>) = (Vec::new(), Vec::new());
     for (operation, action) in moves {
@@ -294,7 +294,7 @@ fn too_many(moves: &Moves<'_>, value: &Value, last: &Operation, at: u64) -> Refu
     }
     let in_time = puts.iter().filter(|put| put.invoked.index < at).count();
     match (in_time, puts.first(), &takes[..]) {
-        (0, None, _) => unheard_of(last, value),
+        (0, None, _) => phantom_removal(last, value),
         (0, Some(put), _) => Refutation {
             core: puts.iter().map(|put| put.id).chain([last.id]).collect(),
             ..too_early(put, last, value)

@@ -2,14 +2,14 @@
 
 use super::elements::{Conflict, Element, EmptyRemoval};
 
-/// A removal that found nothing although at every instant of its window something must have been inside.
+/// Finds an empty result whose whole window is covered by values that must be present.
 pub(super) fn find_conflict(elements: &[Element], empties: &[EmptyRemoval]) -> Option<Conflict> {
     if empties.is_empty() {
         return None;
     }
     let mut inside: Vec<(u64, u64)> = elements.iter().filter_map(Element::certain_presence).collect();
     inside.sort_unstable();
-    // Stretches without a gap. The instants between two events are the position of the first.
+    // Merge the intervals. The time between two events is identified by the position of the first.
     let mut stretches: Vec<(u64, u64)> = Vec::new();
     for (from, to) in inside {
         match stretches.last_mut() {
@@ -28,7 +28,7 @@ pub(super) fn find_conflict(elements: &[Element], empties: &[EmptyRemoval]) -> O
     })
 }
 
-/// The fewest values that cover its window: always the one that reaches farthest.
+/// The fewest values that cover the removal's window, chosen greedily.
 fn find_cover(elements: &[Element], nothing: &EmptyRemoval) -> Vec<Element> {
     let mut sorted: Vec<(u64, u64, &Element)> = elements
         .iter()

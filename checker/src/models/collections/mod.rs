@@ -49,10 +49,11 @@ pub(crate) enum RemovalOrder {
     Any,
 }
 
-/// Bytes that the methods hold for each operation, at most.
+/// An upper bound on the memory used per operation.
 const BYTES_PER_OPERATION: u64 = 512;
 
-/// Decides one object; none where values repeat, where pending removals leave it open, or without the budget.
+/// Decides one object. Returns `None` if repeated values or indeterminate removals prevent that, or the budget runs
+/// out.
 pub(crate) fn decide(
     discipline: RemovalOrder,
     operations: &[&Operation],

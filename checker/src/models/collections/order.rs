@@ -7,11 +7,11 @@
 
 use super::elements::{Conflict, Element};
 
-/// Two values of which each must come before the other.
+/// Finds two values that must each precede the other.
 pub(super) fn find_conflict(elements: &[Element]) -> Option<Conflict> {
     let mut sorted: Vec<&Element> = elements.iter().collect();
     sorted.sort_unstable_by_key(|element| element.put.invoked);
-    // Of the values from each place on, the one that was taken first.
+    // For each suffix, the value whose removal completed first.
     let mut earliest: Vec<&Element> = Vec::with_capacity(sorted.len());
     for &element in sorted.iter().rev() {
         let best = earliest
@@ -22,7 +22,7 @@ pub(super) fn find_conflict(elements: &[Element]) -> Option<Conflict> {
     }
     earliest.reverse();
     for &first in &sorted {
-        // It had been put in when it was taken, and it was taken when it had been put in.
+        // An insertion precedes its removal, which narrows both windows.
         let put = first.put.returned.min(first.take.returned);
         let take = first.take.invoked.max(first.put.invoked);
         let after = sorted.partition_point(|element| element.put.invoked <= put);

@@ -21,17 +21,17 @@ use super::BudgetSpent;
 use super::elements::{Conflict, Element};
 use crate::budget::Budget;
 
-/// How often the budget's clock is read, in values.
-const BETWEEN_CLOCK_READINGS: usize = 4096;
-/// Work that making a conflict smaller may cost, in values looked at.
+/// The number of values eliminated between deadline checks.
+const DEADLINE_CHECK_INTERVAL: usize = 4096;
+/// The work limit for shrinking a conflict, in values visited.
 const MAX_SHRINK_WORK: usize = 4_000_000;
 
-/// Values that have no order in which the last in is the first out, few of them.
+/// Finds a small set of values that has no LIFO order.
 pub(super) fn find_conflict(elements: &[Element], budget: &Budget) -> Result<Option<Conflict>, BudgetSpent> {
     let Some(mut crossed) = Peeling::new(elements).run(Some(budget))? else {
         return Ok(None);
     };
-    // Leave out halves, quarters, …, and single values, as long as the rest has no order either.
+    // Delta debugging: drop ever smaller chunks while the rest still conflicts.
     let mut work = 0;
     let mut chunk = crossed.len() / 2;
     while chunk >= 1 && work < MAX_SHRINK_WORK {
@@ -56,21 +56,21 @@ pub(super) fn find_conflict(elements: &[Element], budget: &Budget) -> Result<Opt
 }
 
 struct Peeling<'e> {
-    /// In the order in which they begin to be inside.
+    /// Sorted by the start of their presence intervals.
     elements: Vec<&'e Element>,
-    /// The positions at which a value begins or ceases to be inside.
+    /// The sorted endpoints of all presence intervals.
     moments: Vec<u64>,
-    /// Of each value, in places among the moments.
+    /// Each value's presence interval, as indexes into `moments`.
     inside: Vec<(usize, usize)>,
-    /// How many values must be inside, from moment to moment.
+    /// The number of values that must be present between consecutive endpoints.
     cover: RangeCountTree,
-    /// When those were invoked whose push may not yet be first.
+    /// The invocations of the pushes that cannot be first yet.
     pushes: MinimumTree,
-    /// When those complete whose pop may not yet be last, turned round.
+    /// The completions of the pops that cannot be last yet, complemented so that the minimum is the latest.
     pops: MinimumTree,
-    /// For each value: may its push be first, may its pop be last.
+    /// For each value: whether its push can be first, and whether its pop can be last.
     outer: Vec<(bool, bool)>,
-    /// Values for which both hold.
+    /// The values that can be at the bottom.
     candidates: BTreeSet<usize>,
     alive: Vec<bool>,
 }
@@ -108,17 +108,17 @@ impl<'e> Peeling<'e> {
         }
     }
 
-    /// The values of a part in which none can be at the bottom.
+    /// Eliminates values. If a part has no value that can be at the bottom, returns that part's values.
     fn run(mut self, budget: Option<&Budget>) -> Result<Option<Vec<Element>>, BudgetSpent> {
         let mut parts = Vec::new();
         self.split(0, self.moments.len(), &mut parts);
         let mut peeled = 0;
         while let Some((from, to)) = parts.pop() {
             peeled += 1;
-            if peeled % BETWEEN_CLOCK_READINGS == 0 && budget.is_some_and(Budget::expired) {
+            if peeled % DEADLINE_CHECK_INTERVAL == 0 && budget.is_some_and(Budget::expired) {
                 return Err(BudgetSpent);
             }
-            // The values of a part are those that begin to be inside in it.
+            // A value belongs to the part in which its presence interval starts.
             let low = self.inside.partition_point(|&(begins, _)| begins < from);
             let high = self.inside.partition_point(|&(begins, _)| begins < to);
             while let Some(value) = self.pushes.below(low, high, self.moments[from]) {
@@ -152,7 +152,7 @@ impl<'e> Peeling<'e> {
         }
     }
 
-    /// The parts between two moments: stretches in which at every instant some value must be inside.
+    /// Adds the parts within `from..to`: the maximal intervals in which the stack cannot be empty.
     fn split(&self, from: usize, to: usize, parts: &mut Vec<(usize, usize)>) {
         let mut at = from;
         while let Some(begins) = self.cover.find(at, to, false) {
@@ -163,10 +163,10 @@ impl<'e> Peeling<'e> {
     }
 }
 
-/// A tree of counts over time that grow and shrink by stretches.
+/// A segment tree of counts with range updates.
 struct RangeCountTree {
     leaves: usize,
-    /// Per node: the least and the greatest count below it, without what its ancestors add, and what it adds.
+    /// Per node: the subtree's minimum and maximum, excluding its ancestors' increments, and its own increment.
     nodes: Vec<(i64, i64, i64)>,
 }
 
@@ -205,7 +205,7 @@ impl RangeCountTree {
         self.nodes[node] = (left.0.min(right.0) + adds, left.1.max(right.1) + adds, adds);
     }
 
-    /// The first place whose count is zero, or is not.
+    /// The first index in `from..to` whose count is zero if `zero`, and nonzero otherwise.
     fn find(&self, from: usize, to: usize, zero: bool) -> Option<usize> {
         self.find_below(1, (0, self.leaves), (from, to), 0, zero)
     }
@@ -237,7 +237,7 @@ impl RangeCountTree {
     }
 }
 
-/// A tree of numbers in which one below a limit is found quickly.
+/// A segment tree of minima, for finding an entry below a limit.
 struct MinimumTree {
     leaves: usize,
     nodes: Vec<u64>,
@@ -265,7 +265,7 @@ impl MinimumTree {
         }
     }
 
-    /// A place between `from` and `to` whose number is below the limit.
+    /// The first index in `from..to` whose entry is below `limit`.
     fn below(&self, from: usize, to: usize, limit: u64) -> Option<usize> {
         self.find(1, (0, self.leaves), (from, to), limit)
     }

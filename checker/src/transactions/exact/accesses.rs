@@ -47,7 +47,7 @@ pub(in super::super) struct Accesses {
 }
 
 impl Accesses {
-    /// Assumes that no read alone violates read committed.
+    /// Requires that no single-read anomaly violates read committed.
     pub(in super::super) fn of(
         transactions: &Transactions,
         writers: &Writers,
@@ -67,7 +67,7 @@ impl Accesses {
         let mut own_values = vec![NONE; writers.values()];
         let mut own_resets = vec![NONE; transactions.keys.len()];
         for (number, frame) in (0..).zip(&transactions.frames) {
-            // A transaction of unknown outcome that nobody needs can be placed last, where it has no effect.
+            // An indeterminate transaction that no read depends on can be ordered last, where it has no effect.
             let may_be_read = |step: &MicroOp| {
                 matches!(*step, MicroOp::Write { key, value }
                     if writers.shared_sources(key, transactions.version_of(key, value)).is_some())

@@ -6,7 +6,7 @@ use super::accesses::Source;
 use super::problem::Problem;
 use super::sequence::Sequence;
 
-/// The most entries of all clocks together. With more sessions than that allows, the search is used.
+/// The maximum total size of all clocks. Beyond it, visibility is found by a search.
 const MAX_ENTRIES: usize = 1 << 24;
 
 pub(super) struct Clocks {

@@ -43,11 +43,11 @@ pub(super) struct Input<'a> {
 
 #[derive(Clone, Debug)]
 pub(super) enum Decision {
-    /// With a serial order, if the level is serializable.
+    /// The level holds. Contains a serial order if the level is serializable.
     Holds(Vec<u32>),
-    /// With all transactions, those nearest to the contradiction first.
+    /// The level is violated. Contains all transactions, those nearest to the contradiction first.
     Refuted(Vec<u32>),
-    /// With the reason.
+    /// Undecided, with the reason.
     Open(String),
 }
 
@@ -73,7 +73,7 @@ impl<'a> Effort<'a> {
         }
     }
 
-    /// The steps for a level that nobody asked about.
+    /// The step limit of a brief search, as used for levels that were not requested.
     pub(super) fn brief(accesses: &Accesses) -> u64 {
         200_000 + 100 * accesses.size() as u64
     }
@@ -102,13 +102,13 @@ pub(super) fn guess_ranks(transactions: &Transactions) -> Vec<u32> {
     let mut lengths: BTreeMap<u64, u64> = BTreeMap::new();
     sessions().for_each(|run| *lengths.entry(run[0].process).or_default() += run.len() as u64);
     if sessions().count() == lengths.len() && frames.iter().all(|frame| frame.invoked.is_none()) {
-        // The file lists one session after the other. They probably ran side by side.
+        // The file lists one session after the other, but they probably ran concurrently.
         let shares =
             sessions().flat_map(|run| (1..=run.len() as u64).map(|at| (at << 32) / run.len() as u64));
         let shares: Vec<u64> = shares.collect();
         guess.sort_by_key(|&number| shares[number as usize]);
     }
-    // Transactions with a version from the store swap places among themselves.
+    // Sort the transactions that have a store version within the positions that they occupy.
     let version = |&number: &u32| frames[number as usize].version;
     let mut versioned: Vec<u32> = guess
         .iter()
@@ -138,7 +138,7 @@ fn solve(problem: &Problem, effort: &mut Effort) -> Result<Option<Solution>, Spe
     solver.solve(&mut rules, effort).map(Some)
 }
 
-/// Decides a level. No read alone may violate it.
+/// Decides a level. Requires that no single-read anomaly violates it.
 pub(super) fn decide(input: &Input, level: IsolationLevel, effort: &mut Effort) -> Decision {
     let everything = Selection {
         transactions: input.accesses.included.clone(),

@@ -26,7 +26,7 @@ pub(super) struct LocalRead {
     pub index: u32,
     pub key: u32,
     pub source: Source,
-    /// In a list: how many of the key's writers it shows.
+    /// For a list, the number of the key's writers that the read observed.
     pub shown: u32,
 }
 

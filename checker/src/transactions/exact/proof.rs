@@ -174,7 +174,7 @@ impl<'a> Derivation<'a> {
         None
     }
 
-    /// Why a read may not miss a writer.
+    /// The path of facts that makes `writer` visible to the read.
     fn find_visibility(
         &self,
         writer: u32,

@@ -261,7 +261,7 @@ impl<'a> Rules<'a> {
         None
     }
 
-    /// Adds the transactions that are directly visible to one, with the step from which they are.
+    /// Adds the transactions directly visible to `member`, each with the first step that must see it.
     fn add_observed(&self, member: u32, floor: u64, order: &Sequence, found: &mut Vec<(u32, u32, bool)>) {
         let problem = self.problem;
         let rule = problem.level.rule;
@@ -294,7 +294,7 @@ impl<'a> Rules<'a> {
         found.extend(earlier.take(depth).map(|earlier| (earlier, 0, false)));
     }
 
-    /// The opposites of the overwrites on the path from a node to the reader.
+    /// The negations of the chosen ww edges on the path from a node to the reader.
     fn reverse_choices_from(&self, node: u32) -> impl Iterator<Item = Literal> {
         let next = |&node: &u32| Some(self.reached[node as usize].1).filter(|&next| next != NONE);
         std::iter::successors(Some(node), next).filter_map(|node| {

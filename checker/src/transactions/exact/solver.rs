@@ -30,7 +30,7 @@ pub(super) trait Constraints {
 
 pub(super) enum Solution {
     Order(Sequence),
-    /// There is none. The last conflict was at these nodes, in this order.
+    /// No order exists. Contains the nodes of the last conflict and the order at that time.
     Conflict(Vec<u32>, Sequence),
 }
 
@@ -54,7 +54,7 @@ enum Probe {
 /// How a search reached a node.
 #[derive(Clone, Copy, Default)]
 struct Visit {
-    /// The number of the probe, twice, plus the direction.
+    /// Twice the probe number, plus the direction.
     stamp: u64,
     from: u32,
     choice: u32,
