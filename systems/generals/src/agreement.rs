@@ -122,7 +122,7 @@ impl Agreement {
         }
     }
 
-    /// The number of this agreement in its war: there was one before it.
+    /// The instance number. It is 2 so that traitors have an earlier instance to replay.
     fn instance(&self) -> u32 {
         2
     }
@@ -150,8 +150,8 @@ impl Agreement {
     }
 
     /// Runs the agreement with traitors that repeat recorded messages.
-    pub fn replay_lies(&self, speech: &TraitorMessages) -> (AgreementOutcome, TraitorMessages) {
-        match speech {
+    pub fn replay_lies(&self, recorded: &TraitorMessages) -> (AgreementOutcome, TraitorMessages) {
+        match recorded {
             TraitorMessages::Oral(script) => self.run_oral(&mut ScriptedTraitors(script.clone())),
             TraitorMessages::Signed(script) => self.run_signed(&mut ScriptedTraitors(script.clone())),
         }
@@ -176,13 +176,13 @@ impl Agreement {
             (*me, oral)
         };
         let mut generals = nodes.iter().map(general).collect();
-        let talk = rounds::run_rounds(&mut generals, self.rounds(), &self.traitors, traitors);
+        let transcript = rounds::run_rounds(&mut generals, self.rounds(), &self.traitors, traitors);
         let through = |message: &oral::Message| {
             let before = message.path.split_last().map(|(_, before)| before);
             (before.unwrap_or_default().to_vec(), message.order)
         };
-        let outcome = self.check(&generals, &talk, through);
-        (outcome, TraitorMessages::Oral(talk.script))
+        let outcome = self.check(&generals, &transcript, through);
+        (outcome, TraitorMessages::Oral(transcript.script))
     }
 
     fn run_signed(
@@ -198,20 +198,20 @@ impl Agreement {
             (*me, signed)
         };
         let mut generals = nodes.iter().map(general).collect();
-        let talk = rounds::run_rounds(&mut generals, self.rounds(), &self.traitors, traitors);
+        let transcript = rounds::run_rounds(&mut generals, self.rounds(), &self.traitors, traitors);
         let through = |message: &signed::Message| {
             let signers: Vec<Node> = message.chain.iter().map(|signature| signature.signer).collect();
             let before = signers.split_last().map(|(_, before)| before.to_vec());
             (before.unwrap_or_default(), message.order)
         };
-        let outcome = self.check(&generals, &talk, through);
-        (outcome, TraitorMessages::Signed(talk.script))
+        let outcome = self.check(&generals, &transcript, through);
+        (outcome, TraitorMessages::Signed(transcript.script))
     }
 
     fn check<G: General>(
         &self,
         generals: &BTreeMap<Node, G>,
-        talk: &RoundsResult<G::Message>,
+        transcript: &RoundsResult<G::Message>,
         through: impl Fn(&G::Message) -> (Vec<Node>, Order),
     ) -> AgreementOutcome {
         let loyal = |node: &Node| !self.traitors.contains(node);
@@ -221,8 +221,8 @@ impl Agreement {
             .map(|(node, general)| (*node, general.decide()))
             .collect();
         let mut told: Vec<ReportedMessage> = Vec::new();
-        let kept = talk.withheld.iter().map(|said| (said, false));
-        for (said, heard) in talk.said.iter().map(|said| (said, true)).chain(kept) {
+        let kept = transcript.withheld.iter().map(|said| (said, false));
+        for (said, heard) in transcript.said.iter().map(|said| (said, true)).chain(kept) {
             let (through, order) = through(&said.message);
             // A changed order shows as such; only real silence counts as withheld.
             let another = |other: &ReportedMessage| {
@@ -245,7 +245,11 @@ impl Agreement {
             });
         }
         told.sort_by_key(|told| (told.round, told.from, told.through.clone(), told.to));
-        let messages = talk.said.iter().filter(|said| loyal(&said.slot.from)).count() as u64;
+        let messages = transcript
+            .said
+            .iter()
+            .filter(|said| loyal(&said.slot.from))
+            .count() as u64;
         let mut broken = Vec::new();
         let decided: BTreeSet<Order> = decisions.values().copied().flatten().collect();
         if decided.len() > 1 {
@@ -268,8 +272,8 @@ impl Agreement {
         }
     }
 
-    /// Whether loyal generals sent what the protocol has them send: exactly so many oral messages, whatever traitors do,
-    /// and of signed ones each order at most once to everyone.
+    /// Whether loyal generals sent the specified number of messages. For oral messages it is exact, whatever traitors
+    /// do. For signed ones it is an upper bound: each order at most once to each general.
     fn is_economical(&self, messages: u64) -> bool {
         let loyal = |node: &Node| !self.traitors.contains(node);
         let lieutenants = self

@@ -125,10 +125,14 @@ impl Campaign {
         while tally.agreements < self.agreements && !stop() {
             let traitors = &sets[rng.random_range(0..sets.len())];
             let order = Order::BOTH[rng.random_range(0..2)];
-            let drawn = [Node(rng.random_range(1..=self.generals))];
+            let random_commander = [Node(rng.random_range(1..=self.generals))];
             let strategy = strategies[rng.random_range(0..strategies.len())];
             let seed = rng.random();
-            for &commander in if self.vector { &commanders[..] } else { &drawn } {
+            for &commander in if self.vector {
+                &commanders[..]
+            } else {
+                &random_commander
+            } {
                 // In a vector each general has an opinion of his own.
                 let order = if self.vector {
                     Order::BOTH[rng.random_range(0..2)]
@@ -195,11 +199,11 @@ impl AgreementTally {
         self.failed += u64::from(!outcome.broken.is_empty());
         let divides =
             strategy == Some(Strategy::SplitHalf) && agreement.traitors.contains(&agreement.commander);
-        let tells_more = match &self.example {
+        let is_better_example = match &self.example {
             None => true,
             Some(held) => divides && held.strategy != strategy,
         };
-        if outcome.broken.is_empty() && tells_more {
+        if outcome.broken.is_empty() && is_better_example {
             self.example = Some(CleanAgreement {
                 agreement: agreement.clone(),
                 strategy,
@@ -237,24 +241,24 @@ fn count_lies(outcome: &AgreementOutcome) -> u64 {
 }
 
 impl Counterexample {
-    /// Fewer traitors are a smaller story than fewer lies.
+    /// Ranks counterexamples by their number of traitors, then of false messages.
     fn size(&self) -> (usize, u64) {
         (self.agreement.traitors.len(), count_lies(&self.outcome))
     }
 
-    /// Lets the traitors be honest wherever the promise is broken all the same.
+    /// Replaces false messages by honest ones as long as the condition is still violated.
     fn shrink(&mut self) {
-        let Some(mut speech) = self.traitor_messages() else {
+        let Some(mut recorded) = self.traitor_messages() else {
             return;
         };
         loop {
-            let slots: Vec<MessageSlot> = match &speech {
+            let slots: Vec<MessageSlot> = match &recorded {
                 TraitorMessages::Oral(script) => script.keys().copied().collect(),
                 TraitorMessages::Signed(script) => script.keys().copied().collect(),
             };
             let before = count_lies(&self.outcome);
             for slot in slots {
-                let mut fewer = speech.clone();
+                let mut fewer = recorded.clone();
                 match &mut fewer {
                     TraitorMessages::Oral(script) => drop(script.remove(&slot)),
                     TraitorMessages::Signed(script) => drop(script.remove(&slot)),
@@ -264,7 +268,7 @@ impl Counterexample {
                     && count_lies(&outcome) <= count_lies(&self.outcome)
                 {
                     self.outcome = outcome;
-                    speech = fewer;
+                    recorded = fewer;
                 }
             }
             if count_lies(&self.outcome) == before {
@@ -280,9 +284,9 @@ impl Counterexample {
             None => {
                 let mut next = Some(Exhaustive::default());
                 while let Some(mut traitors) = next {
-                    let (outcome, speech) = self.agreement.run_enumerated(&mut traitors);
+                    let (outcome, recorded) = self.agreement.run_enumerated(&mut traitors);
                     if outcome.told == self.outcome.told {
-                        return Some(speech);
+                        return Some(recorded);
                     }
                     next = traitors.advance();
                 }

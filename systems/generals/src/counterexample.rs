@@ -8,7 +8,7 @@ use crate::agreement::{Agreement, AgreementOutcome, Condition, ReportedMessage};
 use crate::campaign::Counterexample;
 use crate::order::Order;
 
-/// The most lines about messages; what is left out is counted.
+/// The maximum number of lines about messages. Omitted lines are counted.
 const MAX_LINES: usize = 14;
 
 impl Counterexample {
@@ -106,8 +106,7 @@ fn names(nodes: impl IntoIterator<Item = Node>) -> String {
     }
 }
 
-/// What was said, one line for each speaker, order and claim, and whether the rest follows from it: the commander's orders
-/// and lies do.
+/// One line per sender, order and path, with a flag for the essential lines: the commander's orders and false messages.
 fn describe_messages(told: &[ReportedMessage]) -> Vec<(String, bool)> {
     type Speech<'a> = (usize, Node, &'a [Node], Option<Order>, bool);
     let mut lines: Vec<(Speech<'_>, Vec<Node>)> = Vec::new();
@@ -135,7 +134,7 @@ fn describe_messages(told: &[ReportedMessage]) -> Vec<(String, bool)> {
             None => format!("{from} does not relay {}'s order to {to}", through[0]),
             Some(order) => format!("{from} tells {to}{whose} to {order}"),
         };
-        // Two orders of a commander show for themselves which one is false.
+        // A commander's conflicting orders are evident without a marker.
         let marked = lie && order.is_some() && !through.is_empty();
         let mark = if marked { ", which is a lie" } else { "" };
         (format!("Round {round}: {line}{mark}."), lie || through.is_empty())

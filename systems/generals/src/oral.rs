@@ -35,10 +35,10 @@ pub struct OralGeneral {
     me: Node,
     generals: Vec<Node>,
     commander: Node,
-    /// The commander's own order; what a lieutenant would do if it were for him.
+    /// The commander's order, or a lieutenant's own preference.
     opinion: Order,
     rounds: usize,
-    /// The orders heard on each path, as they came.
+    /// The orders received on each path, in order of arrival.
     heard: BTreeMap<Path, Vec<Order>>,
     rules: Rules,
 }
@@ -64,7 +64,7 @@ impl OralGeneral {
         }
     }
 
-    /// Everyone to whom a value with this path can still be told.
+    /// The generals to which a value with this path can be relayed.
     fn receivers_for<'a>(&'a self, path: &'a [Node]) -> impl Iterator<Item = Node> + 'a {
         self.generals
             .iter()
@@ -72,7 +72,7 @@ impl OralGeneral {
             .filter(move |node| *node != self.me && !path.contains(node))
     }
 
-    /// All paths of this length on which something can reach me.
+    /// All paths of this length on which this general can receive an order.
     fn paths_to_me(&self, length: usize) -> Vec<Path> {
         let mut paths = vec![vec![self.commander]];
         for _ in 1..length {
@@ -87,7 +87,7 @@ impl OralGeneral {
         paths
     }
 
-    /// The order that was heard on a path: the first that came counts, and silence means the default.
+    /// The first order received on a path, or the default if there was none.
     fn order_on_path(&self, path: &[Node]) -> Order {
         let heard = self.heard.get(path).map(Vec::as_slice).unwrap_or_default();
         let counts = if self.rules.err(Mutation::LastValueWins) {
@@ -98,7 +98,7 @@ impl OralGeneral {
         counts.copied().unwrap_or_default()
     }
 
-    /// What the instance that this path leads to comes to, as I see it.
+    /// This general's result for the instance that the path identifies.
     fn outcome_of_path(&self, path: &[Node]) -> Order {
         let own = self.order_on_path(path);
         let innermost = path.len() + 1 == self.rounds;

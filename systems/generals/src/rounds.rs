@@ -71,9 +71,9 @@ pub fn run_rounds<G: General>(
     generals: &mut BTreeMap<Node, G>,
     rounds: usize,
     traitors: &BTreeSet<Node>,
-    tongue: &mut dyn Traitors<G::Message>,
+    strategy: &mut dyn Traitors<G::Message>,
 ) -> RoundsResult<G::Message> {
-    let mut talk = RoundsResult {
+    let mut transcript = RoundsResult {
         said: Vec::new(),
         withheld: Vec::new(),
         script: BTreeMap::new(),
@@ -91,13 +91,13 @@ pub fn run_rounds<G: General>(
                 }
             }
         }
-        // Traitors are heard first: the worst order that a network can choose.
+        // Deliver the traitors' messages first, which is the worst case.
         for &from in traitors {
             for &to in nodes.iter().filter(|to| **to != from) {
                 let slot = MessageSlot { round, from, to };
                 let honest = spoken.remove(&slot).unwrap_or_default();
-                let told = tongue.say(slot, &honest);
-                record(&mut talk, slot, &honest, &told);
+                let told = strategy.say(slot, &honest);
+                record(&mut transcript, slot, &honest, &told);
                 for message in told {
                     deliver(generals, slot, message);
                 }
@@ -105,7 +105,7 @@ pub fn run_rounds<G: General>(
         }
         for (slot, messages) in spoken {
             for message in messages {
-                talk.said.push(DeliveredMessage {
+                transcript.said.push(DeliveredMessage {
                     slot,
                     message: message.clone(),
                     lie: false,
@@ -114,7 +114,7 @@ pub fn run_rounds<G: General>(
             }
         }
     }
-    talk
+    transcript
 }
 
 fn deliver<G: General>(generals: &mut BTreeMap<Node, G>, slot: MessageSlot, message: G::Message) {
@@ -123,19 +123,26 @@ fn deliver<G: General>(generals: &mut BTreeMap<Node, G>, slot: MessageSlot, mess
     }
 }
 
-fn record<M: Clone + PartialEq>(talk: &mut RoundsResult<M>, slot: MessageSlot, honest: &[M], told: &[M]) {
+fn record<M: Clone + PartialEq>(
+    transcript: &mut RoundsResult<M>,
+    slot: MessageSlot,
+    honest: &[M],
+    told: &[M],
+) {
     let said = |message: &M, lie| DeliveredMessage {
         slot,
         message: message.clone(),
         lie,
     };
-    talk.said.extend(
+    transcript.said.extend(
         told.iter()
             .map(|message| said(message, !honest.contains(message))),
     );
     let kept = honest.iter().filter(|message| !told.contains(message));
-    talk.withheld.extend(kept.map(|message| said(message, true)));
-    talk.script.insert(slot, told.to_vec());
+    transcript
+        .withheld
+        .extend(kept.map(|message| said(message, true)));
+    transcript.script.insert(slot, told.to_vec());
 }
 
 /// Traitors that send the scripted messages, and are honest where the script has no entry.

@@ -59,7 +59,7 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// Whether this mistake is made.
+    /// Whether this mutation is active.
     pub(crate) fn err(self, mutation: Mutation) -> bool {
         self.mutation == Some(mutation)
     }
@@ -73,7 +73,8 @@ impl Rules {
         }
     }
 
-    /// Whether a relayed value counts: it comes in its round, from the last one on its path, and no general has it twice.
+    /// Whether a relayed value is valid: it arrives in its round, from the last general on its path, and no general
+    /// occurs twice.
     pub(crate) fn accepts_path(self, path: &[Node], round: usize, from: Node, me: Node) -> bool {
         let distinct = path.iter().collect::<BTreeSet<_>>().len() == path.len();
         let in_its_round = path.len() == round || (self.err(Mutation::OmLateAccepted) && path.len() < round);
@@ -81,8 +82,7 @@ impl Rules {
         distinct && in_its_round && from_its_sender && !path.contains(&me)
     }
 
-    /// The result of an instance: the majority of what its commander said to me and of what the others say that he said
-    /// to them; the default where it is even.
+    /// The result of an instance: the majority of the direct order and the relayed ones, or the default for a tie.
     pub(crate) fn vote(self, own: Order, relayed: &[Order]) -> Order {
         let mine = (!self.err(Mutation::OwnValueExcluded)).then_some(own);
         let tie = if self.err(Mutation::TieKeepsOwn) {
@@ -93,7 +93,7 @@ impl Rules {
         majority(mine.into_iter().chain(relayed.iter().copied())).unwrap_or(tie)
     }
 
-    /// The decision on a set of signed orders: the only one, or the default. `heard` has them as they came.
+    /// The decision on a set of signed orders: the only one, or the default. `heard` is in order of arrival.
     pub(crate) fn choice(self, heard: &[Order]) -> Order {
         match heard {
             [only] => *only,

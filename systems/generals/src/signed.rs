@@ -85,7 +85,7 @@ impl Message {
         self
     }
 
-    /// Whether all signatures are of whom they claim to be, on this order in this instance.
+    /// Verifies every signature against this order and instance.
     fn signatures_are_valid(&self, war: u64) -> bool {
         self.chain.iter().enumerate().all(|(place, signature)| {
             let seal = SigningKey::of(signature.signer, war);
@@ -104,7 +104,7 @@ pub struct SignedGeneral {
     instance: u32,
     war: u64,
     rounds: usize,
-    /// The orders that he knows, as they came.
+    /// The distinct orders received, in order of arrival.
     heard: Vec<Order>,
     /// The messages to relay in the next round.
     relays: Vec<Message>,

@@ -205,7 +205,7 @@ impl FromStr for Strategy {
     /// Reads a strategy's name.
     ///
     /// # Errors
-    /// If there is no such strategy, with those that there are.
+    /// If the strategy is unknown; the error lists the valid names.
     fn from_str(name: &str) -> Result<Self, String> {
         let found = Self::ALL.iter().find(|row| row.1 == name);
         found.map(|row| row.0).ok_or_else(|| {
@@ -228,7 +228,7 @@ pub struct Liars<'a> {
     pub(crate) order: Order,
     pub(crate) traitors: &'a BTreeSet<Node>,
     pub(crate) rounds: usize,
-    /// The agreement's number and the war's secret, for signatures.
+    /// The instance number and, below, the secret from which signing keys are derived.
     pub(crate) instance: u32,
     pub(crate) war: u64,
     pub(crate) rng: ChaCha8Rng,
@@ -313,7 +313,7 @@ impl Traitors<oral::Message> for OralLiars<'_> {
     }
 }
 
-/// The opposite of the order, on paths that end with somebody else.
+/// Messages with the opposite order, on paths that name another general as the sender.
 fn forged_relays(liars: &Liars<'_>, slot: MessageSlot, honest: &[oral::Message]) -> Vec<oral::Message> {
     let order = liars.order.opposite();
     if slot.round == 1 && slot.from != liars.commander && slot.to != liars.commander {
@@ -361,7 +361,7 @@ impl SignedLiars<'_> {
         signers.into_iter().fold(blank, sign)
     }
 
-    /// What a traitor makes of a message of his: the commander signs another order, anybody else can only spoil it.
+    /// Changes a message's order. The commander can sign the new order; any other traitor invalidates the signatures.
     pub(crate) fn with_order(
         &self,
         slot: MessageSlot,
@@ -380,7 +380,8 @@ impl SignedLiars<'_> {
         }
     }
 
-    /// Now and then, an order with a drawn chain of traitors' signatures; half of these chains are as long as is due.
+    /// With probability 1/4, an order with a random chain of traitors' signatures. At least half of the chains have the
+    /// right length for the round.
     fn draw_order(&mut self, slot: MessageSlot) -> Option<signed::Message> {
         let traitors: Vec<Node> = self.liars.traitors.iter().copied().collect();
         let rng = &mut self.liars.rng;
@@ -411,7 +412,7 @@ impl SignedLiars<'_> {
                 (Some(slot.to) == liars.victim()).then(|| self.order_by(instance, second, [commander]))
             }
             Withhold | AfterTheEnd | ChainPadding => {
-                // One of them speaks: the last.
+                // Only the last traitor sends.
                 let speaks = liars.traitors.last() == Some(&slot.from);
                 if !commands || !last || !speaks || Some(slot.to) != liars.victim() {
                     return None;
@@ -436,7 +437,7 @@ impl SignedLiars<'_> {
                 .filter(|message| message.chain.len() == round)
             }
             Collude | Usurp if slot.from != commander => {
-                // They sign together; the commander first, if he is one of them and they do not usurp his place.
+                // The traitors sign together. A traitorous commander signs first, except under `Usurp`.
                 let signs = commands && liars.strategy == Collude;
                 let others = accomplices.filter(|node| *node != slot.from);
                 let before = signs.then_some(commander).into_iter().chain(others);

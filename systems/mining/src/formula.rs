@@ -39,7 +39,7 @@ pub fn exact(share: f64, confirmations: u32) -> f64 {
     1.0 - fails
 }
 
-/// The chance that he ever makes up for so many blocks: the gambler's ruin.
+/// The probability that the attacker ever catches up from `blocks` behind (gambler's ruin).
 fn catches_up(share: f64, blocks: u32) -> f64 {
     (share / (1.0 - share)).powi(blocks as i32)
 }
@@ -55,7 +55,7 @@ mod tests {
         assert!(close(nakamoto(0.1, 1), 0.204_587_3));
         assert!(close(nakamoto(0.1, 5), 0.000_913_7));
         assert!(close(nakamoto(0.3, 5), 0.177_352_3));
-        // One confirmation: he finds the next block too (q), or makes up for one that he lacks (p · q/p).
+        // One confirmation: the attacker finds the next block too (q), or catches up from one behind (p · q/p).
         assert!(close(exact(0.1, 1), 0.2));
         // Rosenfeld's table 1.
         assert!((exact(0.1, 6) - 0.000_59).abs() < 5e-6);

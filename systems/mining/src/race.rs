@@ -11,11 +11,11 @@ pub const CONFIRMATIONS: usize = 6;
 /// Honest miners, all equally strong. The merchant trusts the first one.
 const MINERS: usize = 10;
 
-/// An attacker who is so many blocks behind gives up: he would catch up less than once in ten million races with 45 % of
-/// the power.
+/// The deficit at which the attacker gives up. With 45 % of the hash power, he would catch up in less than one of ten
+/// million races.
 const MAX_DEFICIT: u32 = 81;
 
-/// The most blocks of any race: near one half of the power nobody would ever give up.
+/// Bounds a race, since an attacker with about half of the hash power might never give up.
 const MAX_BLOCKS: u32 = 100_000;
 
 /// The network between the honest miners. The attacker has no delays.
@@ -37,7 +37,7 @@ impl Network {
     };
 }
 
-/// The longest chain that an honest miner knows. All have the payment but those that build on the attacker's secret block.
+/// The longest chain that an honest miner knows. It contains the payment unless it extends the attacker's secret block.
 #[derive(Clone, Copy, Debug)]
 struct ChainTip {
     height: u32,
@@ -54,7 +54,7 @@ struct BlockArrival {
 struct Race<'n> {
     network: &'n Network,
     tips: [ChainTip; MINERS],
-    /// For each half of the miners, the next to arrive first.
+    /// The blocks in flight to each half of the miners, in order of arrival.
     under_way: [VecDeque<BlockArrival>; 2],
     /// The longest chain without the payment; the attacker knows of every block.
     against: u32,
@@ -94,7 +94,7 @@ pub fn race(network: &Network, share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFI
         race.deliver(now);
         if rng.random::<f64>() < share {
             race.against += 1;
-            // What he found while the network was parted he has shown at once.
+            // During a partition, the attacker publishes each block immediately.
             race.reveal_chain(now);
         } else {
             race.on_honest_block(rng.random_range(0..MINERS), now);
@@ -129,13 +129,13 @@ pub fn punctual_race(share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFIRMATIONS] 
 }
 
 impl Race<'_> {
-    fn is_parted(&self, now: f64) -> bool {
+    fn is_partitioned(&self, now: f64) -> bool {
         now < self.network.partition
     }
 
-    /// While the network is parted, the attacker shows his chain to those whom the merchant does not hear.
+    /// During a partition, sends the attacker's chain to the half that the merchant cannot reach.
     fn reveal_chain(&mut self, now: f64) {
-        if self.is_parted(now) {
+        if self.is_partitioned(now) {
             let tip = ChainTip {
                 height: self.against,
                 pays: false,
@@ -144,7 +144,7 @@ impl Race<'_> {
         }
     }
 
-    /// Half of the miners hear of a chain. Each follows it if it is longer than his own.
+    /// Delivers a chain to one half of the miners. Each adopts it if it is longer than his own.
     fn deliver_chain(&mut self, half: usize, tip: ChainTip) {
         for known in &mut self.tips[half * MINERS / 2..(half + 1) * MINERS / 2] {
             if tip.height > known.height {
@@ -153,7 +153,7 @@ impl Race<'_> {
         }
     }
 
-    /// Everything that is to arrive by now does, in order.
+    /// Delivers all blocks that are due, in order.
     fn deliver(&mut self, now: f64) {
         for half in 0..2 {
             while let Some(arrival) = self.under_way[half].front().copied()
@@ -178,7 +178,7 @@ impl Race<'_> {
         };
         *longest = tip.height.max(*longest);
         let near = half_of(miner);
-        let leaves = if self.is_parted(now) {
+        let leaves = if self.is_partitioned(now) {
             self.network.partition
         } else {
             now
@@ -188,7 +188,7 @@ impl Race<'_> {
             if at <= now {
                 self.deliver_chain(half, tip);
             } else {
-                // What the partition holds back arrives after what was found later, and nearer.
+                // Keep the queue sorted: later blocks from the same side overtake those delayed by the partition.
                 let queue = &mut self.under_way[half];
                 let place = queue.partition_point(|other| other.at <= at);
                 queue.insert(place, BlockArrival { at, tip });
@@ -197,7 +197,7 @@ impl Race<'_> {
         self.accept();
     }
 
-    /// The merchant counts the blocks on his payment.
+    /// Records the confirmations that the merchant has seen.
     fn accept(&mut self) {
         let merchant = self.tips[0];
         if merchant.pays {
@@ -217,6 +217,6 @@ impl Race<'_> {
     fn is_over(&self, now: f64) -> bool {
         let hopeless = self.accepted[CONFIRMATIONS - 1] && self.paying > self.against + MAX_DEFICIT;
         let nobody_pays = self.tips.iter().all(|tip| !tip.pays);
-        !self.is_parted(now) && (hopeless || nobody_pays) || self.undone.iter().all(|undone| *undone)
+        !self.is_partitioned(now) && (hopeless || nobody_pays) || self.undone.iter().all(|undone| *undone)
     }
 }

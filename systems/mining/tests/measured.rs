@@ -1,4 +1,4 @@
-//! What is measured agrees with what can be computed, and a worse network helps the attacker.
+//! Simulated double-spend probabilities match the formulas, and a worse network helps the attacker.
 
 #[path = "../../../checker/tests/suite/size.rs"]
 mod size;
@@ -21,7 +21,7 @@ fn measure(network: &Network, share: f64, runs: u32) -> [f64; CONFIRMATIONS] {
 }
 
 #[test]
-fn without_delays_the_chance_is_the_exact_one_and_not_nakamotos() {
+fn perfect_network_matches_the_exact_formula_not_nakamotos() {
     let runs: u32 = size(4_000, 40_000);
     let mut furthest = 0.0_f64;
     for percent in [10, 25, 40] {
@@ -44,16 +44,16 @@ fn without_delays_the_chance_is_the_exact_one_and_not_nakamotos() {
 }
 
 #[test]
-fn with_punctual_honest_blocks_the_chance_is_nakamotos() {
+fn fixed_honest_block_interval_matches_nakamotos_formula() {
     let mut rng = ChaCha8Rng::seed_from_u64(30);
     for share in [0.1, 0.3, 0.45] {
         let races: Vec<_> = (0..20_000).map(|_| punctual_race(share, &mut rng)).collect();
         for index in 0..CONFIRMATIONS {
             let undone = races.iter().filter(|race| race[index]).count() as f64;
-            let chance = formula::nakamoto(share, index as u32 + 1);
-            let expected = chance * races.len() as f64;
+            let probability = formula::nakamoto(share, index as u32 + 1);
+            let expected = probability * races.len() as f64;
             assert!(
-                (undone - expected).abs() < 5.0 * (expected * (1.0 - chance)).sqrt(),
+                (undone - expected).abs() < 5.0 * (expected * (1.0 - probability)).sqrt(),
                 "{share}: {undone}, not {expected}"
             );
         }
@@ -61,7 +61,7 @@ fn with_punctual_honest_blocks_the_chance_is_nakamotos() {
 }
 
 #[test]
-fn delays_help_the_attacker_in_the_long_run_and_partitions_at_once() {
+fn delays_and_partitions_raise_the_double_spend_probability() {
     let perfect = measure(&Network::PERFECT, 0.25, 10_000);
     let delay = 0.5;
     let delayed = measure(
@@ -81,7 +81,7 @@ fn delays_help_the_attacker_in_the_long_run_and_partitions_at_once() {
         0.25,
         10_000,
     );
-    // Five standard deviations of the difference of two such measurements are 0.021 for chances of a tenth, 0.036 at most.
+    // The margins are five standard deviations of the difference: 0.021 for probabilities near 0.1, and 0.036 at most.
     assert!(delayed[5] > perfect[5] + 0.021, "{delayed:?} {perfect:?}");
     assert!(parted[2] > perfect[2] + 0.036, "{parted:?} {perfect:?}");
 }

@@ -1,4 +1,4 @@
-//! The correct protocols bear the traitors that they promise to bear, cannot bear more, and every planted bug is found.
+//! The correct protocols tolerate the specified number of traitors and no more, and every mutant is detected.
 
 use perjury_generals::mutants::MUTANTS;
 use perjury_generals::oral;
@@ -23,28 +23,28 @@ fn run(campaign: &Campaign) -> AgreementTally {
     campaign.run(&|| false)
 }
 
-fn stories(tally: &AgreementTally) -> Vec<String> {
+fn counterexamples(tally: &AgreementTally) -> Vec<String> {
     tally.broken.iter().flat_map(|broken| broken.story()).collect()
 }
 
 #[test]
-fn four_generals_bear_one_traitor_whatever_he_says() {
+fn four_generals_tolerate_one_traitor_under_exhaustive_search() {
     let tally = run(&campaign(MessageKind::Oral, 4, 1, 0));
-    assert_eq!(stories(&tally), Vec::<String>::new());
+    assert_eq!(counterexamples(&tally), Vec::<String>::new());
     // The commander has three messages, each lieutenant two; each is sent with either order or not at all.
     assert_eq!(tally.exhausted, 2 * 27 + 3 * 2 * 9);
 }
 
 #[test]
-fn signed_messages_survive_every_combination_of_lies_of_one_traitor() {
+fn signed_messages_tolerate_one_traitor_under_exhaustive_search() {
     let tally = run(&campaign(MessageKind::Signed, 4, 1, 0));
     assert_eq!((tally.exhausted, tally.failed), (2 * 125 + 3 * 2 * 25, 0));
 }
 
 #[test]
-fn exhaustive_search_fails_as_often_as_can_be_counted_by_hand() {
-    // 18 of a commander's 27 combinations tell some lieutenants to attack, and not all. With one round less, a lieutenant
-    // has nothing to say.
+fn exhaustive_search_finds_the_expected_failure_counts() {
+    // 18 of a commander's 27 combinations order some lieutenants to attack, but not all. With one round less,
+    // lieutenants send nothing.
     for (id, expected) in [
         ("B01", (36, 60)),
         ("B02", (36, 108)),
@@ -54,7 +54,7 @@ fn exhaustive_search_fails_as_often_as_can_be_counted_by_hand() {
         let mutant = MUTANTS
             .iter()
             .find(|mutant| mutant.info.id == id)
-            .expect("planted");
+            .expect("a known mutant");
         let mut campaign = campaign(MessageKind::Oral, 4, 1, 0);
         campaign.mutation = Some(mutant.mutation);
         let tally = run(&campaign);
@@ -63,27 +63,27 @@ fn exhaustive_search_fails_as_often_as_can_be_counted_by_hand() {
 }
 
 #[test]
-fn all_learn_the_same_vector_if_everybody_commands_once() {
+fn vector_mode_achieves_interactive_consistency() {
     for (messages, generals, traitors) in [(MessageKind::Oral, 4, 1), (MessageKind::Signed, 4, 2)] {
         let mut campaign = campaign(messages, generals, traitors, size(200, 2_000));
         campaign.vector = true;
         let tally = run(&campaign);
-        assert_eq!(stories(&tally), Vec::<String>::new());
+        assert_eq!(counterexamples(&tally), Vec::<String>::new());
         assert!(tally.agreements >= size(200, 2_000));
     }
 }
 
 #[test]
-fn loyal_generals_agree_wherever_there_are_enough_of_them() {
+fn loyal_generals_agree_within_the_traitor_bound() {
     let oral = [(4, 1), (5, 1), (6, 1), (7, 2), (8, 2)];
     let signed = [(3, 1), (4, 2), (5, 2), (6, 3), (7, 4)];
-    let wars = oral.map(|war| (MessageKind::Oral, war)).into_iter();
-    for (messages, (generals, traitors)) in wars.chain(signed.map(|war| (MessageKind::Signed, war))) {
+    let cases = oral.map(|case| (MessageKind::Oral, case)).into_iter();
+    for (messages, (generals, traitors)) in cases.chain(signed.map(|case| (MessageKind::Signed, case))) {
         let campaign = campaign(messages, generals, traitors, size(20, 1_000));
         assert_eq!(campaign.too_few(), None);
         let tally = run(&campaign);
         assert_eq!(
-            stories(&tally),
+            counterexamples(&tally),
             Vec::<String>::new(),
             "{messages:?}, {generals} generals, {traitors} traitors"
         );
@@ -106,7 +106,7 @@ fn one_traitor_in_three_is_too_many_for_oral_messages() {
 }
 
 #[test]
-fn the_number_of_messages_is_the_papers() {
+fn message_count_matches_the_paper() {
     assert_eq!(
         [(4, 1), (7, 2), (10, 3)].map(|(n, m)| oral::message_count(n, m)),
         [9, 156, 3_609]
@@ -114,7 +114,7 @@ fn the_number_of_messages_is_the_papers() {
 }
 
 #[test]
-fn every_planted_bug_is_found_with_the_finding_that_it_names() {
+fn every_mutant_violates_its_declared_condition() {
     for mutant in MUTANTS {
         let mut campaign = campaign(
             mutant.messages,
@@ -139,17 +139,17 @@ fn every_planted_bug_is_found_with_the_finding_that_it_names() {
 }
 
 #[test]
-fn a_story_is_short_and_ends_with_what_went_wrong() {
+fn counterexample_is_short_and_ends_with_the_violation() {
     let mut campaign = campaign(MessageKind::Oral, 3, 1, 0);
     campaign.strategies = vec![Strategy::Flip];
     let tally = run(&campaign);
-    let told = tally
+    let lines = tally
         .broken
         .first()
-        .expect("three generals cannot bear a traitor")
+        .expect("three generals cannot tolerate a traitor")
         .story();
     assert_eq!(
-        told,
+        lines,
         [
             "The commander n1 is loyal; the order is to attack. n2 is the traitor.",
             "Round 1: n1 tells n2 and n3 to attack.",

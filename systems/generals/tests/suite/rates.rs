@@ -1,4 +1,4 @@
-//! How often traitors unmask each planted bug, held against the rates of an independent model of both protocols.
+//! Compares each mutant's failure rate with that of an independent model of both protocols.
 
 use perjury_generals::exhaustive::Exhaustive;
 use perjury_generals::mutants::MUTANTS;
@@ -13,7 +13,10 @@ const EITHER: &[Condition] = &[Condition::Agreement, Condition::Obedience];
 /// The share of agreements that break one of these conditions, in per cent, over both orders and all sets of traitors. A single
 /// traitor tries every combination of lies; several try every strategy.
 fn failure_rate(id: &str, generals: u16, bears: usize, conditions: &[Condition]) -> f64 {
-    let bug = MUTANTS.iter().find(|bug| bug.info.id == id).expect("planted");
+    let bug = MUTANTS
+        .iter()
+        .find(|bug| bug.info.id == id)
+        .expect("a known mutant");
     let mut outcomes = Vec::new();
     let sets = (1..1u64 << generals).filter(|set| set.count_ones() as usize <= bears);
     for (set, order) in sets.flat_map(|set| Order::BOTH.map(|order| (set, order))) {
@@ -48,13 +51,13 @@ fn failure_rate(id: &str, generals: u16, bears: usize, conditions: &[Condition])
 }
 
 #[test]
-fn planted_bugs_fail_as_often_as_in_the_model() {
+fn mutant_failure_rates_match_the_model() {
     for (id, generals, traitors, conditions, band) in [
         ("B01", 4, 1, IC1, 59.5..60.5),
         ("B02", 4, 1, IC1, 32.5..33.5),
         ("B03", 4, 1, IC1, 21.5..22.5),
         ("B03", 4, 1, IC2, 21.5..22.5),
-        // The model has one figure for each of these three, which depends on its mix of strategies: it is the floor.
+        // For these three, the model's single figure depends on its mix of strategies, so it is only a lower bound.
         ("B04", 7, 2, EITHER, 16.0..100.0),
         ("B05", 5, 1, IC1, 6.0..100.0),
         ("B06", 7, 2, IC2, 36.0..100.0),
