@@ -7,34 +7,34 @@ use super::{Commit, Cx};
 use crate::api::MicroOp;
 
 impl Commit {
-    /// Takes in a transaction that a client wants.
+    /// Starts a client's transaction, or queues it if the scheme has no isolation.
     pub(super) fn enqueue_request(&mut self, asked: TransactionRequest, cx: &mut Cx) {
         if self.settings.isolates() {
             return self.begin_transaction(asked, None, cx);
         }
-        let patience = if self.has_broker() {
-            // Everybody's books have to be closed first.
+        let timeout = if self.has_broker() {
+            // All producers must close their books first, which takes longer.
             self.settings.request_timeout
         } else {
             self.settings.vote_timeout * 2
         };
-        self.queue.push_back((cx.now + patience, asked));
+        self.queue.push_back((cx.now + timeout, asked));
     }
 
-    /// Begins what may begin, in order.
+    /// Starts the queued transactions that can be admitted, in order.
     pub(super) fn admit_waiting(&mut self, cx: &mut Cx) {
         if self.has_broker() && self.me == self.coordinator {
             self.deliver(cx);
         }
         while let Some((_, asked)) = self.queue.front() {
             let idle = self.open.is_empty() && self.runs.is_empty() && self.announcements.is_empty();
-            let audited = self.open.values().any(|open| open.request.only_reads());
+            let read_in_progress = self.open.values().any(|open| open.request.only_reads());
             let reads = asked.only_reads();
             let closed = !reads || !self.has_broker() || self.are_books_closed(cx);
             let may = if reads {
                 idle && closed && self.state.log.is_empty() && self.has_nothing_to_deliver()
             } else {
-                !audited
+                !read_in_progress
             };
             if !may {
                 return;
@@ -48,8 +48,7 @@ impl Commit {
         }
     }
 
-    /// Gives up on those that waited too long, so that one transaction that does not come to its end holds up nobody for
-    /// long.
+    /// Fails queued requests that timed out, so that a stuck transaction cannot block others for long.
     pub(super) fn expire_queue(&mut self, cx: &mut Cx) {
         while let Some((until, _)) = self.queue.front()
             && *until <= cx.now

@@ -9,8 +9,8 @@ use crate::api::MicroOp;
 use crate::replica::NodeId;
 use crate::skeleton::rules::Gate;
 
-/// The pause before somebody is told or asked again: twice the last one, up to half of the time that a request may wait. Who is
-/// down for long would otherwise be sent everything that was decided meanwhile, again and again.
+/// The next retry interval: doubles up to half the request timeout. Without backoff, a node that stays down would be
+/// sent every pending decision over and over.
 pub(super) fn back_off(last: Duration, settings: &Settings) -> Duration {
     (last * 2).min(settings.request_timeout / 2).max(settings.retry)
 }
@@ -21,14 +21,14 @@ pub(super) struct Announcement {
     commit: bool,
     participants: usize,
     unacknowledged: BTreeMap<NodeId, Vec<MicroOp>>,
-    /// When they are told again.
+    /// When to resend it.
     at: Duration,
-    /// How long after that once more.
+    /// The current retry interval.
     pause: Duration,
 }
 
-/// Says an outcome.
-pub(super) fn send_outcome(tx: Tx, commit: bool, parts: &[MicroOp]) -> Message {
+/// Builds the commit or abort message.
+pub(super) fn outcome_message(tx: Tx, commit: bool, parts: &[MicroOp]) -> Message {
     if commit {
         Message::Commit { tx }
     } else {
@@ -38,7 +38,7 @@ pub(super) fn send_outcome(tx: Tx, commit: bool, parts: &[MicroOp]) -> Message {
 }
 
 impl Commit {
-    /// Writes a decision down, and remembers who has to know.
+    /// Logs a decision and tracks the participants that must acknowledge it.
     pub(super) fn log_decision(&mut self, tx: Tx, commit: bool, branches: &Steps, cx: &mut Cx) {
         let record = Record::Decided {
             tx,
@@ -50,22 +50,22 @@ impl Commit {
     }
 
     pub(super) fn start_announcement(&mut self, tx: Tx, commit: bool, branches: &Steps, at: Duration) {
-        let telling = Announcement {
+        let announcement = Announcement {
             commit,
             participants: branches.len(),
             unacknowledged: branches.iter().cloned().collect(),
             at,
             pause: self.settings.retry,
         };
-        self.announcements.insert(tx, telling);
+        self.announcements.insert(tx, announcement);
         self.retell_at.get_or_insert(at);
     }
 
     pub(super) fn send_decision(&self, tx: Tx, commit: bool, branches: &Steps, gate: Gate, cx: &mut Cx) {
         for (node, parts) in branches {
             match gate {
-                Gate::Durable => cx.send(*node, send_outcome(tx, commit, parts)),
-                Gate::Open => cx.send_now(*node, send_outcome(tx, commit, parts)),
+                Gate::Durable => cx.send(*node, outcome_message(tx, commit, parts)),
+                Gate::Open => cx.send_now(*node, outcome_message(tx, commit, parts)),
             }
         }
     }
@@ -77,28 +77,28 @@ impl Commit {
         if self.has_broker() && self.me != self.coordinator {
             return self.on_published(tx, cx);
         }
-        let Some(telling) = self.announcements.get_mut(&tx) else {
+        let Some(announcement) = self.announcements.get_mut(&tx) else {
             return;
         };
-        telling.unacknowledged.remove(&from);
-        let done = telling.participants - telling.unacknowledged.len();
-        if self.rules.may_forget(done, telling.participants) {
+        announcement.unacknowledged.remove(&from);
+        let done = announcement.participants - announcement.unacknowledged.len();
+        if self.rules.may_forget(done, announcement.participants) {
             self.announcements.remove(&tx);
             self.write(Record::Over(tx), cx);
             cx.trace(Trace::Forgotten { tx });
         }
     }
 
-    /// Tells those again that have not done as was decided.
+    /// Resends unacknowledged decisions.
     pub(super) fn resend_decisions(&mut self, cx: &mut Cx) {
         if self.retell_at.is_none_or(|at| at > cx.now) {
             return;
         }
-        // Thousands pile up while a participant is away: the more there are, the less often they are looked through.
+        // Thousands pile up while a participant is down, so scan less often as their number grows.
         let retry = self.settings.retry;
         let pause = back_off(retry * (self.announcements.len() / 32) as u32, &self.settings);
         self.retell_at = (!self.announcements.is_empty()).then_some(cx.now + pause);
-        let late = |(tx, telling): (&Tx, &Announcement)| (telling.at <= cx.now).then_some(*tx);
+        let late = |(tx, announcement): (&Tx, &Announcement)| (announcement.at <= cx.now).then_some(*tx);
         let late: Vec<Tx> = self.announcements.iter().filter_map(late).collect();
         for tx in late {
             if !self.rules.tells_again() {
@@ -106,11 +106,11 @@ impl Commit {
                 self.write(Record::Over(tx), cx);
                 continue;
             }
-            if let Some(telling) = self.announcements.get_mut(&tx) {
-                telling.pause = back_off(telling.pause, &self.settings);
-                telling.at = cx.now + telling.pause;
-                for (node, parts) in &telling.unacknowledged {
-                    cx.send(*node, send_outcome(tx, telling.commit, parts));
+            if let Some(announcement) = self.announcements.get_mut(&tx) {
+                announcement.pause = back_off(announcement.pause, &self.settings);
+                announcement.at = cx.now + announcement.pause;
+                for (node, parts) in &announcement.unacknowledged {
+                    cx.send(*node, outcome_message(tx, announcement.commit, parts));
                 }
             }
         }

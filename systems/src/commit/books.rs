@@ -8,15 +8,15 @@ use super::types::{Message, Record};
 use super::{Commit, Cx};
 use crate::replica::NodeId;
 
-/// The broker wants the books closed.
+/// The broker's state for one round of closing the books.
 #[derive(Clone, Debug)]
 pub(super) struct Books {
     round: u64,
-    /// Whose are not.
+    /// The producers that have not closed yet.
     open: BTreeSet<NodeId>,
-    /// When they are asked again.
+    /// When to resend the request.
     pub(super) at: Duration,
-    /// When producers may have opened theirs by themselves, so that all have to be closed anew.
+    /// When producers may have reopened on a timeout, so that a new round is needed.
     until: Duration,
 }
 
@@ -24,28 +24,28 @@ pub(super) struct Books {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ClosedBooks {
     round: u64,
-    /// Until then; they open by themselves, so that nobody waits for a broker that is gone.
+    /// When they reopen automatically, so that a failed broker cannot block orders.
     pub(super) until: Duration,
-    /// The broker was told.
+    /// Whether `Closed` was sent.
     broker_informed: bool,
 }
 
 impl Commit {
-    /// Whether everybody's books are closed; asks for it if not.
+    /// Whether all producers have closed their books. Starts a round if none is running.
     pub(super) fn are_books_closed(&mut self, cx: &mut Cx) -> bool {
         if self.open.is_empty() && !self.books_hold(cx.now) {
             self.open_books(cx);
         }
         if self.books.is_none() {
             self.number += 1;
-            // Later lives of the broker have greater ones.
+            // Round numbers increase across restarts of the broker.
             let round = (self.state.life << 32) + self.number;
             self.books = Some(Books {
                 round,
                 open: self.participants.iter().copied().collect(),
                 at: cx.now,
-                // Somewhat less than the producers wait, whose clocks may run faster.
-                until: cx.now + self.books_last() * 3 / 4,
+                // Shorter than the producers' timeout, since their clocks may run faster.
+                until: cx.now + self.close_duration() * 3 / 4,
             });
             self.ask_to_close(cx);
         }
@@ -58,7 +58,7 @@ impl Commit {
     }
 
     /// How long books stay closed.
-    fn books_last(&self) -> Duration {
+    fn close_duration(&self) -> Duration {
         self.settings.request_timeout.max(self.settings.vote_timeout * 4)
     }
 
@@ -71,7 +71,7 @@ impl Commit {
         }
     }
 
-    /// Nobody waits for closed books any more.
+    /// Ends the round and lets the producers accept orders again.
     pub(super) fn open_books(&mut self, cx: &mut Cx) {
         if let Some(books) = self.books.take() {
             for node in self.participants.iter() {
@@ -86,12 +86,12 @@ impl Commit {
         }
     }
 
-    /// A producer takes no new orders. It never closes twice for one round, not after a restart either: it may have taken
-    /// orders in between.
+    /// Stops accepting orders. A producer never closes twice in one round, even across a restart, because it may have
+    /// accepted orders in between.
     pub(super) fn on_close(&mut self, round: u64, cx: &mut Cx) {
         if round > self.state.last_closed {
             self.write(Record::Closed(round), cx);
-            let until = cx.now + self.books_last();
+            let until = cx.now + self.close_duration();
             self.closed = Some(ClosedBooks {
                 round,
                 until,
@@ -102,7 +102,7 @@ impl Commit {
         }
     }
 
-    /// Tells the broker once nothing is under way here, and opens the books when that has taken too long.
+    /// Notifies the broker once no orders or events are pending, and reopens the books on a timeout.
     pub(super) fn keep_books(&mut self, cx: &mut Cx) {
         self.closed = self.closed.filter(|closed| closed.until > cx.now);
         if let Some(closed) = self.closed.filter(|closed| !closed.broker_informed)

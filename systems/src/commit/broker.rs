@@ -11,7 +11,7 @@ use super::{Commit, Cx};
 use crate::replica::NodeId;
 
 impl Commit {
-    /// An event that has happened.
+    /// Stores and delivers a committed event.
     pub(super) fn on_publish(&mut self, from: NodeId, tx: Tx, steps: Steps, cx: &mut Cx) {
         if !self.state.sagas.contains_key(&tx) {
             self.keep_event(tx, steps, cx);
@@ -33,7 +33,7 @@ impl Commit {
         self.write(Record::Saga { tx, saga }, cx);
     }
 
-    /// Begins to deliver what may be delivered: of each producer the first event, unless somebody counts everything just now.
+    /// Starts delivering each producer's oldest event, unless a read of all rows is in progress.
     pub(super) fn deliver(&mut self, cx: &mut Cx) {
         if !self.open.is_empty() {
             return;
@@ -50,7 +50,7 @@ impl Commit {
         }
     }
 
-    /// An event that may never happen: nobody sees it until its producer says that it did.
+    /// Stores a half message, which stays hidden until its producer commits.
     pub(super) fn on_half(&mut self, from: NodeId, tx: Tx, steps: Steps, cx: &mut Cx) {
         if self.state.sagas.contains_key(&tx) {
             return cx.send(from, Message::Kept { tx });
@@ -66,7 +66,7 @@ impl Commit {
         cx.send(from, Message::Kept { tx });
     }
 
-    /// The producer says what became of it.
+    /// Handles the producer's decision on a half message.
     pub(super) fn half_is_decided(&mut self, tx: Tx, commit: bool, cx: &mut Cx) {
         self.doubts.remove(&tx);
         if let Some(steps) = self.state.halves.get(&tx).cloned() {
@@ -82,7 +82,7 @@ impl Commit {
         self.deliver(cx);
     }
 
-    /// Whether events and half messages are all the business of others.
+    /// Whether no events or half messages are pending here.
     pub(super) fn has_nothing_to_deliver(&self) -> bool {
         self.state.sagas.is_empty() && self.state.halves.is_empty()
     }

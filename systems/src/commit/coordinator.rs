@@ -19,7 +19,7 @@ use crate::skeleton::rules::Gate;
 pub(super) struct TransactionRequest {
     pub(super) id: RequestId,
     pub(super) parts: Arc<[MicroOp]>,
-    /// How often it was tried, this time included.
+    /// The number of this attempt, from 1.
     pub(super) attempt: u64,
 }
 
@@ -29,11 +29,11 @@ pub(super) struct OpenTransaction {
     pub(super) request: TransactionRequest,
     /// Each participant, with its vote if it has voted.
     votes: BTreeMap<NodeId, Option<Vote>>,
-    /// What each participant is told again when it is over.
+    /// The participants, each with the micro-operations that an abort must repeat.
     pub(super) branches: Steps,
-    /// Until when votes are waited for; none once all voted yes, in 3PC.
+    /// The deadline for votes. In 3PC, `None` once all have voted yes.
     pub(super) due: Option<Duration>,
-    /// How often that was too short.
+    /// The number of vote timeouts so far.
     late: u32,
 }
 
@@ -45,14 +45,14 @@ enum Vote {
 }
 
 impl Commit {
-    /// The owner of a row: the number that its name ends in says so; without one the first participant's.
+    /// The owner of a row, chosen by the numeric suffix of its key. Keys without one belong to the first participant.
     pub(super) fn owner_of(&self, key: &str) -> NodeId {
         let name = key.trim_end_matches(|letter: char| letter.is_ascii_digit());
         let number: usize = key[name.len()..].parse().unwrap_or(0);
         self.participants[number % self.participants.len()]
     }
 
-    /// The parts of each participant, in the order in which they first come up.
+    /// Groups micro-operations by participant, in order of first occurrence.
     pub(super) fn steps_by_participant(&self, parts: &[MicroOp]) -> Steps {
         let mut steps: Steps = Vec::new();
         for part in parts {
@@ -84,7 +84,7 @@ impl Commit {
         if self.settings.scheme == Scheme::Saga && !asked.only_reads() {
             return self.begin_saga(tx, asked, steps, cx);
         }
-        // Services are told again what it was about, since they may never have heard of it.
+        // A TCC cancel repeats the operations, because the service may never have received the try.
         let remind = self.settings.scheme == Scheme::Tcc;
         let reminder = |(node, parts): &(NodeId, Vec<MicroOp>)| {
             let parts = if remind { parts.clone() } else { Vec::new() };
@@ -119,7 +119,7 @@ impl Commit {
         let message = Message::Prepare {
             tx,
             floor: if self.has_broker() {
-                // Producers name their events: nobody knows which are over.
+                // Producers assign their own event IDs, so the broker knows no floor.
                 Tx::default()
             } else {
                 self.first_unfinished()
@@ -130,7 +130,7 @@ impl Commit {
         cx.send(node, message);
     }
 
-    /// Every transaction before this one is over.
+    /// The floor: all earlier transactions have finished.
     fn first_unfinished(&self) -> Tx {
         let firsts = [
             self.open.keys().next(),
@@ -163,7 +163,7 @@ impl Commit {
         }
     }
 
-    /// Takes a vote down; says whether it is the participant's first.
+    /// Records a vote. Returns whether it is the participant's first.
     fn vote(&mut self, from: NodeId, tx: Tx, vote: Vote) -> bool {
         let open = self.open.get_mut(&tx);
         match open.and_then(|open| open.votes.get_mut(&from)) {
@@ -175,7 +175,7 @@ impl Commit {
         }
     }
 
-    /// Decides if the votes do.
+    /// Decides the transaction if the votes so far determine the outcome.
     fn count_votes(&mut self, tx: Tx, cx: &mut Cx) {
         let Some(open) = self.open.get_mut(&tx).filter(|open| open.due.is_some()) else {
             return;
@@ -193,7 +193,7 @@ impl Commit {
                 open.due = None;
                 self.pre_commit(tx, cx);
             }
-            // What was read is of one moment only if nobody took orders meanwhile.
+            // The read is a consistent snapshot only if no producer accepted orders meanwhile.
             Some(true) if self.has_broker() && !self.books_hold(cx.now) => {
                 self.decide(tx, false, DecisionReason::Silence, cx);
             }
@@ -203,8 +203,8 @@ impl Commit {
         }
     }
 
-    /// Decides where votes are late.
-    pub(super) fn count_the_silent(&mut self, cx: &mut Cx) {
+    /// Handles the transactions whose votes have timed out.
+    pub(super) fn handle_vote_timeouts(&mut self, cx: &mut Cx) {
         let late =
             |(tx, open): (&Tx, &OpenTransaction)| open.due.is_some_and(|due| due <= cx.now).then_some(*tx);
         let late: Vec<Tx> = self.open.iter().filter_map(late).collect();
@@ -226,7 +226,7 @@ impl Commit {
         }
     }
 
-    /// Nothing is said of a decision before it is durable. The one that everybody presumes needs no record.
+    /// Makes a decision and announces it once it is durable. A presumed abort needs no log record.
     pub(super) fn decide(&mut self, tx: Tx, commit: bool, because: DecisionReason, cx: &mut Cx) {
         let open = self.open.remove(&tx);
         self.doubts.remove(&tx);
@@ -240,23 +240,23 @@ impl Commit {
             self.log_decision(tx, commit, &branches, cx);
             self.rules.decision_gate()
         } else {
-            // Nothing is written, but the name of the transaction has to be durable: the next life would use it again.
+            // No record is written, but the transaction's ID must be durable, or the next incarnation would reuse it.
             Gate::Durable
         };
         self.send_decision(tx, commit, &branches, gate, cx);
         if !commit {
-            // Somebody's books were open again.
+            // A producer may have reopened its books, so a retry needs a new round.
             self.open_books(cx);
         }
         match open.map(|open| self.conclude_transaction(open, commit, because)) {
             Some(Ok((id, result))) if gate == Gate::Durable => self.answer_client(id, result, cx),
             Some(Ok((id, result))) => self.answer_now(id, result, cx),
-            Some(Err(asked)) => self.try_later(tx, asked, cx),
+            Some(Err(asked)) => self.schedule_retry(tx, asked, cx),
             None => {}
         }
     }
 
-    /// The answer to the client; or that the transaction is worth another attempt.
+    /// The client's response, or `Err` with the request if it should be retried.
     fn conclude_transaction(
         &self,
         open: OpenTransaction,
@@ -270,11 +270,11 @@ impl Commit {
         match refusal(because) {
             Some(failure) => Ok((id, Err(failure))),
             None if open.request.attempt < self.settings.attempts => Err(open.request),
-            None => Ok((id, Err(unavailable(None, describe_hindrance(because))))),
+            None => Ok((id, Err(unavailable(None, describe_transient_failure(because))))),
         }
     }
 
-    /// What the parts of a transaction read, in their order.
+    /// Assembles the read results from the votes, in the order of the micro-operations.
     fn read(&self, open: OpenTransaction) -> Reply {
         let mut read: BTreeMap<NodeId, _> = BTreeMap::new();
         for (node, vote) in open.votes {
@@ -292,8 +292,8 @@ impl Commit {
         }
     }
 
-    /// Tries again what others were in the way of, after a pause of random length.
-    fn try_later(&mut self, tx: Tx, asked: TransactionRequest, cx: &mut Cx) {
+    /// Schedules a retry after a random delay.
+    fn schedule_retry(&mut self, tx: Tx, asked: TransactionRequest, cx: &mut Cx) {
         let longest = self.settings.retry.as_micros() as u64;
         let pause = Duration::from_micros(cx.rng.random_range(0..=longest));
         let attempt = asked.attempt + 1;
@@ -301,8 +301,8 @@ impl Commit {
             .push((cx.now + pause, tx, TransactionRequest { attempt, ..asked }));
     }
 
-    /// Begins anew what is due.
-    pub(super) fn try_again(&mut self, cx: &mut Cx) {
+    /// Starts the retries that are due.
+    pub(super) fn start_due_retries(&mut self, cx: &mut Cx) {
         let due = |(at, ..): &(Duration, Tx, TransactionRequest)| *at <= cx.now;
         let (due, later): (Vec<_>, Vec<_>) = std::mem::take(&mut self.later).into_iter().partition(due);
         self.later = later;
@@ -316,7 +316,7 @@ impl Commit {
     }
 }
 
-/// The answer to what no other attempt would change.
+/// The failure to return if a retry cannot help.
 pub(super) fn refusal(because: DecisionReason) -> Option<Failure> {
     match because {
         DecisionReason::Refused(_, Refusal::Overdrawn) => Some(Failure::Precondition {
@@ -330,8 +330,8 @@ pub(super) fn refusal(because: DecisionReason) -> Option<Failure> {
     }
 }
 
-/// The hindrance, in words.
-pub(super) fn describe_hindrance(because: DecisionReason) -> &'static str {
+/// Describes a transient cause of an abort.
+pub(super) fn describe_transient_failure(because: DecisionReason) -> &'static str {
     match because {
         DecisionReason::Refused(..) => "another transaction has one of the rows in use",
         _ => "a participant did not answer in time",

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::announcement::{back_off, send_outcome};
+use super::announcement::{back_off, outcome_message};
 use super::settings::{Scheme, Termination};
 use super::types::{BranchStage, DecisionReason, Message, Record, Trace, Tx};
 use super::{Commit, Cx};
@@ -14,9 +14,9 @@ use crate::replica::{Lsn, NodeId};
 #[derive(Clone, Debug)]
 pub(super) struct Doubt {
     since: Duration,
-    /// When it asks next.
+    /// When to ask for the outcome next.
     pub(super) at: Duration,
-    /// The last pause between two questions.
+    /// The current retry interval.
     pause: Duration,
     asked: bool,
     /// 3PC: the record of its own stage, which counts towards a quorum only once it is durable.
@@ -25,16 +25,16 @@ pub(super) struct Doubt {
     restarted: bool,
     /// 3PC: this is the coordinator, and all voted yes.
     all_voted_yes: bool,
-    /// How far the others are that do not know either.
+    /// The stages reported by other in-doubt participants.
     answers: BTreeMap<NodeId, BranchStage>,
 }
 
 impl Doubt {
-    /// One that waits so long to be told before it asks.
-    pub(super) fn new(now: Duration, patience: Duration) -> Self {
+    /// Waits `timeout` for the decision before asking for it.
+    pub(super) fn new(now: Duration, timeout: Duration) -> Self {
         Doubt {
             since: now,
-            at: now + patience,
+            at: now + timeout,
             pause: Duration::ZERO,
             asked: false,
             stage_record: Lsn(0),
@@ -44,7 +44,7 @@ impl Doubt {
         }
     }
 
-    /// One that was there before a restart.
+    /// For a recovered transaction: asks immediately.
     pub(super) fn after_restart(now: Duration) -> Self {
         Doubt {
             restarted: true,
@@ -52,14 +52,14 @@ impl Doubt {
         }
     }
 
-    /// How long it lasted, if that was long enough to ask.
+    /// The time spent in doubt, if the node had to ask for the outcome.
     pub(super) fn duration_if_long(&self, now: Duration) -> Option<Duration> {
         self.asked.then(|| now.saturating_sub(self.since))
     }
 }
 
 impl Commit {
-    /// How far this node's own branch is; none if it has none, as the coordinator.
+    /// The stage of this node's branch. `None` if it has no branch, as on the coordinator.
     fn own_stage(&self, tx: Tx) -> Option<BranchStage> {
         self.state.branches.get(&tx).map(|branch| branch.stage)
     }
@@ -76,7 +76,7 @@ impl Commit {
         }
     }
 
-    /// Asks about what it has heard no more of, or decides where that is allowed.
+    /// Runs the termination protocol for the in-doubt transactions that have timed out.
     pub(super) fn ask_when_in_doubt(&mut self, cx: &mut Cx) {
         let due = |(tx, doubt): (&Tx, &Doubt)| (doubt.at <= cx.now).then_some(*tx);
         let due: Vec<Tx> = self.doubts.iter().filter_map(due).collect();
@@ -133,8 +133,8 @@ impl Commit {
         }
     }
 
-    /// Somebody asks who does not know. Who has not voted makes sure that it never will, so that the transaction cannot
-    /// commit (BHG §7.4).
+    /// Handles a request for the outcome. A participant that has not voted aborts unilaterally, so that the transaction
+    /// cannot commit (BHG §7.4).
     pub(super) fn on_ask(&mut self, from: NodeId, tx: Tx, cx: &mut Cx) {
         if self.me == self.coordinator {
             return self.coordinator_is_asked(from, tx, cx);
@@ -145,7 +145,7 @@ impl Commit {
         match self.own_stage(tx) {
             None => {
                 self.bar_transaction(tx, cx);
-                cx.send(from, send_outcome(tx, false, &[]));
+                cx.send(from, outcome_message(tx, false, &[]));
             }
             Some(stage) => self.send_stage(from, tx, stage, cx),
         }
@@ -153,20 +153,20 @@ impl Commit {
 
     fn send_stage(&self, to: NodeId, tx: Tx, stage: BranchStage, cx: &mut Cx) {
         let message = match stage.is_over() {
-            true => send_outcome(tx, stage == BranchStage::Committed, &[]),
+            true => outcome_message(tx, stage == BranchStage::Committed, &[]),
             false => Message::Uncertain { tx, stage },
         };
         cx.send(to, message);
     }
 
-    /// What the coordinator knows nothing of was aborted, where that is presumed, and is over otherwise.
+    /// A transaction without a record counts as aborted under presumed abort, and as finished otherwise.
     fn coordinator_is_asked(&self, from: NodeId, tx: Tx, cx: &mut Cx) {
         let commit = match self.state.log.get(&tx) {
             Some(logged) => logged.commit,
             None => (self.settings.presumes_abort() && !self.open.contains_key(&tx)).then_some(false),
         };
         if let Some(commit) = commit {
-            cx.send(from, send_outcome(tx, commit, &[]));
+            cx.send(from, outcome_message(tx, commit, &[]));
         }
     }
 
@@ -183,7 +183,7 @@ impl Commit {
         }
     }
 
-    /// All voted yes: they are told so, and enough of them have to know before anybody commits.
+    /// Starts the pre-commit phase after a unanimous yes. Enough participants must pre-commit before any commits.
     pub(super) fn pre_commit(&mut self, tx: Tx, cx: &mut Cx) {
         let doubt = Doubt {
             all_voted_yes: true,
@@ -196,7 +196,7 @@ impl Commit {
         }
     }
 
-    /// Somebody wants everybody to be ready to commit, or to abort. Who is ready for one is never ready for the other
+    /// Handles a pre-commit or pre-abort request. A participant never moves from one of these stages to the other
     /// (Skeen 1982).
     pub(super) fn on_move(&mut self, from: NodeId, tx: Tx, to: BranchStage, cx: &mut Cx) {
         match self.own_stage(tx) {
@@ -222,8 +222,8 @@ impl Commit {
         }
     }
 
-    /// Those that do not know the outcome decide together, if enough of them are ready for the same. `late`: everybody had
-    /// time to answer; the textbook takes the others for crashed then.
+    /// 3PC termination: the in-doubt participants decide if a quorum has pre-committed or pre-aborted. `late` means
+    /// that the response timeout has passed, after which the textbook variant presumes silent nodes crashed.
     fn decide_together(&mut self, tx: Tx, late: bool, cx: &mut Cx) {
         let own = self.own_stage(tx);
         let party = self.participants_of(tx);
@@ -243,7 +243,7 @@ impl Commit {
             at(BranchStage::PreAborted),
         );
         if !self.settings.quorum {
-            // Whoever has not answered by now is taken for crashed: if any that is left knows that all agreed, they commit.
+            // Silent nodes are presumed crashed. Commit if any survivor knows that all voted yes.
             if late || commits == party.len() {
                 let commit = doubt.all_voted_yes || commits > 0;
                 self.conclude_together(tx, commit, party, cx);
@@ -253,7 +253,7 @@ impl Commit {
         } else if aborts >= to_abort {
             self.conclude_together(tx, false, party, cx);
         } else if !late || doubt.all_voted_yes {
-            // Whoever has not answered may still do so; the coordinator asks again.
+            // Wait: more responses may arrive, and the coordinator resends its pre-commit.
         } else if commits > 0 && commits + waiting >= to_commit {
             self.move_all(tx, BranchStage::PreCommitted, party, cx);
         } else if waiting + aborts >= to_abort {
@@ -289,7 +289,7 @@ impl Commit {
             .chain([self.coordinator])
             .filter(|node| *node != self.me)
         {
-            cx.send(node, send_outcome(tx, commit, &[]));
+            cx.send(node, outcome_message(tx, commit, &[]));
         }
     }
 }

@@ -10,26 +10,26 @@ use super::{Commit, DurableState};
 use crate::invariants::{self, CheckTrace, InvariantViolation};
 use crate::replica::{Lsn, NodeId};
 
-/// C-I1: all participants that settle a transaction settle it alike (BHG §7.2, AC1).
+/// C-I1: all participants that reach an outcome reach the same one (BHG §7.2, AC1).
 const AGREEMENT: (&str, &str) = ("C-I1", "one outcome");
-/// C-I2: a participant does not reverse what it settled (BHG §7.2, AC2).
+/// C-I2: a participant never reverses its outcome (BHG §7.2, AC2).
 const FINAL: (&str, &str) = ("C-I2", "outcomes are final");
 /// C-I3: the coordinator commits only what every participant agreed to (BHG §7.2, AC3).
 const UNANIMOUS: (&str, &str) = ("C-I3", "all agreed");
-/// C-I4: once all is healed everybody knows every outcome, and nothing is held or frozen (BHG §7.2, AC5).
+/// C-I4: after healing, all nodes learn every outcome, and no lock or reservation remains (BHG §7.2, AC5).
 const KNOWN: (&str, &str) = ("C-I4", "everything ends");
 /// C-I5: steps are compensated in reverse order (Garcia-Molina and Salem 1987, §2).
 const REVERSE: (&str, &str) = ("C-I5", "compensation in reverse order");
 /// C-I6: a participant applies each phase of a transaction at most once (Helland 2007, idempotence).
 const ONCE: (&str, &str) = ("C-I6", "each phase once");
-/// C-I7: a participant takes back only what it did (Seata, empty rollback).
+/// C-I7: a participant rolls back only operations that it executed (Seata, empty rollback).
 const EMPTY_ROLLBACK: (&str, &str) = ("C-I7", "only what was done is undone");
 /// C-I8: no consumer applies the event of an order that was rolled back (Pritchett 2008).
 const NO_PHANTOM: (&str, &str) = ("C-I8", "no event without its order");
 /// C-I9: in the end a transaction is in effect at all of its participants, or at none.
 const WHOLE: (&str, &str) = ("C-I9", "all or nothing");
 
-/// Within this time everything ends, once all is healed and nobody asks for anything.
+/// The time within which all transactions must finish in a healed, idle cluster.
 const TERMINATION_LIMIT: Duration = Duration::from_secs(10);
 
 /// The history of the transactions, as the nodes recorded it.
@@ -41,7 +41,7 @@ pub struct TransactionHistories {
     start_counts: BTreeMap<NodeId, u32>,
 }
 
-/// A transaction that somebody voted for and did not know the outcome of.
+/// The participants that were in doubt about a transaction, and the longest time that they held locks.
 #[derive(Clone, Debug, Default)]
 struct DoubtRecord {
     by: BTreeSet<NodeId>,
@@ -52,12 +52,12 @@ struct DoubtRecord {
 struct TransactionHistory {
     participants: Vec<NodeId>,
     agreed: BTreeSet<NodeId>,
-    /// Who decided to commit it, if the coordinator did.
+    /// The coordinator, if it decided to commit.
     committed_by: Option<NodeId>,
     settled: BTreeMap<NodeId, bool>,
     /// The steps of a saga that are done and not compensated, in order.
     executed: Vec<NodeId>,
-    /// The phases that each node applied, and in which of its lives: a crash may undo one that was not durable.
+    /// The phases that each node applied, by incarnation, since a crash may undo one that was not durable.
     applied: Vec<(NodeId, u32, &'static str)>,
     /// The producer rolled its order back.
     rolled_back: bool,
@@ -184,28 +184,28 @@ impl TransactionHistories {
         Ok(())
     }
 
-    /// Checks what needs every step of every node, in their true order: only a simulation has that.
+    /// Checks the invariants that need the global order of all steps, which only the simulator provides.
     fn check_in_order(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
         let life = self.start_counts.get(&node).copied().unwrap_or_default();
         match *trace {
             Trace::Recovered { .. } => *self.start_counts.entry(node).or_default() += 1,
-            // A life that never became durable leaves its names to the next.
+            // If an incarnation never became durable, the next one reuses its transaction IDs.
             Trace::Ordered { tx } => self.history_mut(tx).rolled_back = false,
             Trace::Decided { tx, commit: true, .. } => self.all_agreed(tx)?,
             Trace::Decided { tx, .. } if tx.node == node.0 => {
-                let fact = self.history_mut(tx);
-                fact.rolled_back = true;
-                fact.check_no_phantom(tx)?;
+                let history = self.history_mut(tx);
+                history.rolled_back = true;
+                history.check_no_phantom(tx)?;
             }
             Trace::Executed { tx, .. } => {
-                let fact = self.history_mut(tx);
-                fact.apply_once(tx, node, life, "applied its step of")?;
-                if !fact.executed.contains(&node) {
-                    fact.executed.push(node);
+                let history = self.history_mut(tx);
+                history.apply_once(tx, node, life, "applied its step of")?;
+                if !history.executed.contains(&node) {
+                    history.executed.push(node);
                 }
-                fact.check_no_phantom(tx)?;
+                history.check_no_phantom(tx)?;
             }
-            // If it had executed the step, a crash undid that before anybody was told.
+            // If it had executed the step, a crash undid that before it was acknowledged.
             Trace::Barred { tx } | Trace::Refused { tx, .. } => {
                 self.history_mut(tx).executed.retain(|one| *one != node)
             }
@@ -234,11 +234,14 @@ impl TransactionHistories {
     }
 
     fn all_agreed(&self, tx: Tx) -> Result<(), InvariantViolation> {
-        let Some(fact) = self.transactions.get(&tx) else {
+        let Some(history) = self.transactions.get(&tx) else {
             return Ok(());
         };
-        let silent = fact.participants.iter().find(|node| !fact.agreed.contains(node));
-        match (fact.committed_by, silent) {
+        let silent = history
+            .participants
+            .iter()
+            .find(|node| !history.agreed.contains(node));
+        match (history.committed_by, silent) {
             (Some(coordinator), Some(silent)) => {
                 let what = format!("{coordinator} commits transaction {tx} without a yes vote from {silent}");
                 Err(InvariantViolation::new(UNANIMOUS, coordinator, what).about(tx))
@@ -299,6 +302,6 @@ impl invariants::Invariants<Commit> for TransactionHistories {
         }
         self.transactions
             .iter()
-            .try_for_each(|(tx, fact)| fact.check_whole(*tx))
+            .try_for_each(|(tx, history)| history.check_whole(*tx))
     }
 }

@@ -69,7 +69,7 @@ use saga::RunningSaga;
 
 type Cx = Context<Commit>;
 
-/// The steps that belong in a story of what went wrong.
+/// The steps that counterexamples show.
 pub(crate) const MILESTONES: &[&str] = &[
     "Recovered",
     "Ordered",
@@ -101,33 +101,33 @@ pub struct Commit {
     state: DurableState,
     /// Attempts at transactions that this coordinator has begun.
     number: u64,
-    /// Those that are not decided.
+    /// Undecided transactions.
     open: BTreeMap<Tx, OpenTransaction>,
     /// Sagas under way.
     runs: BTreeMap<Tx, RunningSaga>,
-    /// Those that are tried again, and when; each with the name of the attempt before.
+    /// Scheduled retries, each with its start time and the ID of the previous attempt.
     later: Vec<(Duration, Tx, TransactionRequest)>,
-    /// Those that wait until others are over, each with until when it may.
+    /// Requests that wait for admission, each with its deadline.
     queue: VecDeque<(Duration, TransactionRequest)>,
     /// Decisions that some participant may not know.
     announcements: BTreeMap<Tx, Announcement>,
-    /// When they are looked through for those that are due.
+    /// When to scan `announcements` for resends.
     retell_at: Option<Duration>,
-    /// Transactions whose outcome this node does not know, though it has to.
+    /// In-doubt transactions.
     doubts: BTreeMap<Tx, Doubt>,
     /// Local transactions under way.
     orders: BTreeMap<Tx, LocalTransaction>,
-    /// The last row of the table that was published.
+    /// The highest outbox row that was published.
     last_published: u64,
-    /// When the event is published again that is on its way to the broker.
+    /// When to resend the event that the broker has not acknowledged.
     republish_at: Option<Duration>,
-    /// The broker wants the books closed.
+    /// On the broker: the current round of closing the books.
     books: Option<Books>,
-    /// This producer's are.
+    /// On a producer: set while its books are closed.
     closed: Option<ClosedBooks>,
-    /// Clients that wait for a row.
+    /// Reads that wait for a row lock.
     readers: Vec<BlockedRead>,
-    /// When the timer runs out.
+    /// The timer's current deadline.
     timer_at: Option<Duration>,
     /// Records since the last snapshot.
     records: u64,
@@ -243,16 +243,15 @@ impl Commit {
         }
     }
 
-    /// Does everything that is due.
     fn run_due_work(&mut self, cx: &mut Cx) {
-        self.count_the_silent(cx);
-        self.go_on_with_sagas(cx);
-        self.try_again(cx);
+        self.handle_vote_timeouts(cx);
+        self.retry_sagas(cx);
+        self.start_due_retries(cx);
         self.resend_decisions(cx);
         self.ask_when_in_doubt(cx);
         self.expire_readers(cx);
         self.expire_queue(cx);
-        self.go_on_with_orders(cx);
+        self.advance_orders(cx);
         self.ask_to_close(cx);
         if self.republish_at.is_some_and(|at| at <= cx.now) {
             self.relay_next_event(true, cx);

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use super::types::{DecisionReason, Refusal, Trace};
 use crate::invariants::Narration;
 
-/// A step as a story tells it; none for bookkeeping.
+/// Describes a step. Returns `None` for bookkeeping steps.
 pub(super) fn narrate(trace: &Trace) -> Option<Narration> {
     let (tx, predicate) = match trace {
         Trace::Recovered { in_doubt, unfinished } => {
@@ -21,7 +21,7 @@ pub(super) fn narrate(trace: &Trace) -> Option<Narration> {
             });
         }
         Trace::Ordered { tx } => (tx, format!("takes an order, transaction {tx}")),
-        // Only producers put their own names into those of transactions.
+        // Only IDs issued by a producer contain a node.
         Trace::Began { tx, participants } if tx.node > 0 => (
             tx,
             format!(

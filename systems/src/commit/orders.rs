@@ -23,14 +23,14 @@ use crate::replica::RequestId;
 #[derive(Clone, Debug)]
 pub(super) struct LocalTransaction {
     client: RequestId,
-    /// What it does here.
+    /// Its local micro-operations.
     own: Vec<MicroOp>,
-    /// What follows elsewhere.
+    /// The micro-operations of its event, by consumer.
     steps: Steps,
-    /// The place of its row in the table, which is given out when it begins.
+    /// Its row number in the outbox, assigned when it begins.
     row: u64,
     parts: usize,
-    /// When it commits; or, while the broker does not have its half message, when that is sent again.
+    /// When it commits or, while its half message is unacknowledged, when to resend that.
     pub(super) due: Duration,
     /// How often the half message was sent; none once the broker has it.
     halves: Option<u64>,
@@ -79,7 +79,7 @@ impl Commit {
         }
     }
 
-    /// Local transactions take their time, and end in another order than they began.
+    /// Gives a local transaction a random duration, so that transactions can commit out of order.
     fn work_on(&mut self, tx: Tx, cx: &mut Cx) {
         let longest = self.settings.work.as_micros() as u64;
         let takes = Duration::from_micros(cx.rng.random_range(0..=longest));
@@ -105,8 +105,8 @@ impl Commit {
         }
     }
 
-    /// Commits what is done, and sends half messages again.
-    pub(super) fn go_on_with_orders(&mut self, cx: &mut Cx) {
+    /// Commits the local transactions that are due, and resends unacknowledged half messages.
+    pub(super) fn advance_orders(&mut self, cx: &mut Cx) {
         let due = |(tx, order): (&Tx, &LocalTransaction)| (order.due <= cx.now).then_some(*tx);
         let due: Vec<Tx> = self.orders.iter().filter_map(due).collect();
         for tx in due {
@@ -125,8 +125,8 @@ impl Commit {
         }
     }
 
-    /// Half messages have their names before their transactions commit, so these commit in that order: else the broker would
-    /// deliver them in another one.
+    /// Half messages get their IDs before commit, and the broker delivers by ID, so their transactions must commit in
+    /// ID order.
     fn waits_for_its_turn(&mut self, tx: Tx, cx: &mut Cx) -> bool {
         let first = self.orders.keys().next().copied();
         let waits = self.settings.scheme == Scheme::Mq && first != Some(tx);
@@ -147,7 +147,7 @@ impl Commit {
             because,
         });
         if self.settings.scheme == Scheme::Mq && !order.steps.is_empty() {
-            // Until this life is durable, the next one may give the same name to an order that commits.
+            // Wait until this incarnation is durable, or the next may reuse the ID for an order that commits.
             cx.send(
                 self.coordinator,
                 Message::Abort {
@@ -159,7 +159,7 @@ impl Commit {
         self.answer_now(order.client, Err(failure), cx);
     }
 
-    /// What the order does here and the event that follows are one record.
+    /// Commits the local changes and the event in one log record.
     fn commit_order(&mut self, tx: Tx, cx: &mut Cx) {
         let Some(order) = self.orders.get(&tx).cloned() else {
             return;
@@ -174,7 +174,7 @@ impl Commit {
         let is_outbox = self.settings.scheme == Scheme::Outbox;
         let published = is_outbox && self.rules.publishes_early();
         let has_event = !order.steps.is_empty() && !published;
-        // Events are called by the order in which their transactions committed; half messages have their names already.
+        // Outbox events are numbered in commit order; half messages already have IDs.
         let tx = if is_outbox && has_event {
             Tx {
                 number: self.state.events + 1,
@@ -209,8 +209,8 @@ impl Commit {
         self.relay_next_event(false, cx);
     }
 
-    /// Publishes the first event that the broker does not have, or says that it is not only half a message any more.
-    /// `again`: also if that was done already, and came to nothing.
+    /// Publishes the oldest unacknowledged event, or commits its half message. With `again`, does so even if it is
+    /// already in flight.
     pub(super) fn relay_next_event(&mut self, again: bool, cx: &mut Cx) {
         if self.republish_at.is_some() && !again {
             return;
@@ -237,7 +237,7 @@ impl Commit {
         self.state.outbox.values().find(polled)
     }
 
-    /// The broker has it.
+    /// Handles the broker's acknowledgement of an event.
     pub(super) fn on_published(&mut self, tx: Tx, cx: &mut Cx) {
         if self.state.outbox.contains_key(&tx) {
             self.write(Record::Relayed(tx), cx);
@@ -246,8 +246,8 @@ impl Commit {
         }
     }
 
-    /// The broker asks what became of a half message; it hears of those that count one after the other. What is not in the table was rolled back, or lost with its client's
-    /// connection.
+    /// Handles the broker's check-back on a half message. Commits are reported one at a time, in order. An unknown
+    /// transaction was rolled back, or lost together with its client's connection.
     pub(super) fn producer_is_asked(&self, tx: Tx, cx: &mut Cx) {
         let published = self.state.outbox.keys().next() == Some(&tx);
         let message = if published {

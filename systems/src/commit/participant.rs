@@ -26,8 +26,8 @@ impl Commit {
         }
     }
 
-    /// Votes. A yes is a promise, on disk before it is given: to be able to commit, whatever happens, and not to decide
-    /// alone.
+    /// Votes. A yes is durable before it is sent. It obliges the participant to remain able to commit, and not to
+    /// decide alone.
     pub(super) fn on_prepare(
         &mut self,
         tx: Tx,
@@ -37,7 +37,7 @@ impl Commit {
         cx: &mut Cx,
     ) {
         let reads = parts.iter().all(|part| matches!(part, MicroOp::Read { .. }));
-        // Whoever reads wants to know what became of all that, and would hardly ever hear from everybody.
+        // Never ignore reads: they verify the outcome, and would rarely get a response from every participant.
         if !reads && cx.rng.random_range(0..100) < self.settings.silence_percent {
             return;
         }
@@ -59,7 +59,7 @@ impl Commit {
             self.prepare(parts, participants)
         };
         match prepared {
-            Ok(branch) => self.promise(tx, floor, branch, cx),
+            Ok(branch) => self.vote_yes(tx, floor, branch, cx),
             Err(why) => {
                 if !is_over {
                     self.write_outcome(tx, false, cx);
@@ -76,11 +76,11 @@ impl Commit {
         }
     }
 
-    fn promise(&mut self, tx: Tx, floor: Tx, mut branch: Branch, cx: &mut Cx) {
+    fn vote_yes(&mut self, tx: Tx, floor: Tx, mut branch: Branch, cx: &mut Cx) {
         let mut rows: Vec<Key> = branch.reads.clone();
         rows.extend(branch.writes.iter().map(|(key, _)| key.clone()));
         if !matches!(branch.kind, BranchKind::Hold | BranchKind::Restore) {
-            // The parts say what to do; copies of whole rows would only fill the log and every snapshot.
+            // The micro-operations suffice; copies of whole rows would bloat the log and every snapshot.
             branch.writes = Vec::new();
         }
         let read = branch.read.clone();
@@ -115,7 +115,7 @@ impl Commit {
         }
     }
 
-    /// The results of the parts, if nobody is in the way.
+    /// Evaluates the micro-operations into a prepared branch, unless a lock conflicts or they are rejected.
     fn prepare(&self, parts: Vec<MicroOp>, participants: Vec<NodeId>) -> Result<Branch, Refusal> {
         let kind = self.branch_kind(&parts);
         if kind == BranchKind::Hold && self.settings.isolates() {
@@ -127,11 +127,11 @@ impl Commit {
                 }
             }
         }
-        let worked = evaluate_parts(&parts, |key| match kind {
+        let results = evaluate_parts(&parts, |key| match kind {
             BranchKind::Reserve => self.state.unfrozen_value(key),
             _ => self.state.read_row(key),
         })?;
-        let only_read = |key: &&Key| !worked.writes.iter().any(|(written, _)| written == *key);
+        let only_read = |key: &&Key| !results.writes.iter().any(|(written, _)| written == *key);
         let reads = parts
             .iter()
             .map(MicroOp::key)
@@ -141,9 +141,9 @@ impl Commit {
         let writes: Vec<(Key, Value)> = match kind {
             BranchKind::Restore => {
                 let before = |(key, _): &(Key, Value)| (key.clone(), self.state.read_row(key));
-                worked.writes.iter().map(before).collect()
+                results.writes.iter().map(before).collect()
             }
-            _ => worked.writes,
+            _ => results.writes,
         };
         Ok(Branch {
             stage: BranchStage::Prepared,
@@ -155,12 +155,12 @@ impl Commit {
             },
             reads,
             writes,
-            read: worked.read,
+            read: results.read,
             participants,
         })
     }
 
-    /// Takes the decision.
+    /// Handles a commit or abort message.
     pub(super) fn on_outcome(&mut self, tx: Tx, commit: bool, parts: Vec<MicroOp>, cx: &mut Cx) {
         if self.me == self.coordinator {
             if self.has_broker() {
@@ -177,15 +177,15 @@ impl Commit {
                 }
             }
             None if commit => {}
-            None => self.take_back_nothing(tx, parts, cx),
+            None => self.on_empty_rollback(tx, parts, cx),
         }
         if commit || !self.settings.presumes_abort() {
             cx.send(self.coordinator, Message::Done { tx });
         }
     }
 
-    /// It is told to take back what it never did: a request may still be under way, and comes too late from now on.
-    fn take_back_nothing(&mut self, tx: Tx, parts: Vec<MicroOp>, cx: &mut Cx) {
+    /// Handles the abort of an unknown branch. Its prepare may still be in flight, and is rejected from now on.
+    fn on_empty_rollback(&mut self, tx: Tx, parts: Vec<MicroOp>, cx: &mut Cx) {
         if tx < self.state.floor {
             return;
         }
@@ -203,7 +203,7 @@ impl Commit {
         self.bar_transaction(tx, cx);
     }
 
-    /// Makes sure that it never votes yes on this. What is before the floor is barred already.
+    /// Ensures that this node never votes yes on `tx`. Transactions below the floor are already rejected.
     pub(super) fn bar_transaction(&mut self, tx: Tx, cx: &mut Cx) {
         if tx >= self.state.floor && self.rules.bars() {
             self.write_outcome(tx, false, cx);
@@ -211,7 +211,7 @@ impl Commit {
         }
     }
 
-    /// What becomes of the rows, and the fence against doing it twice, are one record.
+    /// Logs the row changes and the fence against repeating them in one record.
     fn write_outcome(&mut self, tx: Tx, commit: bool, cx: &mut Cx) {
         let pieces: &[OutcomeEffects] = if self.rules.fence_is_atomic() {
             &[OutcomeEffects::Whole]
@@ -223,7 +223,7 @@ impl Commit {
         }
     }
 
-    /// Does what it prepared, or takes it back.
+    /// Commits or rolls back a prepared branch.
     pub(super) fn settle_branch(&mut self, tx: Tx, commit: bool, cx: &mut Cx) {
         let kind = self
             .state

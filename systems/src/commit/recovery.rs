@@ -61,7 +61,7 @@ impl Commit {
         if me == node.coordinator {
             node.resume(cx);
         } else if node.has_broker() {
-            // Names of orders that were lost with the last life are not used again.
+            // A new incarnation avoids reusing the IDs of orders lost in the crash.
             node.write(Record::Life(node.state.life + 1), cx);
             node.relay_next_event(false, cx);
         }
@@ -69,8 +69,8 @@ impl Commit {
         node
     }
 
-    /// The coordinator goes on where it was: it tells what it had decided, and aborts what it had not; in 3PC it asks, since
-    /// others may have decided without it.
+    /// Coordinator recovery: resends logged decisions and aborts undecided transactions. In 3PC it asks instead of
+    /// aborting, because the participants may have decided without it.
     fn resume(&mut self, cx: &mut Cx) {
         let life = self.state.life + 1;
         self.write(Record::Life(life), cx);
@@ -102,14 +102,14 @@ impl Commit {
             .collect();
     }
 
-    /// Changes what has to be remembered, and writes the change down.
+    /// Applies a record to the durable state and appends it to the log.
     pub(super) fn write(&mut self, record: Record, cx: &mut Cx) {
         self.state.apply(&record);
         cx.append(record);
         self.records += 1;
     }
 
-    /// Writes the whole state anew once enough records were written since the last time.
+    /// Takes a snapshot every `snapshot_every` records.
     pub(super) fn snapshot_when_due(&mut self, cx: &mut Cx) {
         let every = self.settings.snapshot_every;
         if every == 0 || self.records < every {
@@ -132,7 +132,7 @@ fn replay(durable: Durable<Record>) -> Result<DurableState, &'static str> {
         }
         None => (Lsn(0), DurableState::default()),
     };
-    // Records that the snapshot holds may still be there, and are not to be applied twice.
+    // Skip records that the snapshot covers; they may not have been deleted yet.
     for (_, record) in durable.records.iter().filter(|(at, _)| *at > taken) {
         state.apply(record);
     }

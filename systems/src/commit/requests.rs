@@ -8,10 +8,10 @@ use super::{Commit, Cx};
 use crate::api::{Command, Failure, MicroOp, Reply, Request, Response, Value};
 use crate::replica::{NodeId, RequestId};
 
-/// The most requests that may wait at a node; more are refused.
+/// The maximum number of waiting requests per node; more are rejected.
 const MAX_WAITING: usize = 20_000;
 
-/// A client that waits until nobody holds a row.
+/// A read that waits for a row lock.
 #[derive(Clone, Debug)]
 pub(super) struct BlockedRead {
     id: RequestId,
@@ -80,8 +80,8 @@ impl Commit {
         self.answer_readers(cx);
     }
 
-    /// Answers those whose row nobody holds: what a transaction prepared is not to be seen, nor what it replaces, before
-    /// its outcome is known.
+    /// Serves the reads whose rows are unlocked. Until a prepared write's outcome is known, neither the old nor the new
+    /// value may be read.
     pub(super) fn answer_readers(&mut self, cx: &mut Cx) {
         for reader in std::mem::take(&mut self.readers) {
             if self
@@ -96,7 +96,7 @@ impl Commit {
         }
     }
 
-    /// Gives up on those that wait too long.
+    /// Fails the blocked reads that have timed out.
     pub(super) fn expire_readers(&mut self, cx: &mut Cx) {
         for reader in std::mem::take(&mut self.readers) {
             if reader.deadline > cx.now {
@@ -119,7 +119,7 @@ impl Commit {
         cx.reply(id, self.build_response(result));
     }
 
-    /// Answers with what depends on nothing durable.
+    /// Responds immediately. The response must not depend on any unsynced write.
     pub(super) fn answer_now(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
         cx.reply_now(id, self.build_response(result));
     }

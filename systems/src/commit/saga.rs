@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use super::announcement::back_off;
-use super::coordinator::{TransactionRequest, describe_hindrance, refusal};
+use super::coordinator::{TransactionRequest, describe_transient_failure, refusal};
 use super::requests::unavailable;
 use super::types::{DecisionReason, Message, Record, Refusal, Saga, Steps, Trace, Tx};
 use super::{Commit, Cx};
@@ -21,9 +21,9 @@ pub(super) struct RunningSaga {
     /// The client that waits for an answer; none once answered.
     client: Option<RequestId>,
     parts: usize,
-    /// When the participant that is at it is told again.
+    /// When to resend the current step.
     pub(super) due: Duration,
-    /// How often it was.
+    /// The number of timeouts of the current step.
     tries: u64,
 }
 
@@ -38,7 +38,7 @@ impl RunningSaga {
     }
 }
 
-/// How many steps are done when none that is left can be refused.
+/// The number of steps up to and including the last one that can be rejected.
 fn pivot(steps: &Steps) -> usize {
     let refusable = |(_, parts): &(NodeId, Vec<MicroOp>)| {
         parts
@@ -48,8 +48,8 @@ fn pivot(steps: &Steps) -> usize {
     steps.iter().rposition(refusable).map_or(0, |place| place + 1)
 }
 
-/// Whether a step pays money in. Others may spend that at once, so such a step cannot be compensated.
-fn pays_in((_, parts): &(NodeId, Vec<MicroOp>)) -> bool {
+/// Whether a step deposits money. Others may spend it immediately, so the step cannot be compensated.
+fn is_deposit((_, parts): &(NodeId, Vec<MicroOp>)) -> bool {
     parts
         .iter()
         .any(|part| matches!(part, MicroOp::Add { amount: 1.., .. }))
@@ -57,13 +57,13 @@ fn pays_in((_, parts): &(NodeId, Vec<MicroOp>)) -> bool {
 
 impl Commit {
     pub(super) fn begin_saga(&mut self, tx: Tx, asked: TransactionRequest, mut steps: Steps, cx: &mut Cx) {
-        // What it read may be undone before its client sees it, and what it overwrote could not be put back.
-        let odd = |part: &MicroOp| matches!(part, MicroOp::Read { .. } | MicroOp::Write { .. });
-        if asked.parts.iter().any(odd) {
+        // A value read might be rolled back before the client sees it, and an overwrite cannot be compensated.
+        let unsupported = |part: &MicroOp| matches!(part, MicroOp::Read { .. } | MicroOp::Write { .. });
+        if asked.parts.iter().any(unsupported) {
             let reason = "a saga appends and adds; one that reads does nothing else".to_owned();
             return self.answer_now(asked.id, Err(Failure::Invalid { reason }), cx);
         }
-        steps.sort_by_key(pays_in);
+        steps.sort_by_key(is_deposit);
         let run = RunningSaga {
             client: Some(asked.id),
             parts: asked.parts.len(),
@@ -79,7 +79,7 @@ impl Commit {
         self.advance_saga(tx, saga, cx);
     }
 
-    /// Writes down how far a saga is, and goes on with it.
+    /// Logs a saga's progress and requests its next step.
     fn advance_saga(&mut self, tx: Tx, saga: Saga, cx: &mut Cx) {
         let is_over = saga.is_over();
         let past_pivot = !saga.back && saga.at >= pivot(&saga.steps);
@@ -118,7 +118,7 @@ impl Commit {
         }
     }
 
-    /// The step that a saga is at: forward the next one, on the way back the last one that is not compensated.
+    /// The next step to execute or, during rollback, to compensate.
     fn current_step(&self, tx: Tx) -> Option<&(NodeId, Vec<MicroOp>)> {
         let saga = self.state.sagas.get(&tx)?;
         let place = if saga.back {
@@ -130,7 +130,7 @@ impl Commit {
     }
 
     pub(super) fn ask_for_step(&mut self, tx: Tx, cx: &mut Cx) {
-        // What was written down last before a restart may be that it is over.
+        // A recovered saga may already be complete.
         let is_over = self.state.sagas.get(&tx).is_none_or(Saga::is_over);
         let Some((node, parts)) = self.current_step(tx).filter(|_| !is_over).cloned() else {
             return self.finish(tx, cx);
@@ -138,15 +138,15 @@ impl Commit {
         let has_broker = self.has_broker();
         if let Some(run) = self.runs.get_mut(&tx) {
             let settings = &self.settings;
-            let patience = if has_broker {
+            let timeout = if has_broker {
                 // All later events of the producer wait behind this one, so a lost delivery is repeated soon.
                 (settings.retry * (1 + run.tries as u32 / 4)).min(settings.vote_timeout)
             } else {
-                // Sagas pile up behind a participant that is away, and would all keep asking it.
+                // Back off, because sagas pile up behind a participant that is down.
                 let overdue = run.tries.saturating_sub(settings.attempts) as u32;
                 back_off(settings.vote_timeout * overdue, settings).max(settings.vote_timeout)
             };
-            run.due = cx.now + patience;
+            run.due = cx.now + timeout;
         }
         if self.state.sagas.get(&tx).is_some_and(|saga| saga.back) {
             cx.send(node, Message::Abort { tx, parts });
@@ -155,15 +155,15 @@ impl Commit {
         }
     }
 
-    /// Whether this participant is at it, in this direction.
-    fn is_at(&self, from: NodeId, tx: Tx, back: bool) -> bool {
+    /// Whether the saga is waiting for this participant, in this direction.
+    fn is_waiting_for(&self, from: NodeId, tx: Tx, back: bool) -> bool {
         let saga = self.state.sagas.get(&tx);
         saga.is_some_and(|saga| saga.back == back)
             && self.current_step(tx).is_some_and(|(node, _)| *node == from)
     }
 
     pub(super) fn step_done(&mut self, from: NodeId, tx: Tx, cx: &mut Cx) {
-        if self.is_at(from, tx, false)
+        if self.is_waiting_for(from, tx, false)
             && let Some(mut saga) = self.state.sagas.get(&tx).cloned()
         {
             saga.at += 1;
@@ -172,7 +172,7 @@ impl Commit {
     }
 
     pub(super) fn step_compensated(&mut self, from: NodeId, tx: Tx, cx: &mut Cx) {
-        if self.is_at(from, tx, true)
+        if self.is_waiting_for(from, tx, true)
             && let Some(mut saga) = self.state.sagas.get(&tx).cloned()
         {
             saga.at -= 1;
@@ -182,15 +182,15 @@ impl Commit {
 
     pub(super) fn step_refused(&mut self, from: NodeId, tx: Tx, why: Refusal, cx: &mut Cx) {
         if self.has_broker() {
-            // An event has happened, whatever a consumer makes of it.
+            // A committed event cannot be rolled back, even if a consumer rejects it.
             self.step_done(from, tx, cx);
-        } else if self.is_at(from, tx, false) {
-            self.turn_back(tx, DecisionReason::Refused(from, why), cx);
+        } else if self.is_waiting_for(from, tx, false) {
+            self.start_compensation(tx, DecisionReason::Refused(from, why), cx);
         }
     }
 
-    /// Compensates what was done, last things first.
-    fn turn_back(&mut self, tx: Tx, because: DecisionReason, cx: &mut Cx) {
+    /// Starts compensating the steps in reverse order.
+    fn start_compensation(&mut self, tx: Tx, because: DecisionReason, cx: &mut Cx) {
         let Some(mut saga) = self.state.sagas.get(&tx).cloned() else {
             return;
         };
@@ -204,13 +204,14 @@ impl Commit {
         let client = self.runs.get_mut(&tx).and_then(|run| run.client.take());
         self.advance_saga(tx, saga, cx);
         if let Some(id) = client {
-            let failure = refusal(because).unwrap_or_else(|| unavailable(None, describe_hindrance(because)));
+            let failure =
+                refusal(because).unwrap_or_else(|| unavailable(None, describe_transient_failure(because)));
             self.answer_client(id, Err(failure), cx);
         }
     }
 
-    /// Asks again where nobody answered, and turns back where that is of no use and still allowed.
-    pub(super) fn go_on_with_sagas(&mut self, cx: &mut Cx) {
+    /// Resends steps that timed out. Rolls back when the attempts are exhausted, unless the saga is past its pivot.
+    pub(super) fn retry_sagas(&mut self, cx: &mut Cx) {
         let late = |(tx, run): (&Tx, &RunningSaga)| (run.due <= cx.now).then_some(*tx);
         let late: Vec<Tx> = self.runs.iter().filter_map(late).collect();
         for tx in late {
@@ -219,9 +220,9 @@ impl Commit {
                 continue;
             };
             run.tries += 1;
-            let in_vain = run.tries >= self.settings.attempts;
+            let attempts_exhausted = run.tries >= self.settings.attempts;
             // A participant that is silent may have done its step.
-            let past_pivot = saga.at >= pivot(&saga.steps) || saga.steps.get(saga.at).is_some_and(pays_in);
+            let past_pivot = saga.at >= pivot(&saga.steps) || saga.steps.get(saga.at).is_some_and(is_deposit);
             if saga.back && !saga.is_over() {
                 if self.rules.tells_again() {
                     self.ask_for_step(tx, cx);
@@ -232,8 +233,8 @@ impl Commit {
                 }
             } else if saga.is_over() {
                 self.finish(tx, cx);
-            } else if in_vain && self.rules.may_turn_back(past_pivot) {
-                self.turn_back(tx, DecisionReason::Silence, cx);
+            } else if attempts_exhausted && self.rules.may_turn_back(past_pivot) {
+                self.start_compensation(tx, DecisionReason::Silence, cx);
             } else {
                 self.ask_for_step(tx, cx);
             }

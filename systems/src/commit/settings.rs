@@ -70,7 +70,7 @@ settings! { "2pc":
          textbook, the participants that respond decide, and the others are presumed crashed.");
 }
 
-/// Those that all schemes have.
+/// The settings that all schemes share.
 const COMMON: &[Setting] = SETTINGS.split_at(4).1.split_at(6).0;
 
 const THREE_PHASE: [Setting; 8] = {
@@ -151,7 +151,7 @@ impl Settings {
         Ok(settings)
     }
 
-    /// Whether what the coordinator does not know was aborted.
+    /// Whether a transaction unknown to the coordinator counts as aborted.
     pub(super) fn presumes_abort(&self) -> bool {
         self.scheme == Scheme::TwoPhase && self.presume_abort
     }
@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_that_do_not_go_together_are_refused() {
+    fn invalid_or_conflicting_settings_are_rejected() {
         crate::skeleton::settings::assert_refused(
             Settings::parse,
             &[
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn every_scheme_has_what_all_have() {
+    fn every_scheme_has_the_common_settings() {
         for scheme in Scheme::ALL {
             let names: Vec<&str> = scheme.settings().iter().map(|setting| setting.name).collect();
             assert!(names.contains(&"vote-timeout-ms") && names.contains(&"snapshot-every"));

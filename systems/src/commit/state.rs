@@ -38,7 +38,6 @@ pub struct DurableState {
 }
 
 impl DurableState {
-    /// Takes in a record.
     pub(super) fn apply(&mut self, record: &Record) {
         match record {
             Record::Life(life) => self.life = *life,
@@ -96,7 +95,7 @@ impl DurableState {
         }
     }
 
-    /// Forgets what is over for everybody: nothing before the floor is accepted any more.
+    /// Drops finished branches below the floor, which now rejects late messages in their place.
     fn raise_floor(&mut self, floor: Tx) {
         if floor > self.floor {
             self.floor = floor;
@@ -105,7 +104,7 @@ impl DurableState {
         }
     }
 
-    /// What preparing does at once.
+    /// Applies the immediate effects of preparing a branch.
     fn prepare(&mut self, branch: &Branch) {
         match branch.kind {
             BranchKind::Hold | BranchKind::Check => {}
@@ -124,7 +123,7 @@ impl DurableState {
             if commit {
                 self.commit(&branch);
             } else {
-                self.take_back(&branch);
+                self.roll_back(&branch);
             }
         }
         if what != OutcomeEffects::Rows {
@@ -155,7 +154,7 @@ impl DurableState {
         }
     }
 
-    fn take_back(&mut self, branch: &Branch) {
+    fn roll_back(&mut self, branch: &Branch) {
         match branch.kind {
             BranchKind::Hold | BranchKind::Check => {}
             BranchKind::Reserve => {
@@ -174,7 +173,7 @@ impl DurableState {
         *self.frozen.entry(account.clone()).or_default() += amount;
     }
 
-    /// As a table would do it that has no place for less than nothing.
+    /// Releases a reservation. Clamps at zero, like a column that cannot be negative.
     fn unfreeze(&mut self, account: &Key, amount: i64) {
         let frozen = self.frozen.entry(account.clone()).or_default();
         *frozen = (*frozen - amount).max(0);
@@ -194,7 +193,7 @@ impl DurableState {
         all.filter(|(_, branch)| branch.is_open())
     }
 
-    /// Who holds a row against whoever wants to read it, or to write it.
+    /// The transaction whose lock conflicts with a read of the row or, with `writes`, a write.
     pub(super) fn lock_holder(&self, key: &Key, writes: bool) -> Option<Tx> {
         let holds = |branch: &Branch| {
             branch.writes.iter().any(|(held, _)| held == key) || (writes && branch.reads.contains(key))
@@ -204,7 +203,7 @@ impl DurableState {
             .map(|(tx, _)| tx)
     }
 
-    /// The value of a row; frozen money is still there.
+    /// The value of a row, including reserved money.
     pub(super) fn read_row(&self, key: &Key) -> Value {
         match (self.rows.get(key), self.frozen.get(key)) {
             (Some(Value::Int(free)), Some(frozen)) => Value::Int(free + frozen),
@@ -212,7 +211,7 @@ impl DurableState {
         }
     }
 
-    /// The same without what is frozen.
+    /// The value of a row, excluding reserved money.
     pub(super) fn unfrozen_value(&self, key: &Key) -> Value {
         self.rows.get(key).cloned().unwrap_or_default()
     }

@@ -93,7 +93,7 @@ fn a_producer_does_not_close_its_books_for_the_same_round_after_a_restart() {
 }
 
 #[test]
-fn no_abort_names_a_transaction_whose_name_a_restart_could_give_out_again() {
+fn abort_waits_until_the_transaction_id_is_durable() {
     for (scheme, me) in [(Scheme::TwoPhase, 1), (Scheme::Mq, 2)] {
         let mut node = Node::start(scheme, me, Durable::default());
         let request = Request::new(None, Command::Txn(vec![deposit("k0"), deposit("k1")]));
@@ -144,7 +144,7 @@ fn a_participant_counts_itself_towards_a_quorum_only_once_its_stage_is_durable()
 }
 
 #[test]
-fn a_saga_pays_in_last_and_does_not_take_that_back_for_silence() {
+fn saga_deposits_last_and_does_not_roll_back_when_the_deposit_times_out() {
     let mut node = Node::start(Scheme::Saga, 1, Durable::default());
     let withdrawal = |account: &str| MicroOp::Add {
         key: account.into(),

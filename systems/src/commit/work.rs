@@ -5,38 +5,38 @@ use std::collections::BTreeMap;
 use super::types::{Key, Refusal};
 use crate::api::{MicroOp, Value};
 
-/// The results of some parts: what each read, and what the rows hold afterwards.
+/// The read results and the new row values of a sequence of micro-operations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct PartResults {
     pub(super) read: Vec<Value>,
     pub(super) writes: Vec<(Key, Value)>,
 }
 
-/// Works out what parts come to, one after the other. No account may be overdrawn.
+/// Evaluates micro-operations in order, without applying them. Rejects an overdraft.
 pub(super) fn evaluate_parts(parts: &[MicroOp], row: impl Fn(&Key) -> Value) -> Result<PartResults, Refusal> {
-    let mut worked = PartResults::default();
+    let mut results = PartResults::default();
     for part in parts {
         let key = part.key();
-        let written = worked.writes.iter().position(|(written, _)| written == key);
-        let found = written.map_or_else(|| row(key), |place| worked.writes[place].1.clone());
+        let written = results.writes.iter().position(|(written, _)| written == key);
+        let found = written.map_or_else(|| row(key), |place| results.writes[place].1.clone());
         if matches!(part, MicroOp::Read { .. }) {
-            worked.read.push(found);
+            results.read.push(found);
             continue;
         }
         let new = apply_part(part, found).ok_or(Refusal::Invalid)?;
         if matches!((part, &new), (MicroOp::Add { amount: ..0, .. }, Value::Int(..0))) {
             return Err(Refusal::Overdrawn);
         }
-        worked.read.push(Value::Nil);
+        results.read.push(Value::Nil);
         match written {
-            Some(place) => worked.writes[place].1 = new,
-            None => worked.writes.push((key.clone(), new)),
+            Some(place) => results.writes[place].1 = new,
+            None => results.writes.push((key.clone(), new)),
         }
     }
-    Ok(worked)
+    Ok(results)
 }
 
-/// A row's value after one part; none if the row cannot be changed like this.
+/// A row's value after one micro-operation, or `None` if that is invalid for the row.
 fn apply_part(part: &MicroOp, found: Value) -> Option<Value> {
     Some(match (part, found) {
         (MicroOp::Read { .. }, found) => found,
@@ -53,7 +53,7 @@ fn apply_part(part: &MicroOp, found: Value) -> Option<Value> {
     })
 }
 
-/// Does what was found to be possible.
+/// Applies micro-operations that were already validated.
 pub(super) fn apply(parts: &[MicroOp], rows: &mut BTreeMap<Key, Value>) {
     for part in parts.iter().filter(|part| !matches!(part, MicroOp::Read { .. })) {
         let found = rows.get(part.key()).cloned().unwrap_or_default();
@@ -63,7 +63,7 @@ pub(super) fn apply(parts: &[MicroOp], rows: &mut BTreeMap<Key, Value>) {
     }
 }
 
-/// Takes back what was done, by doing the opposite: what others did since then stays.
+/// Applies the inverse operations, which preserves later changes by other transactions.
 pub(super) fn compensate(parts: &[MicroOp], rows: &mut BTreeMap<Key, Value>) {
     for part in parts.iter().rev() {
         match part {
@@ -80,7 +80,7 @@ pub(super) fn compensate(parts: &[MicroOp], rows: &mut BTreeMap<Key, Value>) {
                     *list = rest.into();
                 }
             }
-            // Nobody knows any more what was there before: sagas do not take it on.
+            // An overwrite has no inverse, so sagas reject it.
             MicroOp::Write { .. } | MicroOp::Read { .. } => {}
         }
     }
@@ -105,17 +105,17 @@ mod tests {
     }
 
     #[test]
-    fn parts_see_what_those_before_them_wrote_and_no_account_is_overdrawn() {
+    fn micro_ops_see_earlier_writes_and_reject_overdrafts() {
         let row = |key: &Key| match &**key {
             "rich" => Value::Int(10),
             _ => Value::Nil,
         };
         let read = MicroOp::Read { key: "rich".into() };
         let parts = [add("rich", -4), add("rich", -6), read, add("poor", 1)];
-        let worked = evaluate_parts(&parts, row).expect("it can be done");
-        assert_eq!(worked.read[2], Value::Int(0));
+        let results = evaluate_parts(&parts, row).expect("no overdraft");
+        assert_eq!(results.read[2], Value::Int(0));
         assert_eq!(
-            worked.writes,
+            results.writes,
             [("rich".into(), Value::Int(0)), ("poor".into(), Value::Int(1))]
         );
         assert_eq!(evaluate_parts(&[add("rich", -11)], row), Err(Refusal::Overdrawn));
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_compensation_leaves_what_others_did_since_then() {
+    fn compensation_preserves_later_changes() {
         let mut rows = BTreeMap::new();
         let mine = [add("a", 5), append("l", 1)];
         apply(&mine, &mut rows);

@@ -20,15 +20,15 @@ use crate::api::Tag;
 use crate::replica::NodeId;
 
 impl Gossip {
-    /// Compares what it holds with random others.
+    /// Runs one round of anti-entropy with random peers.
     pub(super) fn compare(&mut self, cx: &mut Cx) {
-        self.forget_removals(cx);
+        self.purge_tombstones(cx);
         cx.arm(Timer::Compare, self.settings.anti_entropy);
         let exchange = self.settings.exchange;
         if exchange == Exchange::Off || self.others.is_empty() {
             return;
         }
-        for peer in self.draw(self.settings.partners, cx) {
+        for peer in self.sample_peers(self.settings.partners, cx) {
             if exchange == Exchange::Push {
                 let all = self
                     .entries_within(&KeyRange::default())
@@ -71,7 +71,7 @@ impl Gossip {
         }
     }
 
-    /// What it holds of these keys, as far as it is compared.
+    /// The entries in a range that take part in anti-entropy.
     fn entries_within<'g>(
         &'g self,
         span: &KeyRange,
@@ -123,7 +123,7 @@ impl Gossip {
         self.send_entries(from, surplus, cx);
     }
 
-    /// The other one wants what is newer here.
+    /// Sends the entries that a peer requested.
     pub(super) fn on_wanted(&mut self, from: NodeId, wanted: Vec<Arc<str>>, cx: &mut Cx) {
         if wanted.is_empty() {
             return;

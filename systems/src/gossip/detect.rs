@@ -12,7 +12,7 @@ use crate::api::Value;
 use crate::observation::Health;
 use crate::replica::NodeId;
 
-/// The most doubted members that are pinged in one period; they take turns.
+/// The maximum number of members with a `Suspicion` that are pinged per period, round robin.
 pub(super) const DOUBTED_PER_PERIOD: usize = 8;
 
 /// The evidence against a member. Healthy members have no such record, so a period's work does not grow with the cluster.
@@ -41,7 +41,7 @@ impl Gossip {
         self.maintain_roster(cx);
     }
 
-    /// The doubted members whose turn it is to be pinged.
+    /// The next members with a `Suspicion` to ping.
     pub(super) fn next_doubted(&mut self) -> Vec<NodeId> {
         let turn = self
             .doubts

@@ -48,11 +48,11 @@ const DETECTION: (&str, &str) = ("C-FD", "failure detection");
 #[derive(Clone, Debug, Default)]
 pub struct TraceChecker {
     settings: Settings,
-    /// What each node's roster says of the members that changed since it started.
+    /// For each node, the roster entries that changed since it started.
     listed: BTreeMap<NodeId, BTreeMap<NodeId, Admission>>,
     /// The value of each version, as a hash.
     values: FxHashMap<(Arc<str>, Tag), u64>,
-    /// Versions that clients' writes got; and those that nodes were told of before anybody is known to have given them out.
+    /// Every version seen, and whether the client write that issued it has been seen too.
     given: FxHashMap<(Arc<str>, Tag), bool>,
     held: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,
 }
@@ -71,7 +71,7 @@ impl CheckTrace<Trace> for TraceChecker {
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), InvariantViolation> {
         let broken = |name, what: String| Err(InvariantViolation::new(name, node, what));
         match trace {
-            // What was not durable may be gone.
+            // Unsynced writes may have been lost.
             Trace::Recovered { .. } => {
                 self.held.remove(&node);
                 self.listed.remove(&node);
@@ -219,7 +219,7 @@ impl LoggedVersions {
 #[derive(Clone, Debug)]
 pub struct Invariants {
     nodes: usize,
-    /// Who has ever doubted whom.
+    /// Every (observer, member) pair for which there has been a suspicion.
     doubted: BTreeSet<(NodeId, NodeId)>,
     /// The highest incarnation that each node gave itself.
     incarnations: BTreeMap<NodeId, u32>,
@@ -229,7 +229,7 @@ pub struct Invariants {
     admissions: BTreeMap<NodeId, u32>,
     facts: TraceChecker,
     logs: BTreeMap<NodeId, LoggedVersions>,
-    /// What clients wrote and is not known to be durable, in order.
+    /// Client writes that are not yet known to be durable, in order.
     written: Unsynced<Written>,
     /// The newest version of each key that was durable at the node where it was written, and whether it removes the key.
     durable: BTreeMap<Arc<str>, (Tag, bool)>,
@@ -251,7 +251,7 @@ impl Invariants {
         }
     }
 
-    /// Checks what needs a node's state, or the order of steps across nodes.
+    /// Checks the invariants that need a node's state, or the order of steps across nodes.
     fn check_step(
         &mut self,
         node: NodeId,
@@ -321,7 +321,7 @@ impl Invariants {
     }
 }
 
-/// Checks that all nodes have the same roster, and take nobody for dead.
+/// Checks that all nodes have the same roster and consider no member failed.
 fn check_rosters(nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), InvariantViolation> {
     for ((node, replica), (next, other)) in nodes.iter().zip(nodes.iter().cycle().skip(1)) {
         let (mine, theirs) = (&replica.roster, &other.roster);
@@ -392,7 +392,7 @@ impl invariants::Invariants<Gossip> for Invariants {
         self.written.forget(node);
     }
 
-    // Others may not have heard of what it wrote.
+    // The node's own writes may not have reached any other node.
     fn on_wiped(&mut self, node: NodeId) {
         self.logs.remove(&node);
         self.durable.retain(|_, (tag, _)| tag.node != node);
@@ -408,7 +408,7 @@ impl invariants::Invariants<Gossip> for Invariants {
     }
 
     fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), InvariantViolation> {
-        // A node that is no member neither learns nor passes on anything.
+        // A non-member does not gossip, so convergence is not required.
         if nodes
             .iter()
             .any(|(node, replica)| !replica.roster.is_member(*node))
@@ -436,7 +436,7 @@ impl invariants::Invariants<Gossip> for Invariants {
         };
         for (node, other) in nodes {
             for (here, there, at) in [(one, other, node), (other, one, first)] {
-                // A removal is forgotten by one node after the other.
+                // Nodes purge a tombstone at different times.
                 let differs = here.entries().find(|(key, entry)| match there.entry(key) {
                     Some(other) => other != *entry,
                     None => entry.value != Value::Nil,

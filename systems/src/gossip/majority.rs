@@ -14,13 +14,13 @@ use super::{Cx, Gossip};
 use crate::observation::Health;
 use crate::replica::NodeId;
 
-/// Of so many random members, the one with the oldest pong is pinged.
+/// The size of the random sample from which the member with the oldest pong is pinged.
 const SAMPLE: usize = 5;
 
-/// Time-outs for which a report counts.
+/// How long a failure report is valid, in node timeouts.
 const VALID_FOR: u32 = 2;
 
-/// Time-outs for which a failed member stays failed, even if it answers.
+/// How long a failed member stays failed even if it responds, in node timeouts.
 const UNDO_AFTER: u64 = 2;
 
 impl Gossip {
@@ -50,7 +50,7 @@ impl Gossip {
         let trusted = |node: &NodeId| self.health_of(*node) == Health::Alive;
         // A silent member always has the oldest pong, and would keep the others from being pinged.
         let sample = self
-            .draw(SAMPLE, cx)
+            .sample_peers(SAMPLE, cx)
             .into_iter()
             .filter(|node| !self.doubts.contains_key(node));
         let mut targets = Vec::from_iter(sample.min_by_key(last_pong));
@@ -109,7 +109,7 @@ impl Gossip {
         } else {
             0
         };
-        let mut nodes = self.draw(self.settings.section.max(tenth), cx);
+        let mut nodes = self.sample_peers(self.settings.section.max(tenth), cx);
         let suspects = self.suspects().count() as u64;
         if suspects > 0 && self.rules.names_suspects() {
             nodes.extend(self.suspects());
@@ -132,7 +132,7 @@ impl Gossip {
     }
 
     pub(super) fn on_ping(&mut self, from: NodeId, about: Vec<(NodeId, Health)>, cx: &mut Cx) {
-        // A ping without a section only asks for a sign of life.
+        // A ping without a gossip section is only a liveness check.
         let answer = if about.is_empty() {
             Vec::new()
         } else {
@@ -178,7 +178,8 @@ impl Gossip {
         }
     }
 
-    /// Drops old reports on a member, and declares it failed if enough are left. `silent` members do not answer here.
+    /// Drops expired reports on a member, and declares it failed if a quorum remains. `silent` is the number of members
+    /// that this node cannot reach.
     fn count_reports(&mut self, node: NodeId, silent: usize, cx: &mut Cx) {
         let window = VALID_FOR * self.settings.node_timeout.max(self.settings.ping);
         let (now, members) = (cx.now, self.others.len() + 1);

@@ -37,7 +37,7 @@ pub struct SlotClaim {
 /// The nodes that a node knows of, and who owns the slot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Roster {
-    /// By node number; none for a stranger.
+    /// Indexed by node number; `None` for an unknown node.
     pub(super) admissions: Vec<Option<Admission>>,
     pub(super) owner: SlotClaim,
 }
@@ -86,7 +86,7 @@ impl Roster {
     }
 }
 
-/// A MEET whose operator waits.
+/// A MEET request that awaits its response.
 #[derive(Clone, Debug)]
 pub(super) struct PendingMeet {
     id: RequestId,

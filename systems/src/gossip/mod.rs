@@ -72,9 +72,9 @@ const OWNER_KEY: &str = "_owner";
 #[derive(Clone, Debug)]
 pub(crate) struct StoredEntry {
     entry: Entry,
-    /// When the node came to hold it.
+    /// When the entry was stored here.
     since: Duration,
-    /// It was a rumour here, and is none any more.
+    /// Whether this node has finished spreading it as a rumour.
     cooled: bool,
 }
 
@@ -90,14 +90,14 @@ pub struct Gossip {
     meetings: BTreeMap<u64, PendingMeet>,
     settings: Arc<Settings>,
     rules: Rules,
-    /// Tells the versions of this incarnation from those of others.
+    /// A random incarnation ID, which keeps versions unique across restarts.
     life: u32,
-    /// The greatest counter of a version that the node has heard of (Lamport, 1978).
+    /// The Lamport clock: the greatest version counter seen (Lamport, 1978).
     clock: u64,
     entries: BTreeMap<Arc<str>, StoredEntry>,
     rumours: BTreeMap<Arc<str>, Rumour>,
     spreading: bool,
-    /// Members that have not had their turn to be told rumours.
+    /// Members that have not been sent rumours in this pass.
     next_rumour_peers: Vec<NodeId>,
     /// The digest that was sent last; empty before the first.
     digest: Vec<(KeyRange, Versions)>,
@@ -107,7 +107,7 @@ pub struct Gossip {
     /// The node time-out, in periods.
     timeout: u64,
     doubts: BTreeMap<NodeId, Suspicion>,
-    /// The doubted member that is pinged next.
+    /// The round-robin cursor for pinging the members in `doubts`.
     next_doubt: NodeId,
     /// The period of each node's last pong, by node number.
     last_pongs: Vec<u64>,
@@ -211,7 +211,7 @@ impl Replica for Gossip {
 
 impl Gossip {
     fn receive(&mut self, from: NodeId, message: Message, cx: &mut Cx) {
-        // Rosters are exchanged with forgotten nodes too: that is how they learn of it, and how they come back.
+        // Forgotten nodes also exchange rosters, so that they learn of their removal and can rejoin.
         let known = self.roster.get(from).is_some();
         if let Message::Ping { roster, .. } | Message::Probe { roster, .. } = &message
             && self.rules.trusts(known)
@@ -231,10 +231,10 @@ impl Gossip {
             Message::Heard { rumours } => self.on_heard(rumours, cx),
             Message::Digest { span, known, pull } => self.on_digest(from, &span, &known, pull, cx),
             Message::Newer { entries, wanted } => {
-                self.take_all(from, entries, cx);
+                self.merge_entries(from, entries, cx);
                 self.on_wanted(from, wanted, cx);
             }
-            Message::Entries { entries } => self.take_all(from, entries, cx),
+            Message::Entries { entries } => self.merge_entries(from, entries, cx),
             Message::Meet { nonce, roster } => self.on_meet(from, nonce, &roster, cx),
             Message::Met {
                 nonce,
@@ -338,7 +338,7 @@ impl Gossip {
         }
     }
 
-    /// Holds this from now on, whatever it held.
+    /// Stores and logs an entry unconditionally.
     fn store_entry(&mut self, key: &Arc<str>, entry: Entry, from: Option<NodeId>, cx: &mut Cx) {
         self.clock = self.clock.max(entry.tag.counter);
         self.digest_is_stale = true;
@@ -367,7 +367,7 @@ impl Gossip {
         }
     }
 
-    /// Takes what another node holds, if it is newer. Says whether it is.
+    /// Stores a peer's entry if it is newer. Returns whether it was stored.
     fn merge_entry(&mut self, from: NodeId, key: &Arc<str>, mut entry: Entry, cx: &mut Cx) -> bool {
         if self.settings.bit_flips_ppm > 0 && cx.rng.random_ratio(self.settings.bit_flips_ppm, 1_000_000) {
             let bit = cx.rng.random_range(0..32);
@@ -401,18 +401,18 @@ impl Gossip {
         newer
     }
 
-    fn take_all(&mut self, from: NodeId, entries: Vec<(Arc<str>, Entry)>, cx: &mut Cx) {
+    fn merge_entries(&mut self, from: NodeId, entries: Vec<(Arc<str>, Entry)>, cx: &mut Cx) {
         for (key, entry) in entries {
             if self.merge_entry(from, &key, entry, cx) {
                 self.rules.reach(Place::Mended as u8);
-                // Who compares hears of what is newest; a rumour of something older is over.
+                // Any rumour about this key concerns an older version.
                 self.rumours.remove(&key);
             }
         }
     }
 
-    /// Forgets removals that were kept for long enough.
-    fn forget_removals(&mut self, cx: &mut Cx) {
+    /// Purges the tombstones whose retention has expired.
+    fn purge_tombstones(&mut self, cx: &mut Cx) {
         let (now, retention) = (cx.now, self.settings.retention);
         let over = |held: &StoredEntry| {
             let age = now.saturating_sub(held.since);
@@ -443,8 +443,8 @@ impl Gossip {
         self.entries.get(key).map(|held| held.entry.tag)
     }
 
-    /// So many others, each at most once, drawn anew every time.
-    fn draw(&self, count: usize, cx: &mut Cx) -> Vec<NodeId> {
+    /// Chooses up to `count` distinct peers at random.
+    fn sample_peers(&self, count: usize, cx: &mut Cx) -> Vec<NodeId> {
         let count = count.min(self.others.len());
         let mut drawn = Vec::with_capacity(count);
         // Floyd's sampling: its cost does not depend on the size of the cluster.
@@ -470,7 +470,7 @@ impl Gossip {
 }
 
 /// Takes a random node out of `left`, which is refilled from `all` once everybody has had a turn.
-fn draw_unvisited(left: &mut Vec<NodeId>, all: &[NodeId], cx: &mut Cx) -> Option<NodeId> {
+fn choose_unvisited(left: &mut Vec<NodeId>, all: &[NodeId], cx: &mut Cx) -> Option<NodeId> {
     if left.is_empty() {
         left.extend_from_slice(all);
     }

@@ -56,7 +56,7 @@ impl Gossip {
             keys: node.entries.len() as u64,
             empty,
         });
-        // Not all at the same time.
+        // Stagger the nodes' timers.
         let period = node.settings.anti_entropy;
         let first = period.mul_f64(cx.rng.random_range(0.0..1.0));
         cx.arm(Timer::Compare, first);
@@ -80,7 +80,7 @@ impl Gossip {
             self.roster = contents.roster;
             self.swim.incarnation = contents.incarnation;
             for (key, entry) in contents.entries {
-                self.put_back(key, entry, now);
+                self.restore_entry(key, entry, now);
             }
         }
         for (lsn, record) in durable.records {
@@ -89,7 +89,7 @@ impl Gossip {
             }
             self.records += 1;
             match record {
-                Record::Entry { key, entry } => self.put_back(key, entry, now),
+                Record::Entry { key, entry } => self.restore_entry(key, entry, now),
                 Record::Roster(roster) => self.roster = roster,
                 Record::Incarnation(incarnation) => self.swim.incarnation = incarnation,
                 Record::Forgotten(key) => drop(self.entries.remove(&key)),
@@ -97,7 +97,7 @@ impl Gossip {
         }
     }
 
-    fn put_back(&mut self, key: Arc<str>, entry: Entry, since: Duration) {
+    fn restore_entry(&mut self, key: Arc<str>, entry: Entry, since: Duration) {
         self.clock = self.clock.max(entry.tag.counter);
         let held = StoredEntry {
             entry,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::marks::Place;
 use super::types::{Entry, Message, Trace};
-use super::{Cx, Gossip, draw_unvisited};
+use super::{Cx, Gossip, choose_unvisited};
 use crate::api::Tag;
 use crate::replica::NodeId;
 
@@ -13,17 +13,17 @@ use crate::replica::NodeId;
 #[derive(Clone, Debug)]
 pub(super) struct Rumour {
     tag: Tag,
-    /// The sender: who is not told in turn.
+    /// The peer that sent it, to which it is not sent back.
     from: Option<NodeId>,
-    /// How many of those that were told had known it.
+    /// The number of responses that said it was already known.
     knew: u32,
-    /// How often that counted.
+    /// The number of responses that counted towards ending it.
     counted: u32,
 }
 
 impl Gossip {
     pub(super) fn begin_rumour(&mut self, key: &Arc<str>, tag: Tag, from: Option<NodeId>) {
-        // What is forgotten at once is no news.
+        // A tombstone that was purged immediately leaves nothing to spread.
         if self.settings.rumours && self.entries.contains_key(key) {
             let rumour = Rumour {
                 tag,
@@ -35,14 +35,14 @@ impl Gossip {
         }
     }
 
-    /// Tells what is new.
+    /// Sends one round of rumours.
     pub(super) fn spread_rumours(&mut self, cx: &mut Cx) {
         self.spreading = false;
         if self.rumours.is_empty() {
             return;
         }
         let mut messages = 0;
-        for peer in self.draw_listeners(cx) {
+        for peer in self.choose_rumour_peers(cx) {
             let (mut entries, mut theirs) = (Vec::new(), Vec::new());
             for (key, rumour) in self.rumours.iter().take(self.settings.batch) {
                 if rumour.from == Some(peer) {
@@ -51,7 +51,7 @@ impl Gossip {
                     entries.push((Arc::clone(key), entry.clone()));
                 }
             }
-            // Its source knows a rumour without being asked. Counting that lets a rumour end between two nodes.
+            // Count a rumour's source as already knowing it, or a rumour would never end in a two-node cluster.
             self.on_heard(theirs, cx);
             if !entries.is_empty() {
                 messages += 1;
@@ -61,14 +61,14 @@ impl Gossip {
         cx.trace(Trace::Spread { messages });
     }
 
-    fn draw_listeners(&mut self, cx: &mut Cx) -> Vec<NodeId> {
+    fn choose_rumour_peers(&mut self, cx: &mut Cx) -> Vec<NodeId> {
         let count = self.settings.fanout.min(self.others.len());
         if !self.settings.prefers_untold {
-            return self.draw(count, cx);
+            return self.sample_peers(count, cx);
         }
         let mut peers = Vec::with_capacity(count);
         while peers.len() < count {
-            let peer = draw_unvisited(&mut self.next_rumour_peers, &self.others, cx);
+            let peer = choose_unvisited(&mut self.next_rumour_peers, &self.others, cx);
             peers.extend(peer.filter(|peer| !peers.contains(peer)));
         }
         peers
@@ -87,7 +87,7 @@ impl Gossip {
         cx.send(from, Message::Heard { rumours });
     }
 
-    /// Somebody says how new it was.
+    /// Handles feedback, and ends the rumours that enough peers already knew.
     pub(super) fn on_heard(&mut self, rumours: Vec<(Arc<str>, Tag, bool)>, cx: &mut Cx) {
         let enough = self.settings.enough;
         for (key, tag, knew) in rumours {

@@ -7,10 +7,10 @@ use super::detect::DOUBTED_PER_PERIOD;
 use crate::replica::ConfigError;
 use crate::skeleton::settings::{setting, settings};
 
-/// Time that nodes have to agree beyond what their comparisons need.
+/// Slack added to the computed convergence time.
 const CONVERGENCE_MARGIN: Duration = Duration::from_secs(1);
 
-/// Removals have to be remembered for longer than any node is away: here, than any test takes.
+/// The minimum safe tombstone retention. It must exceed any outage, so it is longer than any test.
 const LONGEST_ABSENCE: Duration = Duration::from_secs(3600);
 
 /// The anti-entropy mode.
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_with_which_nothing_spreads_are_refused() {
+    fn invalid_or_conflicting_settings_are_rejected() {
         let cases = [
             ("rumours=off,exchange=off", "nothing spreads"),
             ("fanout=0", "1 to 64"),

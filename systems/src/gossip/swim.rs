@@ -10,11 +10,11 @@ use rand::Rng as _;
 
 use super::marks::Place;
 use super::types::{Message, Record, Timer, Trace, Update};
-use super::{Cx, Gossip, draw_unvisited};
+use super::{Cx, Gossip, choose_unvisited};
 use crate::observation::Health;
 use crate::replica::{Lsn, NodeId};
 
-/// The most recent updates that one message carries.
+/// The maximum number of recent updates per message.
 const MAX_PIGGYBACKED: usize = 64;
 
 /// An update is sent this many times the logarithm of the cluster's size.
@@ -33,7 +33,7 @@ pub(super) struct Swim {
     pub(super) unprobed: Vec<NodeId>,
     /// This period's probe, until it is answered: the nonce, and the suspicion that follows otherwise.
     open: Option<(u64, Update)>,
-    /// Members of whom there is news, and how often it was sent.
+    /// Members with an update to spread, and the number of times that it was sent.
     news: BTreeMap<NodeId, u32>,
 }
 
@@ -76,7 +76,7 @@ impl Gossip {
         for node in self.next_doubted() {
             self.send_probe(node, 0, None, cx);
         }
-        if let Some(node) = draw_unvisited(&mut self.swim.unprobed, &self.others, cx) {
+        if let Some(node) = choose_unvisited(&mut self.swim.unprobed, &self.others, cx) {
             let nonce = cx.rng.next_u64();
             self.swim.open = Some((
                 nonce,
@@ -96,7 +96,7 @@ impl Gossip {
         };
         let count = self.settings.indirect_probes;
         for helper in self
-            .draw(count + 1, cx)
+            .sample_peers(count + 1, cx)
             .into_iter()
             .filter(|node| *node != target)
             .take(count)
@@ -132,7 +132,8 @@ impl Gossip {
         );
     }
 
-    /// Nobody may hear of an incarnation that a crash could take back; other writes need not hold a probe up.
+    /// Waits for an fsync only while a new incarnation is unsynced, since peers must not learn one that a crash could
+    /// undo.
     fn send_updates(&self, to: NodeId, message: Message, cx: &mut Cx) {
         match self.swim.unsynced {
             Some(_) => cx.send(to, message),
@@ -149,10 +150,11 @@ impl Gossip {
         }
     }
 
-    /// What a message says of sender and receiver, of the least told news, and of random members in case news got lost.
+    /// The updates for one message: about sender and receiver, the least-sent recent updates, and random members in
+    /// case an update was lost.
     fn piggyback(&mut self, to: NodeId, cx: &mut Cx) -> Vec<Update> {
         let mut nodes = vec![self.me, to];
-        // News would be wasted on a member that is probably dead.
+        // Do not spend retransmissions on a member that is probably dead.
         if self.health_of(to) == Health::Alive {
             let mut news: Vec<_> = self.swim.news.iter_mut().collect();
             news.sort_by_key(|(_, sent)| **sent);
@@ -162,7 +164,7 @@ impl Gossip {
             }
             let limit = RETRANSMISSIONS * ((self.others.len() + 1).ilog2() + 1);
             self.swim.news.retain(|_, sent| *sent < limit);
-            nodes.extend(self.draw(self.settings.section, cx));
+            nodes.extend(self.sample_peers(self.settings.section, cx));
         }
         let beliefs = nodes.into_iter().map(|node| self.belief(node));
         beliefs
@@ -191,7 +193,7 @@ impl Gossip {
                     peer: node,
                     incarnation,
                 });
-                // A suspicion of a new incarnation gets its full time.
+                // A new incarnation restarts the suspicion timeout.
                 self.doubts
                     .entry(node)
                     .and_modify(|doubt| doubt.since = self.period);

@@ -10,7 +10,7 @@ use crate::api::{Failure, Quorum, Reply, Response, Value};
 use crate::replica::{NodeId, RequestId};
 
 impl Nwr {
-    /// Tells the client that it is done, and who took part.
+    /// Sends the success response, with the replicas that took part.
     pub(super) fn reply_success(&mut self, ticket: Ticket, cx: &mut Cx) {
         let (epoch, me) = (self.view.epoch, self.me);
         let Some(operation) = self.operations.get(&ticket) else {
@@ -86,8 +86,8 @@ impl Nwr {
         }
     }
 
-    /// An operation whose client was answered is over when every replica answered; a write, when every replica has it, or
-    /// it is kept for those that have not.
+    /// Drops an answered operation once it has no work left: a read when every replica has responded, a write when
+    /// every replica has stored it or has a hint.
     pub(super) fn end_if_over(&mut self, ticket: Ticket, cx: &mut Cx) {
         let Some(operation) = self.operations.get(&ticket).filter(|operation| operation.replied) else {
             return;
@@ -131,13 +131,13 @@ impl Nwr {
         );
     }
 
-    /// Refuses a request that makes no sense.
+    /// Rejects an invalid request.
     pub(super) fn refuse_request(&self, id: RequestId, reason: &str, cx: &mut Cx) {
         let reason = reason.to_owned();
         self.fail(id, Failure::Invalid { reason }, cx);
     }
 
-    /// Surely not applied; another node may do it.
+    /// Reports a definite failure; the client may try another node.
     pub(super) fn reply_unavailable(&self, id: RequestId, reason: &str, cx: &mut Cx) {
         let failure = Failure::Unavailable {
             leader: None,
@@ -147,7 +147,7 @@ impl Nwr {
     }
 }
 
-/// The value that a reader is shown of siblings: all elements of sets, or else the newest value.
+/// Resolves siblings for a reader: the union if they are sets, otherwise the newest value.
 fn shown_value(cell: &[Version]) -> Value {
     let set = |version: &Version| matches!(version.value, Value::List(_) | Value::Nil);
     match cell {

@@ -14,7 +14,7 @@ use super::{Cx, Nwr};
 use crate::api::{Command, Failure, MicroOp, Request, RequestOptions, Tag, Value};
 use crate::replica::{NodeId, RequestId};
 
-/// The most operations that may wait; more are refused.
+/// The maximum number of open operations; more are rejected.
 const MAX_OPERATIONS: usize = 20_000;
 
 impl Nwr {
@@ -91,7 +91,7 @@ impl Nwr {
         }
     }
 
-    /// How many replicas have to store, and to answer; none if there are not so many.
+    /// The request's (W, R), or `None` if either is outside 1 to N.
     fn quorum_sizes(&self, wish: RequestOptions) -> Option<(usize, usize)> {
         let n = self.settings.n;
         let number = |wish: Option<u16>, usual: usize| {
@@ -101,7 +101,7 @@ impl Nwr {
         Some((number(wish.w, self.settings.w)?, number(wish.r, self.settings.r)?))
     }
 
-    /// The replicas that are asked for a key.
+    /// The replicas that serve reads of a key.
     pub(super) fn read_replicas(&self, key: &str) -> Vec<NodeId> {
         let ring = match &self.old_ring {
             Some(old) if !self.view.settled && !self.rules.reads_from_new(true) => old,
@@ -110,7 +110,7 @@ impl Nwr {
         ring.replicas(key, self.settings.n, &self.rules)
     }
 
-    /// The replicas that a key has, and those that it had before if the ring changes.
+    /// A key's current replicas and, during a ring change, its previous ones.
     pub(super) fn write_replicas(&self, key: &str) -> (Vec<NodeId>, Vec<NodeId>) {
         let of = self.replicas(key);
         let old = self.old_ring.as_ref();
@@ -118,7 +118,7 @@ impl Nwr {
         (of, before.unwrap_or_default())
     }
 
-    /// Asks all again, whatever they said.
+    /// Discards the responses and queries all replicas again.
     fn ask_anew(&mut self, ticket: Ticket, cx: &mut Cx) {
         let Some(mut operation) = self.operations.remove(&ticket) else {
             return;
@@ -131,7 +131,7 @@ impl Nwr {
         self.ask_silent_replicas(ticket, cx);
     }
 
-    /// Asks those that have not answered.
+    /// Queries the replicas that have not responded.
     fn ask_silent_replicas(&mut self, ticket: Ticket, cx: &mut Cx) {
         let Some(operation) = self.operations.get(&ticket) else {
             return;
@@ -148,7 +148,7 @@ impl Nwr {
         }
     }
 
-    /// Tells those to store that have not.
+    /// Sends the write to the replicas that have not acknowledged it.
     fn store(&mut self, ticket: Ticket, cx: &mut Cx) {
         let epoch = self.view.epoch;
         let Some(operation) = self.operations.get_mut(&ticket) else {
@@ -226,7 +226,7 @@ impl Nwr {
         }
     }
 
-    /// Whether enough have answered, or stored.
+    /// Whether the stage has reached its quorum.
     fn is_met(&self, ticket: Ticket, stage: OperationStage) -> bool {
         let Some(operation) = self.operations.get(&ticket) else {
             return false;
@@ -255,7 +255,6 @@ impl Nwr {
         })
     }
 
-    /// Enough replicas said what they hold.
     fn on_read_quorum(&mut self, ticket: Ticket, cx: &mut Cx) {
         match self.operations.get(&ticket).map(|operation| operation.kind) {
             Some(OperationKind::Read) => self.read(ticket, cx),
@@ -269,7 +268,7 @@ impl Nwr {
             return;
         };
         let epoch = self.view.epoch;
-        // What was answered under another view is not among what this read is to name.
+        // Ignore responses from other views.
         let current = || operation.answers.iter().filter(|one| one.epoch == epoch);
         let cells: Vec<Cell> = current().map(|one| one.cell.clone()).collect();
         let tags = || current().map(|one| one.tag).enumerate();
@@ -320,7 +319,7 @@ impl Nwr {
         }
         self.reply_success(ticket, cx);
         if let Some(operation) = self.operations.get_mut(&ticket) {
-            // Late answers may show who lags.
+            // Keep the operation open, since late responses may reveal stale replicas.
             operation.stage = OperationStage::Storing;
             let answers = operation.answers.clone();
             for one in answers {
@@ -375,7 +374,7 @@ impl Nwr {
             if kind == OperationKind::Add {
                 value = elements_with(&merged, Some(&value)).into();
             }
-            // Each node counts its own writes, all keys together, from the beginning of its life.
+            // Each incarnation has one write counter for all keys, starting at zero.
             let actor = (self.me, self.rules.actor_life(self.life));
             self.acted += 1;
             clock.insert(actor, self.acted);
@@ -462,10 +461,10 @@ impl Nwr {
         } else if view.epoch > self.view.epoch {
             self.on_view(view, cx);
         }
-        self.heard_nothing(ticket, from, ReplicaReply::Refusal, cx);
+        self.on_missing_response(ticket, from, ReplicaReply::Refusal, cx);
     }
 
-    fn heard_nothing(&mut self, ticket: Ticket, from: NodeId, heard: ReplicaReply, cx: &mut Cx) {
+    fn on_missing_response(&mut self, ticket: Ticket, from: NodeId, heard: ReplicaReply, cx: &mut Cx) {
         let epoch = self.view.epoch;
         let asks = |operation: &Operation| {
             operation.stage == OperationStage::Asking
@@ -477,7 +476,7 @@ impl Nwr {
         }
     }
 
-    /// Asks again those that are silent, keeps for them what they miss, and gives up what takes too long.
+    /// Retries unresponsive replicas, stores hints for them, and fails the operations that have timed out.
     pub(super) fn retry(&mut self, cx: &mut Cx) {
         let tickets: Vec<Ticket> = self.operations.keys().copied().collect();
         for ticket in tickets {
@@ -490,12 +489,12 @@ impl Nwr {
             } else if stage == OperationStage::Asking {
                 let key = Arc::clone(&operation.key);
                 for node in self.read_replicas(&key) {
-                    self.heard_nothing(ticket, node, ReplicaReply::Silence, cx);
+                    self.on_missing_response(ticket, node, ReplicaReply::Silence, cx);
                 }
                 self.ask_silent_replicas(ticket, cx);
             } else if operation.kind != OperationKind::Read || !replied {
                 self.store(ticket, cx);
-                self.keep_for_the_silent(ticket, cx);
+                self.store_hints(ticket, cx);
             }
         }
     }
@@ -534,10 +533,10 @@ impl Nwr {
         }
     }
 
-    /// The ring changed: what was counted under another view does not count, and is asked for again.
+    /// Resends all open operations after a ring change, because responses from another view do not count.
     pub(super) fn restart_operations(&mut self, cx: &mut Cx) {
         self.operations.retain(|_, operation| !operation.replied);
-        // What a read found is asked for anew: who held it then says nothing of this view.
+        // Reads start over: the replicas that held the result in the old view prove nothing about this one.
         for operation in self
             .operations
             .values_mut()
@@ -556,7 +555,7 @@ impl Nwr {
     }
 }
 
-/// The key and the element of a transaction that is nothing but one addition.
+/// The key and element of a transaction that consists of a single append.
 fn as_single_append(parts: Vec<MicroOp>) -> Option<(Arc<str>, Value)> {
     match <[MicroOp; 1]>::try_from(parts) {
         Ok([MicroOp::Append { key, value }]) => Some((key, value)),
@@ -578,7 +577,7 @@ fn elements_with(cell: &[Version], another: Option<&Value>) -> Vec<Value> {
             single => elements.push(single),
         }
     }
-    // A few lists, each in order: such a sort takes them as they are.
+    // The input is a few sorted runs, which the stable sort merges quickly.
     elements.sort();
     elements.dedup();
     elements.into_iter().cloned().collect()

@@ -17,32 +17,31 @@ use super::{Cx, Nwr};
 use crate::replica::NodeId;
 use crate::skeleton::identity::registration_quorum;
 
-/// Asking to be known.
+/// The progress of this disk's registration.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Registration {
-    /// Those that know no other disk of this node.
+    /// The peers that know no other disk for this node.
     accepted: BTreeSet<NodeId>,
-    /// Those that were heard at all.
+    /// All peers that have responded.
     heard: BTreeSet<NodeId>,
-    /// Another disk is known.
+    /// Whether a peer knows another disk for this node.
     pub(super) amnesiac: bool,
 }
 
 impl Nwr {
-    /// Whether its disk is to be known still.
     pub(super) fn is_registering(&self) -> bool {
         !self.identity.ready
     }
 
-    /// Asks those that were not heard.
-    pub(super) fn ask_to_be_known(&mut self, cx: &mut Cx) {
+    /// Sends the registration to the peers that have not responded.
+    pub(super) fn request_registration(&mut self, cx: &mut Cx) {
         let disk = self.identity.disk;
         for node in self.others() {
             if !self.registration.heard.contains(&node) {
                 self.send(node, Message::Hello { disk, again: false }, cx);
             }
         }
-        self.become_known(cx);
+        self.try_finish_registration(cx);
     }
 
     pub(super) fn on_hello(&mut self, from: NodeId, disk: Disk, again: bool, cx: &mut Cx) {
@@ -70,29 +69,29 @@ impl Nwr {
             self.rules.reach(Place::Amnesiac as u8);
             cx.trace(Trace::Amnesiac);
         }
-        self.become_known(cx);
+        self.try_finish_registration(cx);
     }
 
-    /// How many others have to know a disk of it: any two such sets have a node in common.
+    /// The number of peers that must know the disk, so that any two such sets intersect.
     fn required_witnesses(&self) -> usize {
         registration_quorum(self.others().count())
     }
 
-    /// Whether so many others know a disk of it, this one or one that it lost, that it is not taken for new when it loses
-    /// this one. Only then may others rely on what it holds.
+    /// Whether enough peers know a disk of this node, current or lost, that a wipe would be detected. Only then may its
+    /// acknowledgements count.
     pub(super) fn is_known(&self) -> bool {
         self.identity.ready || self.registration.heard.len() >= self.required_witnesses()
     }
 
-    fn become_known(&mut self, cx: &mut Cx) {
+    fn try_finish_registration(&mut self, cx: &mut Cx) {
         let accepted = self.registration.accepted.len();
         if !self.identity.ready && !self.registration.amnesiac && accepted >= self.required_witnesses() {
-            self.be_ready(cx);
+            self.become_ready(cx);
         }
     }
 
-    /// Answers for what it holds from now on.
-    pub(super) fn be_ready(&mut self, cx: &mut Cx) {
+    /// Starts serving as a replica.
+    pub(super) fn become_ready(&mut self, cx: &mut Cx) {
         self.identity.ready = true;
         let identity = self.identity.clone();
         self.append(Record::Identity(identity), cx);
@@ -105,8 +104,8 @@ impl Nwr {
         }
     }
 
-    /// Whether the node that orders changes knows the newest one: if it lost its disk, once it has heard every other node;
-    /// as long as it does not know whether it did, not.
+    /// Whether the steward is sure to have the newest view. After losing its disk, it must first hear from every other
+    /// node. False while it does not know whether it lost its disk.
     pub(super) fn knows_the_view(&self) -> bool {
         let heard_all = self.registration.heard.len() == self.others().count();
         self.identity.ready || (self.registration.amnesiac && heard_all)

@@ -78,24 +78,24 @@ pub struct Nwr {
     nodes: Arc<[NodeId]>,
     settings: Arc<Settings>,
     rules: Rules,
-    /// Tells the versions and actors of this incarnation from those of others.
+    /// A random incarnation ID, which keeps versions and actors unique across restarts.
     life: u32,
 
-    // What is durable.
+    // Durable state.
     identity: Identity,
     view: RingView,
-    /// The newest view of which the node holds all that it has to.
+    /// The newest epoch for which the node has fetched all its data.
     synced: Epoch,
     cells: BTreeMap<Arc<str>, StoredCell>,
     hints: BTreeMap<Ticket, Hint>,
-    /// The greatest counter of a removal that was forgotten, here or by those from whom it fetched keys.
+    /// The greatest counter of a tombstone purged here, or by a node from which this one fetched keys.
     forgotten: u64,
     /// Records since the last snapshot.
     records: u64,
 
-    // What is not.
+    // Volatile state.
     ring: Ring,
-    /// Where keys were before, while the ring changes.
+    /// The previous ring, during a ring change.
     old_ring: Option<Ring>,
     operations: BTreeMap<Ticket, Operation>,
     tickets: Ticket,
@@ -103,17 +103,17 @@ pub struct Nwr {
     given: BTreeMap<Arc<str>, u64>,
     registration: Registration,
     pulls: Option<Pulls>,
-    /// How often it forgot a removal, counted on from a number drawn for this incarnation.
+    /// The number of purges, counted from a random start for each incarnation.
     forgets: u64,
-    /// Keys of which it was told to hold what may be older than a removal that it forgot.
+    /// Keys for which it received a version that may be older than a purged tombstone.
     doubts: BTreeMap<Arc<str>, UntrustedVersion>,
     steward: Steward,
     loopback: Loopback<Message>,
-    /// How many writes this incarnation counted in version vectors, and the last version of each key among them: the next
-    /// one has to include it, since it counts on.
+    /// This incarnation's version-vector counter. `own` has its last write to each key, which the next write must
+    /// merge, because a higher counter supersedes it.
     acted: u64,
     own: BTreeMap<Arc<str>, types::Version>,
-    /// Whom it compared itself with last.
+    /// The round-robin cursor for choosing anti-entropy peers.
     last_compared_with: usize,
 }
 
@@ -169,7 +169,7 @@ impl Replica for Nwr {
             Event::Request { id, request } => self.request(id, request, cx),
             Event::Timer(Timer::Retry) => self.retry(cx),
             Event::Timer(Timer::Repair) => self.on_repair_timer(cx),
-            Event::Timer(Timer::Change) => self.go_on(cx),
+            Event::Timer(Timer::Change) => self.on_change_timer(cx),
             Event::Durable(_) => {}
         }
         self.finish_step(cx);
@@ -242,7 +242,7 @@ impl Nwr {
                 known_to_all,
                 forgotten,
             } => {
-                self.hear_of_removals(
+                self.record_tombstone_info(
                     from,
                     ticket,
                     newest_tag(&cell).filter(|_| known_to_all),
@@ -304,7 +304,7 @@ impl Nwr {
         }
     }
 
-    /// The work at the end of every step: messages to itself whose time has come, timers, a snapshot.
+    /// Ends a step: delivers loopback messages that are ready, arms timers, and takes a snapshot if one is due.
     fn finish_step(&mut self, cx: &mut Cx) {
         while let Some(message) = self.loopback.pop_ready(cx) {
             self.receive(self.me, message, cx);
@@ -325,8 +325,8 @@ impl Nwr {
         self.loopback.send(to, message, cx);
     }
 
-    /// Sends a message that depends on nothing durable, to itself as well. None that holds a view: whoever makes views
-    /// would make another one under the same epoch, if it forgot this one.
+    /// Sends a message without waiting for an fsync, to any node including this one. Never use it for a view: if a
+    /// crash lost that view, the steward would reuse its epoch for another.
     fn send_now(&mut self, to: NodeId, message: Message, cx: &mut Cx) {
         self.loopback.send_now(to, message, cx);
     }
@@ -374,5 +374,5 @@ impl Nwr {
     }
 }
 
-/// Between two attempts to go on with a change of the ring.
+/// The retry interval during a ring change.
 const CHANGE_EVERY: Duration = Duration::from_millis(60);

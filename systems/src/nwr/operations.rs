@@ -8,12 +8,12 @@ use super::types::{Cell, Epoch, ForgottenRemovals, OperationKind, newest_tag};
 use crate::api::{Tag, Value};
 use crate::replica::{NodeId, RequestId};
 
-/// How far an operation is.
+/// The phase of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OperationStage {
-    /// Replicas are asked what they hold.
+    /// Querying the replicas' versions.
     Asking,
-    /// Replicas are told what to hold.
+    /// Writing a version to the replicas.
     Storing,
 }
 
@@ -21,7 +21,7 @@ pub(super) enum OperationStage {
 #[derive(Clone, Debug)]
 pub(super) struct CountedReplica {
     pub(super) replica: NodeId,
-    /// In whose place it answered.
+    /// The intended replica, if this is a fallback node.
     pub(super) stands_for: Option<NodeId>,
     pub(super) epoch: Epoch,
     pub(super) cell: Cell,
@@ -29,7 +29,7 @@ pub(super) struct CountedReplica {
 }
 
 impl CountedReplica {
-    /// A replica that says what it holds.
+    /// A replica's response to a query.
     pub(super) fn answer(replica: NodeId, epoch: Epoch, cell: Cell) -> Self {
         CountedReplica {
             replica,
@@ -52,29 +52,29 @@ pub(super) struct Operation {
     pub(super) kind: OperationKind,
     /// What is to be written or added.
     pub(super) value: Value,
-    /// How many have to answer, and to store.
+    /// The read and write quorum sizes.
     pub(super) r: usize,
     pub(super) w: usize,
     pub(super) stage: OperationStage,
     /// The replicas that answered, in the order of counting.
     pub(super) answers: Vec<CountedReplica>,
-    /// What each has forgotten that answered.
+    /// The purge summary of each replica that responded.
     pub(super) forgotten: BTreeMap<NodeId, ForgottenRemovals>,
-    /// That, before those were asked whose answers count.
+    /// A copy of `forgotten` from before the current round of queries.
     pub(super) forgotten_before: BTreeMap<NodeId, ForgottenRemovals>,
-    /// The newest removal among their answers that all replicas hold, or have forgotten since.
+    /// The newest tombstone among the responses that all replicas have, or have since purged.
     pub(super) known_to_all: Option<Tag>,
     /// The replicas that stored, in the order of counting.
     pub(super) stored: Vec<CountedReplica>,
     /// The versions: what is written, or what was read.
     pub(super) cell: Cell,
-    /// Under which view that was chosen.
+    /// The epoch in which `cell` was chosen.
     pub(super) chosen: Epoch,
-    /// Whether a replica was told to store anything.
+    /// Whether any `Store` message was sent.
     pub(super) store_sent: bool,
     /// Whether the client was answered.
     pub(super) replied: bool,
-    /// Replicas for which it is kept elsewhere.
+    /// The replicas for which a hint was stored.
     pub(super) hinted: BTreeSet<NodeId>,
     /// When the stage began.
     pub(super) since: Duration,
@@ -86,7 +86,7 @@ impl Operation {
         newest_tag(&self.cell)
     }
 
-    /// Whether a replica may have forgotten a removal of what this was the newest answer to, after somebody else answered.
+    /// Whether a replica may have purged a tombstone for `newest` after another replica returned that version.
     pub(super) fn may_be_outdated(&self, newest: Option<Tag>) -> bool {
         let since = |(node, forgotten): (&NodeId, &ForgottenRemovals)| {
             newest.is_some_and(|tag| tag.counter <= forgotten.greatest)

@@ -95,7 +95,7 @@ impl Nwr {
             node.append(Record::Identity(identity), cx);
         }
         if node.is_registering() {
-            node.ask_to_be_known(cx);
+            node.request_registration(cx);
         }
         if node.view.before.is_some() && node.view.members.contains(&me) {
             let joins = node
@@ -110,7 +110,7 @@ impl Nwr {
         node
     }
 
-    /// Replays the records over the snapshot; says what is held.
+    /// Replays the records over the snapshot, and returns the recovered cells.
     fn replay(&mut self, durable: Durable<Record>) -> BTreeMap<Arc<str>, Cell> {
         let mut cells = BTreeMap::new();
         let mut covered = None;
@@ -136,7 +136,7 @@ impl Nwr {
             match record {
                 Record::Identity(identity) => self.identity = identity,
                 Record::View(view) => {
-                    self.keep_under(&view, &mut cells);
+                    self.retain_keys_for_view(&view, &mut cells);
                     self.view = view;
                 }
                 Record::Cell { key, cell } if cell.is_empty() => drop(cells.remove(&key)),
@@ -156,8 +156,8 @@ impl Nwr {
         cells
     }
 
-    /// Lets go of what the node let go of when it took over this view.
-    fn keep_under(&self, view: &RingView, cells: &mut BTreeMap<Arc<str>, Cell>) {
+    /// During replay, drops the keys that the node dropped when it adopted this view.
+    fn retain_keys_for_view(&self, view: &RingView, cells: &mut BTreeMap<Arc<str>, Cell>) {
         if view.settled {
             return;
         }

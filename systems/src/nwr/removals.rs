@@ -32,12 +32,12 @@ use super::{Cx, Nwr};
 use crate::api::Tag;
 use crate::replica::NodeId;
 
-/// A version that a node was sent and does not trust.
+/// A received version that may be older than a purged tombstone.
 #[derive(Clone, Debug, Default)]
 pub(super) struct UntrustedVersion {
-    /// The newest version that it was told of.
+    /// The newest such version of the key.
     newest_reported: Option<Tag>,
-    /// Who held nothing as new.
+    /// The replicas that reported having neither it nor a newer version.
     denied: BTreeSet<NodeId>,
 }
 
@@ -51,9 +51,9 @@ impl Nwr {
         }
     }
 
-    /// Forgets keys that were removed long ago.
+    /// Purges the tombstones that all replicas have and whose grace period is over.
     pub(super) fn collect_garbage(&mut self, cx: &mut Cx) {
-        // While the ring changes, those who hold a key now need not be those who serve it.
+        // Do not purge during a ring change: the nodes that store a key may differ from those that serve it.
         if !self.settings.forgets_removals() || self.view.before.is_some() || !self.identity.ready {
             return;
         }
@@ -71,7 +71,7 @@ impl Nwr {
         for (key, tag) in old {
             self.rules.reach(Place::Forgotten as u8);
             self.forgets = self.forgets.wrapping_add(1);
-            self.go_above(tag.counter, cx);
+            self.raise_purge_floor(tag.counter, cx);
             self.cells.remove(&key);
             self.doubts.remove(&key);
             cx.trace(Trace::Forgot {
@@ -83,13 +83,13 @@ impl Nwr {
         }
     }
 
-    /// Whether it holds a removal that all replicas hold, or have forgotten since.
+    /// Whether the key has a tombstone that all replicas have, or have since purged.
     pub(super) fn is_known_to_all(&self, key: &str) -> bool {
         self.cells.get(key).is_some_and(|held| held.known_to_all)
     }
 
-    /// A replica that answers tells of removals.
-    pub(super) fn hear_of_removals(
+    /// Records the tombstone information in a replica's response.
+    pub(super) fn record_tombstone_info(
         &mut self,
         from: NodeId,
         ticket: Ticket,
@@ -102,22 +102,22 @@ impl Nwr {
         }
     }
 
-    /// All replicas, as those that hold a removal.
+    /// Counts every replica as holding this tombstone.
     pub(super) fn all_know(&self, key: &str, cell: &Cell) -> Vec<CountedReplica> {
         let counted = |replica| CountedReplica::answer(replica, self.view.epoch, cell.clone());
         self.read_replicas(key).into_iter().map(counted).collect()
     }
 
-    /// Removals up to this counter may be forgotten: new versions go above it.
-    pub(super) fn go_above(&mut self, forgotten: u64, cx: &mut Cx) {
+    /// Raises the purge floor, which the counters of new versions must exceed.
+    pub(super) fn raise_purge_floor(&mut self, forgotten: u64, cx: &mut Cx) {
         if forgotten > self.forgotten {
             self.forgotten = forgotten;
             self.append(Record::Forgotten(forgotten), cx);
         }
     }
 
-    /// Whether what it is told to hold may be older than a removal that it has forgotten, or that those have forgotten from whom
-    /// it is fetching the key. What was chosen under its view is newer than those.
+    /// Whether a received version may be older than a tombstone purged here, or by a node from which this one is
+    /// fetching the key. A version chosen in the current view is newer than those nodes' tombstones.
     pub(super) fn is_doubtful(&self, key: &str, cell: &[Version], chosen: Epoch) -> bool {
         if !self.settings.forgets_removals() {
             return false;
@@ -130,8 +130,8 @@ impl Nwr {
         old && held.is_none_or(|held| is_removed(&held.cell) && newest_tag(&held.cell) < told)
     }
 
-    /// Asks the other replicas whether they hold that, or something newer.
-    pub(super) fn ask_whether(&mut self, key: &Arc<str>, cell: &[Version], cx: &mut Cx) {
+    /// Asks the other replicas whether they have this version or a newer one.
+    pub(super) fn verify_with_replicas(&mut self, key: &Arc<str>, cell: &[Version], cx: &mut Cx) {
         self.rules.reach(Place::Doubted as u8);
         let doubt = self.doubts.entry(Arc::clone(key)).or_default();
         if doubt.newest_reported < newest_tag(cell) {
@@ -156,7 +156,7 @@ impl Nwr {
         others
     }
 
-    /// Whether each other replica has held nothing as new at some time since this node was first told of that.
+    /// Whether, since this version first arrived, every other replica has reported having neither it nor a newer one.
     pub(super) fn all_deny(&self, key: &str, cell: &[Version]) -> bool {
         let doubt = self
             .doubts

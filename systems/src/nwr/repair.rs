@@ -22,7 +22,7 @@ use crate::api::Tag;
 use crate::digest::{digest, scatter};
 use crate::replica::NodeId;
 
-/// A hint that is kept for another replica; once, however often it is to be kept.
+/// A write kept for another replica. Duplicates are stored once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Hint {
     pub(super) node: NodeId,
@@ -38,7 +38,7 @@ fn leaf_of(key: &str) -> u8 {
 }
 
 impl Nwr {
-    /// A replica answers a read that is over: it may lag.
+    /// Handles a response to a completed read, which may reveal a stale replica.
     pub(super) fn answered_late(
         &mut self,
         from: NodeId,
@@ -55,7 +55,7 @@ impl Nwr {
         self.end_if_over(ticket, cx);
     }
 
-    /// A replica that answered a read holds something older than what was returned.
+    /// Sends a read repair if the replica's response is older than the read's result.
     pub(super) fn repair_late(&mut self, replica: NodeId, ticket: Ticket, held: &[Version], cx: &mut Cx) {
         let Some(operation) = self.operations.get(&ticket) else {
             return;
@@ -99,8 +99,8 @@ impl Nwr {
         self.send_now(replica, message, cx);
     }
 
-    /// Keeps for replicas that have been silent for long what they miss.
-    pub(super) fn keep_for_the_silent(&mut self, ticket: Ticket, cx: &mut Cx) {
+    /// Stores hints for the replicas that have not acknowledged a write within `hint_after`.
+    pub(super) fn store_hints(&mut self, ticket: Ticket, cx: &mut Cx) {
         let Some(operation) = self.operations.get(&ticket) else {
             return;
         };
@@ -123,7 +123,7 @@ impl Nwr {
         let long_ago = cx.now.saturating_sub(operation.since) >= 3 * self.settings.hint_after;
         for (place, node) in silent.into_iter().enumerate() {
             match walk.get(n + place) {
-                // In a sloppy quorum the coordinator counts as a stand-in like any other node.
+                // In a sloppy quorum, the coordinator can be a fallback node like any other.
                 Some(stand_in) if (*stand_in != self.me || self.settings.sloppy) && !long_ago => {
                     let message = Message::Store {
                         ticket,
@@ -167,19 +167,18 @@ impl Nwr {
     }
 
     pub(super) fn on_hint(&mut self, from: NodeId, ticket: Ticket, key: Arc<str>, cell: Cell, cx: &mut Cx) {
-        // It may have become another node's, which has it by the change of the ring.
+        // If the key has moved, just acknowledge: its new replica gets the data through the ring change.
         if self.replicas(&key).contains(&self.me) && !self.takes_hint(&key, cell, cx) {
             return;
         }
         self.send(from, Message::HintTaken { ticket }, cx);
     }
 
-    /// Takes in what was kept for it, unless that may be older than a removal that it has forgotten; whether it need be kept
-    /// no longer.
+    /// Applies a hint unless it may be older than a purged tombstone. Returns whether the hint can be dropped.
     fn takes_hint(&mut self, key: &Arc<str>, cell: Cell, cx: &mut Cx) -> bool {
         let doubtful = self.is_doubtful(key, &cell, 0);
         if doubtful && !self.all_deny(key, &cell) {
-            self.ask_whether(key, &cell, cx);
+            self.verify_with_replicas(key, &cell, cx);
             return false;
         }
         self.doubts.remove(key);
@@ -193,10 +192,10 @@ impl Nwr {
         if self.hints.get(&ticket).is_none_or(|hint| hint.node != from) {
             return;
         }
-        self.keep_no_longer(ticket, cx);
+        self.drop_hint(ticket, cx);
     }
 
-    fn keep_no_longer(&mut self, ticket: Ticket, cx: &mut Cx) {
+    fn drop_hint(&mut self, ticket: Ticket, cx: &mut Cx) {
         let Some(Hint { node, key, cell }) = self.hints.remove(&ticket) else {
             return;
         };
@@ -206,7 +205,7 @@ impl Nwr {
             replica: node,
             tag: newest_tag(&cell),
         });
-        // What else is kept for it is in records of its own: a crash must not come between an end of all and the rest.
+        // Log the delivery of this hint only. Clearing all hints and rewriting the rest would not be crash-safe.
         self.append(Record::HandedOver { node, key, cell }, cx);
     }
 
@@ -221,7 +220,7 @@ impl Nwr {
             let Hint { node, key, cell } = hint;
             if node == self.me {
                 if !self.replicas(&key).contains(&self.me) || self.takes_hint(&key, cell, cx) {
-                    self.keep_no_longer(ticket, cx);
+                    self.drop_hint(ticket, cx);
                 }
             } else {
                 self.send_now(node, Message::Hint { ticket, key, cell }, cx);
@@ -329,7 +328,7 @@ impl Nwr {
     fn leaf(&self, peer: NodeId, leaf: u8) -> Vec<(Arc<str>, Cell)> {
         self.shared_keys(peer)
             .filter(|(key, _)| leaf_of(key) == leaf)
-            // It may have forgotten what all replicas hold.
+            // The peer may already have purged a tombstone that all replicas had.
             .filter(|(_, held)| !held.known_to_all)
             .map(|(key, held)| (Arc::clone(key), held.cell.clone()))
             .collect()
@@ -363,7 +362,7 @@ impl Nwr {
             if self.settings.versions == Versioning::Vector {
                 self.apply(&key, cell, cx);
             } else if self.is_doubtful(&key, &cell, epoch) {
-                self.ask_whether(&key, &cell, cx);
+                self.verify_with_replicas(&key, &cell, cx);
             } else if let Some(theirs) = newest_tag(&cell) {
                 let mine = newest_tag(&self.stored_cell(&key));
                 if mine != Some(theirs) && self.rules.takes_from_peer(theirs, mine) {

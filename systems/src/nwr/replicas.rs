@@ -23,9 +23,9 @@ pub(super) struct StoredCell {
     pub(super) digest: u64,
     /// The key's replicas under the node's view.
     pub(super) replicas: Vec<NodeId>,
-    /// Since when it is held.
+    /// When it was stored.
     pub(super) since: Duration,
-    /// Whether all replicas are known to hold it: of use for what was removed.
+    /// Whether all replicas are known to have it. Used only for tombstones.
     pub(super) known_to_all: bool,
 }
 
@@ -55,7 +55,7 @@ impl Nwr {
         self.send(from, answer, cx);
     }
 
-    /// Whether it serves a request of this epoch; the sender is told if not.
+    /// Whether to serve a request of this epoch. If not, sends a rejection with the current view.
     fn admit_epoch(&mut self, from: NodeId, ticket: Ticket, epoch: Epoch, cx: &mut Cx) -> bool {
         let serves = self.rules.accepts_epoch(epoch, self.view.epoch);
         if !serves {
@@ -97,7 +97,7 @@ impl Nwr {
             self.keep_hint(node, key, cell, cx);
             tag
         } else if self.is_doubtful(&key, &cell, chosen) {
-            return self.ask_whether(&key, &cell, cx);
+            return self.verify_with_replicas(&key, &cell, cx);
         } else {
             let written = cx.written();
             self.apply(&key, cell, cx);
@@ -111,7 +111,8 @@ impl Nwr {
             return;
         }
         if !self.is_known() {
-            // Taken for new with an empty disk, it would answer without what it acknowledged.
+            // Do not acknowledge yet: a wipe would look like a first boot, and the node would serve reads without this
+            // write.
             self.rules.reach(Place::NotReady as u8);
             return;
         }
@@ -127,19 +128,19 @@ impl Nwr {
         }
     }
 
-    /// Takes in versions that are newer than those held.
+    /// Merges versions into the key's stored cell.
     pub(super) fn apply(&mut self, key: &Arc<str>, cell: Cell, cx: &mut Cx) {
         let held = self.stored_cell(key);
         let mut next = held.clone();
         for version in cell {
-            self.take_in(&mut next, version);
+            self.merge_version(&mut next, version);
         }
         if next != held {
             self.write_cell(key, next, cx);
         }
     }
 
-    fn take_in(&self, cell: &mut Cell, version: Version) {
+    fn merge_version(&self, cell: &mut Cell, version: Version) {
         if self.settings.versions != Versioning::Vector {
             match cell.first().map(|held| held.tag) {
                 None => cell.push(version),
@@ -172,16 +173,16 @@ impl Nwr {
         *cell = keeps;
     }
 
-    /// All versions of these cells that no other one includes.
+    /// The versions in these cells that no other version supersedes.
     pub(super) fn merge_cells(&self, cells: &[Cell]) -> Cell {
         let mut merged = Cell::new();
         for version in cells.iter().flatten() {
-            self.take_in(&mut merged, version.clone());
+            self.merge_version(&mut merged, version.clone());
         }
         merged
     }
 
-    /// Holds this from now on.
+    /// Logs and stores a cell.
     pub(super) fn write_cell(&mut self, key: &Arc<str>, cell: Cell, cx: &mut Cx) {
         let versions = cell
             .iter()
@@ -200,7 +201,7 @@ impl Nwr {
         self.put_cell(key, cell, cx.now);
     }
 
-    /// The same, of what is durable.
+    /// Stores a cell that is already in the log.
     pub(super) fn put_cell(&mut self, key: &Arc<str>, cell: Cell, now: Duration) {
         if cell.is_empty() {
             self.cells.remove(key);
@@ -221,7 +222,7 @@ impl Nwr {
         self.cells.insert(Arc::clone(key), held);
     }
 
-    /// The ring changed: where its keys belong.
+    /// Recomputes each key's replicas after a ring change.
     pub(super) fn place_keys(&mut self) {
         let (ring, n, rules) = (&self.ring, self.settings.n, &self.rules);
         for (key, held) in &mut self.cells {
@@ -229,10 +230,12 @@ impl Nwr {
         }
     }
 
-    /// Lets go of keys that other nodes have to hold: under the ring that is served, which is the one of before where a
-    /// change begins. What it holds of other keys then is left over from views whose end it has missed. If it lost its disk, it fetches all
-    /// anew: what it was told to hold since may be older than what others have forgotten, and who may rely on that asks so many
-    /// others that one of them has it.
+    /// Drops the keys that this node does not replicate in the serving ring, which is the previous ring at the start of
+    /// a change. At that point, such keys are left over from changes whose end it missed.
+    ///
+    /// A node that lost its disk drops and refetches everything, because versions received since then may be older than
+    /// tombstones that others have purged. This is safe: any node that relies on such a version queries enough other
+    /// replicas to find it.
     pub(super) fn keep_own(&mut self) {
         let (me, n, rules) = (self.me, self.settings.n, &self.rules);
         let before = self.cells.len();

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_option_is_refused_with_what_would_be_right() {
+    fn invalid_setting_is_rejected_with_the_valid_values() {
         let cases = [
             ("w=0", "1 to n"),
             ("w=4", "1 to n"),

@@ -13,11 +13,11 @@ use super::types::{Cell, Epoch, Message};
 use super::{Cx, Nwr};
 use crate::replica::NodeId;
 
-/// Fetching what a view demands.
+/// A data transfer for a new view.
 #[derive(Clone, Debug)]
 pub(super) struct Pulls {
     epoch: Epoch,
-    /// From whom, with the last key that was received; done if there is none to come.
+    /// The progress from each source node.
     from: BTreeMap<NodeId, PullProgress>,
 }
 
@@ -48,11 +48,11 @@ impl Nwr {
             epoch,
             from: from.collect(),
         });
-        self.go_on_pulling(cx);
+        self.continue_pulling(cx);
     }
 
-    /// Asks those that are not done; reports again if all are.
-    pub(super) fn go_on_pulling(&mut self, cx: &mut Cx) {
+    /// Resends the open requests or, if the transfer is complete, the acknowledgement.
+    pub(super) fn continue_pulling(&mut self, cx: &mut Cx) {
         let Some(pulls) = &self.pulls else {
             let member = self.view.members.contains(&self.me);
             if self.view.settled {
@@ -78,7 +78,7 @@ impl Nwr {
             let mine = self.view.clone();
             return self.send(from, Message::View(mine), cx);
         }
-        // One that lost its disk has nothing to say.
+        // A node that lost its disk must not count as a source.
         if !self.identity.ready {
             return;
         }
@@ -129,7 +129,7 @@ impl Nwr {
             progress.after = Some(Arc::clone(key));
         }
         let after = progress.after.clone();
-        self.go_above(forgotten, cx);
+        self.raise_purge_floor(forgotten, cx);
         for (key, cell) in cells {
             self.apply(&key, cell, cx);
         }

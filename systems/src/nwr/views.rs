@@ -9,10 +9,10 @@ use super::{Cx, Nwr};
 use crate::api::{Failure, Reconfigure, Reply, Response};
 use crate::replica::{NodeId, RequestId};
 
-/// The state of the node that orders changes, and of those that ask it.
+/// The state of ring changes, both on the steward (the node that orders them) and on nodes that request them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Steward {
-    /// Who holds all that it has to under the view; once all do, who knows that.
+    /// The nodes that have fetched their data or, once the view is settled, that have acknowledged it.
     synced: BTreeSet<NodeId>,
     /// Who asked for the change under way: node and ticket.
     requester: BTreeSet<(NodeId, Ticket)>,
@@ -20,13 +20,12 @@ pub(super) struct Steward {
     waiting: BTreeMap<Ticket, (RequestId, Reconfigure, std::time::Duration)>,
 }
 
-/// Keys whose places are recorded with every view.
+/// Keys whose placement is traced with every view.
 const SAMPLE: [&str; 24] = [
     "k0", "k1", "k2", "k3", "k4", "k5", "k6", "k7", "k8", "k9", "k10", "k11", "k12", "k13", "k14", "k15",
     "a", "b", "c", "d", "e", "f", "g", "h",
 ];
 
-/// The keys whose places are recorded with every view.
 pub(super) fn sample_keys() -> &'static [&'static str] {
     &SAMPLE
 }
@@ -41,7 +40,7 @@ impl Nwr {
         self.steward() == self.me
     }
 
-    /// Whether its view is to bring it what it lost.
+    /// Whether the current view restores this node's lost data.
     pub(super) fn is_renewed(&self) -> bool {
         self.is_to_renew(&self.view)
     }
@@ -118,7 +117,7 @@ impl Nwr {
                 self.start_change(members, Vec::new(), cx);
             }
             Some(_) if same => drop(self.steward.requester.insert((from, ticket))),
-            // It is asked again.
+            // The requester will retry.
             Some(_) => self.rules.reach(Place::ChangeWaits as u8),
         }
     }
@@ -142,7 +141,7 @@ impl Nwr {
         }
     }
 
-    /// A member lost what it held.
+    /// Starts a ring change that restores a member's lost data.
     pub(super) fn on_renew(&mut self, from: NodeId, _: Disk, cx: &mut Cx) {
         let member = self.view.members.contains(&from);
         if self.is_steward() && self.knows_the_view() && self.view.before.is_none() && member {
@@ -152,7 +151,7 @@ impl Nwr {
     }
 
     fn start_change(&mut self, members: Vec<NodeId>, renewed: Vec<NodeId>, cx: &mut Cx) {
-        // If it lost its disk, views that it made before may still be under way.
+        // If the steward lost its disk, skip the epochs of its earlier views, which may still be in flight.
         let forgotten = if renewed.contains(&self.me) {
             EPOCHS_UNDER_WAY
         } else {
@@ -184,8 +183,8 @@ impl Nwr {
         }
     }
 
-    /// Has reads served by the new ring, once every member holds what it has to; and goes over to it alone, once so many
-    /// of those before know that, that the others are too few to serve reads.
+    /// Advances a change. Reads move to the new ring once every member has its data. The old ring is dropped once its
+    /// members that are unaware of this are too few for a read quorum.
     fn finish_change(&mut self, cx: &mut Cx) {
         let Some(before) = &self.view.before else {
             return;
@@ -224,7 +223,7 @@ impl Nwr {
         }
     }
 
-    /// Takes over a newer view.
+    /// Adopts a view if it is newer.
     pub(super) fn on_view(&mut self, view: RingView, cx: &mut Cx) {
         if view.epoch <= self.view.epoch {
             return;
@@ -267,10 +266,10 @@ impl Nwr {
         });
     }
 
-    /// The change timer.
-    pub(super) fn go_on(&mut self, cx: &mut Cx) {
+    /// Retries registration and ring changes.
+    pub(super) fn on_change_timer(&mut self, cx: &mut Cx) {
         if self.is_registering() {
-            self.ask_to_be_known(cx);
+            self.request_registration(cx);
         }
         let amnesiac = self.registration.amnesiac;
         if amnesiac && self.view.before.is_none() {
@@ -282,11 +281,11 @@ impl Nwr {
         if self.is_steward() && self.view.before.is_some() {
             self.spread_view(cx);
         } else if self.view.before.is_some() {
-            // The end of the change may have been lost on its way.
+            // The view that ends the change may have been lost.
             let (steward, mine) = (self.steward(), self.view.clone());
             self.send(steward, Message::View(mine), cx);
         }
-        self.go_on_pulling(cx);
+        self.continue_pulling(cx);
         let steward = self.steward();
         let waiting = self.steward.waiting.clone();
         for (ticket, (id, change, deadline)) in waiting {
@@ -300,7 +299,7 @@ impl Nwr {
         }
     }
 
-    /// It holds all that it has to under its view.
+    /// Records that this node has fetched all its data for the view.
     pub(super) fn caught_up(&mut self, cx: &mut Cx) {
         let epoch = self.view.epoch;
         if self.synced < epoch {
@@ -309,13 +308,13 @@ impl Nwr {
             cx.trace(Trace::CaughtUp { epoch });
         }
         if !self.identity.ready && self.is_renewed() {
-            self.be_ready(cx);
+            self.become_ready(cx);
             self.registration = Registration::default();
         }
         self.acknowledge_view(cx);
     }
 
-    /// Tells the node that orders changes how far it is.
+    /// Acknowledges the current view to the steward.
     pub(super) fn acknowledge_view(&mut self, cx: &mut Cx) {
         if !self.is_known() {
             return;
@@ -325,8 +324,8 @@ impl Nwr {
     }
 }
 
-/// A change that takes longer is given up by whoever asked for it; it may be carried out all the same.
+/// The timeout of a change request. The change may still take effect afterwards.
 const CHANGE_LIMIT: std::time::Duration = std::time::Duration::from_secs(10);
 
-/// More epochs than a node that orders changes can have made and not spread.
+/// An upper bound on the number of epochs that the steward can have created but not yet delivered.
 const EPOCHS_UNDER_WAY: Epoch = 1_000;

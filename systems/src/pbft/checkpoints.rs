@@ -92,7 +92,8 @@ impl Pbft {
         self.stabilize_checkpoint(checkpoint, cx);
     }
 
-    /// Whatever was executed lay in a correct replica's window, so one of them has a stable checkpoint here or later.
+    /// Every executed sequence number was in some correct replica's window, so that replica has a stable checkpoint
+    /// here or later.
     fn oldest_useful_checkpoint(&self) -> Seq {
         self.executed
             .saturating_sub(self.settings.window())
@@ -243,7 +244,7 @@ impl Pbft {
                 seq,
                 hash: self.machine.hash(),
             });
-            // Requests that the state covers waited for this replica, not for the primary.
+            // These requests were delayed by this replica's lag, so they must not count against the primary.
             for pending in self.pending.clone() {
                 if self.replies.covers(&pending.request.operation) {
                     self.remove_pending(&pending.request);

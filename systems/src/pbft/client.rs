@@ -15,7 +15,7 @@ use crate::node_map::NodeMap;
 use crate::replica::{NodeId, RequestId};
 use crate::sessions::Outcome;
 
-/// Open requests of one client at most; more are refused.
+/// The maximum number of open requests per client; more are rejected.
 const MAX_CALLS: usize = 1_000;
 
 /// Ticks after which an unanswered request is sent again.

@@ -27,7 +27,7 @@ impl Digest {
 }
 
 impl fmt::Debug for Digest {
-    // Folded, so that a lie about any part of it shows.
+    // Fold to 32 bits, so that a change to any part of the digest is visible.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let folded = self.0 ^ self.1;
         write!(f, "{:08x}", (folded ^ (folded >> 32)) as u32)
@@ -36,7 +36,8 @@ impl fmt::Debug for Digest {
 
 /// The MAC with which `client` proves a request to `replica`: SHA-256 of their key and the digest, both of fixed length.
 ///
-/// A test cluster has no operator to hand out secrets, so the key is the two names. Traitors never compute another's MAC.
+/// A test cluster has no key distribution, so the key is the pair of node IDs. Byzantine nodes never compute another
+/// node's MAC.
 pub(super) fn mac(client: NodeId, replica: NodeId, digest: Digest) -> u64 {
     let words = [u64::from(client.0), u64::from(replica.0), digest.0, digest.1];
     Digest::of_bytes(words.map(u64::to_le_bytes).as_flattened()).0

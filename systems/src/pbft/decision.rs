@@ -19,14 +19,15 @@ impl Decision {
     }
 }
 
-/// The votes for one sequence number in a list that is sorted by them. An unsorted list is just another lie.
+/// The votes for `seq` in a list sorted by sequence number. Only a Byzantine node sends an unsorted list, and its votes
+/// are arbitrary anyway.
 fn votes_at(votes: &[Vote], seq: Seq) -> impl Iterator<Item = &Vote> {
     votes[votes.partition_point(|vote| vote.seq < seq)..]
         .iter()
         .take_while(move |vote| vote.seq == seq)
 }
 
-/// Decides from view-change messages of distinct replicas; none if it takes more of them.
+/// Decides from the view-change messages of distinct replicas. Returns `None` if more are needed.
 pub(super) fn decide(changes: &[&ViewChange], quorum: usize, faulty: usize, window: Seq) -> Option<Decision> {
     let count = |holds: &dyn Fn(&ViewChange) -> bool| changes.iter().filter(|change| holds(change)).count();
     let checkpoint = *changes
@@ -47,7 +48,7 @@ pub(super) fn decide(changes: &[&ViewChange], quorum: usize, faulty: usize, wind
             let yields = |other: Vote| other.view < vote.view || other == *vote;
             count(&|change| change.stable < seq && prepared(change).is_none_or(yields)) >= quorum
         };
-        // A2: a correct replica accepted it, so no traitor made it up.
+        // A2: a correct replica accepted it, so it is not fabricated.
         let is_vouched = |vote: &Vote| {
             let vouches = |other: &Vote| other.view >= vote.view && other.digest == vote.digest;
             count(&|change| votes_at(&change.pre_prepared, seq).any(vouches)) > faulty
@@ -118,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn no_lie_displaces_a_committed_batch_or_blocks_the_correct_replicas() {
+    fn forged_view_change_cannot_replace_a_committed_batch_or_block_the_decision() {
         let (old, committed) = (vote(1, 1, "a"), vote(2, 1, "b"));
         let (knows, behind) = (&change(&[committed], &[old, committed]), &change(&[old], &[old]));
         let votes = (0..4).flat_map(|view| ["a", "b", "c"].map(|batch| vec![vote(view, 1, batch)]));

@@ -61,7 +61,7 @@ impl ReplyCache {
     }
 }
 
-/// No bug is planted in the state machine itself.
+/// PBFT has no mutants of the state machine.
 struct Correct;
 
 impl Conduct for Correct {}

@@ -45,7 +45,7 @@ impl SequenceHistory {
 #[derive(Clone, Debug, Default)]
 pub struct TraceChecker {
     traitors: Vec<NodeId>,
-    /// The correct replicas that any quorum contains.
+    /// The minimum number of correct replicas in a quorum.
     min_correct: usize,
     facts: BTreeMap<Seq, SequenceHistory>,
     applied: BTreeMap<(NodeId, Timestamp), Seq>,
@@ -58,7 +58,8 @@ pub struct TraceChecker {
 impl TraceChecker {
     /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
-        // Worked out apart from the protocol's formula: the smallest sets of which any two share more than f nodes.
+        // Derived independently of the protocol's formula: the smallest size at which any two sets share more than f
+        // nodes.
         let nodes = cluster.nodes.len();
         let quorum = (1..nodes)
             .find(|size| 2 * size > nodes + (nodes - 1) / 3)
@@ -210,7 +211,7 @@ impl Invariants<Pbft> for TraceChecker {
         for trace in traces {
             CheckTrace::observe(self, node, trace)?;
         }
-        // The simulator shows steps in causal order, so nothing is still to come.
+        // The simulator reports steps in causal order, so quorums can be checked immediately.
         self.finish()
     }
 }

@@ -68,7 +68,7 @@ pub fn max_traitors(nodes: u16) -> u16 {
     nodes.saturating_sub(1) / 3
 }
 
-/// The size of sets of which any two share a correct replica: 2f + 1 of 3f + 1.
+/// The quorum size at which any two quorums share a correct replica: 2f + 1 of 3f + 1.
 fn quorum_of(nodes: usize) -> usize {
     (nodes + usize::from(max_traitors(nodes as u16))) / 2 + 1
 }
@@ -84,7 +84,7 @@ pub struct Pbft {
     quorum: usize,
     /// All nodes, this one included.
     peers: NodeMap<Peer>,
-    /// Heartbeats since the start. Time-outs count these, so that a node that was frozen does not blame the primary.
+    /// Heartbeats since the start. Timeouts count these, so that a node that was paused does not suspect the primary.
     ticks: u64,
 
     view: View,
@@ -92,7 +92,7 @@ pub struct Pbft {
     active: bool,
     /// The certificate of the last view that was entered; none in view 0.
     new_view: Option<Arc<NewView>>,
-    /// What follows from that certificate.
+    /// The decision computed from `new_view`.
     decision: Decision,
     /// Ticks for which a quorum has waited for `view` to begin.
     view_change_ticks: u64,

@@ -32,8 +32,8 @@ impl Pbft {
         in_window.then(|| self.slots.entry(seq).or_default())
     }
 
-    /// Takes a request from its client only. A traitor that relayed one could spoil the backups' MACs and leave the
-    /// primary's intact, and so have a correct primary replaced.
+    /// Accepts a request only from its client. A Byzantine relay could corrupt the backups' MACs but not the primary's,
+    /// and so get a correct primary replaced.
     pub(super) fn on_request(&mut self, from: NodeId, request: Authenticated, cx: &mut Cx) {
         if request.operation.client != from {
             return;
@@ -141,7 +141,7 @@ impl Pbft {
         slot.accepted_at = self.ticks;
     }
 
-    /// Counts this replica's own votes once no crash can take them back.
+    /// Counts this replica's own votes once they are durable.
     pub(super) fn count_own_votes(&mut self, durable: Lsn, cx: &mut Cx) {
         while let Some(&(lsn, phase, vote)) = self.unsynced.front()
             && lsn <= durable

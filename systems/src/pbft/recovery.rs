@@ -113,7 +113,7 @@ impl Pbft {
         cx.arm(Timer::Tick, self.settings.heartbeat);
     }
 
-    /// Writes again what the snapshot does not cover, and releases all earlier records once that is durable.
+    /// Rewrites the state that the snapshot does not cover, and releases all earlier records once that is durable.
     pub(super) fn compact_log(&mut self, cx: &mut Cx) {
         let first = cx.append(Record::Started(self.timestamp.0));
         if let Some(change) = self.peer(self.me).view_change.clone() {

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_option_is_refused_with_what_would_be_right() {
+    fn invalid_setting_is_rejected_with_the_valid_values() {
         let cases = [
             ("hartbeat-ms=5", "heartbeat-ms"),
             ("snapshot-every=0", "1 to 1000000"),

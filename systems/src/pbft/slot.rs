@@ -75,7 +75,7 @@ impl Slot {
     }
 
     /// The number of commits for a vote. A claim counts as a commit in any view: a correct node's claim is true, and a
-    /// traitor could as well have sent the commit.
+    /// Byzantine node could as well have sent the commit.
     pub(super) fn count_commits(&self, vote: Vote) -> usize {
         let claims = self
             .claims

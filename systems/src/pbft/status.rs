@@ -13,10 +13,11 @@ use crate::replica::NodeId;
 /// Ticks of silence after which a node is out of reach.
 const SILENT_TICKS: u64 = 4;
 
-/// Ticks after which a request is dropped that its client no longer repeats: the primary may never have received it.
+/// Ticks after which a request is dropped if its client has stopped resending it. The primary may never have received
+/// it.
 const ABANDONED_TICKS: u64 = 2 * RESEND_TICKS;
 
-/// A node's latest statements. Their number is bounded, however much a traitor sends.
+/// The latest messages from a node. Their number is bounded, however many a Byzantine node sends.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Peer {
     pub(super) heard_at: Option<u64>,

@@ -14,11 +14,11 @@ use super::types::{Checkpoint, Message, NULL_BATCH, NewView, Record, Trace, View
 use super::{Cx, Pbft};
 use crate::replica::NodeId;
 
-/// The time-out is doubled so often at most.
+/// The maximum number of times that the timeout doubles.
 const MAX_DOUBLINGS: u32 = 16;
 
 impl Pbft {
-    /// The time-out in ticks. f primaries in a row may be traitors: only one more failure shows that it is too short.
+    /// The timeout in ticks. It doubles only every f + 1 failed views, since f consecutive primaries may be Byzantine.
     pub(super) fn timeout_ticks(&self) -> u64 {
         let doublings = self.failed_views / (self.faulty as u32 + 1);
         self.settings.view_timeout_ticks() << doublings.min(MAX_DOUBLINGS)
@@ -109,7 +109,8 @@ impl Pbft {
         if known.as_ref().is_some_and(|known| known.view >= view) {
             return;
         }
-        // A traitor must not take back, by a later message, one that this replica may have to vouch for.
+        // Keep the message for this view: this replica may have to vouch for it, even if a Byzantine sender supersedes
+        // it.
         let earlier = known.replace(change);
         if let Some(earlier) = earlier.filter(|earlier| earlier.view == self.view) {
             self.peer(from).earlier_view_change = Some(earlier);

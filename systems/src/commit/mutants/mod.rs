@@ -25,7 +25,7 @@ impl Scheme {
     }
 }
 
-/// A planted bug of a scheme by its name; none for the correct build.
+/// Looks up a scheme's mutant by name. Returns `None` if no name is given.
 pub(super) fn find(scheme: Scheme, name: Option<&str>) -> Result<Option<Swap>, ConfigError> {
     match scheme {
         Scheme::TwoPhase => two_phase::find(name),
@@ -37,7 +37,7 @@ pub(super) fn find(scheme: Scheme, name: Option<&str>) -> Result<Option<Swap>, C
     }
 }
 
-/// The rules as a node follows them, with a mistake planted if there is one of that name.
+/// The rules for one node, with the named mutant if there is one.
 pub(super) fn rules(scheme: Scheme, name: Option<&str>) -> Rules {
     match scheme {
         Scheme::TwoPhase => two_phase::rules(name),

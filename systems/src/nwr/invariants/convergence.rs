@@ -15,7 +15,7 @@ use crate::replica::{Lsn, NodeId};
 
 const NAME: (&str, &str) = ("Q-I5", "convergence");
 
-/// So many comparisons of each node with some other one, and so much more time, are more than enough.
+/// A generous bound on convergence: this many anti-entropy rounds, plus `AT_LEAST`.
 const COMPARISONS: u32 = 100;
 const AT_LEAST: Duration = Duration::from_secs(20);
 
@@ -25,7 +25,7 @@ struct OwedHint {
     replica: NodeId,
     key: Arc<str>,
     tag: Tag,
-    /// The position at which it is durable; none once it is.
+    /// The log position of its record, or `None` once that is durable.
     at: Option<Lsn>,
 }
 
@@ -33,9 +33,9 @@ struct OwedHint {
 #[derive(Clone, Debug)]
 pub(super) struct Convergence {
     settings: Settings,
-    /// What each node keeps for others.
+    /// The undelivered hints at each node.
     hints: BTreeMap<NodeId, Vec<OwedHint>>,
-    /// The newest removal of each key that a node has forgotten.
+    /// The newest purged tombstone, by node and key.
     forgotten: BTreeMap<(NodeId, Arc<str>), Tag>,
 }
 
@@ -63,7 +63,7 @@ impl Convergence {
         }
     }
 
-    /// What was not durable may be gone.
+    /// Drops the node's unsynced hints, which a crash may lose.
     pub(super) fn on_stopped(&mut self, node: NodeId) {
         if let Some(kept) = self.hints.get_mut(&node) {
             kept.retain(|kept| kept.at.is_none());
@@ -111,7 +111,7 @@ impl Convergence {
         nodes: &BTreeMap<NodeId, &Nwr>,
         siblings: &Siblings,
     ) -> Result<(), InvariantViolation> {
-        // One that left, and heard of no view since, holds what it held: nobody asks it.
+        // Ignore nodes with an outdated view: one that left keeps stale data, but gets no requests.
         let newest_epoch = nodes.values().map(|node| node.view().epoch).max();
         let current = |node: &&&Nwr| Some(node.view().epoch) == newest_epoch;
         if self.compares() {
@@ -129,7 +129,7 @@ impl Convergence {
                         else {
                             continue;
                         };
-                        // A removal is forgotten by one replica after the other.
+                        // Replicas purge a tombstone at different times.
                         if held != *cell && !(is_removed(&held) && is_removed(cell)) {
                             let (mine, theirs) = (
                                 describe_version(newest_tag(cell)),

@@ -22,7 +22,6 @@ pub(super) struct Durability {
 }
 
 impl Durability {
-    /// What it wrote is gone.
     pub(super) fn on_wiped(&mut self, node: NodeId) {
         self.written.forget(node);
     }
@@ -43,7 +42,7 @@ impl Durability {
                 }
                 return Ok(());
             }
-            // What a crash kept of the log is durable now; the rest is lost.
+            // Unsynced writes that survived the crash are now durable; the rest are lost.
             Trace::Recovered { .. } => {
                 self.written.forget(node);
                 return Ok(());

@@ -21,13 +21,13 @@ use crate::replica::{NodeId, RequestId};
 pub(super) struct Freshness {
     checked: bool,
     atomic: bool,
-    /// How many replicas clients want to store a write, and to answer a read.
+    /// The configured (W, R).
     requested_quorums: (usize, usize),
-    /// The newest version of each key of which an operation is over.
+    /// The newest version of each key among completed operations.
     done: FxHashMap<Arc<str>, Tag>,
-    /// The newest removal of each key that a replica has forgotten: what a read found that returns nothing.
+    /// The newest purged tombstone of each key. An empty read counts as having returned it.
     forgotten: FxHashMap<Arc<str>, Tag>,
-    /// For each operation that is not over, that version when it began.
+    /// For each open operation, its key's version in `done` when it began.
     floor: FxHashMap<(NodeId, RequestId), Option<Tag>>,
 }
 

@@ -91,7 +91,7 @@ impl invariants::Invariants<Nwr> for Invariants {
         self.restarts.on_wiped(node);
     }
 
-    // What is compared with everything is compared when nothing happens any more.
+    // The full comparison of replicas runs only once the cluster is idle.
     fn rests_within(&self) -> Option<Duration> {
         self.convergence.within()
     }

@@ -5,7 +5,7 @@ use crate::digest::digest;
 use crate::replica::NodeId;
 use crate::ring::RingParameters;
 
-/// The places of some members.
+/// The sorted tokens of a set of members.
 #[derive(Clone, Debug)]
 pub(super) struct ReferenceRing {
     tokens: Vec<(u64, NodeId)>,
@@ -44,7 +44,6 @@ impl ReferenceRing {
     }
 }
 
-/// The last bits of a number.
 fn low_bits(number: u64, bits: u32) -> u64 {
     if bits >= 64 { number } else { number % (1 << bits) }
 }
@@ -55,7 +54,7 @@ mod tests {
     use crate::ring::Ring;
 
     #[test]
-    fn keys_are_where_the_table_says() {
+    fn reference_placement_matches_known_values() {
         let members: Vec<NodeId> = (1..=5).map(NodeId).collect();
         let places = ReferenceRing::new(&members, RingParameters::default());
         let of = |key| {
@@ -77,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ring_of_the_store_places_keys_alike() {
+    fn ring_matches_the_reference_placement() {
         for (bits, virtual_nodes) in [(64, 32), (6, 2), (10, 4)] {
             let shape = RingParameters { virtual_nodes, bits };
             let members = [7, 2, 5, 4].map(NodeId);

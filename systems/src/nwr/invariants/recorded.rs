@@ -24,12 +24,13 @@ const DISTINCT: (&str, &str) = ("H-I5", "replicas are distinct nodes");
 #[derive(Clone, Debug)]
 pub struct RecordedSteps {
     settings: Settings,
-    /// What each node holds of each key: its newest version.
+    /// The newest version of each key at each node.
     held: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,
     values: FxHashMap<(Arc<str>, Tag), u64>,
-    /// Who the members are in each epoch, and which nodes took that over and have not lost it.
+    /// The view of each epoch, and the nodes that adopted it and still have it.
     views: BTreeMap<u64, (RingView, BTreeSet<NodeId>)>,
-    /// Nodes that began with an empty disk, until a view has brought them what they lost: only such a view empties a node.
+    /// Nodes that started with an empty disk and have not been restored. A view that renews a node clears its data only
+    /// if it is one of these.
     empty: BTreeSet<NodeId>,
 }
 
@@ -76,7 +77,7 @@ impl RecordedSteps {
                 }
             }
             Trace::CaughtUp { epoch } if self.view_renews(*epoch, node) => drop(self.empty.remove(&node)),
-            // A removal that is forgotten stays known here: an older value that comes back came back.
+            // Purged tombstones stay in `held`, so that a resurrected value is detected.
             Trace::Wrote { key, versions, .. } => self.record_write(node, key, versions)?,
             Trace::Adopted { view, sample } => {
                 self.check_adopted(node, view, sample)
@@ -130,13 +131,14 @@ impl RecordedSteps {
         }
     }
 
-    /// Whether the view of this epoch brings a node what it lost.
+    /// Whether the view of this epoch restores the node's lost data.
     fn view_renews(&self, epoch: u64, node: NodeId) -> bool {
         let known = self.views.get(&epoch);
         known.is_some_and(|(view, _)| view.renewed.contains(&node))
     }
 
-    /// What the end of its log held is lost: a view that nobody else took over may be made anew, otherwise.
+    /// Records that a crash lost the node's views after `epoch`. If no other node adopted one, its epoch may be reused
+    /// for a different view.
     fn lost_views(&mut self, node: NodeId, epoch: u64) {
         for (_, holders) in self.views.range_mut(epoch + 1..).map(|(_, known)| known) {
             holders.remove(&node);
@@ -225,7 +227,7 @@ impl RecordedSteps {
     }
 }
 
-/// A node lets go of keys that others hold in this view, or in the one of before where a change begins.
+/// Drops the keys that the node does not replicate in this view or, at the start of a change, in the previous one.
 pub(super) fn keep_own<V>(
     held: &mut FxHashMap<Arc<str>, V>,
     node: NodeId,
@@ -236,7 +238,7 @@ pub(super) fn keep_own<V>(
     held.retain(|key, _| places.replicas_of(key, settings.n).contains(&node));
 }
 
-/// E1: as many distinct replicas as there should be.
+/// E1: the key has exactly N distinct replicas.
 fn check_distinct(trace: &Trace, settings: &Settings) -> Result<(), String> {
     let Trace::Done { key, of, .. } = trace else {
         return Ok(());

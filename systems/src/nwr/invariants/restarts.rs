@@ -18,7 +18,7 @@ use crate::skeleton::Unsynced;
 /// The versions of a key at a replica: one, or siblings.
 type Tags = Vec<Tag>;
 
-/// The versions that each node has to find when it starts.
+/// The versions that each node must recover after a restart.
 #[derive(Clone, Debug)]
 pub(super) struct Restarts {
     settings: Settings,
@@ -48,7 +48,7 @@ impl Restarts {
         }
     }
 
-    /// Looks at a node when its step recorded this.
+    /// Checks a node's state after the step that recorded `trace`.
     pub(super) fn check(
         &mut self,
         node: NodeId,
@@ -62,7 +62,7 @@ impl Restarts {
                 self.written.push(node, *at, (Arc::clone(key), tags));
             }
             Trace::Forgot { key, .. } => self.forget_keys(node, |other| other == key),
-            // A node lets go of nothing else, and of all that when it loses its disk.
+            // A node drops only keys that it no longer replicates, or all keys if it lost its disk.
             Trace::Adopted { view, .. } if !view.settled => {
                 if view.renewed.contains(&node) && !nwr.is_ready() {
                     self.on_wiped(node);
@@ -72,7 +72,7 @@ impl Restarts {
                     ReferenceRing::new(view.agreed_members(), self.settings.shape()),
                 );
                 self.forget_keys(node, |key| !places.replicas_of(key, n).contains(&node));
-                // Who answers keeps what it has.
+                // A node that serves requests must keep its data.
                 if nwr.is_ready() {
                     self.check_holds_durable(node, nwr, siblings, "when the members changed")?;
                 }

@@ -22,16 +22,16 @@ pub(super) const NAME: (&str, &str) = ("Q-I6", "acknowledged versions are not lo
 pub(super) struct Siblings {
     checked: bool,
     settings: Settings,
-    /// What each version took the place of.
+    /// The direct predecessors of each version.
     replaces: FxHashMap<(Arc<str>, Tag), Vec<Tag>>,
     acknowledged: FxHashSet<(Arc<str>, Tag)>,
     held: BTreeMap<NodeId, FxHashMap<Arc<str>, Vec<Tag>>>,
-    /// What each node kept for others: a stand-in counts for that, whatever it holds of the key itself.
+    /// The hints at each node. A fallback node counts for its hint, regardless of its own copy of the key.
     hinted: FxHashSet<(NodeId, Arc<str>, Tag)>,
-    /// The view of each node, if all that it acknowledged under it is on the disk that it has.
+    /// Each node's epoch, provided that its current disk has all the writes that it acknowledged in that epoch.
     epochs: BTreeMap<NodeId, u64>,
-    /// The last view of each node that lost its disk, at that time. What it acknowledged until then counts for what it held;
-    /// it answers for nothing before a later view has brought it what it lost.
+    /// The epoch in which each node lost its disk. Its earlier acknowledgements still count, because it serves no reads
+    /// until a later view has restored its data.
     lost: BTreeMap<NodeId, u64>,
 }
 
@@ -53,7 +53,6 @@ impl Siblings {
         self.held.remove(&node);
     }
 
-    /// A node lost its disk.
     pub(super) fn on_wiped(&mut self, node: NodeId) {
         self.on_stopped(node);
         self.hinted.retain(|(keeper, ..)| *keeper != node);
@@ -79,7 +78,7 @@ impl Siblings {
                 ..
             } if *kind != OperationKind::Read => {
                 self.acknowledged.insert((Arc::clone(key), *tag));
-                // One that has gone on to another view may have let go of it, and be fetching it again.
+                // Skip replicas in another view: they may have dropped the key and be fetching it again.
                 let here = |replica: &NodeId| {
                     self.epochs.get(replica) == Some(epoch)
                         && !self.hinted.contains(&(*replica, Arc::clone(key), *tag))
@@ -97,7 +96,7 @@ impl Siblings {
             Trace::Hinted {
                 key, tag: Some(tag), ..
             } => drop(self.hinted.insert((node, Arc::clone(key), *tag))),
-            // What it lets go of is kept by others, from whom it may have it again, part by part.
+            // Other nodes keep the keys that it drops, and it may later fetch them back piecemeal.
             Trace::Adopted { view, .. } => {
                 self.epochs.remove(&node);
                 if self.lost.get(&node).is_none_or(|lost| view.epoch > *lost) {
@@ -133,8 +132,8 @@ impl Siblings {
         Ok(())
     }
 
-    /// Whether a replica holds neither a version nor one that takes its place: a greater one, or a sibling that knew of it.
-    /// Of a sibling that was never acknowledged nothing is promised.
+    /// Whether a replica has neither `wanted` nor a successor: a greater version or, with vectors, a descendant.
+    /// Unacknowledged siblings may be lost.
     pub(super) fn lacks_version(&self, key: &Arc<str>, held: &[Version], wanted: Tag) -> bool {
         let mut tags = held.iter().map(|version| version.tag);
         if !self.checked {
@@ -144,7 +143,7 @@ impl Siblings {
             && !self.descends_from(key, &Vec::from_iter(tags), wanted)
     }
 
-    /// Whether one of these versions is this one, or took its place by way of others.
+    /// Whether one of `versions` is `wanted` or a descendant of it.
     fn descends_from(&self, key: &Arc<str>, versions: &[Tag], wanted: Tag) -> bool {
         let (mut seen, mut todo): (BTreeSet<Tag>, Vec<Tag>) = (BTreeSet::new(), versions.to_vec());
         while let Some(tag) = todo.pop() {
@@ -198,7 +197,7 @@ mod tests {
         }
     }
 
-    /// A write of the new version that counts n1 and n3.
+    /// The completion of a write of `NEW`, acknowledged by n1 and n3.
     fn done(epoch: u64) -> Trace {
         Trace::Done {
             id: RequestId(1),
@@ -214,45 +213,45 @@ mod tests {
         }
     }
 
-    fn all_hold(siblings: &mut Siblings, traces: &[(u16, Trace)]) {
+    fn assert_no_violation(siblings: &mut Siblings, traces: &[(u16, Trace)]) {
         for (node, trace) in traces {
             assert_eq!(siblings.check(NodeId(*node), trace), Ok(()), "{trace:?}");
         }
     }
 
-    /// n1 and n3 have stored the new version, under the third view.
+    /// A state in which n1 and n3 have stored `NEW` in epoch 3.
     fn stored() -> Siblings {
         let settings = [("versions", "vector")].map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let settings = Settings::parse(&settings.into()).expect("settings that can be");
+        let settings = Settings::parse(&settings.into()).expect("valid settings");
         let mut siblings = Siblings::new(&settings);
         for node in [1, 3] {
-            all_hold(&mut siblings, &[(node, adopted(3)), (node, wrote(NEW))]);
+            assert_no_violation(&mut siblings, &[(node, adopted(3)), (node, wrote(NEW))]);
         }
         siblings
     }
 
-    /// n1 is counted for a write, loses its disk, and is handed something older that was kept for it, all before the write is
-    /// done under the same view. It does not answer reads until it has fetched what it lost.
+    /// n1 acknowledges a write, loses its disk and receives an older hint, all before the write completes in the same
+    /// epoch. This is safe because n1 serves no reads until its data is restored.
     #[test]
-    fn a_disk_that_was_lost_counts_for_what_it_held() {
+    fn ack_before_a_wipe_still_counts_in_the_same_epoch() {
         let mut siblings = stored();
         siblings.on_wiped(NodeId(1));
         let after = [(1, adopted(0)), (1, wrote(OLD)), (1, adopted(3)), (3, done(3))];
-        all_hold(&mut siblings, &after);
+        assert_no_violation(&mut siblings, &after);
     }
 
     #[test]
-    fn a_new_disk_counts_only_for_what_it_holds() {
+    fn wiped_replica_must_hold_writes_acked_in_a_later_epoch() {
         let mut siblings = stored();
         siblings.on_wiped(NodeId(1));
         let renewed = [(1, adopted(0)), (1, adopted(6)), (3, adopted(6)), (1, wrote(OLD))];
-        all_hold(&mut siblings, &renewed);
+        assert_no_violation(&mut siblings, &renewed);
         assert!(siblings.check(NodeId(3), &done(6)).is_err());
     }
 
-    /// In a sloppy quorum n1 stands in for n2, which is silent, and holds something else itself.
+    /// In a sloppy quorum, n1 stores a hint for the unresponsive n2, while its own copy is older.
     #[test]
-    fn a_stand_in_counts_for_what_it_keeps() {
+    fn fallback_node_counts_only_if_it_stored_the_hint() {
         let kept = Trace::Hinted {
             at: Lsn(2),
             key: KEY.into(),
@@ -262,19 +261,19 @@ mod tests {
         for keeps in [true, false] {
             let mut siblings = stored();
             siblings.held.clear();
-            all_hold(&mut siblings, &[(1, wrote(OLD)), (3, wrote(NEW))]);
+            assert_no_violation(&mut siblings, &[(1, wrote(OLD)), (3, wrote(NEW))]);
             if keeps {
-                all_hold(&mut siblings, &[(1, kept.clone())]);
+                assert_no_violation(&mut siblings, &[(1, kept.clone())]);
             }
             assert_eq!(siblings.check(NodeId(3), &done(3)).is_ok(), keeps);
         }
     }
 
     #[test]
-    fn a_node_that_was_killed_still_holds_what_it_counts_for() {
+    fn losing_an_acked_write_in_a_crash_is_a_violation() {
         let mut siblings = stored();
         siblings.on_stopped(NodeId(1));
-        all_hold(&mut siblings, &[(1, adopted(3)), (1, wrote(OLD))]);
+        assert_no_violation(&mut siblings, &[(1, adopted(3)), (1, wrote(OLD))]);
         assert!(siblings.check(NodeId(3), &done(3)).is_err());
     }
 }
