@@ -32,10 +32,10 @@ pub enum Atomicity {
     RollsBackInOrder,
 }
 
-/// After how many transactions the copy is renewed.
+/// The number of transactions between refreshes of the stale copy.
 const RENEW_EVERY: u8 = 5;
 
-/// The extra state of a mistaken state machine. It is no part of snapshots, so whoever starts from one lacks it.
+/// The extra state of a mutated state machine. Snapshots omit it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MutantState {
     left: Vec<MicroOp>,
@@ -66,12 +66,12 @@ fn keep_writes(store: &mut KvStore, position: u64, parts: &[MicroOp], how: Atomi
 }
 
 impl MutantState {
-    /// What the last transaction left undone; it comes after the next command.
+    /// Takes the writes that the last transaction deferred until after the next command.
     pub(crate) fn take_left(&mut self) -> Vec<MicroOp> {
         std::mem::take(&mut self.left)
     }
 
-    /// Applies a transaction with a mistake.
+    /// Applies a transaction with the faulty atomicity `how`.
     pub(crate) fn apply_transaction(
         &mut self,
         store: &mut KvStore,
@@ -84,40 +84,40 @@ impl MutantState {
             self.copy = store.clone();
         }
         self.age = (self.age + 1) % RENEW_EVERY;
-        let (look, change): (Vec<usize>, Vec<usize>) =
+        let (read_indexes, write_indexes): (Vec<usize>, Vec<usize>) =
             (0..parts.len()).partition(|&part| is_read(&parts[part]));
-        // The parts that are done now, in order, and the reads that the copy answers.
+        // The micro-operations to apply now, in order, and the reads to serve from the stale copy.
         let (mut now, mut old): (Vec<usize>, Vec<usize>) = ((0..parts.len()).collect(), Vec::new());
         match how {
             Atomicity::AtOnce | Atomicity::OldSums | Atomicity::NoRollback | Atomicity::RollsBackInOrder => {}
             Atomicity::InHalves => {
-                let later = &change[change.len().div_ceil(2)..];
+                let later = &write_indexes[write_indexes.len().div_ceil(2)..];
                 now.retain(|part| !later.contains(part));
                 self.left.extend(later.iter().map(|&part| parts[part].clone()));
             }
-            Atomicity::ReadsFirst => now = [look, change].concat(),
-            Atomicity::ReadsLast => now = [change, look].concat(),
+            Atomicity::ReadsFirst => now = [read_indexes, write_indexes].concat(),
+            Atomicity::ReadsLast => now = [write_indexes, read_indexes].concat(),
             Atomicity::OldReads | Atomicity::HalfOldReads => {
-                // What the transaction wrote itself it sees.
+                // A transaction still sees its own writes.
                 let own = |read: usize| {
                     let written = |&write: &usize| write < read && parts[write].key() == parts[read].key();
-                    change.iter().any(written)
+                    write_indexes.iter().any(written)
                 };
                 let (skip, step) = if how == Atomicity::OldReads {
                     (0, 1)
                 } else {
                     (1, 2)
                 };
-                let foreign = look.into_iter().filter(|&read| !own(read));
-                old = foreign.skip(skip).step_by(step).collect();
+                let external_reads = read_indexes.into_iter().filter(|&read| !own(read));
+                old = external_reads.skip(skip).step_by(step).collect();
                 now.retain(|part| !old.contains(part));
             }
             Atomicity::LastWrites => now.retain(|&part| {
                 let again = |&later: &usize| later > part && parts[later].key() == parts[part].key();
-                is_read(&parts[part]) || !change.iter().any(again)
+                is_read(&parts[part]) || !write_indexes.iter().any(again)
             }),
             Atomicity::WritesBackwards => {
-                let pairs = change.iter().zip(change.iter().rev());
+                let pairs = write_indexes.iter().zip(write_indexes.iter().rev());
                 pairs.for_each(|(&place, &part)| now[place] = part);
             }
         }

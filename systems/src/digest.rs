@@ -18,7 +18,7 @@ pub fn hash_unordered<T: Hash>(things: impl Iterator<Item = T>, state: &mut impl
         let hash = digest(&thing);
         count += 1;
         one = one.wrapping_add(hash);
-        // A second sum that two sets with the same first one do not share.
+        // A second, independent sum guards against collisions of the first.
         other = other.wrapping_add(scatter(hash ^ 0x5851_f42d_4c95_7f2d));
     }
     (count, one, other).hash(state);

@@ -30,25 +30,25 @@ pub fn at_the_end(length: usize) -> usize {
 #[derive(Clone, Debug, Default)]
 pub struct KvStore {
     keys: BTreeMap<Arc<str>, StoredValue>,
-    /// The sum of the keys' shares.
+    /// The sum of every entry's `share`.
     hash: u64,
 }
 
-/// A key's value, with hashes that are brought up to date rather than computed anew.
+/// A key's value, with incrementally updated hashes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct StoredValue {
     is: Versioned,
     /// A hash of the value.
     content: u64,
-    /// What key, value and version add to the store's hash.
+    /// This entry's contribution to the store's hash.
     share: u64,
 }
 
-/// How to take back a change of a key.
+/// How to undo a change to a key.
 enum Undo {
-    /// Put this back, or nothing.
+    /// Restore this value, or remove the key.
     Put(Option<StoredValue>),
-    /// Take this element out of the list; version and hashes were these.
+    /// Remove the list element at this index, and restore the version and hashes.
     Shorten {
         place: usize,
         version: u64,
@@ -57,7 +57,7 @@ enum Undo {
     },
 }
 
-/// The changes of a transaction, to be taken back if it fails half-way.
+/// A transaction's undo log.
 type Log = Vec<(Arc<str>, Undo)>;
 
 fn content_of(value: &Value) -> u64 {
@@ -158,7 +158,7 @@ impl KvStore {
         }
     }
 
-    /// Does all parts, or none.
+    /// Applies all micro-operations, or none.
     pub(crate) fn apply_transaction(
         &mut self,
         position: u64,
@@ -170,12 +170,12 @@ impl KvStore {
         let mut changed = false;
         for (number, part) in parts.iter().enumerate() {
             changed |= !matches!(part, MicroOp::Read { .. });
-            // What fails changes nothing, so the last part need not be taken back.
+            // A failed micro-operation changes nothing, so the last one needs no undo record.
             let undo = (number + 1 < parts.len()).then_some(&mut log);
             match self.apply_part(position, part, place, undo) {
                 Ok(value) => values.push(value),
                 Err(failure) => {
-                    self.take_back(log);
+                    self.roll_back(log);
                     return Err(failure);
                 }
             }
@@ -271,7 +271,7 @@ impl KvStore {
         }
     }
 
-    fn take_back(&mut self, log: Log) {
+    fn roll_back(&mut self, log: Log) {
         for (key, undo) in log.into_iter().rev() {
             let Some(held) = self.keys.get_mut(&key) else {
                 continue;
@@ -299,7 +299,7 @@ impl KvStore {
         }
     }
 
-    /// Sets a key, as the change at `position` of the system's order, whatever it held.
+    /// Overwrites a key, with `position` as its version.
     pub(crate) fn put_at(&mut self, position: u64, key: &Arc<str>, value: Value) {
         self.put(position, key, value, None);
     }
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_that_fails_half_way_leaves_nothing_behind() {
+    fn failed_transaction_is_rolled_back() {
         let mut store = KvStore::default();
         let write = |value| Command::Write { key: key("x"), value };
         apply(&mut store, 1, write(Value::Text("t".into()))).expect("written");
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overflowing_sum_is_refused_rather_than_wrapped() {
+    fn overflowing_add_is_rejected() {
         let mut store = KvStore::default();
         let add = |amount| {
             Command::Txn(vec![MicroOp::Add {
@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_comparison_tells_what_was_there() {
+    fn failed_cas_returns_the_current_value() {
         let mut store = KvStore::default();
         let cas = |expected, new| Command::Cas {
             key: key("x"),
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_key_keeps_its_version_so_that_versions_never_fall() {
+    fn deleted_key_keeps_the_version_of_its_delete() {
         let mut store = KvStore::default();
         apply(
             &mut store,
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_depends_on_the_state_and_not_on_the_way_to_it() {
+    fn incremental_hash_matches_a_rebuilt_store() {
         let mut long = KvStore::default();
         for position in 1..50 {
             let name = format!("k{}", position % 5);

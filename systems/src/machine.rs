@@ -26,14 +26,14 @@ impl Place for u64 {
     }
 }
 
-/// A protocol's decisions about applying. The defaults are right; only planted mistakes differ from them.
+/// A protocol's rules for applying commands. The defaults are correct; only mutants deviate.
 pub(crate) trait Conduct {
     /// Was a request applied before, if its client's last applied sequence is `last`? (Raft thesis §6.3)
     fn was_applied(&self, last: Option<u64>, sequence: u64) -> bool {
         last.is_some_and(|last| sequence <= last)
     }
 
-    /// Are the sessions cleared of old clients `idle` after that was last done, by the node's own clock?
+    /// Whether to expire sessions, `idle` after the last expiry by the node's own clock.
     fn expires_sessions(&self, idle: Duration) -> bool {
         let _ = idle;
         false
@@ -44,12 +44,12 @@ pub(crate) trait Conduct {
         at_the_end(length)
     }
 
-    /// When do the parts of a transaction take effect? At one instant (Papadimitriou, 1979: as if no other came between).
+    /// When a transaction's micro-operations take effect: atomically (serializability; Papadimitriou, 1979).
     fn atomicity(&self) -> Atomicity {
         Atomicity::AtOnce
     }
 
-    /// A request that was applied before is answered without applying it again.
+    /// Called when a duplicate request is answered from the session table.
     fn answers_duplicate(&self) {}
 }
 
@@ -68,7 +68,7 @@ pub struct StateMachine<P = u64> {
     applied: P,
     /// This node's wall clock when it last looked for idle sessions.
     expiry_checked_at: Duration,
-    /// What a planted mistake keeps of transactions; none without one.
+    /// The state of an atomicity mutant, if one is active.
     aside: Option<Box<MutantState>>,
 }
 
@@ -80,12 +80,12 @@ pub(crate) struct MachineSnapshot {
 }
 
 impl MachineSnapshot {
-    /// The state that these keys and clients are.
+    /// A snapshot of these keys and sessions.
     pub(crate) fn of(keys: Vec<(Arc<str>, Versioned)>, sessions: Vec<(u64, SessionState)>) -> Self {
         MachineSnapshot { keys, sessions }
     }
 
-    /// The machine that is in this state after `applied`.
+    /// Restores a state machine whose last applied position is `applied`.
     pub(crate) fn restore<P: Place>(self, applied: P) -> StateMachine<P> {
         StateMachine {
             store: self.keys.into_iter().collect(),
@@ -98,7 +98,7 @@ impl MachineSnapshot {
 }
 
 impl<P: Place> StateMachine<P> {
-    /// The state, to be put in a snapshot; it belongs there whole, and only a planted mistake leaves the sessions out.
+    /// Takes a snapshot. Only a mutant omits the sessions.
     pub(crate) fn to_snapshot(&self, with_sessions: bool) -> MachineSnapshot {
         let keys = self.store.iter();
         let sessions = self.sessions.iter().filter(|_| with_sessions);
@@ -127,13 +127,13 @@ impl<P: Place> StateMachine<P> {
         &self.sessions
     }
 
-    /// Counts everything up to a place as applied.
+    /// Marks everything up to `at` as applied.
     pub(crate) fn skip_to(&mut self, at: P) {
         self.applied = at;
     }
 
-    /// Applies the next place where what comes of it was decided before: these keys have these values, and this client
-    /// this answer. `capacity` is for how many clients the last answer is kept.
+    /// Applies an entry whose effect is precomputed: the keys' new values and the client's response. `capacity` is the
+    /// number of cached responses.
     pub(crate) fn set(
         &mut self,
         at: P,
@@ -165,12 +165,12 @@ impl<P: Place> StateMachine<P> {
         scatter(self.store.hash() ^ self.sessions.hash().rotate_left(32))
     }
 
-    /// Answers a command that only reads; none if it does not.
+    /// Executes a read-only command. Returns `None` for any other command.
     pub(crate) fn read(&self, command: &Command) -> Option<Reply> {
         self.store.read(command)
     }
 
-    /// What applying a request now, at `index`, would answer; none is a place at which no client asked for anything.
+    /// The result of a request at `index`, without applying it. `None` is a no-op entry.
     pub(crate) fn preview(&self, index: u64, request: Option<&Request>) -> Result<Reply, Failure> {
         match request {
             Some(request) => self.store.clone().apply(index, &request.command, &mut at_the_end),
@@ -178,8 +178,8 @@ impl<P: Place> StateMachine<P> {
         }
     }
 
-    /// Applies the next place: a client's request, or none where no client asked for anything. `capacity` is for how
-    /// many clients the last answer is kept; `wall` is the node's own clock, of which a correct machine makes no use.
+    /// Applies the next entry: a request, or `None` for a no-op. `capacity` is the number of cached responses. Only
+    /// mutants depend on `wall`, the node's own clock.
     pub(crate) fn apply(
         &mut self,
         at: P,
@@ -234,7 +234,7 @@ impl<P: Place> StateMachine<P> {
                     command => self.store.apply(index, command, &mut place),
                 };
                 for part in left {
-                    // Nobody hears of it if it fails.
+                    // The transaction has already been acknowledged, so a failure cannot be reported.
                     let _ = self.store.apply_transaction(index, &[part], &mut place);
                 }
                 self.aside = Some(aside);

@@ -41,7 +41,7 @@ impl Marks {
 /// Declares a system's marks: an enum for the protocol code, and a list for reports.
 macro_rules! marks {
     ($($variant:ident = $name:literal: $about:literal,)*) => {
-        /// A place in the protocol's code.
+        /// A coverage mark in the protocol's code.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum Place {
             $(#[doc = $about] $variant,)*
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_set_of_marks_tells_which_were_reached() {
+    fn reached_among_lists_each_reached_mark_once() {
         const ALL: &[Mark] = &[
             Mark { name: "a", about: "" },
             Mark { name: "b", about: "" },

@@ -21,18 +21,18 @@ impl<T: fmt::Debug> fmt::Debug for NodeMap<T> {
 }
 
 impl<T> NodeMap<T> {
-    /// Where a node is; otherwise where it would be.
-    fn find_place(&self, node: NodeId) -> Result<usize, usize> {
-        // Nodes are counted from 1, so with all of them there this is the place, and without one the place before.
-        let usual = usize::from(node.0).wrapping_sub(1);
-        for place in [usual, usual.wrapping_sub(1)] {
-            if self.0.get(place).is_some_and(|(other, _)| *other == node) {
-                return Ok(place);
+    /// The index of a node, or its insertion point.
+    fn find_index(&self, node: NodeId) -> Result<usize, usize> {
+        // Fast path: IDs start at 1, so the index is ID - 1, or ID - 2 if one node is missing.
+        let likely = usize::from(node.0).wrapping_sub(1);
+        for index in [likely, likely.wrapping_sub(1)] {
+            if self.0.get(index).is_some_and(|(other, _)| *other == node) {
+                return Ok(index);
             }
         }
-        for (place, (other, _)) in self.0.iter().enumerate() {
+        for (index, (other, _)) in self.0.iter().enumerate() {
             if *other >= node {
-                return if *other == node { Ok(place) } else { Err(place) };
+                return if *other == node { Ok(index) } else { Err(index) };
             }
         }
         Err(self.0.len())
@@ -40,31 +40,31 @@ impl<T> NodeMap<T> {
 
     /// The value for a node.
     pub fn get(&self, node: NodeId) -> Option<&T> {
-        let place = self.find_place(node).ok()?;
-        Some(&self.0[place].1)
+        let index = self.find_index(node).ok()?;
+        Some(&self.0[index].1)
     }
 
     /// A mutable reference to the value for a node.
     pub fn get_mut(&mut self, node: NodeId) -> Option<&mut T> {
-        let place = self.find_place(node).ok()?;
-        Some(&mut self.0[place].1)
+        let index = self.find_index(node).ok()?;
+        Some(&mut self.0[index].1)
     }
 
     /// The value for a node, after inserting `value` if there was none.
     pub fn get_or_insert_with(&mut self, node: NodeId, value: impl FnOnce() -> T) -> &mut T {
-        let place = self.find_place(node).unwrap_or_else(|place| {
-            self.0.insert(place, (node, value()));
-            place
+        let index = self.find_index(node).unwrap_or_else(|index| {
+            self.0.insert(index, (node, value()));
+            index
         });
-        &mut self.0[place].1
+        &mut self.0[index].1
     }
 
     /// Sets the value for a node and returns the previous one.
     pub fn insert(&mut self, node: NodeId, value: T) -> Option<T> {
-        match self.find_place(node) {
-            Ok(place) => Some(std::mem::replace(&mut self.0[place].1, value)),
-            Err(place) => {
-                self.0.insert(place, (node, value));
+        match self.find_index(node) {
+            Ok(index) => Some(std::mem::replace(&mut self.0[index].1, value)),
+            Err(index) => {
+                self.0.insert(index, (node, value));
                 None
             }
         }
@@ -72,8 +72,8 @@ impl<T> NodeMap<T> {
 
     /// Removes a node and returns its value.
     pub fn remove(&mut self, node: NodeId) -> Option<T> {
-        let place = self.find_place(node).ok()?;
-        Some(self.0.remove(place).1)
+        let index = self.find_index(node).ok()?;
+        Some(self.0.remove(index).1)
     }
 
     /// Keeps only the nodes for which `keeps` returns true.
@@ -130,14 +130,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_does_what_a_tree_does() {
+    fn behaves_like_a_btree_map() {
         let mut map = NodeMap::default();
         let mut tree = BTreeMap::new();
-        let mut drawn = 7_u64;
+        let mut random = 7_u64;
         for turn in 0..2_000 {
-            drawn = drawn.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let node = NodeId((drawn >> 33) as u16 % 9);
-            match drawn >> 62 {
+            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            let node = NodeId((random >> 33) as u16 % 9);
+            match random >> 62 {
                 0 => assert_eq!(map.insert(node, turn), tree.insert(node, turn)),
                 1 => assert_eq!(map.remove(node), tree.remove(&node)),
                 2 => assert_eq!(

@@ -39,28 +39,28 @@ pub enum Admission {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct SessionEntry {
     known: SessionState,
-    /// What the client adds to the table's hash.
+    /// This entry's contribution to the table's hash.
     share: u64,
 }
 
 impl SessionEntry {
-    /// Whether the client was last heard of there, and has its answer.
+    /// Whether the client's last request was at `position` and its response is still cached.
     fn answered_at(&self, position: u64) -> bool {
         self.known.touched == position && self.known.answer.is_some()
     }
 }
 
-/// So many places that are of no use any more are kept at least.
+/// The slack of stale entries in `activity` before it is compacted.
 const MAX_STALE_ENTRIES: usize = 64;
 
 /// The table.
 #[derive(Clone, Debug, Default)]
 pub struct Sessions {
     clients: BTreeMap<u64, SessionEntry>,
-    /// When clients were heard of, in that order: of those that were last heard of then and have an answer, the first
-    /// is forgotten first. The others are of no use any more, and cleared away when there are too many.
+    /// The eviction queue of (position, client), oldest first. An entry is stale if the client has a later request or
+    /// no cached response. Stale entries are removed in batches.
     activity: VecDeque<(u64, u64)>,
-    /// How many clients have an answer.
+    /// The number of cached responses.
     answered: usize,
     hash: u64,
 }
@@ -132,7 +132,7 @@ impl Sessions {
             let Some((position, client)) = self.activity.pop_front() else {
                 break;
             };
-            self.forget_answer(client, position);
+            self.evict_response(client, position);
         }
         if self.activity.len() > 2 * self.answered + MAX_STALE_ENTRIES {
             let clients = &self.clients;
@@ -162,8 +162,8 @@ impl Sessions {
         self.clients.iter().map(|(client, kept)| (client, &kept.known))
     }
 
-    /// Forgets the answer to a client that was last heard of at `position`.
-    fn forget_answer(&mut self, client: u64, position: u64) {
+    /// Evicts a client's response if its last request was at `position`.
+    fn evict_response(&mut self, client: u64, position: u64) {
         let kept = self.clients.get_mut(&client);
         if let Some(kept) = kept.filter(|kept| kept.answered_at(position)) {
             self.answered -= 1;
@@ -179,7 +179,7 @@ impl Sessions {
         self.hash = self.hash.wrapping_add(share);
         if known.answer.is_some() {
             self.answered += 1;
-            // Positions rise, but for tables that are read back.
+            // Positions arrive in increasing order, except when a table is restored from a snapshot.
             let later = self
                 .activity
                 .iter()
@@ -189,17 +189,17 @@ impl Sessions {
             self.activity.insert(place, (known.touched, client));
         }
         if let Some(old) = self.clients.insert(client, SessionEntry { known, share }) {
-            self.gone(&old);
+            self.subtract_entry(&old);
         }
     }
 
     fn remove(&mut self, client: u64) {
         if let Some(old) = self.clients.remove(&client) {
-            self.gone(&old);
+            self.subtract_entry(&old);
         }
     }
 
-    fn gone(&mut self, old: &SessionEntry) {
+    fn subtract_entry(&mut self, old: &SessionEntry) {
         self.hash = self.hash.wrapping_sub(old.share);
         self.answered -= usize::from(old.known.answer.is_some());
     }
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retry_gets_the_first_answer() {
+    fn retry_gets_the_cached_response() {
         let mut sessions = Sessions::default();
         assert_eq!(sessions.admit_request(session(1, 1)), Admission::New);
         sessions.record(session(1, 1), 10, answer(10), 8);
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_superseded_request_is_neither_applied_nor_said_not_to_be() {
+    fn superseded_request_gets_an_indefinite_failure() {
         let mut sessions = Sessions::default();
         sessions.record(session(1, 5), 10, answer(10), 8);
         let Admission::Answered(Err(Failure::Indefinite { .. })) = sessions.admit_request(session(1, 4))
@@ -253,14 +253,14 @@ mod tests {
     }
 
     #[test]
-    fn a_forgotten_answer_does_not_let_the_request_be_applied_again() {
+    fn request_is_not_reapplied_after_its_response_is_evicted() {
         let mut sessions = Sessions::default();
         for client in 1..=3 {
             sessions.record(session(client, 1), client * 10, answer(client), 2);
         }
         let Admission::Answered(Err(Failure::Indefinite { .. })) = sessions.admit_request(session(1, 1))
         else {
-            panic!("the oldest answer was to be forgotten, not the request");
+            panic!("eviction must drop the response but keep the sequence number");
         };
         assert_eq!(
             sessions.admit_request(session(2, 1)),
@@ -270,13 +270,13 @@ mod tests {
     }
 
     #[test]
-    fn whoever_was_heard_of_last_is_forgotten_last_however_often_the_others_were() {
+    fn eviction_is_lru_and_its_queue_stays_bounded() {
         let mut sessions = Sessions::default();
         for position in 1..=1_000 {
             sessions.record(session(position % 3, position), position, answer(position), 3);
             assert!(
                 sessions.activity.len() <= 2 * 3 + MAX_STALE_ENTRIES,
-                "what is of no use is cleared away"
+                "stale entries must be removed"
             );
         }
         sessions.record(session(7, 1), 1_001, answer(1_001), 3);
@@ -284,12 +284,12 @@ mod tests {
             let mut found = sessions.iter().filter(|(known, _)| **known == client);
             found.next().is_some_and(|(_, known)| known.answer.is_some())
         };
-        // The last three of the thousand were of 2, 0 and 1.
+        // Positions 998 to 1000 belong to clients 2, 0 and 1, so client 2 is evicted.
         assert_eq!([0, 1, 2, 7].map(has_answer), [true, true, false, true]);
     }
 
     #[test]
-    fn a_table_read_back_forgets_in_the_same_order() {
+    fn restored_table_evicts_in_the_same_order() {
         let mut one = Sessions::default();
         for client in [3, 1, 2] {
             one.record(session(client, 1), client * 10, answer(client), 3);

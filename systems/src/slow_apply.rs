@@ -3,10 +3,10 @@
 /// The smallest batch: small, so that applying lags behind committing.
 const MIN_BATCH: usize = 2;
 
-/// A batch takes at least one in this many of the entries that wait.
+/// A batch is at least the backlog divided by this.
 const BACKLOG_SHARE: usize = 32;
 
-/// The number of entries to apply next, of `backlog` that are committed and wait.
+/// The number of entries to apply next, out of `backlog` committed but unapplied ones.
 ///
 /// With batches of one size, replaying a log would take as long as writing it did, and a correct node would miss any limit
 /// on recovery.

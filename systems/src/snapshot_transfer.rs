@@ -2,7 +2,7 @@
 
 use crate::replica::NodeId;
 
-/// The largest snapshot that is taken in from another node, in bytes.
+/// The maximum size of a received snapshot, in bytes.
 const MAX_BYTES: usize = 1 << 30;
 
 /// One piece of a snapshot, as a message carries it.
@@ -28,7 +28,7 @@ impl Chunk {
     }
 }
 
-/// A snapshot that is arriving; `L` is what tells it from others.
+/// A partly received snapshot, identified by a label of type `L`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IncomingSnapshot<L> {
     from: NodeId,
@@ -38,25 +38,22 @@ pub(crate) struct IncomingSnapshot<L> {
 
 /// The result of receiving a chunk.
 pub(crate) enum ChunkResult {
-    /// The byte that is wanted next.
+    /// The next offset needed.
     Wanted(u64),
-    /// All bytes are there.
+    /// The snapshot is complete.
     Whole(Vec<u8>),
 }
 
 impl<L: PartialEq> IncomingSnapshot<L> {
-    /// What tells it from others.
     pub(crate) fn label(&self) -> &L {
         &self.label
     }
 
-    /// The byte that is wanted next.
     pub(crate) fn next_offset(&self) -> u64 {
         self.bytes.len() as u64
     }
 
-    /// Adds a chunk to what is arriving. A chunk of another snapshot begins anew; one that does not follow is not
-    /// taken.
+    /// Adds a chunk. A chunk of another snapshot restarts the transfer, and an out-of-order chunk is ignored.
     pub(crate) fn add_chunk(
         arriving: &mut Option<Self>,
         from: NodeId,
@@ -87,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chunks_that_are_lost_repeated_or_of_another_snapshot_make_no_mixture() {
+    fn reassembly_tolerates_lost_duplicated_and_interleaved_chunks() {
         let (one, two) = (b"0123456789".to_vec(), b"abcdefghij".to_vec());
         let mut arriving = None;
         let mut wanted = 0;
@@ -105,7 +102,7 @@ mod tests {
         };
         assert_eq!(give(1, &one, 0), None);
         assert_eq!(give(1, &one, 8), None, "the second was lost");
-        assert_eq!(give(2, &two, 4), None, "another one begins at its beginning");
+        assert_eq!(give(2, &two, 4), None, "a new snapshot must start at offset 0");
         assert_eq!(give(1, &one, 0), None);
         assert_eq!(give(1, &one, 0), None, "it came twice");
         assert_eq!(give(1, &one, 4), None);

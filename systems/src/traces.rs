@@ -32,7 +32,7 @@ pub struct Narration {
 }
 
 impl InvariantViolation {
-    /// An invariant by its id and its name, broken at a node.
+    /// A violation of the invariant with this ID and name.
     pub(crate) fn new((invariant, name): (&str, &str), node: NodeId, what: String) -> Self {
         InvariantViolation {
             invariant: invariant.to_owned(),
@@ -43,7 +43,7 @@ impl InvariantViolation {
         }
     }
 
-    /// Names the transaction whose steps tell the story of this breach.
+    /// Names the transaction whose steps form the counterexample.
     pub(crate) fn about(self, subject: impl fmt::Display) -> Self {
         let subject = Some(subject.to_string());
         InvariantViolation { subject, ..self }

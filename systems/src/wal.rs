@@ -154,8 +154,8 @@ fn read_frame(bytes: &[u8]) -> Option<(Lsn, &[u8])> {
         .then(|| (Lsn(u64::from_le_bytes(position)), payload))
 }
 
-/// Whether a valid frame with a later position starts at any byte. Frames follow within one write, so positions
-/// far away are chance; asking for a near one keeps the scan fast.
+/// Whether a valid frame with a later position starts at any byte. Frames of one write have nearby positions, so
+/// distant ones are coincidences; skipping them keeps the scan fast.
 fn any_frame(bytes: &[u8], after: Lsn) -> bool {
     const NEAR: u64 = 1 << 24;
     (0..bytes.len().saturating_sub(HEADER_BYTES - 1)).any(|start| {
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_record_with_a_valid_one_after_it_is_never_truncated_silently() {
+    fn corruption_in_the_middle_of_the_log_is_an_error() {
         let whole = log(&[b"one", b"two", b"three"]);
         let first = log(&[b"one"]).len();
         let second = log(&[b"one", b"two"]).len();

@@ -22,7 +22,7 @@ pub type Clocks = (Duration, Duration);
 pub struct Driver<R: Replica> {
     replica: R,
     context: Context<R>,
-    /// Rewrites what the node says, if it is a traitor.
+    /// Rewrites the outgoing messages of a Byzantine node.
     liar: Option<Box<Liar<R>>>,
 }
 
@@ -182,7 +182,7 @@ impl<R: Replica> Driver<R> {
         }
     }
 
-    /// Lets the replica do something, which collects what it wants done right where it is to be added.
+    /// Runs a handler on the replica. `out` is swapped into the context, so outputs are appended without a copy.
     fn with_context(
         &mut self,
         clocks: Clocks,

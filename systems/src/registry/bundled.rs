@@ -206,7 +206,7 @@ const MQ: System = System {
     )
 };
 
-/// A way in which a coordinator brings participants to one outcome.
+/// Describes one of the atomic commit schemes.
 const fn commit_system(scheme: Scheme, about: &'static str, promise: &'static str) -> System {
     System {
         name: scheme.name(),
@@ -237,7 +237,7 @@ pub fn run_by(system: &str) -> &str {
 pub fn settings_of(system: &str, given: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut settings = given.clone();
     if run_by(system) == commit::Commit::NAME {
-        // Whoever gives it himself is told that there is no such setting.
+        // Users may not set the scheme: make their value invalid, so that the error explains why.
         let named = settings.entry(commit::SCHEME.to_owned());
         named
             .and_modify(|given| *given += " (the system's name sets the scheme)")
@@ -369,7 +369,7 @@ mod tests {
     ];
 
     #[test]
-    fn the_core_sets_of_the_catalogue_are_there() {
+    fn core_mutants_match_the_catalogue() {
         let core = SYSTEMS.iter().map(|system| {
             let core = system.mutants.iter().filter(|info| info.core);
             (system.name, core.map(|info| info.id).collect::<BTreeSet<&str>>())
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn every_planted_bug_has_a_name_under_its_system_and_an_id_of_its_own() {
+    fn mutants_have_unique_ids_and_system_prefixed_names() {
         let (mut names, mut ids, mut count) = (BTreeSet::new(), BTreeSet::new(), 0);
         for system in SYSTEMS {
             for info in system.mutants {
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn no_mutant_got_lost() {
+    fn each_system_has_the_expected_number_of_mutants() {
         let counts = SYSTEMS.iter().map(|system| (system.name, system.mutants.len()));
         let wanted = [
             ("raft", 93),
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn planted_bugs_of_raft_need_nothing_but_the_plainest_workloads_and_faults() {
+    fn raft_mutants_need_only_basic_workloads_and_faults() {
         let workloads = [
             "register",
             "cas",
@@ -460,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn every_planted_bug_asks_for_a_workload_and_settings_that_its_system_has() {
+    fn mutants_declare_supported_workloads_and_settings() {
         for system in SYSTEMS {
             for info in system.mutants {
                 assert!(system.workloads.contains(&info.workload), "{}", info.name);

@@ -49,15 +49,15 @@ pub struct Context<R: Replica> {
     pub wall: Duration,
     /// This node's random number generator.
     pub rng: ChaCha8Rng,
-    /// What the step wants done and may be, in order; the driver takes it after every step.
+    /// The outputs that are ready to execute, in order. The driver takes them after every step.
     pub(crate) out: Vec<Output<R>>,
     written: Lsn,
     durable: Lsn,
-    /// The outputs that wait for the disk, each with its position: in the order of that, then of the step.
+    /// The outputs that wait for an fsync, sorted by log position, then by order of emission.
     gated: VecDeque<(Lsn, Output<R>)>,
-    /// The timers that run, and when they run out: few, in no order.
+    /// The running timers and their deadlines. There are few, so they are unsorted.
     timers: Vec<(R::Timer, Duration)>,
-    /// When the first one runs out of those that were armed since somebody last asked.
+    /// The earliest deadline armed since the last call to `newly_armed`.
     newly_armed: Option<Duration>,
     /// Why the node refuses to run.
     pub(crate) halted: Option<Box<str>>,
@@ -130,7 +130,7 @@ impl<R: Replica> Context<R> {
 
     /// Starts or restarts a timer on this node's monotonic clock.
     pub fn arm(&mut self, timer: R::Timer, after: Duration) {
-        // A timer of no length would fire for ever without time passing.
+        // A zero-length timer could fire forever without time passing.
         let due = self.now + after.max(Duration::from_nanos(1));
         self.newly_armed = Some(self.newly_armed.map_or(due, |first| first.min(due)));
         match self.timers.iter_mut().find(|(armed, _)| *armed == timer) {
@@ -163,7 +163,7 @@ impl<R: Replica> Context<R> {
         self.out.push(Output::Trace(trace));
     }
 
-    /// Does it once `after` is durable.
+    /// Emits an output once `after` is durable.
     fn emit_when_durable(&mut self, after: Lsn, output: Output<R>) {
         if after <= self.durable {
             self.out.push(output);
@@ -174,14 +174,14 @@ impl<R: Replica> Context<R> {
         }
     }
 
-    /// Everything up to `lsn` is durable: what waited for it may be done. Says whether that is news.
+    /// Releases the outputs that waited for `lsn`. Returns whether the durable position advanced.
     pub(crate) fn on_synced(&mut self, lsn: Lsn) -> bool {
         if lsn <= self.durable {
             return false;
         }
         self.durable = lsn;
-        // A later output may wait for less than an earlier one, but what one step sends to one node keeps its
-        // order only if positions do not fall; they do not, since each is the end of the log at that time, or 0.
+        // A later output may wait for a lower position than an earlier one. Gated messages still keep their order,
+        // because each waits for the end of the log at the time of sending, which never decreases.
         while self.gated.front().is_some_and(|(after, _)| *after <= lsn) {
             self.out.extend(self.gated.pop_front().map(|(_, output)| output));
         }
@@ -198,12 +198,12 @@ impl<R: Replica> Context<R> {
         &self.gated
     }
 
-    /// The timers that run, and when they run out, in no particular order.
+    /// The running timers and their deadlines, in no particular order.
     pub(crate) fn timers(&self) -> &[(R::Timer, Duration)] {
         &self.timers
     }
 
-    /// When the first one runs out of the timers that were armed since this was last asked.
+    /// The earliest deadline among the timers armed since the last call.
     pub(crate) fn newly_armed(&mut self) -> Option<Duration> {
         self.newly_armed.take()
     }

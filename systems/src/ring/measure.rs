@@ -52,29 +52,29 @@ mod tests {
     }
 
     #[test]
-    fn the_order_in_which_nodes_came_does_not_matter_even_where_tokens_collide() {
+    fn placement_ignores_join_order_even_with_token_collisions() {
         let shape = RingParameters {
             virtual_nodes: 16,
             bits: 8,
         };
-        let straight = Ring::of(&nodes(7), shape);
-        let mut winding = Ring::new(shape, 99);
+        let in_order = Ring::of(&nodes(7), shape);
+        let mut shuffled = Ring::new(shape, 99);
         for node in [5, 7, 1, 3, 2, 6, 4, 8] {
-            winding.add(NodeId(node), &CorrectPlacement);
+            shuffled.add(NodeId(node), &CorrectPlacement);
         }
-        winding.remove(NodeId(3));
-        winding.become_of(&nodes(7), &CorrectPlacement);
+        shuffled.remove(NodeId(3));
+        shuffled.become_of(&nodes(7), &CorrectPlacement);
         for number in 0..2_000 {
             let key = format!("key-{number}");
             assert_eq!(
-                straight.replicas(&key, 3, &CorrectPlacement),
-                winding.replicas(&key, 3, &CorrectPlacement)
+                in_order.replicas(&key, 3, &CorrectPlacement),
+                shuffled.replicas(&key, 3, &CorrectPlacement)
             );
         }
     }
 
     #[test]
-    fn a_node_that_joins_only_takes_and_a_replica_set_changes_by_one() {
+    fn join_moves_replicas_only_to_the_new_node() {
         for count in [3, 5, 10] {
             let before = Ring::of(&nodes(count), RingParameters::default());
             let after = Ring::of(&nodes(count + 1), RingParameters::default());
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hash_at_a_token_belongs_to_it_and_one_past_the_last_to_the_first() {
+    fn token_ranges_include_their_end_and_wrap_around() {
         let shape = RingParameters {
             virtual_nodes: 2,
             bits: 6,
@@ -112,9 +112,9 @@ mod tests {
         assert!(at > 0 && past > 0, "{at} at a token, {past} past the last");
     }
 
-    /// A single ring is one draw: that nine in ten lie within the bands is what hashing promises.
+    /// Each ring is one random sample, so only 90 % of them must be within the bounds.
     #[test]
-    fn load_and_moves_of_nine_in_ten_rings_are_within_the_bands() {
+    fn balance_and_key_movement_are_near_ideal_in_90_percent_of_rings() {
         const RINGS: u16 = 20;
         let shape = RingParameters {
             virtual_nodes: 128,

@@ -81,12 +81,12 @@ impl Default for RingParameters {
     }
 }
 
-/// A token and whose it is.
+/// A token and its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Token {
     at: u64,
     node: NodeId,
-    /// When its node was added, counted.
+    /// The rank of its node in the order of joining.
     arrival: u64,
 }
 
@@ -94,7 +94,7 @@ struct Token {
 #[derive(Clone, Debug)]
 pub struct Ring {
     shape: RingParameters,
-    /// What a process's own hasher would be keyed with; placement must not depend on it.
+    /// Stands for a per-process hash key. Placement must not depend on it.
     process: u64,
     tokens: Vec<Token>,
     nodes: Vec<NodeId>,

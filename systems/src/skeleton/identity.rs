@@ -31,21 +31,21 @@ pub struct Identity {
     pub known: BTreeMap<NodeId, Disk>,
 }
 
-/// Asking to be registered.
+/// The progress of a disk's registration.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Registration {
     accepted: BTreeSet<NodeId>,
     refused: bool,
 }
 
-/// The result of an answer to a registration.
+/// The effect of a registration response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RegistrationResult {
     /// Nothing new.
     Waiting,
-    /// The disk is registered now: write the identity down.
+    /// The disk has just become registered; persist the identity.
     Now,
-    /// Another disk is known as this node's: it has forgotten something.
+    /// A peer knows another disk for this node, so the node has lost state.
     Amnesiac,
 }
 
@@ -55,8 +55,8 @@ pub(crate) fn registration_quorum(others: usize) -> usize {
 }
 
 impl Identity {
-    /// Another node's disk asks to be known. Says whether no other disk of that node was known before, and whether
-    /// this is new and so to be written down.
+    /// Registers a peer's disk. Returns whether it is the peer's first disk, and whether the entry is new and must be
+    /// persisted.
     fn register_peer(&mut self, node: NodeId, disk: Disk) -> (bool, bool) {
         match self.known.get(&node) {
             Some(known) => (*known == disk, false),
@@ -67,7 +67,7 @@ impl Identity {
         }
     }
 
-    /// The `others` answered: `from` knows this `disk`, or, if it is not the `first`, another one.
+    /// Counts a response from one of `others` peers. `first` is false if the peer knows another disk for this node.
     fn count_reply(
         &mut self,
         registration: &mut Registration,
@@ -117,21 +117,21 @@ impl RegistrationContext<'_> {
 
 /// A system whose initial members register their disks with each other.
 pub(crate) trait Registers: Replica {
-    /// Runs out when those that have not answered are to be asked again.
+    /// The timer for resending the registration.
     const RETRY: Self::Timer;
-    /// Another disk is known as this node's.
+    /// The trace to record when a peer knows another disk for this node.
     const AMNESIAC: Self::Trace;
 
-    /// The node's part of it.
+    /// Borrows the node's registration state.
     fn registration_context(&mut self) -> RegistrationContext<'_>;
-    /// Asks to be known by this disk.
+    /// Builds a registration request.
     fn register(disk: Disk) -> Self::Message;
-    /// Answers that this disk is the first that is known of its node, or not.
+    /// Builds the response. `first` is false if another disk is known for the node.
     fn register_reply(disk: Disk, first: bool) -> Self::Message;
-    /// Writes the identity down.
+    /// Persists the identity.
     fn write_identity(&mut self, cx: &mut Context<Self>);
 
-    /// Names an empty disk, and begins to register it where that is needed.
+    /// Loads the identity or generates an ID for an empty disk, then starts registration if needed.
     fn start_identity(&mut self, found: Option<Identity>, cx: &mut Context<Self>) {
         let own = self.registration_context();
         match found {
@@ -146,7 +146,7 @@ pub(crate) trait Registers: Replica {
         self.ask_to_be_registered(cx);
     }
 
-    /// Asks those that have not answered.
+    /// Sends the registration to the peers that have not accepted it.
     fn ask_to_be_registered(&mut self, cx: &mut Context<Self>) {
         let own = self.registration_context();
         if own.identity.registered || !own.members.contains(&own.me) {
@@ -160,7 +160,7 @@ pub(crate) trait Registers: Replica {
         cx.arm(Self::RETRY, own.retry);
     }
 
-    /// Another node asks to be known by its disk.
+    /// Handles a peer's registration request.
     fn on_register(&mut self, from: NodeId, disk: Disk, cx: &mut Context<Self>) {
         let own = self.registration_context();
         if !own.members.contains(&from) {
@@ -173,7 +173,7 @@ pub(crate) trait Registers: Replica {
         cx.send(from, Self::register_reply(disk, first));
     }
 
-    /// Another node knows this node's disk, or another one.
+    /// Handles a peer's registration response.
     fn on_register_reply(&mut self, from: NodeId, disk: Disk, first: bool, cx: &mut Context<Self>) {
         let own = self.registration_context();
         if !own.members.contains(&from) {

@@ -199,7 +199,8 @@ pub(crate) fn parse_microseconds(text: &str, min: u64, max: u64) -> Option<Durat
     parse_number(text, min, max).map(Duration::from_micros)
 }
 
-/// Asserts that each of these options, `name=value` with commas between them, is refused in words that say what is right.
+/// Asserts that each case, a comma-separated list of `name=value`, is rejected with an error that contains the expected
+/// text.
 #[cfg(test)]
 pub(crate) fn assert_refused<T>(
     parse: fn(&BTreeMap<String, String>) -> Result<T, ConfigError>,

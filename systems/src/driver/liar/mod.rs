@@ -10,11 +10,11 @@ use rand_chacha::ChaCha8Rng;
 use crate::replica::{NodeId, Output, Replica};
 use crate::traitor::{FalseMessage, Lie};
 
-/// Earlier messages that are kept of each kind.
+/// The number of earlier messages kept per kind.
 const REMEMBERED_MESSAGES: usize = 8;
-/// Attempts at a change after which a message can still be decoded.
+/// The maximum number of attempts to find a mutation that still decodes.
 const MAX_TRIES: usize = 6;
-/// Lies that are kept until the environment takes them.
+/// The maximum number of false messages buffered for the environment.
 const MAX_LOGGED_LIES: usize = 64;
 
 /// The rewriter of one node's messages.
@@ -24,14 +24,14 @@ pub(crate) struct Liar<R: Replica> {
     /// The nodes that are not Byzantine.
     correct: Vec<NodeId>,
     mutator: Mutator,
-    /// The last message that was changed, encoded, and the result: all receivers of a broadcast hear the same lie.
+    /// The last mutated message, encoded, and its mutation, so that all receivers of a broadcast get the same one.
     latest: Option<(Vec<u8>, Option<R::Message>)>,
     earlier: parts::EarlierMessages,
     pub(crate) log: VecDeque<FalseMessage<R::Message>>,
 }
 
 impl<R: Replica> Liar<R> {
-    /// A traitor that draws from a stream of its own, beside the node's.
+    /// Creates a rewriter whose random stream is separate from the node's.
     pub(crate) fn new(lie: Lie, correct: Vec<NodeId>, node: &ChaCha8Rng) -> Self {
         let mut rng = node.clone();
         rng.set_stream(1);
@@ -138,7 +138,7 @@ impl<R: Replica> Liar<R> {
         self.latest.as_ref()?.1.clone()
     }
 
-    /// A well-formed message that differs from the truth, if `change` finds one.
+    /// A well-formed message that differs from the original, if `change` finds one.
     fn mutate(
         &mut self,
         truth: &R::Message,
@@ -173,13 +173,13 @@ struct Mutator {
 }
 
 impl Mutator {
-    /// Favours the front, where terms, views and indexes stand.
+    /// A random offset, biased towards the front, where terms, views and indexes are encoded.
     fn draw_position(&mut self, length: usize) -> usize {
         let last = self.rng.random_range(1..length);
         self.rng.random_range(1..=last)
     }
 
-    /// Changes one number, flag or letter, mostly by one. A byte's top bit says that a number goes on, and stays.
+    /// Changes one number, flag or character, usually by one. Keeps the varint continuation bit.
     fn alter(&mut self, message: &[u8]) -> Vec<u8> {
         let mut changed = message.to_vec();
         let byte = &mut changed[self.draw_position(message.len())];
@@ -214,7 +214,7 @@ mod tests {
     use crate::raft::{Message, Raft};
 
     #[test]
-    fn each_strategy_deceives_the_nodes_that_it_names() {
+    fn each_strategy_deceives_the_expected_nodes() {
         // Whether each message that n2 and n3 receive is true.
         let cases: [(Lie, [&[bool]; 2]); 7] = [
             (Lie::Silent, [&[], &[]]),
