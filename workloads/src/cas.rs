@@ -56,7 +56,7 @@ impl CasWorkload {
     /// Creates the workload.
     pub fn new(options: &Options) -> Self {
         let deletes = options.load.deletes.unwrap_or(0);
-        // Values that repeat, as nil does after a delete, need a search.
+        // Repeated values, such as nil after a delete, make the checker search, so keep each key's history short.
         let share = if options.values.is_some() || deletes > 0 {
             100
         } else {

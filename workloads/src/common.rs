@@ -42,7 +42,8 @@ impl ValueGenerator {
         }
     }
 
-    /// Whether a register may hold this value. Others are not waited for, since they could keep changing.
+    /// Whether a register can hold this value. Final reads do not wait for agreement on phantom values, which could
+    /// keep changing.
     pub(crate) fn is_possible(&self, value: &Value) -> bool {
         let highest = self.limit.map_or(self.last, i64::from);
         *value == Value::Nil || matches!(value, Value::Int(number) if (1..=highest).contains(number))
@@ -82,12 +83,12 @@ pub(crate) fn read_calls(keys: &[Key]) -> Vec<Call> {
 /// The same history with each delete replaced by a write of nil.
 pub(crate) fn deletes_as_nil_writes(history: &History) -> History {
     let mut history = history.clone();
-    let removals = history
+    let deletes = history
         .operations
         .iter_mut()
         .filter(|one| one.f == Function::Delete);
-    for removal in removals {
-        (removal.f, removal.argument) = (Function::Write, Value::Nil);
+    for delete in deletes {
+        (delete.f, delete.argument) = (Function::Write, Value::Nil);
     }
     history
 }

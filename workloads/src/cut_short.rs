@@ -174,7 +174,7 @@ const WITH_FINAL_READS: [&str; 9] = [
     "g-counter",
 ];
 
-/// Those whose checks hold for every prefix of a history.
+/// The workloads whose checks hold for every prefix of a history.
 const SAFETY_ONLY: [&str; 8] = [
     "register",
     "delete",

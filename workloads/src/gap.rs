@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub struct Gap {
     /// What is missing.
     pub kind: GapKind,
-    /// The same for the user, with details and a remedy.
+    /// The message for the user, with details and a remedy.
     pub message: String,
 }
 

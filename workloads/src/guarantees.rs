@@ -83,7 +83,7 @@ pub enum Subject {
     TotalBalance,
 }
 
-/// The consistency models and isolation levels that a workload goes with.
+/// The consistency models and isolation levels that a workload supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guarantees {
     /// The models that `--expect` may name for any system.

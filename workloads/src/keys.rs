@@ -44,7 +44,7 @@ impl RotatingKeys {
         keys
     }
 
-    /// The same, but with a limit on writes instead, if one is given.
+    /// Rotates keys by their number of writes instead, if a limit is given.
     pub(crate) fn with_write_limit(count: usize, share: u64, writes: Option<u64>) -> Self {
         RotatingKeys {
             counts_reads: writes.is_none(),

@@ -117,7 +117,7 @@ impl Workload for LockWorkload {
         let holder = &operation.argument;
         let after_ms = match (operation.f.name(), operation.completion.outcome) {
             (ACQUIRE, Outcome::Ok) => HOLD_MS,
-            // It may have got the lock.
+            // The acquire may have succeeded.
             (ACQUIRE, Outcome::Info) => 0,
             (ACQUIRE, Outcome::Fail) | (_, Outcome::Ok) => return None,
             _ if operation.precondition_failed() => return None,

@@ -87,7 +87,7 @@ impl ClusterConfig {
 /// The maximum cluster size. The number of links grows quadratically.
 pub const MAX_NODES: u16 = 32;
 
-/// An environment's observations at the end, besides those that the runner got.
+/// Statistics of a finished run that the runner does not collect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// How often the mutant's code was reached (and, in `mutant_differed`, changed a decision), summed over the status pages of

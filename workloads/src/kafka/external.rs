@@ -148,7 +148,7 @@ impl LogWorkload {
         Some(self.read(key, self.position_after(read, key)?))
     }
 
-    /// Where the reader goes on after this read.
+    /// The consumer's next offset after this read.
     fn position_after(&self, read: &Operation, key: &Key) -> Option<i64> {
         let next = match self.accepts_final_failure(read) {
             true => self.newest(key),

@@ -41,7 +41,7 @@ pub fn interpret_response(call: &Call, end: &RequestEnd) -> (Answer, Option<u64>
         RequestEnd::Response { status, body } => {
             decode(call, *status, body).unwrap_or_else(|| unknown("unreadable-answer"))
         }
-        // Not a byte was taken: nobody can have acted on it.
+        // No byte was sent, so the request definitely had no effect.
         RequestEnd::NotSent(why) => {
             let error = (*why).into();
             (Answer::Unavailable { error, leader: None }, None)

@@ -15,25 +15,25 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use rustc_hash::FxHashMap;
 
-/// The longest answer that is read.
+/// The maximum response size.
 const MAX_ANSWER_BYTES: usize = 256 << 20;
 
 /// The outcome of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestEnd {
-    /// A whole answer.
+    /// A complete response.
     Response {
-        /// HTTP's status.
+        /// The HTTP status code.
         status: u16,
         /// The body.
         body: Vec<u8>,
     },
-    /// Not a byte of it left: `connection-refused`, `connection-failed`.
+    /// No byte was sent: `connection-refused`, `connection-failed`.
     NotSent(&'static str),
-    /// At least a byte of it may have left, and no whole answer came: `connection-reset`, `connection-closed`,
+    /// The request may have been sent, but no complete response arrived: `connection-reset`, `connection-closed`,
     /// `unreadable-answer`.
     Lost(&'static str),
-    /// No whole answer came in time, though at least a byte of it may have left.
+    /// The request may have been sent, but no complete response arrived in time.
     TimedOut,
 }
 
@@ -51,7 +51,7 @@ pub struct FinishedRequest<Tag> {
 pub struct OutgoingRequest<Tag> {
     /// The sender. Requests from one lane to one node share a connection.
     pub lane: u64,
-    /// The node, whatever its address is at the moment.
+    /// The node's number, which unlike its address survives a restart.
     pub place: u16,
     /// Its address.
     pub address: SocketAddr,
@@ -71,7 +71,7 @@ pub struct Connections<Tag> {
     connections: Vec<Connection<Tag>>,
     by_place: FxHashMap<(u64, u16), usize>,
     ended: Vec<FinishedRequest<Tag>>,
-    /// No deadline is earlier.
+    /// A lower bound on all pending deadlines.
     earliest: Option<Instant>,
     scratch: Box<[u8]>,
 }
@@ -86,7 +86,7 @@ struct Connection<Tag> {
     input: Vec<u8>,
 }
 
-/// A request without an answer yet.
+/// A request that awaits its response.
 #[derive(Debug)]
 struct PendingRequest<Tag> {
     tag: Tag,
@@ -211,7 +211,7 @@ impl<Tag> Connections<Tag> {
         for connection in &mut self.connections {
             match &connection.open {
                 Some(open) if open.deadline <= now => {
-                    // The answer may still come: nobody shall take it for the answer to the next request.
+                    // Close the connection, so that a late response is not matched to the next request.
                     connection.close(&self.registry);
                     if let Some(open) = connection.open.take() {
                         let end = if open.sent == 0 {
@@ -233,7 +233,7 @@ impl<Tag> Connections<Tag> {
         }
     }
 
-    /// When [`Connections::expire_requests`] has something to do, at the earliest.
+    /// The earliest time at which [`Connections::expire_requests`] can time out a request.
     pub fn next_deadline(&self) -> Option<Instant> {
         self.earliest
     }
@@ -253,8 +253,8 @@ impl<Tag> Connections<Tag> {
     }
 }
 
-/// An answer's status and body, and whether the connection can be used again.
-type Whole = (u16, Vec<u8>, bool);
+/// A response's status and body, and whether the connection can be reused.
+type ParsedResponse = (u16, Vec<u8>, bool);
 
 impl<Tag> Connection<Tag> {
     fn connect(&mut self, registry: &Registry) -> Result<(), &'static str> {
@@ -275,7 +275,7 @@ impl<Tag> Connection<Tag> {
         }
         match stream.peer_addr() {
             Ok(_) => {
-                // A small request must not wait for an acknowledgement.
+                // Nagle's algorithm would delay small requests.
                 let _ = stream.set_nodelay(true);
                 self.connected = true;
                 Ok(())
@@ -301,7 +301,7 @@ impl<Tag> Connection<Tag> {
         Ok(())
     }
 
-    fn read(&mut self, scratch: &mut [u8]) -> Result<Option<Whole>, &'static str> {
+    fn read(&mut self, scratch: &mut [u8]) -> Result<Option<ParsedResponse>, &'static str> {
         loop {
             let Some(stream) = &mut self.stream else {
                 return Ok(None);
@@ -311,14 +311,14 @@ impl<Tag> Connection<Tag> {
                 Ok(count) => {
                     self.input.extend_from_slice(&scratch[..count]);
                     match &self.open {
-                        // A node that speaks without being asked is not to be trusted with the next request.
+                        // Unsolicited data makes the connection unsafe to reuse.
                         None => return Err("unreadable-answer"),
                         Some(open) if open.sent < open.bytes.len() => return Err("unreadable-answer"),
                         Some(_) => {}
                     }
-                    if let Some(whole) = parse(&self.input)? {
+                    if let Some(parsed) = parse(&self.input)? {
                         self.input.clear();
-                        return Ok(Some(whole));
+                        return Ok(Some(parsed));
                     }
                     if self.input.len() > MAX_ANSWER_BYTES {
                         return Err("unreadable-answer");
@@ -333,7 +333,7 @@ impl<Tag> Connection<Tag> {
 
     fn close(&mut self, registry: &Registry) {
         if let Some(mut stream) = self.stream.take() {
-            // Closing takes it out of the poll in any case.
+            // Closing the socket deregisters it anyway.
             let _ = registry.deregister(&mut stream);
         }
         self.connected = false;
@@ -349,8 +349,8 @@ fn error_name(error: &io::Error) -> &'static str {
     }
 }
 
-/// Reads one answer; none if it is not whole yet.
-fn parse(input: &[u8]) -> Result<Option<Whole>, &'static str> {
+/// Parses one response. Returns `None` if it is incomplete.
+fn parse(input: &[u8]) -> Result<Option<ParsedResponse>, &'static str> {
     const UNREADABLE: &str = "unreadable-answer";
     let mut headers = [httparse::EMPTY_HEADER; 32];
     let mut response = httparse::Response::new(&mut headers);
@@ -380,7 +380,7 @@ fn parse(input: &[u8]) -> Result<Option<Whole>, &'static str> {
     if input.len() < head + length {
         return Ok(None);
     }
-    // Bytes after the answer belong to nothing that was asked.
+    // Trailing bytes match no request, so the connection cannot be reused.
     keep &= input.len() == head + length;
     Ok(Some((status, input[head..head + length].to_vec(), keep)))
 }

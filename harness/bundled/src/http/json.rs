@@ -20,7 +20,7 @@ impl Serialize for PlainValue {
     }
 }
 
-/// The same, borrowed.
+/// A borrowed [`PlainValue`].
 pub(crate) struct PlainRef<'a>(pub &'a Value);
 
 impl Serialize for PlainRef<'_> {

@@ -33,5 +33,5 @@ pub mod status;
 /// The header that names a session's client.
 pub const CLIENT_HEADER: &str = "perjury-client";
 
-/// The header that counts a session's requests.
+/// The header with a request's sequence number in its session.
 pub const SEQUENCE_HEADER: &str = "perjury-sequence";

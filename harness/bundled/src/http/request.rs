@@ -91,7 +91,7 @@ fn to_bytes(value: &impl serde::Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("a value can be encoded into memory")
 }
 
-/// A key as a path's segment.
+/// Encodes a key as a URL path segment.
 fn percent_encode(key: &str) -> String {
     let mut path = String::with_capacity(key.len());
     for byte in key.bytes() {

@@ -60,8 +60,8 @@ impl FlippedBit {
     }
 }
 
-/// The frames of records above the newest snapshot, in order: where they begin, and how long they are. What cannot be
-/// read ends the log.
+/// The file, offset and length of each record after the newest snapshot, in order. Stops at the first corrupt
+/// segment.
 fn needed_records(directory: &Path) -> io::Result<Vec<(PathBuf, u64, u64)>> {
     let listing = Listing::read(directory)?;
     let snapshot = listing.snapshots.last().copied().unwrap_or(Lsn(0));

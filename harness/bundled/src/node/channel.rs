@@ -8,27 +8,26 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long what arrived too early waits for what is missing.
+/// How long out-of-order frames wait for the missing ones before the connection is reset.
 const GAP_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The most frames that wait.
+/// The maximum number of buffered out-of-order frames.
 const MAX_EARLY_FRAMES: usize = 4096;
 
-/// A frame's place in its connection.
+/// Identifies a frame's connection and its position in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stamp {
-    /// The sender's name of its side.
+    /// The id of the sender's end.
     pub from: u64,
-    /// The receiver's name of its side, as the sender knows it; 0 if it knows none.
+    /// The id of the receiver's end, as the sender knows it; 0 if unknown.
     pub to: u64,
-    /// The frame's number.
+    /// The sequence number.
     pub number: u64,
 }
 
 pub(super) const STAMP_BYTES: usize = 24;
 
 impl Stamp {
-    /// Its bytes.
     pub fn encode(self) -> [u8; STAMP_BYTES] {
         let mut bytes = [0; STAMP_BYTES];
         for (chunk, word) in bytes.chunks_exact_mut(8).zip([self.from, self.to, self.number]) {
@@ -37,11 +36,10 @@ impl Stamp {
         bytes
     }
 
-    /// A stamp from its bytes.
     pub fn decode(bytes: &[u8; STAMP_BYTES]) -> Self {
-        let word = |place: usize| {
+        let word = |index: usize| {
             let mut word = [0; 8];
-            word.copy_from_slice(&bytes[8 * place..8 * place + 8]);
+            word.copy_from_slice(&bytes[8 * index..8 * index + 8]);
             u64::from_le_bytes(word)
         };
         Stamp {
@@ -73,7 +71,7 @@ pub(super) struct Channel<M> {
 }
 
 impl<M> Channel<M> {
-    /// A node that was started `incarnation` times before.
+    /// Creates the end of a node that was started `incarnation` times before.
     pub fn new(incarnation: u64) -> Self {
         Channel {
             mine: (incarnation + 1) << 32,
@@ -185,8 +183,8 @@ mod tests {
         let (mut one, mut other) = pair();
         let stamps: Vec<Stamp> = (0..4).map(|_| one.next_stamp()).collect();
         let mut out: Arrived = Vec::new();
-        for place in [0, 2, 2, 3, 1, 0] {
-            other.receive_frame(stamps[place], Some(place as u64), ms(place as u64), &mut out);
+        for index in [0, 2, 2, 3, 1, 0] {
+            other.receive_frame(stamps[index], Some(index as u64), ms(index as u64), &mut out);
         }
         assert_eq!(out, [0, 1, 2, 3].map(Arrival::Message));
     }

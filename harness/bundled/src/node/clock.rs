@@ -26,16 +26,16 @@ pub struct Strobe {
     pub every_ms: u64,
 }
 
-/// The slowest that a clock may run: a hundredth of real time. Time that stands still is a pause, not a drift.
+/// The slowest clock rate: 1% of real time. A stopped clock would be a pause, not drift.
 const SLOWEST_PPM: i64 = -990_000;
 
 /// A node's clock, as a function of the machine's.
 #[derive(Clone, Debug)]
 pub struct NodeClock {
     skews: ClockSkew,
-    /// Real monotonic time when it was last bent.
+    /// Real monotonic time when the skew last changed.
     anchor: Duration,
-    /// What the monotonic clock showed then.
+    /// The skewed monotonic reading at `anchor`.
     base_reading: Duration,
 }
 

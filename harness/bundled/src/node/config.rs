@@ -26,7 +26,7 @@ pub struct NodeConfig {
     pub incarnation: u64,
     /// Where its log and snapshots are; created if it is missing.
     pub data: PathBuf,
-    /// The file that traces are added to; none records none.
+    /// The file to append traces to; `None` disables tracing.
     pub trace: Option<PathBuf>,
     /// Where to reach the other nodes: the addresses of the control node's link proxies.
     pub peers: BTreeMap<NodeId, SocketAddr>,
@@ -42,16 +42,15 @@ pub struct NodeConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeCommand {
-    /// Bend the clock like this from now on; replaces what was said before.
+    /// Replace the clock skew.
     Clock(ClockSkew),
-    /// The disk's fault from now on; replaces what was said before. [`NodeReport::Slowed`] follows if an fsync is
-    /// slow.
+    /// Replace the disk fault. [`NodeReport::Slowed`] follows the first delayed fsync.
     Disk(DiskCondition),
-    /// Stop writing to disk, go on for a moment, report [`NodeReport::Crashing`], and die of SIGKILL.
+    /// Stop writing to disk, keep running briefly, report [`NodeReport::Crashing`], and raise SIGKILL.
     Crash(CrashTail),
-    /// Do this now, and report [`NodeReport::Turned`]: for a node that is led in step.
+    /// In lockstep mode: take this turn and report [`NodeReport::Turned`].
     Turn(NextTurn),
-    /// Write down what is buffered of the traces, and exit.
+    /// Flush the trace and exit.
     Stop,
 }
 
@@ -69,7 +68,7 @@ pub struct DiskCondition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NextTurn {
-    /// When, since the Unix epoch, for its traces.
+    /// The timestamp for traces, since the Unix epoch.
     pub at: Duration,
     /// The readings of both clocks.
     pub clocks: ClockReadings,
@@ -83,7 +82,7 @@ pub struct NextTurn {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClockReadings {
-    /// Since some moment before it started.
+    /// Since an arbitrary origin before the node started.
     pub monotonic: Duration,
     /// Since the Unix epoch.
     pub wall: Duration,
@@ -95,29 +94,28 @@ pub struct ClockReadings {
 pub enum NodeAction {
     /// Start.
     Start,
-    /// Take the next message of this node; wait for it if it has not come.
+    /// Process the next message from a peer, waiting for it if necessary.
     Message {
         /// The sender.
         from: NodeId,
     },
-    /// Take the next request; wait for it if it has not come.
+    /// Process the next request, waiting for it if necessary.
     Request,
-    /// Let the timers go off that are due.
+    /// Fire the timers that are due.
     Timers,
-    /// Make durable what was written up to here.
+    /// Sync the log up to a position.
     Durable {
         /// The last position.
         lsn: Lsn,
     },
-    /// Take note that the connection with this node broke.
+    /// Notify the replica that its connection to a peer broke.
     Disconnected {
         /// The peer.
         peer: NodeId,
     },
-    /// Make durable the first so many writes of those that are not, without taking note of it: it is about to be
-    /// killed.
+    /// Sync the oldest unsynced writes without notifying the replica, so that they survive the kill that follows.
     Keep {
-        /// How many.
+        /// The number of writes to sync.
         writes: u64,
     },
 }
@@ -143,28 +141,28 @@ pub enum NodeReport {
         /// For other nodes.
         peers: u16,
     },
-    /// It is about to die, as it was told to.
+    /// The node is about to crash, as commanded.
     Crashing {
-        /// Records that were written by the protocol and are not whole on disk.
+        /// Records that the protocol wrote but that did not fully reach the disk.
         lost_records: u64,
         /// Bytes of them that were left on disk.
         torn_bytes: u64,
     },
-    /// The first fsync since it was told that its disk is slow has taken longer.
+    /// The first fsync under a slow-disk fault was delayed.
     Slowed,
     /// It has taken its turn.
     Turned {
-        /// A hash of all that followed from it and of the state that it is in ([`perjury_simulator::lockstep::effect_hash`]).
+        /// A hash of the turn's outputs and the resulting state ([`perjury_simulator::lockstep::effect_hash`]).
         effect: u64,
-        /// How many messages have left since it started.
+        /// Messages sent in this incarnation.
         sent: u64,
-        /// How many requests it has answered since it started.
+        /// Responses sent in this incarnation.
         answered: u64,
     },
 }
 
 impl NodeReport {
-    /// Tells the control node.
+    /// Sends the report to the control node.
     pub(super) fn send_report(self) {
         println!(
             "{}",

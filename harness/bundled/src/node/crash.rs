@@ -15,13 +15,13 @@ use super::config::{CrashTail, NodeReport};
 use super::disk::{DiskJob, DiskOperation};
 use super::storage::LogWriter;
 
-/// How long the node goes on with a disk that stands still, so that there is something to lose.
+/// How long the node keeps running with a stalled disk, so that unsynced writes accumulate.
 const MIN_CRASH_DELAY: Duration = Duration::from_millis(200);
 
-/// When it dies even if there is nothing to lose.
+/// The node crashes after this long even if it has no unsynced writes.
 const MAX_CRASH_DELAY: Duration = Duration::from_millis(600);
 
-/// Collects what should have been written, says what is lost, leaves what `tail` says, and never returns.
+/// Holds back new writes, drops or tears them according to `tail`, reports the loss, and kills the process.
 pub(super) fn crash(
     store: &mut LogWriter,
     tail: CrashTail,
@@ -66,7 +66,7 @@ pub(super) fn crash(
     process::abort()
 }
 
-/// Writes what waits up to a point inside one of its records or its first snapshot. Returns the number of bytes written.
+/// Writes a prefix of `held` that ends inside a record or the first snapshot. Returns the number of bytes written.
 fn tear_pending_write(
     store: &mut LogWriter,
     held: &[DiskOperation],
@@ -99,7 +99,7 @@ fn tear_pending_write(
     let middle = (begin + HEADER_BYTES + end).div_ceil(2);
     match rng.random_range(0..3) {
         0 => log.truncate(rng.random_range(begin + 1..end)),
-        // The length reached the disk and the second half did not: zeros are there, or older bytes.
+        // The length reached the disk, but the second half of the payload holds zeros or stale bytes.
         1 => log[middle..].fill(0),
         _ => log.copy_within(..end - middle, middle),
     }

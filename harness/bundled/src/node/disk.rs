@@ -23,7 +23,7 @@ pub(super) enum DiskOperation {
         bytes: Vec<u8>,
         /// Where each frame begins.
         starts: Vec<usize>,
-        /// The position of the last.
+        /// The position of the last record.
         last: Lsn,
     },
     /// A snapshot.
@@ -45,7 +45,7 @@ pub(super) enum DiskEvent {
     Failed(String),
 }
 
-/// The protocol's end.
+/// The protocol thread's handle to the disk thread.
 pub(super) struct DiskHandle {
     jobs: mpsc::Sender<DiskJob>,
     pending: Vec<DiskOperation>,
@@ -55,17 +55,17 @@ pub(super) struct DiskHandle {
 }
 
 impl DiskHandle {
-    /// Starts the thread; `tell` is called on it.
+    /// Starts the disk thread, which calls `notify` for each event.
     pub fn start(
         store: LogWriter,
         disk_condition: DiskCondition,
         rng: ChaCha8Rng,
-        tell: impl Fn(DiskEvent) + Send + 'static,
+        notify: impl Fn(DiskEvent) + Send + 'static,
     ) -> io::Result<Self> {
         let (jobs, inbox) = mpsc::channel();
         thread::Builder::new()
             .name("disk".into())
-            .spawn(move || run_disk_thread(FaultyDisk::new(store, disk_condition, rng), &inbox, &tell))?;
+            .spawn(move || run_disk_thread(FaultyDisk::new(store, disk_condition, rng), &inbox, &notify))?;
         Ok(DiskHandle {
             jobs,
             pending: Vec::new(),
@@ -129,12 +129,12 @@ impl DiskHandle {
     }
 }
 
-fn run_disk_thread(mut disk: FaultyDisk, inbox: &mpsc::Receiver<DiskJob>, tell: &impl Fn(DiskEvent)) {
+fn run_disk_thread(mut disk: FaultyDisk, inbox: &mpsc::Receiver<DiskJob>, notify: &impl Fn(DiskEvent)) {
     while let Ok(job) = inbox.recv() {
         match job {
-            DiskJob::Write(pieces) => {
-                if let Err(error) = disk.carry_out(pieces, tell) {
-                    tell(DiskEvent::Failed(error.to_string()));
+            DiskJob::Write(operations) => {
+                if let Err(error) = disk.carry_out(operations, notify) {
+                    notify(DiskEvent::Failed(error.to_string()));
                     return;
                 }
             }
@@ -151,7 +151,7 @@ fn run_disk_thread(mut disk: FaultyDisk, inbox: &mpsc::Receiver<DiskJob>, tell: 
 struct FaultyDisk {
     store: LogWriter,
     disk_condition: DiskCondition,
-    /// Whether an fsync took longer since it is slow.
+    /// Whether [`NodeReport::Slowed`] was sent for the current fault.
     slowed: bool,
     rng: ChaCha8Rng,
 }
@@ -166,13 +166,13 @@ impl FaultyDisk {
         }
     }
 
-    fn carry_out(&mut self, pieces: Vec<DiskOperation>, tell: &impl Fn(DiskEvent)) -> io::Result<()> {
-        let count = pieces.len();
-        for (index, piece) in pieces.into_iter().enumerate() {
-            match piece {
+    fn carry_out(&mut self, operations: Vec<DiskOperation>, notify: &impl Fn(DiskEvent)) -> io::Result<()> {
+        let count = operations.len();
+        for (index, operation) in operations.into_iter().enumerate() {
+            match operation {
                 DiskOperation::Frames { bytes, last, .. } => {
                     if self.disk_condition.full {
-                        // What there is room for is written.
+                        // A full disk causes a short write.
                         let room = self.rng.random_range(0..bytes.len());
                         self.store.write(&bytes[..room], last)?;
                         return Err(io::ErrorKind::StorageFull.into());
@@ -190,7 +190,7 @@ impl FaultyDisk {
                 }
                 DiskOperation::Release(before) => self.store.release(before)?,
             }
-            tell(DiskEvent::Durable {
+            notify(DiskEvent::Durable {
                 lsn: self.store.end(),
                 idle: index + 1 == count,
             });
@@ -198,14 +198,14 @@ impl FaultyDisk {
         Ok(())
     }
 
-    /// An fsync takes so much longer.
+    /// Adds the fsync latency of a slow disk.
     fn wait(&mut self) {
         let mean_ms = self.disk_condition.slow_ms;
         if mean_ms == 0 {
             return;
         }
-        let drawn_ms = mean_ms / 2 + self.rng.random_range(0..mean_ms);
-        thread::sleep(Duration::from_millis(drawn_ms));
+        let delay_ms = mean_ms / 2 + self.rng.random_range(0..mean_ms);
+        thread::sleep(Duration::from_millis(delay_ms));
         if !self.slowed {
             self.slowed = true;
             NodeReport::Slowed.send_report();

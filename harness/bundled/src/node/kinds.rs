@@ -14,7 +14,7 @@ pub fn variant_names<'de, T: Deserialize<'de>>() -> &'static [&'static str] {
 
 struct VariantProbe;
 
-/// The probe ends with the names, as soon as they are known.
+/// The error that aborts deserialization and carries the variant names.
 #[derive(Debug)]
 struct Variants(&'static [&'static str]);
 

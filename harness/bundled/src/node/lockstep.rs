@@ -19,7 +19,7 @@ use super::trace::TraceFile;
 use super::{EXIT_DISK, log};
 
 /// Why a node ends: its exit code and the reason.
-type Ends = (u8, String);
+type Exit = (u8, String);
 
 /// A node in lockstep, with the inputs and outputs that wait for their turn.
 pub(super) struct LockstepNode<R: Replica> {
@@ -34,9 +34,9 @@ pub(super) struct LockstepNode<R: Replica> {
     requests: VecDeque<(Request, oneshot::Sender<Response>)>,
     waiting: FxHashMap<u64, oneshot::Sender<Response>>,
     next_request: u64,
-    /// What is written to its own memory, and what of its log it does not need any more, in order.
+    /// Buffered writes and log releases, in order.
     unsynced: VecDeque<Output<R>>,
-    /// Messages that left and requests that were answered since it started.
+    /// Messages and responses sent in this incarnation.
     sent: u64,
     answered: u64,
 }
@@ -66,21 +66,21 @@ impl<R: Replica> LockstepNode<R> {
         }
     }
 
-    /// Takes its turns until it is told to stop, the first one being the one in which it `starts`.
+    /// Completes the start turn `starts`, then takes turns until [`NodeCommand::Stop`].
     pub async fn run(
         &mut self,
         starts: NextTurn,
         mut inbox: mpsc::UnboundedReceiver<ProtocolInput<R>>,
-    ) -> Result<(), Ends> {
+    ) -> Result<(), Exit> {
         self.end_turn(starts)?;
         let mut next = None;
-        while let Some(mail) = inbox.recv().await {
-            match mail {
+        while let Some(input) = inbox.recv().await {
+            match input {
                 ProtocolInput::Command(NodeCommand::Turn(turn)) => next = Some(turn),
                 ProtocolInput::Command(NodeCommand::Stop) => break,
                 ProtocolInput::Command(_) => log("a node in lockstep mode accepts only turns"),
                 other => {
-                    self.take_in(other)?;
+                    self.queue_input(other)?;
                 }
             }
             if let Some(turn) = next.take_if(|turn| self.can_take(turn.what)) {
@@ -90,9 +90,9 @@ impl<R: Replica> LockstepNode<R> {
         Ok(())
     }
 
-    /// Lets what comes wait for its turn. Says up to where the log is durable, if that is news.
-    fn take_in(&mut self, mail: ProtocolInput<R>) -> Result<Option<Lsn>, Ends> {
-        match mail {
+    /// Queues an input for its turn. Returns the durable position if the input reports that the disk is idle.
+    fn queue_input(&mut self, input: ProtocolInput<R>) -> Result<Option<Lsn>, Exit> {
+        match input {
             ProtocolInput::Frame(frame) => {
                 let from = self.messages.entry(frame.from).or_default();
                 from.extend(frame.message);
@@ -132,7 +132,7 @@ impl<R: Replica> LockstepNode<R> {
         &mut self,
         turn: NextTurn,
         inbox: &mut mpsc::UnboundedReceiver<ProtocolInput<R>>,
-    ) -> Result<(), Ends> {
+    ) -> Result<(), Exit> {
         let ClockReadings { monotonic, wall } = turn.clocks;
         let clocks = (monotonic, wall);
         match turn.what {
@@ -173,12 +173,12 @@ impl<R: Replica> LockstepNode<R> {
         self.driver.step(event, clocks, &mut self.out);
     }
 
-    /// Makes what was written durable, up to `until`.
+    /// Syncs the buffered writes up to `until`.
     async fn sync(
         &mut self,
         until: Lsn,
         inbox: &mut mpsc::UnboundedReceiver<ProtocolInput<R>>,
-    ) -> Result<(), Ends> {
+    ) -> Result<(), Exit> {
         let mut any = false;
         let later = |output: &Output<R>| matches!(output, Output::Write { lsn, .. } if *lsn > until);
         while let Some(output) = self.unsynced.front()
@@ -193,16 +193,16 @@ impl<R: Replica> LockstepNode<R> {
             }
         }
         self.disk.flush();
-        while any && let Some(mail) = inbox.recv().await {
-            if self.take_in(mail)?.is_some() {
+        while any && let Some(input) = inbox.recv().await {
+            if self.queue_input(input)?.is_some() {
                 break;
             }
         }
         Ok(())
     }
 
-    /// Does what it wants done, as far as it gets, and says that it did.
-    fn end_turn(&mut self, turn: NextTurn) -> Result<(), Ends> {
+    /// Executes the turn's outputs, at most `turn.done` of them, and reports the turn.
+    fn end_turn(&mut self, turn: NextTurn) -> Result<(), Exit> {
         let effect = effect_hash(&self.out, self.driver.replica());
         if let Some(trace) = &mut self.trace {
             for output in &self.out {

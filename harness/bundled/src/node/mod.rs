@@ -43,7 +43,7 @@ pub const EXIT_CORRUPT: u8 = 65;
 /// Exit code of a node whose disk failed: a write or an fsync that did not succeed is never tried again.
 pub const EXIT_DISK: u8 = 74;
 
-/// Exit code of a node that could not start: its configuration, its directory, its ports.
+/// Exit code of a node that could not start because of its configuration, directory or ports.
 pub const EXIT_START: u8 = 78;
 
 /// Runs a node: reads the configuration from standard input and serves until it is killed.
@@ -66,7 +66,7 @@ pub(crate) fn log(message: &str) {
     let now = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)
         .unwrap_or_default();
-    // Nobody to tell if this fails.
+    // There is nowhere to report a failure to log.
     let _ = writeln!(
         std::io::stderr().lock(),
         "{}.{:06} {message}",

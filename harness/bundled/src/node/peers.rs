@@ -30,19 +30,20 @@ use super::channel::{STAMP_BYTES, Stamp};
 /// Bytes of a frame before the message.
 pub const FRAME_HEADER_BYTES: usize = 7;
 
-/// The version of the layout that this program speaks.
+/// The version of a frame without a stamp.
 pub const FRAME_VERSION: u8 = 1;
 
 /// The version of the layout in which a stamp follows the message.
 const STAMPED_VERSION: u8 = 2;
 
-/// Stands for a message in a frame that only greets.
+/// Replaces the message in a greeting frame.
 const GREETING: u8 = u8::MAX;
 
 /// The longest frame; a longer length field ends the connection.
 pub const MAX_FRAME_BYTES: usize = 64 << 20;
 
-/// The most bytes that wait for a receiver that does not read; further messages are dropped, as a network would.
+/// The maximum backlog for a receiver that does not read. Further messages are dropped, as a network would drop
+/// them.
 const MAX_QUEUE_BYTES: usize = 16 << 20;
 
 const FIRST_BACK_OFF: Duration = Duration::from_millis(5);
@@ -52,9 +53,9 @@ const LONGEST_BACK_OFF: Duration = Duration::from_millis(200);
 pub(super) struct Frame<M> {
     /// The sender.
     pub from: NodeId,
-    /// The message; none if it only greets.
+    /// The message; `None` in a greeting.
     pub message: Option<M>,
-    /// Its place in a channel, if it goes through one.
+    /// The position in its FIFO channel, if the system uses channels.
     pub stamp: Option<Stamp>,
 }
 
@@ -66,7 +67,7 @@ pub(super) struct Peers {
 
 struct Queue {
     shared: Arc<SharedQueue>,
-    /// Gathered in this turn of the protocol.
+    /// Frames queued in the current turn.
     fresh: Vec<u8>,
 }
 
@@ -161,7 +162,7 @@ impl Peers {
     }
 }
 
-/// Keeps one connection up and writes what waits for it.
+/// Writes queued frames to one peer, reconnecting as needed.
 async fn deliver(address: SocketAddr, shared: Arc<SharedQueue>) {
     let mut back_off = FIRST_BACK_OFF;
     let mut batch = Vec::new();
@@ -172,7 +173,7 @@ async fn deliver(address: SocketAddr, shared: Arc<SharedQueue>) {
             continue;
         };
         back_off = FIRST_BACK_OFF;
-        // Without it small messages wait for acknowledgements.
+        // Nagle's algorithm would delay small messages.
         let _ = stream.set_nodelay(true);
         loop {
             batch.clear();
@@ -184,7 +185,7 @@ async fn deliver(address: SocketAddr, shared: Arc<SharedQueue>) {
                 shared.has_frames.notified().await;
                 continue;
             }
-            // What was half written is lost with the connection, as a packet is.
+            // A partly written batch is lost with the connection, like dropped packets.
             if stream.write_all(&batch).await.is_err() {
                 break;
             }
@@ -192,8 +193,8 @@ async fn deliver(address: SocketAddr, shared: Arc<SharedQueue>) {
     }
 }
 
-/// Accepts other nodes' connections and hands their frames to `tell` until it returns false.
-pub(super) async fn listen<M, F>(listener: TcpListener, tell: F)
+/// Accepts connections from peers, and passes their frames to `on_frame` until it returns false.
+pub(super) async fn listen<M, F>(listener: TcpListener, on_frame: F)
 where
     M: DeserializeOwned + Send + 'static,
     F: Fn(Frame<M>) -> bool + Clone + Send + 'static,
@@ -201,20 +202,20 @@ where
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
-                let tell = tell.clone();
+                let on_frame = on_frame.clone();
                 tokio::spawn(async move {
-                    if let Err(error) = receive::<M, F>(stream, tell).await {
+                    if let Err(error) = receive::<M, F>(stream, on_frame).await {
                         super::log(&format!("a connection from another node ended: {error}"));
                     }
                 });
             }
-            // Out of descriptors, most likely: better to wait than to spin.
+            // Probably out of file descriptors, so back off instead of spinning.
             Err(_) => tokio::time::sleep(FIRST_BACK_OFF).await,
         }
     }
 }
 
-async fn receive<M, F>(mut stream: TcpStream, tell: F) -> io::Result<()>
+async fn receive<M, F>(mut stream: TcpStream, on_frame: F) -> io::Result<()>
 where
     M: DeserializeOwned,
     F: Fn(Frame<M>) -> bool,
@@ -251,7 +252,7 @@ where
                 bytes => Some(postcard::from_bytes(bytes).map_err(|_| bad("a message cannot be decoded"))?),
             };
             let frame = Frame { from, message, stamp };
-            if !tell(frame) {
+            if !on_frame(frame) {
                 return Ok(());
             }
             rest = next;

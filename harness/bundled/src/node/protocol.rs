@@ -24,13 +24,13 @@ use super::trace::TraceFile;
 use super::{EXIT_CORRUPT, EXIT_DISK, EXIT_START, exit_with, log, storage};
 use crate::http::status::StatusPage;
 
-/// The most mails of one turn, so that timers are not kept waiting.
-const MAILS_PER_TURN: usize = 256;
+/// Limits the inputs per turn, so that timers are not starved.
+const INPUTS_PER_TURN: usize = 256;
 
-/// A request that the replica has not answered by then is answered with "unknown".
+/// A request that is still pending after this long gets an indeterminate response.
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
 
-/// How often requests that waited too long, or whose client is gone, are looked for.
+/// How often expired and abandoned requests are removed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An input of the protocol's thread.
@@ -75,7 +75,7 @@ pub(super) fn run<R: Replica>(config: NodeConfig) -> ExitCode {
     }
 }
 
-/// A stream of this incarnation's own, as the simulator names it; `purpose` keeps streams apart.
+/// The random stream for `purpose` in this incarnation, named as in the simulator.
 fn random_stream(config: &NodeConfig, purpose: &str) -> ChaCha8Rng {
     perjury_nemesis::stream(
         config.seed,
@@ -88,15 +88,15 @@ async fn serve<R: Replica>(
     opened: storage::OpenedStorage<R::Record>,
 ) -> Result<(), (u8, String)> {
     let cannot = |what: &'static str| move |error: std::io::Error| (EXIT_START, format!("{what}: {error}"));
-    let (post, inbox) = mpsc::unbounded_channel::<ProtocolInput<R>>();
+    let (mailbox, inbox) = mpsc::unbounded_channel::<ProtocolInput<R>>();
 
-    let tell_disk = post.clone();
+    let disk_events = mailbox.clone();
     let disk = DiskHandle::start(
         opened.store,
         config.disk,
         random_stream(&config, "disk"),
         move |event| {
-            let _ = tell_disk.send(ProtocolInput::Disk(event));
+            let _ = disk_events.send(ProtocolInput::Disk(event));
         },
     )
     .map_err(cannot("cannot start the disk thread"))?;
@@ -111,11 +111,11 @@ async fn serve<R: Replica>(
         http: for_clients.local_addr().map_err(cannot("no address"))?.port(),
         peers: for_peers.local_addr().map_err(cannot("no address"))?.port(),
     };
-    let tell = post.clone();
+    let frames = mailbox.clone();
     tokio::spawn(peers::listen(for_peers, move |frame: Frame<R::Message>| {
-        tell.send(ProtocolInput::Frame(frame)).is_ok()
+        frames.send(ProtocolInput::Frame(frame)).is_ok()
     }));
-    let ask = post.clone();
+    let ask = mailbox.clone();
     tokio::spawn(server::serve(
         for_clients,
         config.me,
@@ -123,10 +123,10 @@ async fn serve<R: Replica>(
             let _ = ask.send(ProtocolInput::Ask(question));
         }),
     ));
-    let obey = post.clone();
+    let on_command = mailbox.clone();
     std::thread::Builder::new()
         .name("control".into())
-        .spawn(move || listen_to_control(&|command| drop(obey.send(ProtocolInput::Command(command)))))
+        .spawn(move || listen_to_control(&|command| drop(on_command.send(ProtocolInput::Command(command)))))
         .map_err(cannot("cannot start the control thread"))?;
 
     let trace = config
@@ -136,7 +136,7 @@ async fn serve<R: Replica>(
         .transpose()
         .map_err(cannot("the trace file"))?;
     let started = Instant::now();
-    // The zero of a monotonic clock is arbitrary: a protocol that compares it between incarnations shall be caught.
+    // Each incarnation has a different monotonic origin, to expose protocols that compare readings across restarts.
     let zero = Duration::from_secs(1_000 * (config.incarnation + 1));
     let clock = NodeClock::new(Duration::ZERO, zero, config.clock);
     let clocks = match &config.lockstep_run {
@@ -181,12 +181,12 @@ fn machine_wall() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Reads commands until the input ends: then the control node is gone, and so is this process.
-fn listen_to_control(obey: &dyn Fn(NodeCommand)) {
+/// Reads commands from stdin. Exits at end of input, which means that the control node is gone.
+fn listen_to_control(on_command: &dyn Fn(NodeCommand)) {
     for line in std::io::stdin().lines() {
         let Ok(line) = line else { break };
         match serde_json::from_str(&line) {
-            Ok(command) => obey(command),
+            Ok(command) => on_command(command),
             Err(error) => log(&format!("invalid command: {error}: {line}")),
         }
     }
@@ -216,7 +216,7 @@ struct ProtocolThread<R: Replica> {
     started: Instant,
     out: Vec<Output<R>>,
     peers: Peers,
-    /// For a system that needs them.
+    /// Empty unless the system needs FIFO channels.
     channels: BTreeMap<NodeId, Channel<R::Message>>,
     disk: DiskHandle,
     trace: Option<TraceFile>,
@@ -224,7 +224,7 @@ struct ProtocolThread<R: Replica> {
     next_request: u64,
     swept_at: Instant,
     incarnation: u64,
-    /// It started from a damaged log, by a planted mistake.
+    /// Whether a mutant started the node from a corrupt log.
     ignored_damage: bool,
 }
 
@@ -233,18 +233,18 @@ impl<R: Replica> ProtocolThread<R> {
         &mut self,
         mut inbox: mpsc::UnboundedReceiver<ProtocolInput<R>>,
     ) -> Result<(), (u8, String)> {
-        let mut mails = Vec::with_capacity(MAILS_PER_TURN);
+        let mut inputs = Vec::with_capacity(INPUTS_PER_TURN);
         loop {
             let real = self.started.elapsed();
             let wait = self.driver.next_timer().map_or(SWEEP_INTERVAL, |due| {
                 self.clock.real_time_until(real, due).min(SWEEP_INTERVAL)
             });
             if !wait.is_zero() {
-                // A time-out is as good as a mail: the timers are looked at below.
-                let _ = tokio::time::timeout(wait, inbox.recv_many(&mut mails, MAILS_PER_TURN)).await;
+                // A timeout is not an error: due timers fire below either way.
+                let _ = tokio::time::timeout(wait, inbox.recv_many(&mut inputs, INPUTS_PER_TURN)).await;
             }
-            for mail in mails.drain(..) {
-                match mail {
+            for input in inputs.drain(..) {
+                match input {
                     ProtocolInput::Frame(frame) => self.receive(frame),
                     ProtocolInput::Ask(ServerQuery::Request { request, answer }) => {
                         self.request(request, answer)
@@ -292,7 +292,7 @@ impl<R: Replica> ProtocolThread<R> {
         self.driver.step(event, clocks, &mut self.out);
     }
 
-    /// A frame arrives: one of a channel when all before it have.
+    /// Delivers a frame. On a FIFO channel, it first waits for all earlier frames.
     fn receive(&mut self, frame: Frame<R::Message>) {
         let Frame { from, message, stamp } = frame;
         let (Some(channel), Some(stamp)) = (self.channels.get_mut(&from), stamp) else {
@@ -309,7 +309,7 @@ impl<R: Replica> ProtocolThread<R> {
             match arrival {
                 Arrival::Message(message) => self.step(Event::Message { from, message }),
                 Arrival::Broken => {
-                    // What it has sent until now is lost with the connection.
+                    // Messages queued for this peer are lost with the connection.
                     self.out
                         .retain(|output| !matches!(output, Output::Send { to, .. } if *to == from));
                     let clocks = self.clocks();
@@ -334,7 +334,7 @@ impl<R: Replica> ProtocolThread<R> {
         let shown = self.clock.wall(self.started.elapsed(), machine);
         let ahead_ms = shown.as_millis() as i64 - machine.as_millis() as i64;
         let mut page = status_page(&self.driver, self.incarnation, ahead_ms);
-        // The replica cannot count this: there was none yet.
+        // The replica cannot count this itself, because it did not exist when the log was opened.
         page.mutant.reached += u64::from(self.ignored_damage);
         page.mutant.differed += u64::from(self.ignored_damage);
         page
@@ -342,7 +342,7 @@ impl<R: Replica> ProtocolThread<R> {
 
     fn carry_out(&mut self) -> Result<(), (u8, String)> {
         if self.out.is_empty() {
-            // The disk may have become free for what was written while it was busy.
+            // The disk may have become idle, with writes still queued from while it was busy.
             self.disk.flush();
             return Ok(());
         }
@@ -382,7 +382,7 @@ impl<R: Replica> ProtocolThread<R> {
         Ok(())
     }
 
-    /// Forgets requests whose clients are gone, and answers those that waited too long.
+    /// Drops requests whose clients have disconnected, and times out old ones.
     fn expire_requests(&mut self) {
         self.swept_at = Instant::now();
         let now = self.swept_at;

@@ -51,7 +51,7 @@ pub(crate) async fn serve(listener: TcpListener, me: NodeId, ask: Arc<dyn Fn(Ser
         .fallback(wrong_path)
         .with_state(ServerState { me, ask });
     let listener = listener.tap_io(|stream| {
-        // Without it a small answer may wait for an acknowledgement.
+        // Nagle's algorithm would delay small responses.
         let _ = stream.set_nodelay(true);
     });
     if let Err(error) = axum::serve(listener, router).await {
@@ -59,7 +59,7 @@ pub(crate) async fn serve(listener: TcpListener, me: NodeId, ask: Arc<dyn Fn(Ser
     }
 }
 
-/// Parses the options behind a path: `?w=2&r=2`.
+/// Parses a query string such as `?w=2&r=2`.
 fn parse_options(query: Option<&str>) -> Result<RequestOptions, String> {
     let mut wish = RequestOptions::default();
     for part in query
@@ -82,33 +82,35 @@ fn parse_options(query: Option<&str>) -> Result<RequestOptions, String> {
 }
 
 async fn read(
-    State(gate): State<ServerState>,
+    State(state): State<ServerState>,
     Path(key): Path<Arc<str>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> HttpResponse {
-    gate.request_with_query(&headers, Ok(Command::Read { key }), query)
+    state
+        .request_with_query(&headers, Ok(Command::Read { key }), query)
         .await
 }
 
 async fn write(
-    State(gate): State<ServerState>,
+    State(state): State<ServerState>,
     Path(key): Path<Arc<str>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
     body: Bytes,
 ) -> HttpResponse {
     let command = parse::<PlainValue>(&body, "7").map(|PlainValue(value)| Command::Write { key, value });
-    gate.request_with_query(&headers, command, query).await
+    state.request_with_query(&headers, command, query).await
 }
 
 async fn handle_delete(
-    State(gate): State<ServerState>,
+    State(state): State<ServerState>,
     Path(key): Path<Arc<str>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> HttpResponse {
-    gate.request_with_query(&headers, Ok(Command::Delete { key }), query)
+    state
+        .request_with_query(&headers, Ok(Command::Delete { key }), query)
         .await
 }
 
@@ -120,7 +122,7 @@ struct CasBody {
 }
 
 async fn handle_cas(
-    State(gate): State<ServerState>,
+    State(state): State<ServerState>,
     Path(key): Path<Arc<str>>,
     headers: HeaderMap,
     body: Bytes,
@@ -130,13 +132,13 @@ async fn handle_cas(
         expected: body.expected.0,
         new: body.new.0,
     });
-    gate.request(&headers, command).await
+    state.request(&headers, command).await
 }
 
-async fn handle_txn(State(gate): State<ServerState>, headers: HeaderMap, body: Bytes) -> HttpResponse {
+async fn handle_txn(State(state): State<ServerState>, headers: HeaderMap, body: Bytes) -> HttpResponse {
     let command = parse::<Vec<PlainValue>>(&body, r#"[["read","x"],["write","y",1]]"#)
         .and_then(|parts| json::parse_transaction(parts).map(Command::Txn));
-    gate.request(&headers, command).await
+    state.request(&headers, command).await
 }
 
 #[derive(Deserialize)]
@@ -148,7 +150,7 @@ enum MembersBody {
     Replace { leaves: NodeId, joins: NodeId },
 }
 
-async fn members(State(gate): State<ServerState>, headers: HeaderMap, body: Bytes) -> HttpResponse {
+async fn members(State(state): State<ServerState>, headers: HeaderMap, body: Bytes) -> HttpResponse {
     let command = parse::<MembersBody>(
         &body,
         r#"{"join":4}, {"learn":4}, {"leave":4} or {"replace":{"leaves":4,"joins":5}}"#,
@@ -161,7 +163,7 @@ async fn members(State(gate): State<ServerState>, headers: HeaderMap, body: Byte
             MembersBody::Replace { leaves, joins } => Reconfigure::Replace { leaves, joins },
         })
     });
-    gate.request(&headers, command).await
+    state.request(&headers, command).await
 }
 
 #[derive(Default, Deserialize)]
@@ -170,22 +172,27 @@ struct LeadershipBody {
     to: Option<NodeId>,
 }
 
-async fn handle_leadership(State(gate): State<ServerState>, headers: HeaderMap, body: Bytes) -> HttpResponse {
+async fn handle_leadership(
+    State(state): State<ServerState>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> HttpResponse {
     let body = if body.is_empty() {
         Ok(LeadershipBody::default())
     } else {
         parse(&body, r#"{"to":3} or {}"#)
     };
-    gate.request(
-        &headers,
-        body.map(|body: LeadershipBody| Command::Transfer { to: body.to }),
-    )
-    .await
+    state
+        .request(
+            &headers,
+            body.map(|body: LeadershipBody| Command::Transfer { to: body.to }),
+        )
+        .await
 }
 
-async fn status(State(gate): State<ServerState>) -> HttpResponse {
+async fn status(State(state): State<ServerState>) -> HttpResponse {
     let (answer, answered) = oneshot::channel();
-    (gate.ask)(ServerQuery::Status { answer });
+    (state.ask)(ServerQuery::Status { answer });
     match answered.await {
         Ok(page) => json_response(StatusCode::OK, &page),
         Err(_) => stopping_response(),
@@ -345,7 +352,7 @@ fn refuse(failure: &Failure, node: Option<NodeId>, term: Option<u64>) -> HttpRes
     json_response(status, &body)
 }
 
-/// The protocol has ended: what became of the request, nobody knows.
+/// The protocol loop has stopped, so the request's outcome is indeterminate.
 fn stopping_response() -> HttpResponse {
     let reason = "this node is stopping".to_owned();
     refuse(&Failure::Indefinite { reason }, None, None)

@@ -24,7 +24,7 @@ use serde::de::DeserializeOwned;
 pub(super) const RECORD: u8 = 0;
 const SNAPSHOT_MARK: u8 = 1;
 
-/// A segment that has grown this long is followed by a new one.
+/// The size at which a new segment is started.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
 /// Why a node cannot start from its directory.
@@ -37,7 +37,7 @@ pub enum OpenError {
         /// The system's error.
         error: io::Error,
     },
-    /// Something that had been durable is damaged or gone.
+    /// Durable data is corrupt or missing.
     Corrupt {
         /// The file or directory.
         path: PathBuf,
@@ -66,9 +66,9 @@ impl std::error::Error for OpenError {}
 /// The contents of a data directory.
 #[derive(Debug)]
 pub struct OpenedStorage<Record> {
-    /// For the replica.
+    /// The state that the replica recovers from.
     pub durable: Durable<Record>,
-    /// For what it writes from now on.
+    /// The writer for new records.
     pub store: LogWriter,
     /// Bytes of a torn last write that were cut off.
     pub torn_bytes: u64,
@@ -314,7 +314,7 @@ impl Listing {
 impl LogWriter {
     fn create(directory: &Path, mut firsts: Vec<Lsn>, end: Lsn) -> io::Result<Self> {
         let first = Lsn(end.0 + 1);
-        // An incarnation begins its own segment, unless the one before wrote nothing into its last.
+        // Each incarnation starts a new segment, unless the last one is empty.
         if firsts.last() != Some(&first) {
             firsts.push(first);
         }
@@ -330,7 +330,7 @@ impl LogWriter {
         })
     }
 
-    /// The position of the last thing written.
+    /// The position of the last record or snapshot.
     pub fn end(&self) -> Lsn {
         self.end
     }
@@ -382,8 +382,8 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Leaves a snapshot as a loss of power does before its directory is synced: under its temporary name, or `twice`, under both
-    /// names.
+    /// Simulates a power failure before a snapshot's rename is synced. The file is left under its temporary name
+    /// or, with `twice`, under both names.
     ///
     /// # Errors
     /// As for [`Self::snapshot`].
@@ -395,7 +395,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Makes the log and a snapshot's file durable. Returns the file's name, and the one that it is to get.
+    /// Syncs the log and writes a snapshot to a synced temporary file. Returns the temporary and the final path.
     fn write_temporary_snapshot(&mut self, lsn: Lsn, bytes: &[u8]) -> io::Result<(PathBuf, PathBuf)> {
         if bytes.len() > wal::MAX_PAYLOAD_BYTES {
             return Err(io::Error::other(format!(

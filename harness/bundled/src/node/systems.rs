@@ -10,7 +10,7 @@ use super::config::NodeConfig;
 use super::memory::MemoryStore;
 use super::protocol;
 
-/// As [`with_system!`], with the system that answers from memory.
+/// Like [`with_system!`], but includes the in-memory store.
 macro_rules! with_runnable {
     ($name:expr, $system:ident => $body:expr) => {
         match $name {
@@ -47,7 +47,7 @@ pub(super) fn run(config: NodeConfig) -> ExitCode {
         .unwrap_or_else(|| super::exit_with(super::EXIT_START, &unknown_system(&system).0))
 }
 
-/// The names of a system's messages, by the numbers that their bytes begin with.
+/// The names of a system's messages, indexed by their wire tag.
 pub fn message_kinds(system: &str) -> &'static [&'static str] {
     with_runnable!(system, R => super::kinds::variant_names::<<R as Replica>::Message>()).unwrap_or_default()
 }

@@ -11,8 +11,8 @@ use std::time::Duration;
 use perjury_simulator::datum::Datum;
 use serde::Serialize;
 
-/// A trace file. What one turn of the protocol traced is written before anything of it leaves the node, so that a
-/// killed node leaves traces of all that others saw of it.
+/// A trace file. It is flushed before a turn's messages and responses are sent, so that a killed node's trace
+/// covers everything that others observed.
 pub(super) struct TraceFile {
     file: File,
     buffer: Vec<u8>,

@@ -24,18 +24,18 @@ use perjury_engine::event_loop::Step;
 /// How long a turn may take.
 const TURN_LIMIT: Duration = Duration::from_secs(20);
 
-/// How long to wait for frames that are on their way to the links.
-const LOOK_EVERY: Duration = Duration::from_micros(50);
+/// How often to check whether a node's frames have reached the links.
+const POLL_INTERVAL: Duration = Duration::from_micros(50);
 
-/// A run to be done again, and since when.
+/// A simulated run to replay, and the replay's start time.
 #[derive(Debug)]
 pub(super) struct LockstepRun {
     lockstep: Arc<Lockstep>,
     pub holding: Arc<HoldSchedule>,
-    /// The names of the system's messages by their numbers.
+    /// The names of the system's messages, indexed by their wire tag.
     kinds: &'static [&'static str],
     pub begin: Instant,
-    /// The same, since the Unix epoch.
+    /// `begin` as time since the Unix epoch.
     pub began: Duration,
 }
 
@@ -75,7 +75,7 @@ struct NodeOutputs {
     answered: IncarnationCount,
 }
 
-/// Counted in earlier incarnations, and in this one.
+/// A count, split between earlier incarnations and the current one.
 #[derive(Debug, Default)]
 struct IncarnationCount {
     before: u64,
@@ -101,28 +101,28 @@ struct LockstepReplay<'a> {
     step: Step<'a>,
     listener: &'a mut dyn FnMut(&Notice),
     actions: Vec<Action>,
-    /// The runner's attempts that no node has got yet.
+    /// The runner's attempts that have not been sent yet.
     attempts: BTreeMap<u64, Attempt>,
-    /// The nodes' answers that the runner has not got yet.
+    /// Responses that have not been passed to the runner yet.
     answers: BTreeMap<u64, Answer>,
-    /// How far in the system's order each client has seen it.
+    /// By client: the latest position in the system's order that it has seen.
     seen: BTreeMap<usize, u64>,
     /// How many requests were sent: each has a connection of its own, since many are never answered.
     requests_sent: u64,
     outputs: BTreeMap<Node, NodeOutputs>,
     /// How many answers have arrived.
     responses: u64,
-    /// What was heard last.
+    /// The node and effect hash of the last reported turn.
     last_turn: Option<(Node, u64)>,
     exited: Option<(Node, String)>,
-    /// How those died that died by themselves.
+    /// The exit reasons of nodes that crashed by themselves.
     died: BTreeMap<Node, String>,
     finished: bool,
     result: LockstepResult,
 }
 
 impl ProcessEnvironment {
-    /// The same as [`ProcessEnvironment::run`], of a run that is led in step.
+    /// [`ProcessEnvironment::run`] in lockstep mode.
     pub(super) fn run_in_lockstep(
         self,
         lockstep_run: LockstepRun,
@@ -154,7 +154,7 @@ impl ProcessEnvironment {
                 break;
             }
             if replay.environment.interrupter.take() {
-                // The runner says so; there is nothing to heal.
+                // The runner records the interrupt; there is nothing to heal.
                 let _ = replay.feed_runner(*at, &Input::Interrupt, false);
                 break;
             }
@@ -201,7 +201,7 @@ impl LockstepReplay<'_> {
     ) -> NextTurn {
         let (monotonic, wall) = simulated.map_or_else(Default::default, |simulated| simulated.clocks);
         NextTurn {
-            // Traces of several nodes are put in order by it.
+            // The event number breaks ties when the nodes' traces are merged by time.
             at: self.lockstep_run.began + since + Duration::from_nanos(number as u64),
             clocks: ClockReadings { monotonic, wall },
             what,
@@ -306,7 +306,7 @@ impl LockstepReplay<'_> {
                 Action::Send(attempt) => drop(self.attempts.insert(attempt.id, attempt)),
                 Action::Notice(notice) => (self.listener)(&notice),
                 Action::Finish => self.finished = true,
-                // What faults did is in the nodes' turns, and the runner is woken as it was.
+                // The recording already contains the effects of faults and the runner's wake-ups.
                 Action::Inject { .. } | Action::Heal { .. } | Action::Wake(_) => {}
             }
         }
@@ -328,8 +328,8 @@ impl LockstepReplay<'_> {
         Ok(())
     }
 
-    /// Waits until a node has taken its turn, and until what it sent and answered has left it: it may be killed next. Says
-    /// what came of the turn.
+    /// Waits for a node's turn and returns its effect hash. Also waits until its messages and responses have been
+    /// transmitted, because it may be killed next.
     fn await_turn(&mut self, node: Node, what: &str) -> Result<u64, Stopped> {
         let deadline = Instant::now() + TURN_LIMIT;
         self.last_turn = None;
@@ -347,14 +347,14 @@ impl LockstepReplay<'_> {
                 )
             })?;
         };
-        let sent = self.outputs.get(&node).map_or(0, |life| life.sent.total());
+        let sent = self.outputs.get(&node).map_or(0, |counts| counts.sent.total());
         while self.environment.links.arrived_from(node) < sent {
             if Instant::now() > deadline {
                 return Err(format!("a message from {node} was never transmitted"));
             }
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
         }
-        while self.responses < self.outputs.values().map(|life| life.answered.total()).sum() {
+        while self.responses < self.outputs.values().map(|counts| counts.answered.total()).sum() {
             self.listen(deadline, || {
                 format!("a response from {node} was never transmitted")
             })?;
@@ -362,14 +362,14 @@ impl LockstepReplay<'_> {
         Ok(effect)
     }
 
-    /// Waits until a node is dead. Says how it died.
+    /// Waits for a node to exit, and returns the reason.
     fn await_exit(&mut self, node: Node) -> Result<String, Stopped> {
         let deadline = Instant::now() + TURN_LIMIT;
         loop {
             if let Some((_, how)) = self.exited.take_if(|(exited, _)| *exited == node) {
-                let life = self.outputs.entry(node).or_default();
-                life.sent.ends();
-                life.answered.ends();
+                let counts = self.outputs.entry(node).or_default();
+                counts.sent.ends();
+                counts.answered.ends();
                 return Ok(how);
             }
             self.listen(deadline, || format!("{node} did not crash as scheduled"))?;
@@ -388,7 +388,7 @@ impl LockstepReplay<'_> {
         }
     }
 
-    /// Waits until something is heard.
+    /// Waits for node reports or responses, and processes them.
     fn listen(&mut self, deadline: Instant, too_late: impl FnOnce() -> String) -> Result<(), Stopped> {
         let Some(left) = deadline.checked_duration_since(Instant::now()) else {
             return Err(too_late());
@@ -402,8 +402,8 @@ impl LockstepReplay<'_> {
                 self.environment.connections.on_ready(event);
                 continue;
             }
-            for (node, heard) in self.environment.read_node_output(event.token()) {
-                match heard {
+            for (node, news) in self.environment.read_node_output(event.token()) {
+                match news {
                     NodeNews::Ready | NodeNews::Slowed | NodeNews::Crashing { .. } => {}
                     NodeNews::Turned {
                         effect,
@@ -411,9 +411,9 @@ impl LockstepReplay<'_> {
                         answered,
                     } => {
                         self.last_turn = Some((node, effect));
-                        let life = self.outputs.entry(node).or_default();
-                        life.sent.now = sent;
-                        life.answered.now = answered;
+                        let counts = self.outputs.entry(node).or_default();
+                        counts.sent.now = sent;
+                        counts.answered.now = answered;
                     }
                     NodeNews::Exited { reason, .. } => self.exited = Some((node, reason)),
                 }

@@ -15,25 +15,24 @@ use super::status_poller::StatusPoller;
 use crate::http::client::{Connections, OutgoingRequest, RequestEnd};
 use crate::http::request;
 
-/// How long a cluster may take to let a node go.
+/// How long a cluster may take to remove a node.
 const LEAVE_LIMIT: Duration = Duration::from_secs(10);
 
-/// How long it may take to let it in again: it may have to catch up from a snapshot.
+/// How long a node may take to rejoin, which can include catching up from a snapshot.
 const JOIN_LIMIT: Duration = Duration::from_secs(30);
 
-/// How long one answer may take.
+/// The timeout of one request.
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 
-const EVERY: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The lanes of these requests: no client has them.
+/// The first lane for membership requests, above those of all clients.
 const FIRST_LANE: u64 = 1 << 48;
 
-/// How often it is looked whether all members are there, once everything is healed.
+/// How often to check for missing members after all faults are healed.
 const REPAIR_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Once everything is healed, members that are missing are asked back until all are there: a change that nobody heard of any
-/// more may be carried out in the end.
+/// Re-adds missing members after all faults are healed, because an indeterminate removal can take effect late.
 #[derive(Debug)]
 pub(super) struct MembershipRepair {
     since: Instant,
@@ -65,9 +64,9 @@ impl MembershipRepair {
             return;
         }
         self.next = now + REPAIR_INTERVAL;
-        let spokesman = watch.reconfiguration_target(nodes);
+        let contact = watch.reconfiguration_target(nodes);
         let Some((asked, (voters, _))) =
-            spokesman.and_then(|node| Some((node, watch.members_known_to(node, self.since)?)))
+            contact.and_then(|node| Some((node, watch.members_known_to(node, self.since)?)))
         else {
             return;
         };
@@ -89,13 +88,13 @@ impl MembershipRepair {
     }
 }
 
-/// How far a change is.
+/// The state of a membership change.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum ChangeProgress {
     Waiting,
-    /// With what was seen.
+    /// Holds the evidence.
     Done(String),
-    /// With why.
+    /// Holds the reason.
     Failed(String),
 }
 
@@ -110,11 +109,11 @@ pub(super) struct MembershipChange {
     deadline: Instant,
     next: Instant,
     request_open: bool,
-    /// Whether the last answer called the change invalid, as one that is done already may be.
+    /// Whether the last response rejected the change as invalid, which can mean that it was already applied.
     refused: bool,
-    /// The leader that a node named.
+    /// The leader hint of the last response.
     hint: Option<Node>,
-    /// What the last answer said.
+    /// The last error, for the failure message.
     last: String,
 }
 
@@ -157,7 +156,7 @@ impl MembershipChange {
         self.request_open = false;
         self.refused = matches!(end, RequestEnd::Response { status: 400, .. });
         self.hint = None;
-        self.next = now + EVERY;
+        self.next = now + RETRY_INTERVAL;
         match end {
             RequestEnd::Response { status: 200, .. } => {
                 self.nodes.pop_front();
@@ -183,13 +182,13 @@ impl MembershipChange {
         watch: &StatusPoller,
         connections: &mut Connections<Tag>,
     ) -> ChangeProgress {
-        let spokesman = watch.reconfiguration_target(nodes);
-        let members = spokesman.and_then(|node| watch.members_known_to(node, self.since));
+        let contact = watch.reconfiguration_target(nodes);
+        let members = contact.and_then(|node| watch.members_known_to(node, self.since));
         while let (Some(node), Some((voters, learners))) = (self.nodes.front(), &members)
             && !self.request_open
         {
             let out = !voters.contains(node) && !learners.contains(node);
-            // Without a leader, the spokesman may not have heard yet that the node left.
+            // In a leaderless system, the contacted node may not know yet that this one left.
             let back = voters.contains(node) && (!watch.is_leaderless() || self.refused);
             if (self.leaving && out) || (!self.leaving && back) {
                 self.nodes.pop_front();
@@ -213,8 +212,8 @@ impl MembershipChange {
         if self.request_open || now < self.next {
             return ChangeProgress::Waiting;
         }
-        self.next = now + EVERY;
-        if let Some(asked) = self.hint.take().or(spokesman)
+        self.next = now + RETRY_INTERVAL;
+        if let Some(asked) = self.hint.take().or(contact)
             && let Some(address) = nodes.http_address(asked)
         {
             let member = NodeId(node.0);

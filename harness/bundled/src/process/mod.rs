@@ -39,7 +39,7 @@ const FIRST_CONNECTION: usize = 1 << 16;
 /// How long all nodes may take until they listen.
 const START_LIMIT: Duration = Duration::from_secs(20);
 
-/// How long nodes may take to write down their traces when it is over.
+/// How long nodes may take to flush their traces and exit.
 const STOP_LIMIT: Duration = Duration::from_millis(300);
 
 /// The purpose of a request.
@@ -47,11 +47,11 @@ const STOP_LIMIT: Duration = Duration::from_millis(300);
 enum Tag {
     /// A client's attempt.
     Attempt { id: u64, client: usize, call: Call },
-    /// A look at a node's status page.
+    /// A status poll.
     Look { node: Node },
     /// A change of the members, for a fault.
     Member { fault: u32 },
-    /// What an operator asks, without waiting for the answer.
+    /// An administrative request whose response is ignored.
     Operator,
 }
 
@@ -79,10 +79,10 @@ pub struct Interrupter {
 }
 
 impl Interrupter {
-    /// Asks the runner to heal, stop, and check what there is.
+    /// Asks the runner to heal all faults, stop, and check the history so far.
     pub fn interrupt(&self) {
         self.flag.store(true, Ordering::Release);
-        // It fails only if nobody waits any more.
+        // This fails only if the event loop has ended.
         let _ = self.waker.wake();
     }
 
@@ -151,7 +151,7 @@ impl ProcessEnvironment {
             lockstep_run,
         };
         if environment.lockstep_run.is_some() {
-            // Its nodes start when it is their turn.
+            // In lockstep mode, each node starts with its first turn.
             return Ok(environment);
         }
         for node in all {
@@ -177,7 +177,7 @@ impl ProcessEnvironment {
             .collect()
     }
 
-    /// The nodes' data directories are in here while it lasts.
+    /// The parent of the nodes' data directories, which exists while the cluster runs.
     pub fn data_directory(&self) -> Option<&std::path::Path> {
         self.data.as_deref()
     }
@@ -209,8 +209,8 @@ impl ProcessEnvironment {
             self.wait(&mut events, Some(left))
                 .map_err(|error| StartError::new(format!("cannot wait for events: {error}")))?;
             for event in &events {
-                for (node, heard) in self.read_node_output(event.token()) {
-                    match heard {
+                for (node, news) in self.read_node_output(event.token()) {
+                    match news {
                         NodeNews::Ready => waiting.retain(|other| *other != node),
                         NodeNews::Exited { reason, .. } => {
                             return Err(StartError::new(format!("{node} did not start: it {reason}")));
@@ -241,7 +241,7 @@ impl ProcessEnvironment {
         self.nodes
             .listen(node, &self.links, guard)
             .into_iter()
-            .map(|heard| (node, heard))
+            .map(|news| (node, news))
             .collect()
     }
 
@@ -257,9 +257,9 @@ impl ProcessEnvironment {
         self.stop_since(Instant::now())
     }
 
-    /// The same, of a run that began at `begin`.
+    /// Like [`Self::stop`], with message times relative to `begin`.
     fn stop_since(mut self, begin: Instant) -> Summary {
-        self.last_look();
+        self.final_poll();
         for node in self.nodes.running_nodes() {
             self.nodes.ask_to_stop(node);
         }
@@ -285,8 +285,8 @@ impl ProcessEnvironment {
         summary
     }
 
-    /// Looks at all status pages once more, so that the summary is as late as can be.
-    fn last_look(&mut self) {
+    /// Polls all status pages once more, so that the summary is up to date.
+    fn final_poll(&mut self) {
         let now = Instant::now();
         let mut events = Events::with_capacity(256);
         self.watch.look_now(now, &self.nodes, &mut self.connections);

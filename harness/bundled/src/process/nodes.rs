@@ -34,13 +34,13 @@ const LAST_BYTES: u64 = 2048;
 
 #[derive(Debug)]
 pub(super) enum NodeNews {
-    /// It serves.
+    /// It is listening.
     Ready,
-    /// It has taken its turn, as a node that is led in step.
+    /// It has taken a lockstep turn.
     Turned { effect: u64, sent: u64, answered: u64 },
-    /// An fsync of it took longer, as it was told to.
+    /// A slow-disk fault delayed an fsync.
     Slowed,
-    /// It is about to die as it was told to.
+    /// It is about to crash, as commanded.
     Crashing { lost_records: u64, torn_bytes: u64 },
     /// Its process is gone.
     Exited { asked: bool, reason: String },
@@ -59,14 +59,14 @@ struct NodeSlot {
     running: Option<NodeProcess>,
     starts: u64,
     peers: BTreeMap<NodeId, SocketAddr>,
-    /// The faults because of which it is down, frozen, or its clock wrong.
+    /// The active faults that keep it down, pause it, or skew its clock.
     downs: BTreeSet<u32>,
     pauses: BTreeSet<u32>,
     skews: BTreeMap<u32, ClockFault>,
-    /// What is wrong with its disk, and what with its log.
+    /// Its disk fault, and the flipped bit in its log.
     disk_condition: DiskCondition,
     flip: Option<FlippedBit>,
-    /// Its first turn, if it is led in step.
+    /// Its first turn, in lockstep mode.
     first_turn: Option<NextTurn>,
 }
 
@@ -77,7 +77,7 @@ struct NodeProcess {
     output: pipe::Receiver,
     partial: Vec<u8>,
     http: Option<SocketAddr>,
-    /// Whether its end was asked for.
+    /// Whether the harness killed or stopped it.
     stop_requested: bool,
 }
 
@@ -212,13 +212,13 @@ impl Nodes {
 
     /// Reads a node's reports.
     pub fn listen(&mut self, node: Node, links: &Links, guard: &mut Guard) -> Vec<NodeNews> {
-        let mut heard = Vec::new();
+        let mut news = Vec::new();
         let log = self.log_path(node);
         let Some(slot) = self.slots.get_mut(&node) else {
-            return heard;
+            return news;
         };
         let Some(running) = &mut slot.running else {
-            return heard;
+            return news;
         };
         let mut buffer = [0; 4096];
         let ended = loop {
@@ -239,23 +239,23 @@ impl Nodes {
                     if !slot.pauses.is_empty() {
                         send_signal(running, Signal::SIGSTOP);
                     }
-                    heard.push(NodeNews::Ready);
+                    news.push(NodeNews::Ready);
                 }
                 Ok(NodeReport::Crashing {
                     lost_records,
                     torn_bytes,
                 }) => {
-                    heard.push(NodeNews::Crashing {
+                    news.push(NodeNews::Crashing {
                         lost_records,
                         torn_bytes,
                     });
                 }
-                Ok(NodeReport::Slowed) => heard.push(NodeNews::Slowed),
+                Ok(NodeReport::Slowed) => news.push(NodeNews::Slowed),
                 Ok(NodeReport::Turned {
                     effect,
                     sent,
                     answered,
-                }) => heard.push(NodeNews::Turned {
+                }) => news.push(NodeNews::Turned {
                     effect,
                     sent,
                     answered,
@@ -266,7 +266,7 @@ impl Nodes {
         }
         if ended && let Some(mut running) = slot.running.take() {
             links.set_target(node, None);
-            // Its output has ended, so it has too; if it only closed it, it has no business living on.
+            // End of output normally means that it exited. Kill it in case it only closed the pipe.
             send_signal(&running, Signal::SIGKILL);
             let status = running.child.wait();
             guard.forget(running.child.id());
@@ -278,12 +278,12 @@ impl Nodes {
                 Ok(status) => describe_exit(status, &log),
                 Err(error) => format!("ended with an unknown status: {error}"),
             };
-            heard.push(NodeNews::Exited {
+            news.push(NodeNews::Exited {
                 asked: running.stop_requested || expected_exit,
                 reason,
             });
         }
-        heard
+        news
     }
 
     /// Notes that a fault keeps a node down; true if it runs.
@@ -295,7 +295,7 @@ impl Nodes {
         slot.running.is_some()
     }
 
-    /// Notes that a fault keeps a node down no longer; true if nothing does any more.
+    /// Removes a fault that kept a node down. Returns true if no other fault does.
     pub fn unmark_down(&mut self, node: Node, fault: u32) -> bool {
         let Some(slot) = self.slots.get_mut(&node) else {
             return false;
@@ -393,7 +393,7 @@ impl Nodes {
         }
     }
 
-    /// Flips a bit in the log of a node that does not run; false if there is none that it would have to notice.
+    /// Flips a bit in a stopped node's log. Returns false if there is no record whose corruption it must detect.
     pub fn flip_bit(&mut self, node: Node) -> io::Result<bool> {
         let directory = self.data.join(node.to_string());
         let Some(slot) = self.slots.get_mut(&node) else {
@@ -445,7 +445,7 @@ fn token(node: Node) -> Token {
 }
 
 fn send_signal(running: &NodeProcess, signal: Signal) -> bool {
-    // The process is not reaped before its slot is emptied, so that its number still means it.
+    // The PID cannot have been reused, because the process is not reaped before its slot is emptied.
     i32::try_from(running.child.id()).is_ok_and(|pid| signal::kill(Pid::from_raw(pid), signal).is_ok())
 }
 
@@ -454,11 +454,11 @@ fn send_command(running: &mut NodeProcess, command: NodeCommand) -> bool {
         return false;
     };
     line.push('\n');
-    // A process that just died will be heard of.
+    // If the process has just died, its exit is reported separately.
     running.input.write_all(line.as_bytes()).is_ok()
 }
 
-/// Several bends at once: offsets and rates add up, the last strobe counts.
+/// Combines overlapping clock faults: offsets and rates add up, and the last strobe wins.
 fn combine_clock_faults<'a>(skews: impl Iterator<Item = &'a ClockFault>) -> ClockSkew {
     skews.fold(ClockSkew::default(), |mut all, skew| {
         match *skew {

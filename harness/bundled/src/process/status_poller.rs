@@ -13,13 +13,12 @@ use crate::http::client::{Connections, OutgoingRequest, RequestEnd};
 use crate::http::request;
 use crate::http::status::StatusPage;
 
-/// How often.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A page that takes longer is not there.
+/// The timeout of one poll.
 const LIMIT: Duration = Duration::from_millis(250);
 
-/// The lane of these requests: no client has it.
+/// The lane for polls, which no client uses.
 const LANE: u64 = u64::MAX;
 
 /// The latest status pages.
@@ -35,10 +34,10 @@ pub(super) struct StatusPoller {
 #[derive(Debug, Default)]
 struct NodeStatus {
     poll_open: bool,
-    /// None if the last look found nobody.
+    /// `None` if the last poll failed.
     page: Option<StatusPage>,
     answered_at: Option<Instant>,
-    /// How far its wall clock was off, at most, since it was last asked to be forgotten.
+    /// The largest wall clock offset observed since [`StatusPoller::forget_clock`].
     wall_ahead_ms: i64,
 }
 
@@ -131,7 +130,8 @@ impl StatusPoller {
         }
     }
 
-    /// The node that is asked to change the members: the leader, or, where nobody ever leads, the node with the newest configuration.
+    /// The node to send membership changes to: the leader or, in a leaderless system, the one with the newest
+    /// configuration.
     pub fn reconfiguration_target(&self, nodes: &Nodes) -> Option<Node> {
         if !self.leaderless {
             return self.view(nodes).leader.map(|(leader, _)| leader);
@@ -151,7 +151,7 @@ impl StatusPoller {
     /// The voters and learners as this node knew them at some time after `since`.
     pub fn members_known_to(&self, node: Node, since: Instant) -> Option<(Vec<Node>, Vec<Node>)> {
         let seen = self.pages.get(&node)?;
-        // The page was made before the answer came, but not before the look began.
+        // The page can be up to `LIMIT` older than its response.
         if seen.answered_at? < since + LIMIT {
             return None;
         }

@@ -45,7 +45,7 @@ pub fn choose_workload<'a>(
     let Some(known) = registry::find_system(system) else {
         return Ok(given.unwrap_or(ANY_WORKLOAD));
     };
-    // No promise depends on the size of the cluster.
+    // No guarantee depends on the size of the cluster.
     let cluster = Cluster {
         nodes: Vec::new(),
         members: Vec::new(),
@@ -60,7 +60,7 @@ pub fn choose_workload<'a>(
             let mut fit = known.workloads.iter().filter(|name| checkers(name));
             Ok(fit.next().copied().unwrap_or(ANY_WORKLOAD))
         }
-        // Where accounts belong to different participants, this is the bank.
+        // `transfers` is the bank workload for systems that spread accounts over participants.
         Some("bank") if known.workloads.contains(&"transfers") => Ok("transfers"),
         // An unknown workload is reported with the list of known ones.
         Some(name) if perjury_workloads::find(name).is_none() => Ok(name),
@@ -76,14 +76,14 @@ pub fn choose_workload<'a>(
     }
 }
 
-/// A mutant's full name; `name` may omit the system. `mend` supplies the hint for a mutant of another system.
-pub fn mutant_of(system: &str, name: &str, mend: impl Fn(&str) -> String) -> Result<String> {
+/// A mutant's full name; `name` may omit the system. `hint` supplies the hint for a mutant of another system.
+pub fn mutant_of(system: &str, name: &str, hint: impl Fn(&str) -> String) -> Result<String> {
     match name.split_once('/') {
         None => Ok(format!("{system}/{name}")),
         Some((of, _)) if of == system => Ok(name.to_owned()),
         Some((of, _)) => Err(Error::Usage(format!(
             "{name} is a mutant of {of}, not of {system}; {}",
-            mend(of)
+            hint(of)
         ))),
     }
 }

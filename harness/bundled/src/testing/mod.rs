@@ -27,7 +27,7 @@ pub const DEFAULT_NODES: u16 = 5;
 /// A bundled protocol. Its record says whether it is simulated.
 #[derive(Debug, Default)]
 pub struct BundledSystem {
-    /// A simulated run to repeat, which says more than a record can. Processes follow it step by step.
+    /// A simulated run to replay, which has more detail than a record. Processes follow it in lockstep.
     case: Option<ReplayCase>,
     /// After a simulated run: how it compares with the one that it repeats.
     pub comparison: Option<Comparison>,

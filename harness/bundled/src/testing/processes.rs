@@ -85,10 +85,10 @@ pub fn run(
     });
     let mut more = Vec::from_iter(traced.finding);
     let (invariant_violation, evidence) = traced.invariant_violation.unzip();
-    if let (Some(lockstep), Some(led)) = (lockstep, &summary.led) {
+    if let (Some(lockstep), Some(replay_result)) = (lockstep, &summary.led) {
         report_lockstep(
             &lockstep,
-            led,
+            replay_result,
             invariant_violation,
             &mut finished,
             &mut more,
@@ -114,33 +114,36 @@ pub fn run(
     })
 }
 
-/// What is to be said of a run that processes were led through, besides what they left behind.
+/// Reports the result of a lockstep replay, and adds any violation that only the simulated states show.
 fn report_lockstep(
     lockstep: &Lockstep,
-    led: &LockstepResult,
+    replay_result: &LockstepResult,
     traced: Option<InvariantViolation>,
     finished: &mut FinishedTest,
     more: &mut Vec<Finding>,
     events: &Events,
 ) {
-    if let Some(why) = &led.stopped {
+    if let Some(why) = &replay_result.stopped {
         let message = format!("the processes could not replay the whole run: {why}");
         finished
             .harness_errors
             .push(HarnessError::new(HarnessErrorKind::Other, message));
     }
-    match &led.difference {
+    match &replay_result.difference {
         Some(difference) => events.note(format_args!(
             "the processes diverged from the simulated nodes: {difference}"
         )),
-        None => events.note(format_args!("{} steps, all as in the simulation", led.turns)),
+        None => events.note(format_args!(
+            "{} steps, all as in the simulation",
+            replay_result.turns
+        )),
     }
     if let Some((turns, unseen)) = &lockstep.unseen
-        && led.difference.is_none()
-        && led.turns >= *turns
+        && replay_result.difference.is_none()
+        && replay_result.turns >= *turns
         && traced.is_none_or(|invariant_violation| invariant_violation.invariant != unseen.property())
     {
-        // It is a property of the states, which no trace shows.
+        // This invariant is over node states, which traces do not contain.
         let property = property_of(unseen);
         more.retain(|finding| finding.property != property || finding.verdict == Verdict::Invalid);
         let sentence = format!("After turn {turns}, up to which all nodes matched the simulation: {unseen}.");

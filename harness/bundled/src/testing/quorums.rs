@@ -13,7 +13,7 @@ pub fn refuse_unsound_sets(system: &str, workload: &str, settings: &BTreeMap<Str
     if system != Nwr::NAME || workload != "set" {
         return Ok(());
     }
-    // What cannot be parsed is refused elsewhere, with the reason.
+    // Invalid settings are rejected elsewhere, with the reason.
     let Ok(parsed) = Settings::parse(settings) else {
         return Ok(());
     };

@@ -12,7 +12,7 @@ use perjury_systems::replica::Replica;
 
 use crate::traces;
 
-/// Trials of a prediction of visibility: its shares are right to a percent.
+/// Monte Carlo trials for the visibility prediction, enough for an accuracy of 1%.
 const TRIALS: u64 = 20_000;
 
 /// Simulates a run, and compares it with what its file expects.
@@ -33,7 +33,7 @@ pub fn run(case: ReplayCase, context: &mut RunContext<'_>) -> Result<(ExecutedTe
     Ok((executed, comparison))
 }
 
-/// How soon after a write its reads should see it; empty unless it is a store of quorums.
+/// The predicted probability that a read sees a write, by delay. Empty for systems other than NWR.
 fn predicted_visibility(setup: &Setup) -> Vec<Visibility> {
     if setup.system != Nwr::NAME {
         return Vec::new();

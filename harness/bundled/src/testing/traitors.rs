@@ -44,7 +44,8 @@ pub fn choose(target: &Bundled, nodes: u16, nemesis: &Nemesis, seed: u64) -> Res
     if traitors.is_empty() {
         traitors = draw_traitors(tolerated.max(1), nodes, seed);
         if tolerated == 0 {
-            // A control has to lie: silence is no worse than a crash.
+            // A run that is meant to fail needs forged messages, since a silent node is no worse than a crashed
+            // one.
             traitors.values_mut().for_each(|lie| *lie = Lie::Mixed);
         }
     }

@@ -9,17 +9,17 @@ use perjury_systems::observation::{Health, Observation};
 
 /// The most updates that are kept.
 const MAX_UPDATES: usize = 1_000;
-/// About the most points of an update's curve.
+/// The approximate maximum number of points in an update's curve.
 const MAX_POINTS: usize = 20;
-/// The most doubted nodes that are kept.
+/// The maximum number of suspected nodes that are kept.
 const MAX_SUBJECTS: usize = 15;
-/// No further node's doubts are kept once there are so many.
+/// No further suspected node is added once this many beliefs are kept.
 const MAX_BELIEFS: usize = 5_000;
 
 /// An observation by a node, with its time in nanoseconds since the start.
 pub type Observed = (u64, Node, Observation);
 
-/// The record of observations that are in the order of time; none if there are none.
+/// Summarises observations, which must be sorted by time. Returns `None` if there are none.
 pub fn condense(observations: &[Observed]) -> Option<GossipRecord> {
     let mut holds: BTreeMap<&str, Vec<(u64, Node, Tag)>> = BTreeMap::new();
     let mut updates = Vec::new();

@@ -30,13 +30,13 @@ pub struct TraceVerdict {
     pub finding: Option<Finding>,
     /// The violated invariant, and the steps that prove the violation.
     pub invariant_violation: Option<(InvariantViolation, ViolationRecord)>,
-    /// When nodes took up their terms.
+    /// When each leader began its term.
     pub elections: Vec<Election>,
     /// The steps shown in the report.
     pub observed: Vec<gossip::Observed>,
 }
 
-/// A line of a trace file: a step, or a traitor's lie.
+/// A line of a trace file: a step, or a Byzantine node's forged message.
 #[derive(Deserialize)]
 struct TraceEntry<T> {
     at: u64,
@@ -60,7 +60,7 @@ fn check_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
     };
     let entries = read_traces::<R::Trace>(setup.options.nodes, folder, began)?;
     let mut broken = None;
-    for (place, &(node, TraceEntry { at, ref trace, .. })) in entries.iter().enumerate() {
+    for (index, &(node, TraceEntry { at, ref trace, .. })) in entries.iter().enumerate() {
         let Some(trace) = trace else { continue };
         trace_verdict
             .observed
@@ -69,7 +69,7 @@ fn check_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
         trace_verdict
             .elections
             .extend(leader.map(|leader| Election { at, leader }));
-        broken = broken.or_else(|| Some((checker.observe(NodeId(node.0), trace).err()?, place + 1)));
+        broken = broken.or_else(|| Some((checker.observe(NodeId(node.0), trace).err()?, index + 1)));
     }
     let method = |steps: usize| format!("traces ({steps} steps)");
     let has_moment = broken.is_some();
@@ -95,7 +95,7 @@ fn check_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
     let first = match invariant_violation.subject {
         Some(_) => 0,
         None if has_moment => end.saturating_sub(MAX_LOOKBACK),
-        // Only the whole shows it: the last steps have nothing to do with it.
+        // The violation concerns the run as a whole, so its last steps are not evidence.
         None => end,
     };
     let lines = (0..)
@@ -123,8 +123,8 @@ fn check_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
     Ok(trace_verdict)
 }
 
-/// The traces of all nodes in the order of time, counted from `began`. A line that a kill cut short is left out; the next incarnation
-/// went on behind it.
+/// Merges the traces of all nodes by time, relative to `began`. Skips any line that a kill truncated; the next
+/// incarnation appends after it.
 fn read_traces<T: DeserializeOwned>(
     nodes: u16,
     folder: &Path,
@@ -140,7 +140,7 @@ fn read_traces<T: DeserializeOwned>(
             entries.extend(serde_json::from_slice(&line?).map(|entry| (node, entry)));
         }
     }
-    // A stable sort: what one node wrote stays in its order.
+    // The sort is stable, to keep the order of a node's entries with equal times.
     entries.sort_by_cached_key(|(_, entry)| entry.at);
     for (_, entry) in &mut entries {
         entry.at = entry.at.saturating_sub(began.as_nanos() as u64);

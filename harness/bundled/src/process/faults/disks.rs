@@ -11,7 +11,7 @@ use crate::node::DiskCondition;
 use crate::process::ProcessEnvironment;
 
 impl ProcessEnvironment {
-    /// Breaks disks. Says what that did, unless it is not known yet.
+    /// Injects a disk fault. Returns its effect, or `None` if the injection completes later.
     pub(super) fn break_disks(
         &mut self,
         active: &mut ActiveFault,
@@ -67,8 +67,8 @@ impl ProcessEnvironment {
         }
     }
 
-    /// Repairs disks, and starts again the nodes that stopped for them.
-    pub(super) fn mend_disks(&mut self, id: u32, nodes: BTreeSet<Node>, defect: DiskFault, now: Instant) {
+    /// Heals a disk fault, and restarts the nodes that it stopped.
+    pub(super) fn heal_disks(&mut self, id: u32, nodes: BTreeSet<Node>, defect: DiskFault, now: Instant) {
         for &node in &nodes {
             match defect {
                 DiskFault::Slow { .. } | DiskFault::Full => {
@@ -92,7 +92,7 @@ impl ProcessEnvironment {
                 self.faults.report_healed(id, Ok(result));
             }
             DiskFault::Full => {
-                // One that had nothing to write may be about to stop all the same.
+                // A node that is still running may be about to exit on a failed write, so kill and restart it too.
                 let waiting: BTreeSet<Node> = self
                     .nodes
                     .running_nodes()

@@ -18,18 +18,18 @@ use crate::http::client::RequestEnd;
 use crate::node::NodeCommand;
 use crate::node::config::CrashTail;
 
-/// A node that was told to crash and is still there after this is killed.
+/// A node that has not exited this long after a crash command is killed.
 const CRASH_LIMIT: Duration = Duration::from_millis(1500);
 
-/// How long a node that is started again may take until it listens.
+/// How long a restarted node may take to listen.
 const RESTART_LIMIT: Duration = Duration::from_secs(20);
 
-/// The faults that are active, and what is being done about them.
+/// The active faults and their progress.
 #[derive(Debug, Default)]
 pub(super) struct ProcessFaults {
     active: BTreeMap<u32, ActiveFault>,
     done: Vec<Input>,
-    /// While every node is to serve again.
+    /// Set during the recovery phase.
     repair: Option<MembershipRepair>,
 }
 
@@ -41,14 +41,14 @@ struct ActiveFault {
     stage: FaultStage,
     lost_records: u64,
     torn_bytes: u64,
-    /// The nodes that it really hit.
+    /// The nodes that it was applied to.
     hit: BTreeSet<Node>,
-    /// For faults of disks: the nodes that felt it.
+    /// For disk faults: the nodes on which it had an observed effect.
     felt: BTreeSet<Node>,
     /// For flipped bits: the nodes that refused to start.
     refused: BTreeSet<Node>,
     change: Option<MembershipChange>,
-    /// It is to be healed as soon as it stands.
+    /// A heal was requested before the injection completed.
     heal: bool,
 }
 
@@ -76,7 +76,7 @@ enum FaultStage {
     },
     /// Waiting for the cluster to change its members.
     Changing { healing: bool },
-    /// It stands.
+    /// The injection is complete.
     Injected,
 }
 
@@ -86,7 +86,7 @@ impl ProcessFaults {
         self.done.drain(..)
     }
 
-    /// When [`ProcessEnvironment::tick`] has something to do for a fault.
+    /// The next deadline for [`ProcessEnvironment::tick`].
     pub fn next(&self) -> Option<Instant> {
         let repair = self.repair.as_ref().filter(|_| self.active.is_empty());
         let active = self.active.values().filter_map(|active| match &active.stage {
@@ -127,7 +127,7 @@ impl ProcessFaults {
 }
 
 impl ProcessEnvironment {
-    /// Carries a fault out; that it is done, or why not, is among [`ProcessFaults::take_finished`] then or later.
+    /// Begins to inject a fault. [`ProcessFaults::take_finished`] returns the result, now or later.
     pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault, now: Instant) {
         let mut active = ActiveFault {
             fault: fault.clone(),
@@ -217,7 +217,7 @@ impl ProcessEnvironment {
         FaultEffect::new(false, format!("{word} {}", plural(links.len() as u64, "link")))
     }
 
-    /// Mends a fault; that it is done, or why not, is among [`ProcessFaults::take_finished`] then or later.
+    /// Begins to heal a fault. [`ProcessFaults::take_finished`] returns the result, now or later.
     pub(super) fn heal(&mut self, id: u32, now: Instant) {
         let Some(active) = self.faults.active.get_mut(&id) else {
             self.faults.report_healed(id, Err("unknown fault".to_owned()));
@@ -251,7 +251,7 @@ impl ProcessEnvironment {
             }
             ResolvedFault::Clock { nodes, skew } => {
                 for &node in &nodes {
-                    // A node that is down reads a right clock when it starts.
+                    // A node that is down will restart without this skew.
                     self.nodes.set_clock_fault(node, id, None);
                 }
                 let result = self.clock_effect(&hit, skew);
@@ -259,7 +259,7 @@ impl ProcessEnvironment {
             }
             ResolvedFault::Kill { nodes, .. } => self.restart(id, nodes, now),
             ResolvedFault::External { .. } => self.faults.report_healed(id, Ok(FaultEffect::default())),
-            ResolvedFault::Disk { nodes, defect } => self.mend_disks(id, nodes, defect, now),
+            ResolvedFault::Disk { nodes, defect } => self.heal_disks(id, nodes, defect, now),
             ResolvedFault::Leave { nodes } => {
                 if let Some(active) = self.faults.active.get_mut(&id) {
                     active.change = Some(MembershipChange::new(id, &nodes, false, now));
@@ -274,7 +274,7 @@ impl ProcessEnvironment {
         let mut waiting = BTreeSet::new();
         for node in nodes {
             if !self.nodes.unmark_down(node, id) {
-                // Another fault keeps it down; its healing starts it.
+                // Another fault keeps it down, and will restart it when healed.
                 continue;
             }
             if let Err(error) = self.start_node(node) {
@@ -295,7 +295,7 @@ impl ProcessEnvironment {
         self.tick(now);
     }
 
-    /// Says how long frozen nodes were silent.
+    /// Describes how long the paused nodes did not respond.
     fn report_silence(&self, hit: &BTreeSet<Node>, since: Instant, now: Instant) -> String {
         let silent = |node: &Node| {
             let last = self
@@ -310,13 +310,13 @@ impl ProcessEnvironment {
         hit.iter().map(silent).collect::<Vec<_>>().join(", ")
     }
 
-    /// Says how far the clocks were seen to be off.
+    /// The effect of a clock fault, from the observed offsets.
     fn clock_effect(&self, hit: &BTreeSet<Node>, skew: ClockFault) -> FaultEffect {
         let ahead: Vec<(Node, i64)> = hit
             .iter()
             .map(|node| (*node, self.watch.wall_ahead_ms(*node)))
             .collect();
-        // A drift of a few parts per million may not show in milliseconds; the node was told all the same.
+        // A small drift may not show in milliseconds, so it counts once the node was sent the command.
         let subtle = matches!(skew, ClockFault::Drift { rate_ppm } if rate_ppm.abs() < 10_000);
         let took_effect = ahead.iter().any(|(_, ahead)| ahead.abs() > 1) || (subtle && !hit.is_empty());
         let words = ahead
@@ -325,16 +325,16 @@ impl ProcessEnvironment {
         FaultEffect::new(took_effect, words.collect::<Vec<_>>().join(", "))
     }
 
-    /// Takes in what a node said, for the faults that wait for it.
-    pub(super) fn fault_heard(&mut self, node: Node, heard: &NodeNews) {
+    /// Advances the faults that wait for this report from a node.
+    pub(super) fn fault_heard(&mut self, node: Node, news: &NodeNews) {
         for active in self.faults.active.values_mut() {
             if let (FaultStage::Reading { waiting, .. }, NodeNews::Exited { asked: true, .. }) =
-                (&active.stage, heard)
+                (&active.stage, news)
                 && waiting.contains(&node)
             {
                 active.refused.insert(node);
             }
-            match (&mut active.stage, heard) {
+            match (&mut active.stage, news) {
                 (
                     FaultStage::Killing { .. },
                     NodeNews::Crashing {
@@ -345,7 +345,7 @@ impl ProcessEnvironment {
                     active.lost_records += lost_records;
                     active.torn_bytes += torn_bytes;
                 }
-                // A node that dies again while it starts was started: what it died of is reported as its death.
+                // A node that exits during startup counts as restarted; its crash is reported separately.
                 (
                     FaultStage::Killing { waiting, .. } | FaultStage::Stopping { waiting, .. },
                     NodeNews::Exited { .. },
@@ -366,14 +366,14 @@ impl ProcessEnvironment {
         }
     }
 
-    /// Does what it is time to do.
+    /// Runs the status polls, fault steps and membership repairs that are due.
     pub(super) fn tick(&mut self, now: Instant) {
         self.watch.poll_if_due(now, &self.nodes, &mut self.connections);
         let ids: Vec<u32> = self.faults.active.keys().copied().collect();
         for id in ids {
             self.tick_fault(id, now);
-            let stands = |active: &&mut ActiveFault| active.heal && active.stage == FaultStage::Injected;
-            if let Some(active) = self.faults.active.get_mut(&id).filter(stands) {
+            let can_heal = |active: &&mut ActiveFault| active.heal && active.stage == FaultStage::Injected;
+            if let Some(active) = self.faults.active.get_mut(&id).filter(can_heal) {
                 active.heal = false;
                 self.heal(id, now);
             }
@@ -394,7 +394,7 @@ impl ProcessEnvironment {
                 if !waiting.is_empty() =>
             {
                 if now >= *deadline {
-                    // Frozen by another fault, perhaps: it cannot crash as it was told to, but it can be killed.
+                    // A node that another fault has paused cannot execute the crash command, but it can be killed.
                     *deadline = now + CRASH_LIMIT;
                     for node in waiting.clone() {
                         self.nodes.kill(node);

@@ -2,7 +2,7 @@
 
 use crate::node::{FRAME_HEADER_BYTES, MAX_FRAME_BYTES};
 
-/// A stream that is no sequence of frames.
+/// The stream has an invalid frame length.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct NoFrames;
 

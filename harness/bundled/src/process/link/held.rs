@@ -8,7 +8,7 @@ use perjury_nemesis::Link;
 
 use crate::node::FRAME_HEADER_BYTES;
 
-/// A message of a link: its kind's number, and which one of its kind it is, counted from 1.
+/// Identifies a message on a link: its kind's index, and its 1-based ordinal within that kind.
 pub type Nth = (usize, u32);
 
 /// The arrival times of each message, one per delivery.
@@ -36,14 +36,14 @@ impl HoldSchedule {
     }
 }
 
-/// One link's end of it.
+/// The held messages of one link.
 #[derive(Debug)]
 pub(super) struct HeldMessages {
     holding: Arc<HoldSchedule>,
     link: Link,
     /// How many messages of each kind were sent.
     sent: BTreeMap<usize, u32>,
-    /// Those that arrive some time.
+    /// The frames that are scheduled to arrive.
     frames: BTreeMap<Nth, Vec<u8>>,
 }
 
@@ -59,7 +59,7 @@ impl HeldMessages {
 
     /// Holds a frame, and returns the current time and its arrival times.
     pub fn hold_frame(&mut self, frame: &[u8]) -> (Instant, &[Instant]) {
-        // Postcard numbers the variants of an enumeration; all systems have fewer than the 128 that fit a byte.
+        // Postcard encodes the variant index first. It takes one byte, since no system has 128 message kinds.
         let kind = frame
             .get(FRAME_HEADER_BYTES)
             .map_or(usize::MAX, |number| usize::from(*number));

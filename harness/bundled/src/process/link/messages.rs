@@ -8,13 +8,13 @@ use perjury_runner::{Fate, Message, Messages};
 
 use crate::node::FRAME_HEADER_BYTES;
 
-/// Messages that are kept of a run at most; at 32 bytes each this is 64 MB.
+/// The maximum number of messages kept per run: 64 MB at 32 bytes each.
 const MAX_MESSAGES: usize = 2_000_000;
 
-/// The kind of a message whose number no kind has.
+/// The kind recorded for an out-of-range variant index.
 const UNKNOWN: &str = "unknown";
 
-/// The messages that passed all links of a cluster. The proxies' thread writes; another reads when it is over.
+/// The messages on all links of a cluster. The proxy thread writes them, and they are read after the run.
 #[derive(Debug)]
 pub(super) struct LinkMessageLog {
     epoch: Instant,
@@ -46,7 +46,7 @@ impl LinkMessageLog {
     /// Records a delivered or dropped frame.
     pub fn add(&self, link: Link, frame: &[u8], at: Instant, arrived: Option<Instant>, fate: Fate) {
         let mut messages = self.messages();
-        // Postcard numbers the variants of an enumeration; all systems have fewer than the 128 that fit a byte.
+        // Postcard encodes the variant index first. It takes one byte, since no system has 128 message kinds.
         let kind = match frame.get(FRAME_HEADER_BYTES) {
             Some(&number) if usize::from(number) < self.kinds => number,
             _ => messages.intern_kind(UNKNOWN),

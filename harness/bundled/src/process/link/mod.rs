@@ -97,7 +97,7 @@ impl Links {
             .collect()
     }
 
-    /// Node `to` listens here from now on; none if it is down.
+    /// Sets the address at which node `to` listens; `None` if it is down.
     pub fn set_target(&self, to: Node, address: Option<SocketAddr>) {
         for (_, state) in self.links.iter().filter(|(link, _)| link.to == to) {
             state.set_target(address);
@@ -158,7 +158,7 @@ impl Drop for Links {
     fn drop(&mut self) {
         self.control.stop();
         if let Some(thread) = self.thread.take() {
-            // It panicked: that was printed then.
+            // A panic in the thread has already been printed.
             let _ = thread.join();
         }
     }

@@ -30,13 +30,13 @@ const LISTENER: usize = 0;
 const DOWN: usize = 1;
 const FIRST_UP: usize = 2;
 
-/// The most bytes that wait for a receiver that does not read; further packets are dropped.
+/// The maximum backlog for a receiver that does not read. Further packets are dropped.
 const MAX_WAITING_BYTES: usize = 16 << 20;
 
-/// A receiver that refused a connection is tried again with the first packet after this.
+/// The minimum time between connection attempts. The next packet after it triggers one.
 const BACK_OFF: Duration = Duration::from_millis(10);
 
-/// A link.
+/// The proxy of one directed link.
 pub(super) struct Proxy {
     state: Arc<LinkState>,
     listener: TcpListener,
@@ -47,22 +47,22 @@ pub(super) struct Proxy {
     target_version: u64,
     try_again: Option<Instant>,
     delayed: BinaryHeap<Reverse<DelayedFrame>>,
-    /// No packet that keeps its place may leave before this.
+    /// The earliest time at which the next in-order packet may leave.
     not_before: Option<Instant>,
     serial: u64,
-    /// Where messages are taken down, and as whose.
+    /// The message log, and this proxy's link.
     log: Option<(Arc<LinkMessageLog>, Link)>,
-    /// What is held back, if everything is.
+    /// Set in lockstep mode, where every message is held until released.
     held: Option<HeldMessages>,
 }
 
-/// A connection from the sender, with the beginning of a frame whose rest has not come.
+/// A connection from the sender, with any partly received frame.
 struct Upstream {
     stream: TcpStream,
     partial: Vec<u8>,
 }
 
-/// The connection to the receiver, with what waits to be written.
+/// The connection to the receiver, with its write buffer.
 struct Downstream {
     stream: TcpStream,
     connected: bool,
@@ -77,7 +77,7 @@ struct DelayedFrame {
     frame: Vec<u8>,
 }
 
-/// All links and the poll that tells which has something to do.
+/// The event loop of all proxies.
 pub(super) struct LinkServer {
     poll: Poll,
     proxies: Vec<Proxy>,
@@ -104,7 +104,7 @@ impl LinkServer {
             if let Err(error) = self.poll.poll(&mut events, wait)
                 && error.kind() != io::ErrorKind::Interrupted
             {
-                // A poll that fails fails for ever; the nodes see a network that is gone.
+                // Such a poll error is permanent. To the nodes, the network is down.
                 return;
             }
             let registry = self.poll.registry();
@@ -162,7 +162,7 @@ impl Proxy {
         self.delayed.peek().map(|Reverse(delayed)| delayed.due)
     }
 
-    /// Takes notice of a receiver that is gone, or at another address.
+    /// Reconnects if the receiver has stopped or changed its address.
     fn retarget(&mut self, registry: &Registry, index: usize) {
         let retargeted = self.state.target_generation();
         if retargeted != self.target_version {
@@ -196,7 +196,7 @@ impl Proxy {
                 .position(Option::is_none)
                 .unwrap_or(self.ups.len());
             if free + FIRST_UP >= TOKENS_PER_LINK {
-                // A node has one connection; dozens are a node that has gone mad.
+                // A node needs one connection, so drop the excess of one that opens dozens.
                 continue;
             }
             let token = Token(index * TOKENS_PER_LINK + FIRST_UP + free);
@@ -217,10 +217,10 @@ impl Proxy {
         &mut self,
         registry: &Registry,
         index: usize,
-        (place, closed): (usize, bool),
+        (slot, closed): (usize, bool),
         scratch: &mut [u8],
     ) {
-        let Some(Some(mut up)) = self.ups.get_mut(place).map(Option::take) else {
+        let Some(Some(mut up)) = self.ups.get_mut(slot).map(Option::take) else {
             return;
         };
         let mut open = true;
@@ -232,14 +232,14 @@ impl Proxy {
                 }
                 Ok(count) => {
                     if self
-                        .take_in(registry, index, &mut up.partial, &scratch[..count])
+                        .process_frames(registry, index, &mut up.partial, &scratch[..count])
                         .is_err()
                     {
                         open = false;
                         break;
                     }
                     if count < scratch.len() && !closed {
-                        // That was all; what comes later makes another event.
+                        // The socket is drained; more data will raise another event.
                         break;
                     }
                 }
@@ -252,13 +252,13 @@ impl Proxy {
             }
         }
         if open {
-            self.ups[place] = Some(up);
+            self.ups[slot] = Some(up);
         }
-        self.write_down();
+        self.flush_downstream();
     }
 
-    /// Takes in what a sender wrote: whole frames meet their fate, the beginning of another waits.
-    fn take_in(
+    /// Forwards, holds or applies faults to each complete frame, and buffers the rest in `partial`.
+    fn process_frames(
         &mut self,
         registry: &Registry,
         index: usize,
@@ -296,7 +296,7 @@ impl Proxy {
         Ok(())
     }
 
-    /// Holds a frame back until it is let through, if it ever is.
+    /// Holds a frame for its scheduled release, or drops it if it has none.
     fn hold_frame(&mut self, frame: &[u8]) {
         let Some(held) = &mut self.held else { return };
         let (now, arrivals) = held.hold_frame(frame);
@@ -315,7 +315,7 @@ impl Proxy {
         }
     }
 
-    /// Lets go of what is to be let through.
+    /// Forwards the held frames that were released.
     fn let_through(&mut self, registry: &Registry, index: usize) {
         for message in self.state.take_let_through() {
             let frame = self.held.as_ref().and_then(|held| held.find_frame(message));
@@ -323,7 +323,7 @@ impl Proxy {
                 self.forward_frame(registry, index, &frame);
             }
         }
-        self.write_down();
+        self.flush_downstream();
     }
 
     fn apply_faults(&mut self, registry: &Registry, index: usize, frame: &[u8], fate: PacketFate) {
@@ -334,7 +334,7 @@ impl Proxy {
         }
         for copy in 0..fate.copies {
             let now = Instant::now();
-            // In its place: not before the one ahead of it, unless it is to be overtaken.
+            // Preserve the order, unless this frame was chosen for reordering.
             let due = if fate.overtaken.is_zero() {
                 let due = (now + fate.delay).max(self.not_before.unwrap_or(now));
                 self.not_before = Some(due);
@@ -362,7 +362,7 @@ impl Proxy {
         }
     }
 
-    /// Lets go of what was held back long enough.
+    /// Forwards the delayed frames that are due.
     fn release(&mut self, registry: &Registry, index: usize, now: Instant) {
         let mut any = false;
         while self.delayed.peek().is_some_and(|Reverse(first)| first.due <= now) {
@@ -375,11 +375,11 @@ impl Proxy {
             self.not_before = None;
         }
         if any {
-            self.write_down();
+            self.flush_downstream();
         }
     }
 
-    /// Takes a message down, if that is wanted. One that nobody took never arrived.
+    /// Records a message, if recording is on. One without an arrival time counts as dropped.
     fn record_message(&self, frame: &[u8], at: Instant, arrived: Option<Instant>, became: Became) {
         if let Some((log, link)) = &self.log {
             let became = if arrived.is_some() {
@@ -391,7 +391,8 @@ impl Proxy {
         }
     }
 
-    /// Adds a frame to what waits for the receiver; without a receiver it is lost. Says whether there is one.
+    /// Queues a frame for the receiver. Returns false, and drops it, if there is no connection or the backlog is
+    /// full.
     fn forward_frame(&mut self, registry: &Registry, index: usize, frame: &[u8]) -> bool {
         if self.downstream.is_none() && self.try_again.is_none_or(|at| Instant::now() >= at) {
             self.connect(registry, index);
@@ -436,7 +437,7 @@ impl Proxy {
             let _ = down.stream.set_nodelay(true);
             down.connected = true;
         }
-        // A node never answers on this connection: what can be read is its end.
+        // A node never writes to this connection, so readable means closed.
         if down.connected && (event.is_readable() || event.is_read_closed()) {
             match down.stream.read(scratch) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -446,10 +447,10 @@ impl Proxy {
                 }
             }
         }
-        self.write_down();
+        self.flush_downstream();
     }
 
-    fn write_down(&mut self) {
+    fn flush_downstream(&mut self) {
         let Some(down) = &mut self.downstream else { return };
         if !down.connected {
             return;
@@ -462,7 +463,7 @@ impl Proxy {
                 }
                 Ok(count) => down.written += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    // What was written makes room before it grows without end.
+                    // Discard the written prefix, so that the buffer stays bounded.
                     if down.written > MAX_WAITING_BYTES / 4 {
                         down.waiting.drain(..down.written);
                         down.written = 0;

@@ -19,7 +19,7 @@ pub(super) struct LinkState {
     target: Mutex<Option<SocketAddr>>,
     /// Counts changes of the target.
     target_version: AtomicU64,
-    /// Messages that were held back and are to be let through.
+    /// Held messages that were released but not yet forwarded.
     let_through: Mutex<Vec<Nth>>,
 }
 
@@ -60,7 +60,7 @@ impl LinkState {
     }
 }
 
-/// How the thread is told that something changed.
+/// Wakes or stops the proxy thread.
 #[derive(Debug)]
 pub(super) struct ProxyControl {
     waker: Waker,

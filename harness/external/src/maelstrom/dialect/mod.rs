@@ -91,10 +91,10 @@ impl Dialect {
     }
 
     /// Classifies a reply as successful, definitely failed or indeterminate.
-    pub fn conclude_answer(self, call: &Call, classify: &Body) -> Answer {
-        let kind = classify.get("type").and_then(Json::as_str).unwrap_or_default();
+    pub fn conclude_answer(self, call: &Call, said: &Body) -> Answer {
+        let kind = said.get("type").and_then(Json::as_str).unwrap_or_default();
         if kind == "error" {
-            return conclude_error(self, call, classify);
+            return conclude_error(self, call, said);
         }
         let asked = self.build_request(call);
         let asked = asked.get("type").and_then(Json::as_str).unwrap_or_default();
@@ -105,16 +105,16 @@ impl Dialect {
         }
         // Requests carry only integers, so any other value in a reply was encoded wrongly.
         let field = |name: &str, fits: fn(&Value) -> bool, expected: &'static str| {
-            classify.get(name).map(read).filter(fits).ok_or(expected)
+            said.get(name).map(read).filter(fits).ok_or(expected)
         };
         // Many languages write an empty list as null.
         let or_empty = |set| if set == Value::Nil { Vec::new().into() } else { set };
         let result = match (self, asked) {
             // A probe only checks that the node is available.
             _ if &*call.key == PROBE_KEY => Ok(Value::Nil),
-            (Dialect::Kafka, _) => kafka::decode(call, classify),
+            (Dialect::Kafka, _) => kafka::decode(call, said),
             (Dialect::ListAppend | Dialect::RwRegister, _) => {
-                txn::decode(call, classify, self == Dialect::ListAppend)
+                txn::decode(call, said, self == Dialect::ListAppend)
             }
             (Dialect::Echo, _) => field("echo", |_| true, "`echo`"),
             (Dialect::UniqueIds, _) => field("id", |id| *id != Value::Nil, "`id`"),
@@ -185,11 +185,11 @@ fn unknown_answer(why: &str) -> Answer {
     }
 }
 
-fn conclude_error(dialect: Dialect, call: &Call, classify: &Body) -> Answer {
-    let Some(Value::Int(code)) = classify.get("code").map(read) else {
+fn conclude_error(dialect: Dialect, call: &Call, said: &Body) -> Answer {
+    let Some(Value::Int(code)) = said.get("code").map(read) else {
         return unknown_answer(&format!("{MALFORMED}error lacks `code` as an integer"));
     };
-    let text = classify.get("text").and_then(Json::as_str).unwrap_or_default();
+    let text = said.get("text").and_then(Json::as_str).unwrap_or_default();
     let Some(error) = definite_error(code) else {
         return unknown_answer(format!("error {code} {text}").trim_end());
     };
