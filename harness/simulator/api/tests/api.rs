@@ -1,4 +1,4 @@
-//! The builder, on a store that node 1 serves and that a setting breaks in different ways.
+//! Tests the `Simulation` builder on a store served by node 1. The `bug` setting selects its defects.
 
 #[path = "../../../../checker/tests/suite/size.rs"]
 mod size;
@@ -130,7 +130,7 @@ fn a_correct_store_passes_every_workload_and_a_slow_failover() {
 }
 
 #[test]
-fn a_failure_is_repeated_by_its_seed_and_by_its_file_whatever_the_threads() {
+fn a_failure_reproduces_from_its_seed_its_file_and_with_one_thread() {
     let report = failure("volatile");
     assert!(report.html_path().unwrap().is_file());
     assert!(report.to_string().contains(&format!(
@@ -235,7 +235,7 @@ fn every_workload_and_cluster_size_needs_coverage() {
 }
 
 #[test]
-fn membership_needs_a_change_that_was_carried_out() {
+fn membership_coverage_needs_a_completed_change() {
     let members = |bug| {
         simulation(bug)
             .nodes(5)
@@ -258,7 +258,7 @@ fn membership_needs_a_change_that_was_carried_out() {
 }
 
 #[test]
-fn shrinking_does_not_turn_a_panic_or_an_invariant_into_another() {
+fn shrinking_preserves_the_kind_of_failure() {
     for bug in ["two-panics", "invariant"] {
         // Membership changes need at least four nodes, and shrinking may go down to three.
         let any_size = Simulation::<Node>::new().set("bug", bug).seed(1);
@@ -274,7 +274,7 @@ fn a_node_that_does_not_recover_is_a_violation_unless_only_safety_is_checked() {
 }
 
 #[test]
-fn named_faults_are_the_only_ones() {
+fn only_the_named_faults_are_injected() {
     let hunt = |nemesis| {
         simulation("volatile")
             .nemesis(nemesis)

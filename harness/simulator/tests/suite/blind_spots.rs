@@ -8,7 +8,7 @@ use perjury_simulator::{RunOptions, Setup, Swarm, run};
 use perjury_systems::registry;
 use perjury_systems::traitor::Lie;
 
-/// The parts of a table's cell that stand in backticks.
+/// The code spans of a table cell.
 fn quoted(cell: &str) -> Vec<&str> {
     cell.split('`').skip(1).step_by(2).collect()
 }
@@ -20,18 +20,15 @@ fn is_reported(bug: &str, settings: &[&str], report: &[&str]) -> bool {
         swarm.base.settings.insert(name.to_owned(), value.to_owned());
     }
     (1..=1_000).any(|seed| {
-        let outcome = run(
-            &swarm.draw_setup(seed).expect("it is drawn"),
-            &RunOptions::default(),
-        );
-        let violations = outcome.expect("it can be run").violations;
+        let outcome = run(&swarm.draw_setup(seed).expect("a setup"), &RunOptions::default());
+        let violations = outcome.expect("a valid setup").violations;
         let mut sentences = violations.iter().map(ToString::to_string);
         sentences.any(|sentence| report.iter().all(|words| sentence.contains(words)))
     })
 }
 
 #[test]
-fn every_exemption_has_a_planted_bug_that_is_seen_despite_it() {
+fn mutants_are_detected_despite_each_invariant_exemption() {
     let page = include_str!("invariant-exemptions.md");
     let rows: Vec<&str> = page
         .lines()
@@ -64,7 +61,7 @@ fn bugs_that_need_rare_conditions_are_found() {
         "raft/torn-header-is-fatal",
         "raft/stale-record-replayed",
     ];
-    campaigns::found(mutants, 400);
+    campaigns::assert_detected(mutants, 400);
 }
 
 #[test]

@@ -27,13 +27,14 @@ fn shrunk_run(mutant: &str, runs: u64) -> Option<Setup> {
     )
 }
 
-/// Whether the first ten lines show that event. `None` if it is the violating event itself, which is always shown.
+/// Whether the counterexample's first ten lines show the cause. `None` if the cause is the violating event itself,
+/// which is always shown.
 fn shows_cause(setup: &Setup) -> Option<bool> {
     let options = RunOptions {
         transcript: Some((0, u64::MAX)),
         ..RunOptions::default()
     };
-    let outcome = run(setup, &options).expect("it can be run");
+    let outcome = run(setup, &options).expect("a valid setup");
     let last = outcome.transcript.last()?;
     outcome
         .violations
@@ -52,7 +53,7 @@ fn shows_cause(setup: &Setup) -> Option<bool> {
         .iter()
         .find(|event| past.contains(event))
         .filter(|event| **event != last.event)?;
-    let shown = story(setup, true, 40).expect("it can be run");
+    let shown = story(setup, true, 40).expect("a valid setup");
     let mut lines = outcome.transcript.iter().filter(|line| line.event == first);
     Some(lines.any(|line| shown[..shown.len().min(10)].contains(&Sentence::from(line))))
 }
@@ -84,7 +85,7 @@ fn the_first_ten_lines_show_where_a_mutant_first_decided_differently() {
 
 #[test]
 #[ignore = "takes minutes; PERJURY_TEST_SEED varies it"]
-fn the_share_of_all_counterexamples_that_show_their_cause() {
+fn over_a_third_of_counterexamples_show_their_cause() {
     let mutants = SYSTEMS.iter().flat_map(|system| system.mutants);
     let results =
         mutants.filter_map(|mutant| Some((mutant.name, shows_cause(&shrunk_run(mutant.name, 40)?)?)));

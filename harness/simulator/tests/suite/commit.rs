@@ -1,5 +1,4 @@
-//! Atomic commitment and compensation in the simulator: never accused, whatever breaks; planted bugs found; the same every
-//! time.
+//! Atomic commitment and compensation in the simulator: false positives, mutant detection and determinism.
 
 use crate::campaigns;
 use crate::costs;
@@ -9,20 +8,20 @@ use campaigns::campaign;
 use perjury_systems::commit::Scheme;
 
 #[test]
-fn correct_schemes_are_never_accused_in_a_swarm() {
+fn swarm_has_no_false_positives() {
     for scheme in Scheme::ALL {
-        campaigns::never_accused(campaign(scheme.name(), size(1, 30)), 0);
+        campaigns::assert_no_false_positives(campaign(scheme.name(), size(1, 30)), 0);
     }
 }
 
 #[test]
-fn planted_bugs_are_found_within_a_few_runs() {
+fn every_mutant_is_detected() {
     let bugs = Scheme::ALL.iter().flat_map(|scheme| scheme.mutants());
-    campaigns::found(bugs.map(|bug| bug.name), 60);
+    campaigns::assert_detected(bugs.map(|bug| bug.name), 60);
 }
 
 #[test]
-fn the_textbook_contradicts_itself_when_it_is_cut_in_two() {
+fn textbook_3pc_is_unsafe_under_partitions() {
     let mut partitioned = campaign("3pc", 60);
     let swarm = &mut partitioned.swarm;
     swarm.base.settings.insert("quorum".into(), "off".into());
@@ -32,7 +31,7 @@ fn the_textbook_contradicts_itself_when_it_is_cut_in_two() {
 }
 
 #[test]
-fn stories_name_the_transaction_its_participants_and_the_moment() {
+fn counterexamples_match_the_golden_file() {
     let bugs = [
         "2pc/vote-timeout-means-yes",
         "2pc/decision-not-logged-first",
@@ -45,27 +44,27 @@ fn stories_name_the_transaction_its_participants_and_the_moment() {
         "outbox/consumer-without-dedup",
         "mq/half-message-visible",
     ];
-    campaigns::assert_stories(bugs, "commit-stories.txt");
+    campaigns::assert_counterexamples(bugs, "commit-stories.txt");
 }
 
 #[test]
-fn a_swarm_run_is_the_same_every_time() {
+fn swarm_runs_are_deterministic() {
     for scheme in Scheme::ALL {
-        campaigns::same_every_time(scheme.name());
+        campaigns::assert_deterministic(scheme.name());
     }
 }
 
 /// Prints the costs of each scheme. `docs/reference/measurements.md` has the command and part of the table.
 #[test]
 #[ignore = "a measurement, which takes minutes"]
-fn what_the_schemes_cost_and_that_only_the_textbook_breaks_its_promises() {
-    let runs = campaigns::number("PERJURY_TEST_RUNS", 3);
-    println!("{}", costs::HEADS);
+fn measure_scheme_costs_and_violations() {
+    let runs = campaigns::env_or("PERJURY_TEST_RUNS", 3);
+    println!("{}", costs::HEADER);
     let mut broken = Vec::new();
     for (name, system, setting) in costs::SCHEMES {
         for fault in costs::FAULTS {
             let line = costs::observe(system, setting, fault, runs);
-            println!("{}", line.told(name, fault, runs));
+            println!("{}", line.to_row(name, fault, runs));
             if line.broken > 0 {
                 broken.push((*system, *setting, *fault));
             }
@@ -79,8 +78,8 @@ fn what_the_schemes_cost_and_that_only_the_textbook_breaks_its_promises() {
 }
 
 #[test]
-fn a_broker_works_off_its_backlog_though_consumers_are_often_silent() {
+fn broker_drains_its_backlog_despite_unresponsive_consumers() {
     let mut one = campaign("outbox", 1);
     one.first_seed = 2964;
-    campaigns::never_accused(one, 0);
+    campaigns::assert_no_false_positives(one, 0);
 }

@@ -1,4 +1,4 @@
-//! What campaigns leave to chance: what they never draw, they never try.
+//! Coverage of the swarm generator: a value that it never generates is never tested.
 
 use std::collections::BTreeSet;
 
@@ -6,16 +6,16 @@ use perjury_runner::Options;
 use perjury_simulator::{Setup, Swarm};
 use perjury_systems::registry::SYSTEMS;
 
-/// Settings that stay as they are: to trust an empty disk is to break what is promised when one is lost, and a learner that is
-/// given up is asked for again, early or late. Without quorums 3PC does not bear what is drawn.
+/// Settings that the swarm does not vary. Trusting an empty disk (`identity`) is unsafe once a disk is wiped. The
+/// catch-up timeout only changes when a join is retried. 3PC without quorums does not tolerate the generated faults.
 const FIXED: [&str; 3] = ["identity", "catch-up-timeout-ms", "quorum"];
 
 #[test]
-fn every_setting_of_a_system_is_drawn_and_takes_several_values() {
+fn swarm_varies_every_setting() {
     for system in SYSTEMS {
         let base = Setup::new(system.name, system.workloads[0], Options::default());
         let mut swarm = Swarm::new(base);
-        // A slow world has longer times all over, which try nothing new.
+        // Slowness scales all durations, which would count as varying them.
         swarm.draws.slowness = false;
         let mut drawn = BTreeSet::new();
         for seed in 1..=400 {
@@ -25,7 +25,7 @@ fn every_setting_of_a_system_is_drawn_and_takes_several_values() {
         for setting in system.settings {
             let values = drawn.iter().filter(|(name, _)| name == setting.name).count();
             let fixed = FIXED.contains(&setting.name);
-            // What is not drawn is the default, which is another value.
+            // One generated value is enough, since the default is a second.
             assert_eq!(
                 values == 0,
                 fixed,
@@ -38,19 +38,19 @@ fn every_setting_of_a_system_is_drawn_and_takes_several_values() {
 }
 
 #[test]
-fn clusters_are_large_enough_for_the_faults_that_were_asked_for() {
+fn clusters_are_large_enough_for_the_requested_faults() {
     let mut swarm = Swarm::new(Setup::new("raft", "cas", Options::default()));
     swarm.nemesis = "kill,membership".to_owned();
     for seed in 1..=100 {
         let setup = swarm
             .draw_setup(seed)
-            .expect("its nodes are drawn so that it can be");
+            .expect("enough nodes for membership faults");
         assert!(setup.options.nodes >= 4, "{seed}");
     }
 }
 
 #[test]
-fn rare_settings_meet_each_workload_early_from_any_seed() {
+fn rare_settings_pair_with_every_workload_within_200_seeds() {
     let swarm = Swarm::new(Setup::new("raft", "cas", Options::default()));
     for first_seed in [1, 7_000_003] {
         let mut pairs = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! Walking everything that can happen to a tiny Raft cluster.
+//! Model checking of tiny Raft clusters.
 
 use perjury_simulator::explore::{
     Bounds, ClientOperation, DiskModel, Exploration, ExploreResult, Limits, explore,
@@ -22,32 +22,36 @@ fn with_a_crash(bounds: Bounds) -> Bounds {
 }
 
 #[track_caller]
-fn walk(exploration: &Exploration) -> ExploreResult {
+fn run_exploration(exploration: &Exploration) -> ExploreResult {
     explore(exploration, &mut |_| true).expect("it can be explored")
 }
 
-/// Plants a bug and checks which property it breaks, and that no path to it has fewer steps.
+/// Asserts which property a mutant violates, and the length of the shortest path to the violation.
 #[track_caller]
-fn found(mutant: &str, bounds: Bounds, property: &str, steps: usize) {
+fn assert_shortest_violation(mutant: &str, bounds: Bounds, property: &str, steps: usize) {
     let mut exploration = Exploration::new("raft", bounds);
     exploration.mutant = Some(mutant.to_owned());
     let mut shortest = None;
     for symmetry in [true, false] {
         exploration.symmetry = symmetry;
-        let walked = walk(&exploration);
-        assert!(!walked.exhausted);
-        let violation = walked
+        let result = run_exploration(&exploration);
+        assert!(!result.exhausted);
+        let violation = result
             .violation
             .unwrap_or_else(|| panic!("{mutant} is not found"));
         assert_eq!(violation.property, property, "{mutant}: {}", violation.what);
         assert_eq!(violation.steps.len(), steps, "{mutant}: {:#?}", violation.steps);
         let same = *shortest.get_or_insert(violation.steps.len());
-        assert_eq!(same, violation.steps.len(), "{mutant}: symmetry changes the way");
+        assert_eq!(
+            same,
+            violation.steps.len(),
+            "{mutant}: symmetry changes the length"
+        );
     }
 }
 
 #[test]
-fn with_and_without_symmetry_the_same_states_are_seen() {
+fn symmetry_reduction_covers_the_same_states() {
     let cases = [
         bounds(2, 1, &[ClientOperation::Write, ClientOperation::Read]),
         bounds(2, 2, &[]),
@@ -61,12 +65,12 @@ fn with_and_without_symmetry_the_same_states_are_seen() {
     ];
     for bounds in cases {
         let mut exploration = Exploration::new("raft", bounds.clone());
-        let folded = walk(&exploration);
+        let folded = run_exploration(&exploration);
         exploration.symmetry = false;
-        let unfolded = walk(&exploration);
-        for walked in [&folded, &unfolded] {
-            assert!(walked.exhausted, "{bounds:?}");
-            assert_eq!(walked.violation, None, "{bounds:?}");
+        let unfolded = run_exploration(&exploration);
+        for result in [&folded, &unfolded] {
+            assert!(result.exhausted, "{bounds:?}");
+            assert_eq!(result.violation, None, "{bounds:?}");
         }
         assert_eq!(folded.unfolded, unfolded.seen.states, "{bounds:?}");
         assert_eq!(unfolded.unfolded, unfolded.seen.states, "{bounds:?}");
@@ -76,7 +80,7 @@ fn with_and_without_symmetry_the_same_states_are_seen() {
 }
 
 #[test]
-fn what_is_remembered_is_what_would_be_computed_again() {
+fn memoization_does_not_change_the_result() {
     for bounds in [
         bounds(2, 1, &[ClientOperation::Write]),
         with_a_crash(bounds(2, 1, &[])),
@@ -84,45 +88,45 @@ fn what_is_remembered_is_what_would_be_computed_again() {
     ] {
         let mut exploration = Exploration::new("raft", bounds.clone());
         exploration.limits.states = 4_000;
-        let remembered = walk(&exploration);
+        let memoized = run_exploration(&exploration);
         exploration.memo = false;
-        let computed = walk(&exploration);
-        let told = |walked: &ExploreResult| {
+        let computed = run_exploration(&exploration);
+        let counts = |result: &ExploreResult| {
             (
-                walked.seen.states,
-                walked.seen.steps,
-                walked.seen.depth,
-                walked.exhausted,
+                result.seen.states,
+                result.seen.steps,
+                result.seen.depth,
+                result.exhausted,
             )
         };
-        assert_eq!(told(&remembered), told(&computed), "{bounds:?}");
+        assert_eq!(counts(&memoized), counts(&computed), "{bounds:?}");
     }
 }
 
 #[test]
-fn planted_bugs_are_found_with_the_fewest_steps() {
-    found("double-vote", bounds(3, 2, &[]), "R-I7", 3);
-    found("vote-not-durable", with_a_crash(bounds(2, 1, &[])), "R-I7", 3);
-    found("term-not-durable", with_a_crash(bounds(2, 1, &[])), "R-I7", 3);
-    found(
+fn mutants_are_detected_by_a_shortest_path() {
+    assert_shortest_violation("double-vote", bounds(3, 2, &[]), "R-I7", 3);
+    assert_shortest_violation("vote-not-durable", with_a_crash(bounds(2, 1, &[])), "R-I7", 3);
+    assert_shortest_violation("term-not-durable", with_a_crash(bounds(2, 1, &[])), "R-I7", 3);
+    assert_shortest_violation(
         "append-ack-before-fsync",
         with_a_crash(bounds(2, 1, &[])),
         "R-I6",
         8,
     );
-    found("vote-skip-log-check", bounds(3, 2, &[]), "R-I4", 8);
+    assert_shortest_violation("vote-skip-log-check", bounds(3, 2, &[]), "R-I4", 8);
 }
 
 #[test]
-fn what_clients_can_see_is_found_in_their_history_alone() {
+fn black_box_mode_detects_stale_reads() {
     let mut exploration = Exploration::new(
         "raft",
         bounds(2, 1, &[ClientOperation::Write, ClientOperation::Read]),
     );
     exploration.black_box = true;
-    assert!(walk(&exploration).exhausted);
+    assert!(run_exploration(&exploration).exhausted);
     exploration.mutant = Some("read-local-at-any-node".to_owned());
-    let violation = walk(&exploration)
+    let violation = run_exploration(&exploration)
         .violation
         .expect("a follower answers with an old value");
     assert_eq!(violation.property, "linearizability");
@@ -134,10 +138,10 @@ fn what_clients_can_see_is_found_in_their_history_alone() {
 }
 
 #[test]
-fn a_path_is_told_from_the_first_step_to_the_one_that_breaks_something() {
+fn path_lists_the_steps_up_to_the_violation() {
     let mut exploration = Exploration::new("raft", bounds(3, 2, &[]));
     exploration.mutant = Some("double-vote".to_owned());
-    let violation = walk(&exploration).violation.expect("it is found");
+    let violation = run_exploration(&exploration).violation.expect("it is found");
     assert!(
         violation.steps[0].contains("the Election timer fires"),
         "{:#?}",
@@ -149,34 +153,34 @@ fn a_path_is_told_from_the_first_step_to_the_one_that_breaks_something() {
         violation.steps
     );
     assert_eq!(
-        walk(&exploration).violation,
+        run_exploration(&exploration).violation,
         Some(violation),
-        "the same walk finds the same"
+        "exploration is deterministic"
     );
 }
 
 #[test]
-fn a_walk_stops_at_its_limits_and_when_it_is_told_to() {
+fn exploration_stops_at_the_state_limit_or_on_request() {
     let mut exploration = Exploration::new("raft", bounds(3, 2, &[ClientOperation::Write]));
     exploration.limits = Limits {
         states: 5_000,
         ..Limits::default()
     };
-    let walked = walk(&exploration);
-    assert!(!walked.exhausted && walked.violation.is_none());
+    let result = run_exploration(&exploration);
+    assert!(!result.exhausted && result.violation.is_none());
     assert!(
-        walked.seen.states >= 5_000 && walked.seen.states < 50_000,
+        result.seen.states >= 5_000 && result.seen.states < 50_000,
         "{:?}",
-        walked.seen
+        result.seen
     );
     exploration.limits = Limits::default();
     let stopped = explore(&exploration, &mut |seen| seen.states < 5_000).expect("it can be explored");
-    assert_eq!(stopped.seen, walked.seen);
+    assert_eq!(stopped.seen, result.seen);
 }
 
 #[test]
-fn what_cannot_be_explored_is_refused_with_the_reason() {
-    let refused = |change: &dyn Fn(&mut Exploration)| {
+fn unsupported_explorations_are_rejected_with_a_reason() {
+    let error_of = |change: &dyn Fn(&mut Exploration)| {
         let mut exploration = Exploration::new("raft", Bounds::default());
         change(&mut exploration);
         explore(&exploration, &mut |_| true)
@@ -189,17 +193,17 @@ fn what_cannot_be_explored_is_refused_with_the_reason() {
             exploration.settings.insert(name.clone(), value.clone());
         }
     };
-    for (told, reason) in [
-        (refused(&set("prevote", "on")), "does not model time"),
-        (refused(&set("reads", "lease")), "does not model time"),
-        (refused(&set("heartbeat", "1")), "unknown raft setting"),
-        (refused(&|one| one.system = "zab".to_owned()), "raft"),
+    for (message, reason) in [
+        (error_of(&set("prevote", "on")), "does not model time"),
+        (error_of(&set("reads", "lease")), "does not model time"),
+        (error_of(&set("heartbeat", "1")), "unknown raft setting"),
+        (error_of(&|one| one.system = "zab".to_owned()), "raft"),
         (
-            refused(&|one| one.mutant = Some("no-such-bug".to_owned())),
+            error_of(&|one| one.mutant = Some("no-such-bug".to_owned())),
             "no-such-bug",
         ),
-        (refused(&|one| one.bounds.nodes = 6), "expected 1 to 5"),
+        (error_of(&|one| one.bounds.nodes = 6), "expected 1 to 5"),
     ] {
-        assert!(told.contains(reason), "{told:?} does not say {reason:?}");
+        assert!(message.contains(reason), "{message:?} does not say {reason:?}");
     }
 }

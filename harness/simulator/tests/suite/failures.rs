@@ -1,4 +1,4 @@
-//! What becomes of a run that failed: it is kept as a file, replayed, made small, and asked when it was bound to fail.
+//! Storing, replaying and shrinking a failed run, and estimating when its failure became inevitable.
 
 use perjury_runner::Options;
 use perjury_simulator::{
@@ -13,7 +13,7 @@ fn found(mutant: &str) -> FailedRun {
     let info = mutants
         .iter()
         .find(|one| one.name == mutant)
-        .expect("there is one");
+        .expect("a known mutant");
     let campaign = Campaign {
         swarm: Swarm::for_mutant(Setup::new("raft", "cas", Options::default()), info),
         first_seed: 1,
@@ -22,7 +22,7 @@ fn found(mutant: &str) -> FailedRun {
         keep_going: false,
         invariants: true,
     };
-    let tally = hunt(&campaign, &|| false, &mut |_| {}).expect("it can be run");
+    let tally = hunt(&campaign, &|| false, &mut |_| {}).expect("a valid setup");
     tally.found.into_iter().next().expect("it is found")
 }
 
@@ -34,34 +34,34 @@ fn case_of(found: &FailedRun) -> ReplayCase {
         expected: None,
         story: Vec::new(),
     };
-    let outcome = run(&case.setup, &case.run_options()).expect("it can be run");
+    let outcome = run(&case.setup, &case.run_options()).expect("a valid setup");
     assert_eq!(
         outcome.hash, found.hash,
-        "a run does not depend on what is wanted of it"
+        "run options do not change the trace hash"
     );
     case.expected = Some(ExpectedOutcome::of(&outcome));
     case
 }
 
 #[test]
-fn a_failure_that_was_sent_as_a_file_is_the_same_bit_for_bit_and_another_run_differs_at_an_event() {
+fn stored_case_replays_identically_and_divergence_is_located() {
     let case = case_of(&found("raft/term-not-durable"));
     let file = serde_json::to_string(&case).expect("JSON");
     let mut read: ReplayCase = serde_json::from_str(&file).expect("the same");
     assert_eq!(read, case);
-    let outcome = run(&read.setup, &read.run_options()).expect("it can be run");
+    let outcome = run(&read.setup, &read.run_options()).expect("a valid setup");
     assert_eq!(read.compare(&outcome), Ok(Comparison::Identical));
     read.setup.noise = Some(read.setup.noise_seed() + 1);
-    let other = run(&read.setup, &read.run_options()).expect("it can be run");
+    let other = run(&read.setup, &read.run_options()).expect("a valid setup");
     let Ok(Comparison::Different {
         event: Some(event),
         now,
     }) = read.compare(&other)
     else {
-        panic!("other noise is another run");
+        panic!("a different scheduling seed must change the run");
     };
     assert!(event >= 1 && !now.is_empty(), "event {event}: {now:?}");
-    // Where only the hash is known, that is all that can be said.
+    // With only the trace hash, the first differing event is unknown.
     read.expected.as_mut().expect("it was run").steps.clear();
     assert_eq!(
         read.compare(&other),
@@ -73,7 +73,7 @@ fn a_failure_that_was_sent_as_a_file_is_the_same_bit_for_bit_and_another_run_dif
 }
 
 #[test]
-fn a_run_that_is_written_out_is_small_and_tells_what_happens_in_it() {
+fn shrunk_run_has_a_short_script_and_counterexample() {
     let found = found("raft/term-not-durable");
     let small = shrink(
         &found.setup,
@@ -82,10 +82,10 @@ fn a_run_that_is_written_out_is_small_and_tells_what_happens_in_it() {
         &|| false,
         &mut |_, _| {},
     )
-    .expect("it can be run")
+    .expect("a valid setup")
     .expect("it fails");
     assert_eq!(small.property, found.property());
-    let script = small.setup.script.as_ref().expect("it is written out");
+    let script = small.setup.script.as_ref().expect("a script");
     assert!(
         small.size.actions <= 5 && script.deliveries.len() <= 25,
         "{:?}",
@@ -94,15 +94,15 @@ fn a_run_that_is_written_out_is_small_and_tells_what_happens_in_it() {
     assert_eq!(
         script.deliveries.len() as u64,
         small.size.delivered,
-        "what is left was needed"
+        "every scripted delivery takes effect"
     );
-    let told = story(&small.setup, true, 400).expect("it can be run");
-    assert!(told.len() < 100, "{told:?}");
+    let sentences = story(&small.setup, true, 400).expect("a valid setup");
+    assert!(sentences.len() < 100, "{sentences:?}");
     assert!(
-        told.iter().any(|sentence| sentence.text.contains("voted")),
-        "{told:?}"
+        sentences.iter().any(|sentence| sentence.text.contains("voted")),
+        "{sentences:?}"
     );
-    // What is small already stays what it is.
+    // Shrinking again does not make the run larger.
     let again = shrink(
         &small.setup,
         true,
@@ -110,16 +110,15 @@ fn a_run_that_is_written_out_is_small_and_tells_what_happens_in_it() {
         &|| false,
         &mut |_, _| {},
     )
-    .expect("it can be run")
+    .expect("a valid setup")
     .expect("it fails");
     assert!(again.size.delivered <= small.size.delivered && again.size.actions <= small.size.actions);
 }
 
-/// What ends in the very moment in which a timer runs out or an fsync returns, and what needs the requests that try a
-/// majority.
+/// Covers violations at the instant a timer fires or an fsync returns, and those that need the quorum trial's requests.
 #[test]
-fn whatever_breaks_safety_can_be_written_out() {
-    let effort = ShrinkBudget {
+fn safety_violations_shrink_to_scripts() {
+    let budget = ShrinkBudget {
         events: size(20_000, 200_000),
         noises: 0,
     };
@@ -133,15 +132,15 @@ fn whatever_breaks_safety_can_be_written_out() {
         ],
     ) {
         let found = found(mutant);
-        let small = shrink(&found.setup, true, effort, &|| false, &mut |_, _| {})
-            .expect("it can be run")
+        let small = shrink(&found.setup, true, budget, &|| false, &mut |_, _| {})
+            .expect("a valid setup")
             .expect("it fails");
         assert!(small.setup.script.is_some(), "{mutant}: {}", small.property);
     }
 }
 
 #[test]
-fn who_is_interrupted_keeps_the_smallest_run_so_far() {
+fn interrupted_shrink_returns_the_smallest_run_so_far() {
     let found = found("raft/term-not-durable");
     let runs = std::cell::Cell::new(0);
     let stop = || {
@@ -149,10 +148,10 @@ fn who_is_interrupted_keeps_the_smallest_run_so_far() {
         runs.get() > 30
     };
     let small = shrink(&found.setup, true, ShrinkBudget::default(), &stop, &mut |_, _| {})
-        .expect("it can be run")
+        .expect("a valid setup")
         .expect("it fails");
     assert!(small.runs <= 32, "{}", small.runs);
-    let again = run(&small.setup, &perjury_simulator::RunOptions::default()).expect("it can be run");
+    let again = run(&small.setup, &perjury_simulator::RunOptions::default()).expect("a valid setup");
     assert_eq!(
         again
             .violations
@@ -163,14 +162,14 @@ fn who_is_interrupted_keeps_the_smallest_run_so_far() {
 }
 
 #[test]
-fn a_failure_becomes_certain_when_it_happens() {
+fn likelihood_reaches_one_at_the_violation() {
     let found = found("raft/term-not-durable");
     let estimate = LikelihoodOptions {
         moments: 4,
         branches: 5,
     };
     let known = likelihood(&found.setup, true, estimate, &|| false)
-        .expect("it can be run")
+        .expect("a valid setup")
         .expect("it fails");
     assert_eq!(known.property, found.property());
     assert!(known.moments.is_sorted_by_key(|moment| moment.event));
@@ -178,7 +177,7 @@ fn a_failure_becomes_certain_when_it_happens() {
     assert_eq!(
         (last.event, last.failed),
         (found.events, 5),
-        "what has happened is certain"
+        "every branch after the violation fails"
     );
     assert_eq!(
         known.events_between.is_empty(),

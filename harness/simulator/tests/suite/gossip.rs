@@ -1,5 +1,4 @@
-//! Gossip in the simulator: never accused, whatever breaks; planted bugs found; the same every time; and as fast as it should
-//! be, however many nodes there are.
+//! Gossip in the simulator: false positives, mutant detection, determinism and scalability.
 
 use crate::campaigns;
 use crate::size::size;
@@ -10,36 +9,36 @@ use perjury_simulator::{RunOptions, Setup, Swarm, run};
 use perjury_systems::gossip::MUTANTS;
 
 #[test]
-fn correct_gossip_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("gossip", size(8, 300)), 0);
+fn swarm_has_no_false_positives() {
+    campaigns::assert_no_false_positives(campaign("gossip", size(8, 300)), 0);
 }
 
 #[test]
-fn all_planted_bugs_are_found_within_a_few_runs() {
-    campaigns::found(MUTANTS.iter().map(|bug| bug.name), 500);
+fn every_mutant_is_detected() {
+    campaigns::assert_detected(MUTANTS.iter().map(|bug| bug.name), 500);
 }
 
 #[test]
-fn a_swarm_run_is_the_same_every_time() {
-    campaigns::same_every_time("gossip");
+fn swarm_runs_are_deterministic() {
+    campaigns::assert_deterministic("gossip");
 }
 
 #[test]
-fn members_lists_alone_convict_a_wrong_detector() {
+fn member_lists_alone_reveal_failure_detector_bugs() {
     for bug in MUTANTS
         .iter()
         .filter(|bug| ["G13", "G17", "G24"].contains(&bug.id))
         .take(size(1, 3))
     {
-        let mut unwatched = campaign("gossip", 500);
-        unwatched.swarm = Swarm::for_mutant(unwatched.swarm.base, bug);
-        unwatched.invariants = false;
-        let found = format!("{:?}", campaigns::hunt(&unwatched).found);
+        let mut black_box = campaign("gossip", 500);
+        black_box.swarm = Swarm::for_mutant(black_box.swarm.base, bug);
+        black_box.invariants = false;
+        let found = format!("{:?}", campaigns::hunt(&black_box).found);
         assert!(found.contains("failure detection"), "{}: {found}", bug.name);
     }
 }
 
-/// Messages that a node sends a second while nothing is new.
+/// Messages per node and second in an idle cluster.
 fn traffic(nodes: u16) -> f64 {
     let options = Options {
         nodes,
@@ -50,14 +49,14 @@ fn traffic(nodes: u16) -> f64 {
         ..Options::default()
     };
     let setup = Setup::new("gossip", "register", options);
-    let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
+    let outcome = run(&setup, &RunOptions::default()).expect("a valid setup");
     assert!(outcome.is_clean(), "{nodes}: {:?}", outcome.violations);
     let (sent, _) = outcome.packets;
     sent as f64 / (outcome.virtual_ns as f64 / 1e9) / f64::from(nodes)
 }
 
 #[test]
-fn what_a_node_sends_does_not_grow_with_their_number() {
+fn per_node_traffic_does_not_grow_with_cluster_size() {
     let nodes = size(100, 1_000);
     let (few, many) = (traffic(10), traffic(nodes));
     assert!(
@@ -67,7 +66,7 @@ fn what_a_node_sends_does_not_grow_with_their_number() {
 }
 
 #[test]
-fn a_delay_that_outlasts_its_fault_is_not_held_against_convergence() {
+fn packets_delayed_past_the_heal_do_not_fail_convergence() {
     let mut one = campaign("gossip", 1);
     one.first_seed = 71_342;
     assert!(campaigns::hunt(&one).is_clean());

@@ -1,39 +1,39 @@
-//! Kinds of mistakes that are easily overlooked, each with its planted bugs.
+//! Classes of bugs that are easy to miss, each with its mutants.
 
 use crate::campaigns;
 use crate::size::size;
 
-use campaigns::found;
+use campaigns::assert_detected;
 
 #[test]
-fn what_follows_from_a_snapshot_or_a_restart_is_looked_at_too() {
+fn detects_wrong_state_after_a_snapshot_or_restart() {
     let bugs = [
         "raft/install-keeps-conflicting-suffix",
         "raft/restart-brings-back-removed-entries",
         "nwr/replay-begins-late",
         "gossip/snapshot-omits-learnt-entries",
     ];
-    found(bugs, 400);
+    assert_detected(bugs, 400);
 }
 
 #[test]
-fn whoever_places_keys_is_not_judged_by_its_own_ring() {
-    found(["nwr/ring-keys-in-heaps", "nwr/ring-owner-passed-over"], 400);
+fn detects_wrong_key_placement() {
+    assert_detected(["nwr/ring-keys-in-heaps", "nwr/ring-owner-passed-over"], 400);
 }
 
 #[test]
-fn requests_say_themselves_how_many_replicas_they_want() {
-    found(["nwr/wish-ignored", "nwr/wish-lowers-only"], 400);
+fn detects_ignored_per_request_quorums() {
+    assert_detected(["nwr/wish-ignored", "nwr/wish-lowers-only"], 400);
 }
 
 #[test]
-fn a_torn_write_may_look_whole() {
-    found(["raft/torn-record-taken", "nwr/torn-record-taken"], 400);
+fn detects_accepted_torn_writes() {
+    assert_detected(["raft/torn-record-taken", "nwr/torn-record-taken"], 400);
 }
 
 #[test]
-fn messages_come_back_when_everything_around_them_is_gone() {
-    found(
+fn detects_mishandled_late_duplicates() {
+    assert_detected(
         [
             "raft/late-append-wraps",
             "raft/late-append-outside-window",
@@ -44,13 +44,13 @@ fn messages_come_back_when_everything_around_them_is_gone() {
 }
 
 #[test]
-fn a_system_may_be_correct_and_wasteful() {
-    found(["nwr/repairs-everybody", "raft/answers-call-for-appends"], 400);
+fn detects_wasteful_but_safe_mutants() {
+    assert_detected(["nwr/repairs-everybody", "raft/answers-call-for-appends"], 400);
 }
 
 #[test]
-fn a_cluster_that_never_serves_has_failed() {
-    found(["raft/silence-taken-for-a-leader", "raft/vote-never-counts"], 400);
+fn detects_a_cluster_that_never_becomes_available() {
+    assert_detected(["raft/silence-taken-for-a-leader", "raft/vote-never-counts"], 400);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Quorum NWR in the simulator: never accused, whatever breaks; planted bugs found; the same every time.
+//! Quorum NWR in the simulator: false positives, mutant detection and determinism.
 
 use crate::campaigns;
 use crate::size::size;
@@ -13,38 +13,38 @@ use perjury_simulator::{
 use perjury_systems::nwr::MUTANTS;
 
 #[test]
-fn correct_nwr_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("nwr", size(4, 40)), 2);
+fn swarm_has_no_false_positives() {
+    campaigns::assert_no_false_positives(campaign("nwr", size(4, 40)), 2);
 }
 
 #[test]
-fn where_nobody_leads_no_run_is_to_reach_two_leaders() {
+fn leaderless_systems_have_no_two_leaders_mark() {
     let leaders = |system: &str| all_marks(system).any(|mark| mark.name == "two-leaders-at-once");
     assert!(leaders("raft") && !leaders("nwr"));
 }
 
 #[test]
-fn removals_that_are_forgotten_as_soon_as_may_be_do_not_come_back() {
+fn deleted_keys_stay_deleted_with_a_short_gc_grace() {
     let mut deletes = campaign("nwr", size(4, 40));
     let swarm = &mut deletes.swarm;
     swarm.base.workload = WorkloadSpec::named("delete");
     swarm.draws.workload = false;
     let grace = ("gc-grace-ms".to_owned(), "20".to_owned());
     swarm.base.settings.extend([grace]);
-    let tally = campaigns::never_accused(deletes, 4);
+    let tally = campaigns::assert_no_false_positives(deletes, 4);
     let left = tally.unreached_marks(["forgotten", "doubted", "asked-anew"]);
     assert!(left.is_empty(), "{left:?}");
 }
 
 #[test]
-fn planted_bugs_of_the_core_are_found_within_a_few_runs() {
+fn core_mutants_are_detected() {
     let core = MUTANTS.iter().filter(|bug| bug.core);
-    campaigns::found(core.map(|bug| bug.name), 60);
+    campaigns::assert_detected(core.map(|bug| bug.name), 60);
 }
 
 #[test]
-fn a_swarm_run_is_the_same_every_time() {
-    campaigns::same_every_time("nwr");
+fn swarm_runs_are_deterministic() {
+    campaigns::assert_deterministic("nwr");
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn partitions_break_regularity_exactly_where_quorums_need_not_intersect() {
         setup.settings = settings
             .map(|(name, size)| (name.to_owned(), size.to_string()))
             .into();
-        let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
+        let outcome = run(&setup, &RunOptions::default()).expect("a valid setup");
         assert!(outcome.is_clean(), "N={n} W={w} R={r}: {:?}", outcome.violations);
         let expected = if w + r > n {
             Verdict::Valid
@@ -82,7 +82,7 @@ fn partitions_break_regularity_exactly_where_quorums_need_not_intersect() {
     }
 }
 
-/// A store of registers that nothing repairs, so that what reads see is a matter of delays alone.
+/// A register store with all repair disabled, so that staleness depends only on latency.
 fn unrepaired((n, w, r): (u16, u16, u16), seed: u64) -> Setup {
     let options = Options {
         nodes: n,
@@ -126,11 +126,11 @@ fn quiet_reads(history: &History) -> History {
 }
 
 #[test]
-fn reads_see_a_write_as_soon_after_it_as_wars_predicts() {
+fn staleness_matches_the_wars_prediction() {
     for quorums in campaigns::first(1, [(3, 1, 1), (3, 1, 2), (3, 2, 1), (5, 2, 2)]) {
         let mut measured: Vec<Visibility> = Vec::new();
         for seed in 1..=size(10, 40) {
-            let outcome = run(&unrepaired(quorums, seed), &RunOptions::default()).expect("it can be run");
+            let outcome = run(&unrepaired(quorums, seed), &RunOptions::default()).expect("a valid setup");
             assert!(outcome.is_clean(), "{quorums:?} {seed}: {:?}", outcome.violations);
             let one =
                 staleness(&quiet_reads(&outcome.finished.history)).expect("answers name their replicas");
@@ -153,7 +153,7 @@ fn reads_see_a_write_as_soon_after_it_as_wars_predicts() {
             }
             let (low, high) = (predicted[place].share(), predicted[place + 1].share());
             let seen = fresh as f64 / reads as f64;
-            // The model knows nothing of answers that wait for an fsync.
+            // The extra 0.01 allows for fsync waits, which WARS does not model.
             let band = |share: f64| 5.0 * (share * (1.0 - share) / reads as f64).sqrt() + 0.01;
             assert!(
                 (low - band(low)..=high + band(high)).contains(&seen),
@@ -172,7 +172,7 @@ fn reads_see_a_write_as_soon_after_it_as_wars_predicts() {
 }
 
 #[test]
-fn sets_are_drawn_only_with_settings_that_keep_them() {
+fn swarm_skips_the_set_workload_under_lossy_settings() {
     for (name, value, drawn) in [
         ("sloppy", "on", false),
         ("versions", "clock", false),

@@ -1,4 +1,4 @@
-//! Both kinds of Paxos in the simulator: never accused, whatever breaks; planted bugs found; the same every time.
+//! Basic Paxos and Multi-Paxos in the simulator: false positives, mutant detection and determinism.
 
 use crate::campaigns;
 use crate::size::size;
@@ -6,7 +6,7 @@ use crate::size::size;
 use campaigns::campaign;
 use perjury_systems::paxos::{basic, multi};
 
-/// Those that need a campaign of more runs than a test can have.
+/// Mutants that need more runs than a test can afford.
 const RARE: [&str; 3] = [
     "paxos/accepted-replies-not-matched-to-ballot",
     "paxos/lease-drift-ignored",
@@ -14,29 +14,29 @@ const RARE: [&str; 3] = [
 ];
 
 #[test]
-fn correct_basic_paxos_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("basic-paxos", size(6, 200)), 0);
+fn basic_paxos_swarm_has_no_false_positives() {
+    campaigns::assert_no_false_positives(campaign("basic-paxos", size(6, 200)), 0);
 }
 
 #[test]
-fn correct_paxos_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("paxos", size(6, 150)), 2);
+fn multi_paxos_swarm_has_no_false_positives() {
+    campaigns::assert_no_false_positives(campaign("paxos", size(6, 150)), 2);
 }
 
 #[test]
-fn planted_bugs_of_basic_paxos_are_found_within_a_few_runs() {
-    campaigns::found(basic::MUTANTS.iter().map(|bug| bug.name), 60);
+fn basic_paxos_mutants_are_detected() {
+    campaigns::assert_detected(basic::MUTANTS.iter().map(|bug| bug.name), 60);
 }
 
 #[test]
-fn planted_bugs_of_paxos_are_found_within_a_few_runs() {
+fn multi_paxos_mutants_are_detected() {
     let bugs = multi::MUTANTS.iter().map(|bug| bug.name);
-    campaigns::found(bugs.filter(|name| !RARE.contains(name)), 60);
+    campaigns::assert_detected(bugs.filter(|name| !RARE.contains(name)), 60);
 }
 
 #[test]
-fn a_swarm_run_is_the_same_every_time() {
+fn swarm_runs_are_deterministic() {
     for system in ["basic-paxos", "paxos"] {
-        campaigns::same_every_time(system);
+        campaigns::assert_deterministic(system);
     }
 }

@@ -1,4 +1,4 @@
-//! PBFT in the simulator: never accused with up to f traitors, broken by one more; planted bugs found; deterministic.
+//! PBFT in the simulator: correct with f Byzantine nodes but not with f + 1; mutant detection and determinism.
 
 use crate::campaigns;
 use crate::size::size;
@@ -10,7 +10,7 @@ use perjury_systems::NodeId;
 use perjury_systems::pbft::MUTANTS;
 use perjury_systems::traitor::Lie;
 
-/// A run without other faults, in which the first primaries are the traitors.
+/// A run without other faults, in which the first `traitors` primaries are Byzantine.
 fn run_with_traitors(nodes: u16, traitors: u16, lie: Lie, invariants: bool) -> Outcome {
     let options = Options {
         nodes,
@@ -28,11 +28,11 @@ fn run_with_traitors(nodes: u16, traitors: u16, lie: Lie, invariants: bool) -> O
             ..RunOptions::default()
         },
     )
-    .expect("it can be run")
+    .expect("a valid setup")
 }
 
 #[test]
-fn every_node_serves_whatever_f_primaries_in_a_row_do() {
+fn tolerates_f_consecutive_byzantine_primaries() {
     for (nodes, traitors) in campaigns::first(1, [(4, 1), (1, 0), (3, 0), (6, 1), (7, 2)]) {
         for lie in Lie::ALL {
             let outcome = run_with_traitors(nodes, traitors, lie, true);
@@ -57,13 +57,13 @@ fn a_cluster_that_is_slower_than_its_timeout_settles_in_a_view() {
     let mut setup = Setup::new("pbft", "register", options);
     setup.settings.insert("view-timeout-ms".into(), "200".into());
     setup.network_profile.latency_us = 100_000;
-    let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
+    let outcome = run(&setup, &RunOptions::default()).expect("a valid setup");
     assert_eq!(outcome.violations, []);
     assert!(outcome.marks["LeftView"] <= 4 * 8, "{:?}", outcome.marks);
 }
 
 #[test]
-fn one_traitor_too_many_deceives_clients() {
+fn f_plus_one_byzantine_nodes_cause_a_client_visible_violation() {
     let violations = run_with_traitors(4, 2, Lie::Contradict, false).violations;
     assert!(
         violations.iter().any(|violation| violation.is_black_box()),
@@ -72,22 +72,22 @@ fn one_traitor_too_many_deceives_clients() {
 }
 
 #[test]
-fn correct_pbft_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("pbft", size(4, 80)), 0);
+fn swarm_has_no_false_positives() {
+    campaigns::assert_no_false_positives(campaign("pbft", size(4, 80)), 0);
 }
 
 #[test]
-fn a_swarm_run_is_the_same_every_time() {
-    campaigns::same_every_time("pbft");
+fn swarm_runs_are_deterministic() {
+    campaigns::assert_deterministic("pbft");
 }
 
 #[test]
 fn every_mutant_is_found() {
-    campaigns::found(MUTANTS.iter().map(|bug| bug.name), 1_000);
+    campaigns::assert_detected(MUTANTS.iter().map(|bug| bug.name), 1_000);
 }
 
 #[test]
-fn a_cluster_that_is_slower_than_its_clients_patience_is_not_accused() {
+fn latency_above_the_client_timeout_is_no_violation() {
     let options = Options {
         nodes: 4,
         concurrency: 4,
@@ -97,7 +97,7 @@ fn a_cluster_that_is_slower_than_its_clients_patience_is_not_accused() {
     };
     let mut setup = Setup::new("pbft", "set", options);
     setup.network_profile.latency_us = 40_000;
-    let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
+    let outcome = run(&setup, &RunOptions::default()).expect("a valid setup");
     assert_eq!(
         (outcome.violations, outcome.summary.harness_errors.clone()),
         (vec![], vec![])
@@ -105,7 +105,7 @@ fn a_cluster_that_is_slower_than_its_clients_patience_is_not_accused() {
 }
 
 #[test]
-fn abandoned_probes_do_not_keep_a_cluster_from_serving() {
+fn abandoned_probes_do_not_block_recovery() {
     let mut one = campaign("pbft", 1);
     one.swarm.nemesis = "all,traitors".into();
     one.first_seed = 77_701;

@@ -1,4 +1,4 @@
-//! Raft in the simulator: never accused, whatever breaks; planted bugs found; failures replayed and made small.
+//! Raft in the simulator: false positives, mutant detection, replay and shrinking.
 
 use crate::campaigns;
 use crate::size::size;
@@ -11,7 +11,7 @@ use perjury_simulator::{
 };
 
 #[test]
-fn correct_raft_is_never_accused_under_any_nemesis() {
+fn no_false_positives_under_any_nemesis() {
     let nemeses = [
         "none",
         "partition",
@@ -23,12 +23,12 @@ fn correct_raft_is_never_accused_under_any_nemesis() {
         "membership",
         "all",
     ];
-    campaigns::never_accused_under("raft", &nemeses);
+    campaigns::assert_passes_under("raft", &nemeses);
 }
 
 #[test]
-fn correct_raft_is_never_accused_in_a_swarm() {
-    let tally = campaigns::never_accused(campaign("raft", size(10, 150)), 3);
+fn swarm_has_no_false_positives() {
+    let tally = campaigns::assert_no_false_positives(campaign("raft", size(10, 150)), 3);
     let wanted = [
         "BecameLeader",
         "SteppedDown",
@@ -45,32 +45,32 @@ fn correct_raft_is_never_accused_in_a_swarm() {
 }
 
 #[test]
-fn correct_raft_is_never_accused_over_connections() {
+fn no_false_positives_over_breaking_connections() {
     let swarm = campaign("raft", 1).swarm;
-    let (mut lost, mut told) = (0, 0);
+    let (mut lost, mut disconnects) = (0, 0);
     for seed in 500..size(503, 512) {
-        let mut setup = swarm.draw_setup(seed).expect("drawn");
+        let mut setup = swarm.draw_setup(seed).expect("a setup");
         setup.network_profile.connections = true;
         setup.network_profile.loss_ppm = 2_000;
         let wanted = RunOptions {
             transcript: Some((0, u64::MAX)),
             ..RunOptions::default()
         };
-        let outcome = run(&setup, &wanted).expect("it can be run");
+        let outcome = run(&setup, &wanted).expect("a valid setup");
         assert!(outcome.is_clean(), "seed {seed}: {:?}", outcome.violations);
         lost += outcome.packets.1;
         let breaks =
             |line: &&perjury_simulator::TranscriptLine| line.text.starts_with("loses its connection");
-        told += outcome.transcript.iter().filter(breaks).count();
+        disconnects += outcome.transcript.iter().filter(breaks).count();
     }
     assert!(
-        lost > size(100, 1_000) && told > size(20, 200),
-        "{lost} packets lost, {told} connections"
+        lost > size(100, 1_000) && disconnects > size(20, 200),
+        "{lost} packets lost, {disconnects} connections"
     );
 }
 
 #[test]
-fn every_planted_bug_is_found_by_a_hunt_or_has_a_schedule() {
+fn every_mutant_is_detected_by_a_hunt_or_has_a_schedule() {
     // These have schedules in `systems/tests/protocols/raft`, or are the controls of `perjury probe`.
     const ELSEWHERE: &[&str] = &[
         "raft/log-check-vector-order",
@@ -90,7 +90,7 @@ fn every_planted_bug_is_found_by_a_hunt_or_has_a_schedule() {
         .map(|(_, text)| text.parse::<Schedule>().expect("a schedule"));
     let played: Vec<String> = schedules.flat_map(|schedule| schedule.convicts).collect();
     let hunted = |name: &&str| !ELSEWHERE.contains(name) && !played.iter().any(|one| one == name);
-    campaigns::found(
+    campaigns::assert_detected(
         perjury_systems::raft::MUTANTS
             .iter()
             .map(|bug| bug.name)
@@ -100,7 +100,7 @@ fn every_planted_bug_is_found_by_a_hunt_or_has_a_schedule() {
 }
 
 #[test]
-fn planted_bugs_are_found_without_their_hints() {
+fn mutants_are_detected_without_their_hints() {
     let cases: &[(&str, &[(&str, &str)])] = &[
         ("double-vote", &[("prevote", "off")]),
         ("skip-prev-log-check", &[]),
@@ -132,7 +132,7 @@ fn planted_bugs_are_found_without_their_hints() {
 }
 
 #[test]
-fn clients_alone_convict_what_clients_can_see() {
+fn history_alone_reveals_client_visible_mutants() {
     for mutant in campaigns::first(
         1,
         ["read-local-at-any-node", "ack-before-commit", "apply-uncommitted"],
@@ -149,9 +149,9 @@ fn clients_alone_convict_what_clients_can_see() {
 }
 
 #[test]
-fn copies_of_an_answer_do_not_multiply_the_chunks_of_a_snapshot() {
-    // Each copy of an answer once sent the next chunk, whose answer was doubled in turn: within a quarter of a second
-    // there were millions of packets on the way. (So it went with TFTP's acknowledgements: the sorcerer's apprentice.)
+fn duplicate_responses_do_not_multiply_snapshot_chunks() {
+    // If each duplicate response triggered the next chunk, traffic would grow exponentially (TFTP's Sorcerer's
+    // Apprentice Syndrome).
     for seed in 0..size(1, 3) {
         let options = Options {
             time_limit_ms: 4_000,
@@ -172,7 +172,7 @@ fn copies_of_an_answer_do_not_multiply_the_chunks_of_a_snapshot() {
         let mut planning = Planning::new(5, 4_000);
         planning.interval_ms = Some(500);
         setup.plan = plan(&nemesis, &planning, &mut stream(seed, "nemesis")).expect("a plan");
-        let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
+        let outcome = run(&setup, &RunOptions::default()).expect("a valid setup");
         assert!(
             outcome.marks.contains_key("SnapshotInstalled"),
             "seed {seed} tests nothing"
@@ -182,15 +182,15 @@ fn copies_of_an_answer_do_not_multiply_the_chunks_of_a_snapshot() {
 }
 
 #[test]
-fn a_swarm_run_is_the_same_every_time() {
-    campaigns::same_every_time("raft");
+fn swarm_runs_are_deterministic() {
+    campaigns::assert_deterministic("raft");
 }
 
 #[test]
-fn drawing_less_leaves_the_rest_as_it_was() {
+fn disabled_swarm_dimensions_keep_their_base_values() {
     let mut swarm = campaign("raft", 1).swarm;
     swarm.draws = Draws::NONE;
-    let setup = swarm.draw_setup(7).expect("drawn");
+    let setup = swarm.draw_setup(7).expect("a setup");
     assert_eq!(setup.options.nodes, 5);
     assert_eq!(
         (setup.settings, setup.network_profile),
@@ -199,7 +199,7 @@ fn drawing_less_leaves_the_rest_as_it_was() {
 }
 
 #[test]
-fn a_failing_run_shrinks_and_the_small_one_fails_alike_every_time() {
+fn shrunk_run_reproduces_the_violation_deterministically() {
     let mut campaign = campaign("raft", 300);
     campaign.swarm.base.mutant = Some("read-local-at-leader".to_owned());
     let tally = hunt(&campaign);
@@ -211,12 +211,12 @@ fn a_failing_run_shrinks_and_the_small_one_fails_alike_every_time() {
         &|| false,
         &mut |_, _| {},
     )
-    .expect("it can be run")
+    .expect("a valid setup")
     .expect("it fails");
     assert!(small.size.actions <= 5, "{:?}", small.setup);
     assert!(small.size.delivered < small.before.delivered);
     assert_eq!(small.property, found.property());
-    let again = run(&small.setup, &RunOptions::default()).expect("it can be run");
+    let again = run(&small.setup, &RunOptions::default()).expect("a valid setup");
     assert_eq!(
         (again.hash, again.violations),
         (small.outcome.hash, small.outcome.violations)
@@ -224,7 +224,7 @@ fn a_failing_run_shrinks_and_the_small_one_fails_alike_every_time() {
 }
 
 #[test]
-fn whoever_takes_down_the_messages_changes_nothing_and_misses_none() {
+fn message_log_is_complete_and_does_not_change_the_run() {
     let options = Options {
         time_limit_ms: 10_000,
         seed: 11,
@@ -237,8 +237,8 @@ fn whoever_takes_down_the_messages_changes_nothing_and_misses_none() {
         messages: true,
         ..RunOptions::default()
     };
-    let with = run(&setup, &wanted).expect("it can be run");
-    let without = run(&setup, &RunOptions::default()).expect("it can be run");
+    let with = run(&setup, &wanted).expect("a valid setup");
+    let without = run(&setup, &RunOptions::default()).expect("a valid setup");
     assert_eq!((with.hash, with.events), (without.hash, without.events));
     assert_eq!(without.messages, None);
     let messages = with.messages.expect("the messages");
@@ -251,7 +251,7 @@ fn whoever_takes_down_the_messages_changes_nothing_and_misses_none() {
     );
     assert!(
         dropped >= with.packets.1,
-        "what nobody listened for was dropped, too"
+        "messages to stopped nodes also count as dropped"
     );
     assert!(delayed > 0 && copies > 0 && delivered > 0);
     assert!(messages.kinds.iter().any(|kind| kind == "Append"));
@@ -259,7 +259,7 @@ fn whoever_takes_down_the_messages_changes_nothing_and_misses_none() {
 }
 
 #[test]
-fn planted_bugs_of_every_kind_are_found_within_a_few_runs() {
+fn mutants_of_every_kind_are_detected() {
     let bugs = [
         "raft/vote-not-durable",
         "raft/restart-resumes-leadership",
@@ -272,13 +272,13 @@ fn planted_bugs_of_every_kind_are_found_within_a_few_runs() {
         "raft/no-dedup",
         "raft/nondeterministic-apply",
     ];
-    campaigns::found(bugs, 30);
+    campaigns::assert_detected(bugs, 30);
 }
 
 #[test]
-fn what_a_hunt_comes_to_does_not_depend_on_the_number_of_threads() {
+fn hunt_result_is_independent_of_thread_count() {
     let mutant =
-        perjury_systems::registry::find_mutant("raft/log-check-index-before-term").expect("it is planted");
+        perjury_systems::registry::find_mutant("raft/log-check-index-before-term").expect("a known mutant");
     for keep_going in [false, true] {
         let mut campaign = campaign("raft", size(4, 40));
         campaign.swarm = Swarm::for_mutant(campaign.swarm.base, mutant);
@@ -292,7 +292,7 @@ fn what_a_hunt_comes_to_does_not_depend_on_the_number_of_threads() {
 }
 
 #[test]
-fn a_campaign_says_which_marks_it_did_not_reach() {
+fn campaign_reports_unreached_marks() {
     let tally = hunt(&campaign("raft", size(5, 60)));
     let all: Vec<&str> = all_marks("raft").map(|mark| mark.name).collect();
     assert!(

@@ -5,22 +5,27 @@ use perjury_systems::registry::SYSTEMS;
 
 use crate::campaigns;
 
-/// What fails in the shrunk run of a mutant once the mutant is removed. `None` if the hunt found no run to shrink.
-fn invented(mutant: &str, first_seed: u64, runs: u64, budget: ShrinkBudget) -> Option<Vec<String>> {
+/// The violations that remain in a shrunk run once its mutant is removed. `None` if the hunt found no run to shrink.
+fn violations_without_mutant(
+    mutant: &str,
+    first_seed: u64,
+    runs: u64,
+    budget: ShrinkBudget,
+) -> Option<Vec<String>> {
     let mut campaign = campaigns::campaign_against(mutant, runs);
     campaign.first_seed = first_seed;
     let found = campaigns::hunt(&campaign).found.into_iter().next()?;
     let small = shrink(&found.setup, true, budget, &|| false, &mut |_, _| {});
     let setup = Setup {
         mutant: None,
-        ..small.expect("it can be run").expect("it fails").setup
+        ..small.expect("a valid setup").expect("it fails").setup
     };
-    let control = run(&setup, &RunOptions::default()).expect("it can be run");
+    let control = run(&setup, &RunOptions::default()).expect("a valid setup");
     Some(control.violations.iter().map(ToString::to_string).collect())
 }
 
 #[test]
-fn a_shrunk_run_keeps_what_a_correct_system_needs() {
+fn selected_shrunk_runs_pass_without_their_mutants() {
     let budget = ShrinkBudget {
         events: 300_000,
         noises: 1,
@@ -34,7 +39,11 @@ fn a_shrunk_run_keeps_what_a_correct_system_needs() {
             ("pbft/request-not-authenticated", 38),
         ],
     ) {
-        assert_eq!(invented(mutant, seed, 200, budget), Some(Vec::new()), "{mutant}");
+        assert_eq!(
+            violations_without_mutant(mutant, seed, 200, budget),
+            Some(Vec::new()),
+            "{mutant}"
+        );
     }
 }
 
@@ -49,9 +58,9 @@ fn every_shrunk_run_passes_without_its_mutant() {
     let mutants = SYSTEMS.iter().flat_map(|system| system.mutants);
     let (mut shrunk, mut wrong) = (0, Vec::new());
     for mutant in mutants.filter(|mutant| mutant.name.contains(&only)) {
-        let failures = invented(
+        let failures = violations_without_mutant(
             mutant.name,
-            campaigns::number("PERJURY_TEST_SEED", 1),
+            campaigns::env_or("PERJURY_TEST_SEED", 1),
             500,
             budget,
         );
@@ -70,7 +79,7 @@ fn every_shrunk_run_passes_without_its_mutant() {
 }
 
 #[test]
-fn an_unavailable_majority_loses_its_faults_and_load_and_gives_each_nodes_state() {
+fn stalled_quorum_shrinks_and_reports_each_nodes_state() {
     let campaign = campaigns::campaign_against("raft/commit-scan-stops-at-old-term", 200);
     let found = campaigns::hunt(&campaign).found.remove(0);
     let small = shrink(
@@ -80,7 +89,7 @@ fn an_unavailable_majority_loses_its_faults_and_load_and_gives_each_nodes_state(
         &|| false,
         &mut |_, _| {},
     );
-    let small = small.expect("it can be run").expect("it fails");
+    let small = small.expect("a valid setup").expect("it fails");
     let (before, after) = (small.before, small.size);
     assert!(
         after.actions <= 2 && after.operations * 5 <= before.operations,

@@ -1,8 +1,8 @@
-//! Stories of different kinds of failures: short, and they begin with what went wrong.
+//! Counterexamples are short and begin with the violation.
 
 use crate::campaigns;
 
-/// A planted bug, and what the first lines of its story have to say.
+/// Mutants, and the strings expected in the first lines of their counterexamples.
 const STORIES: [(&str, &[&str]); 11] = [
     ("raft/double-vote", &["n1: voted (term 2, candidate n1)"]),
     (
@@ -30,9 +30,9 @@ const STORIES: [(&str, &[&str]); 11] = [
 ];
 
 #[test]
-fn a_story_begins_with_what_went_wrong_and_has_forty_lines_at_most() {
+fn counterexample_starts_with_the_violation_and_fits_40_lines() {
     for (name, wanted) in campaigns::first(2, STORIES) {
-        let lines = campaigns::story_of(name);
+        let lines = campaigns::counterexample_of(name);
         println!("\n{name}\n{}", lines.join("\n"));
         assert!(lines.len() <= 40, "{name}: {}", lines.len());
         let beginning = lines[..lines.len().min(10)].join("\n");
@@ -46,13 +46,13 @@ fn a_story_begins_with_what_went_wrong_and_has_forty_lines_at_most() {
 }
 
 #[test]
-fn stories_are_as_they_were_reviewed() {
-    campaigns::assert_stories(STORIES.map(|(bug, _)| bug), "stories.txt");
+fn counterexamples_match_the_golden_file() {
+    campaigns::assert_counterexamples(STORIES.map(|(bug, _)| bug), "stories.txt");
 }
 
 #[test]
 fn a_digest_has_one_name_in_the_violation_and_in_the_steps() {
-    let story = campaigns::story_of("pbft/second-preprepare-accepted");
+    let story = campaigns::counterexample_of("pbft/second-preprepare-accepted");
     let digest = story[0].split("digest ").nth(1).expect("a digest");
     assert!(story[1..].concat().contains(&digest[..8]), "{story:#?}");
 }

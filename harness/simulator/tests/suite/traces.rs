@@ -1,4 +1,4 @@
-//! The invariants over traces alone, which judge real processes, held against simulated runs.
+//! Tests the trace-only invariants, which check real processes, on simulated runs.
 
 use crate::campaigns;
 use crate::size::size;
@@ -34,13 +34,13 @@ impl<R: Replica> Invariants<R> for TraceFiles<R::Trace> {
     }
 }
 
-/// Judges one node's traces after the other's: how they interleave must not matter.
+/// Checks the traces node by node, because their interleaving must not matter.
 fn check_traces<R: Simulated>(swarm: &Swarm, seed: u64) -> Result<(), InvariantViolation> {
-    let setup = swarm.draw_setup(seed).expect("drawn");
+    let setup = swarm.draw_setup(seed).expect("a setup");
     let files = TraceFiles(Rc::default());
     run_watched::<R>(&setup, &RunOptions::default(), Box::new(files.clone()), &|| false)
-        .expect("it can be run");
-    let mut checker = R::trace_checker(&setup.effective_cluster()).expect("a judge of traces");
+        .expect("a valid setup");
+    let mut checker = R::trace_checker(&setup.effective_cluster()).expect("a trace checker");
     for (node, traces) in files.0.take() {
         traces.iter().try_for_each(|trace| checker.observe(node, trace))?;
     }
@@ -48,25 +48,25 @@ fn check_traces<R: Simulated>(swarm: &Swarm, seed: u64) -> Result<(), InvariantV
 }
 
 #[test]
-fn traces_accuse_no_correct_system() {
-    let mut alarms = Vec::new();
+fn trace_invariants_have_no_false_positives() {
+    let mut false_positives = Vec::new();
     for system in registry::SYSTEMS.iter().map(|system| system.name) {
         let campaign = campaigns::campaign(system, size(1, 25));
         for seed in 1..=campaign.runs {
             let checked =
                 perjury_systems::with_system!(system, R => check_traces::<R>(&campaign.swarm, seed));
             let invariant_violation = checked.expect("a bundled system").err();
-            alarms.extend(
+            false_positives.extend(
                 invariant_violation
                     .map(|invariant_violation| format!("{system}, seed {seed}: {invariant_violation}")),
             );
         }
     }
-    assert!(alarms.is_empty(), "{alarms:#?}");
+    assert!(false_positives.is_empty(), "{false_positives:#?}");
 }
 
 #[test]
-fn planted_bugs_are_seen_in_traces_alone() {
+fn trace_invariants_detect_mutants() {
     for (bug, invariant) in campaigns::first(
         2,
         [

@@ -1,5 +1,4 @@
-//! Transactions in the simulator: correct systems are never accused, whatever breaks; mistakes that break atomicity or
-//! isolation are convicted by the history alone.
+//! Transactions in the simulator: no false positives, and the history alone reveals atomicity and isolation bugs.
 
 use crate::campaigns;
 use crate::size::size;
@@ -11,8 +10,8 @@ use perjury_systems::registry;
 
 const WORKLOADS: [&str; 4] = ["txn-append", "txn-register", "bank", "long-fork"];
 
-/// Planted bugs that only transactions show.
-const MISTAKES: [&str; 10] = [
+/// Mutants that only transactional workloads expose.
+const MUTANTS: [&str; 10] = [
     "raft/txn-in-two-steps",
     "raft/txn-reads-old-state",
     "raft/txn-reads-first",
@@ -26,7 +25,7 @@ const MISTAKES: [&str; 10] = [
 ];
 
 #[test]
-fn transactions_of_correct_systems_are_never_accused() {
+fn transactional_workloads_have_no_false_positives() {
     for system in ["raft", "paxos", "zab"] {
         for workload in WORKLOADS {
             let mut campaign = campaign(system, size(1, 10));
@@ -52,27 +51,27 @@ fn transactions_of_correct_systems_are_never_accused() {
 }
 
 #[test]
-fn mistakes_about_transactions_are_convicted_by_the_history_alone() {
-    let mut unfound = Vec::new();
-    for name in campaigns::first(2, MISTAKES) {
-        let info = registry::find_mutant(name).expect("it is planted");
-        let (system, _) = name.split_once('/').expect("a system before it");
+fn history_alone_reveals_transaction_mutants() {
+    let mut undetected = Vec::new();
+    for name in campaigns::first(2, MUTANTS) {
+        let info = registry::find_mutant(name).expect("a known mutant");
+        let (system, _) = name.split_once('/').expect("a system prefix");
         let mut campaign = campaign(system, size(3, 12));
         campaign.keep_going = true;
         campaign.invariants = false;
         campaign.swarm = Swarm::for_mutant(campaign.swarm.base, info);
         let tally = hunt(&campaign);
-        let convicted = tally.found.iter().any(|found| found.violations[0].is_black_box());
+        let detected = tally.found.iter().any(|found| found.violations[0].is_black_box());
         println!("{name}: {:?} in {} runs", tally.properties, tally.runs);
-        if !convicted {
-            unfound.push((name, tally.mutant_runs));
+        if !detected {
+            undetected.push((name, tally.mutant_runs));
         }
     }
-    assert!(unfound.is_empty(), "{unfound:?}");
+    assert!(undetected.is_empty(), "{undetected:?}");
 }
 
 #[test]
-fn a_run_that_breaks_isolation_is_made_small() {
+fn isolation_violation_shrinks() {
     let options = Options {
         time_limit_ms: 2_000,
         nodes: 3,
@@ -80,20 +79,20 @@ fn a_run_that_breaks_isolation_is_made_small() {
     };
     let mut setup = Setup::new("raft", "txn-append", options);
     setup.mutant = Some("txn-reads-old-state".to_owned());
-    let effort = ShrinkBudget {
+    let budget = ShrinkBudget {
         events: 200_000,
         noises: 0,
     };
-    let small = shrink(&setup, false, effort, &|| false, &mut |_, _| {})
-        .expect("it can be run")
+    let small = shrink(&setup, false, budget, &|| false, &mut |_, _| {})
+        .expect("a valid setup")
         .expect("it fails");
     assert_eq!(small.property, "strict-serializable");
-    let script = small.setup.script.as_ref().expect("it is written out");
+    let script = small.setup.script.as_ref().expect("a script");
     assert!(script.operations.len() < 100, "{:?}", small.size);
 }
 
 #[test]
-fn a_run_stops_soon_after_transactions_are_proven_wrong() {
+fn run_stops_soon_after_a_transaction_anomaly() {
     for (mutant, workload) in [
         ("txn-reads-old-state", "txn-append"),
         ("txn-adds-to-old-sum", "bank"),
@@ -109,7 +108,7 @@ fn a_run_stops_soon_after_transactions_are_proven_wrong() {
             invariants: false,
             ..RunOptions::default()
         };
-        let outcome = run(&setup, &wanted).expect("it can be run");
+        let outcome = run(&setup, &wanted).expect("a valid setup");
         assert!(
             outcome
                 .violations

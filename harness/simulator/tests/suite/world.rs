@@ -29,12 +29,12 @@ fn with_nemesis(name: &str, seed: u64) -> Setup {
     setup
 }
 
-fn went(setup: &Setup) -> Outcome {
-    run_as::<Toy>(setup, &RunOptions::default()).expect("it can be run")
+fn run_toy(setup: &Setup) -> Outcome {
+    run_as::<Toy>(setup, &RunOptions::default()).expect("a valid setup")
 }
 
 #[test]
-fn a_store_on_one_node_is_linearizable_whatever_breaks() {
+fn single_node_store_is_linearizable_under_any_nemesis() {
     for name in [
         "none",
         "partition",
@@ -49,7 +49,7 @@ fn a_store_on_one_node_is_linearizable_whatever_breaks() {
         "swarm",
     ] {
         for seed in 0..4 {
-            let outcome = went(&with_nemesis(name, seed));
+            let outcome = run_toy(&with_nemesis(name, seed));
             assert!(outcome.is_clean(), "{name} {seed}: {:?}", outcome.violations);
             assert!(
                 outcome.summary.harness_errors.is_empty(),
@@ -76,11 +76,11 @@ fn faults_take_effect() {
     ] {
         let took_effect: u64 = (0..4)
             .map(|seed| {
-                let faults = went(&with_nemesis(name, seed)).summary.coverage.faults.clone();
+                let faults = run_toy(&with_nemesis(name, seed)).summary.coverage.faults.clone();
                 faults.values().map(|one| one.took_effect).sum::<u64>()
             })
             .sum();
-        assert!(took_effect >= 4, "{name} bit {took_effect} times");
+        assert!(took_effect >= 4, "{name} took effect {took_effect} times");
     }
 }
 
@@ -89,13 +89,13 @@ fn a_write_that_was_acknowledged_before_its_fsync_is_lost_in_a_crash() {
     let lost = (0..20).any(|seed| {
         let mut setup = with_nemesis("disk-crash", seed);
         setup.mutant = Some("answer-before-fsync".into());
-        went(&setup).violations.iter().any(Violation::is_black_box)
+        run_toy(&setup).violations.iter().any(Violation::is_black_box)
     });
     assert!(lost, "no crash lost an acknowledged write");
 }
 
 #[test]
-fn a_kill_at_an_event_strikes_at_that_event() {
+fn triggered_kills_and_pauses_fire_once() {
     for strike in [
         TriggeredFault::KillBefore,
         TriggeredFault::KillAfter,
@@ -111,7 +111,7 @@ fn a_kill_at_an_event_strikes_at_that_event() {
             beside: Vec::new(),
             heal_ms: 50,
         });
-        let outcome = went(&setup);
+        let outcome = run_toy(&setup);
         assert_eq!(outcome.struck.len(), 1, "{strike:?}");
         assert!(outcome.is_clean(), "{strike:?} {:?}", outcome.violations);
         let restarted = outcome.marks["Started"] > 3;
@@ -119,7 +119,7 @@ fn a_kill_at_an_event_strikes_at_that_event() {
     }
 }
 
-fn struck_at_a_write(strike: TriggeredFault, seed: u64) -> Setup {
+fn with_write_triggers(strike: TriggeredFault, seed: u64) -> Setup {
     let mut setup = setup(seed);
     setup.triggers = (0..6)
         .map(|turn| Trigger {
@@ -136,9 +136,9 @@ fn struck_at_a_write(strike: TriggeredFault, seed: u64) -> Setup {
 }
 
 #[test]
-fn a_failed_fsync_and_a_full_disk_stop_the_node_and_lose_nothing_that_was_acknowledged() {
+fn disk_errors_stop_the_node_without_losing_acknowledged_writes() {
     for strike in [TriggeredFault::FailSync, TriggeredFault::FillDisk] {
-        let outcome = went(&struck_at_a_write(strike, 3));
+        let outcome = run_toy(&with_write_triggers(strike, 3));
         assert_eq!(outcome.struck.len(), 6, "{strike:?}");
         assert_eq!(
             outcome.marks["Started"], 9,
@@ -151,9 +151,9 @@ fn a_failed_fsync_and_a_full_disk_stop_the_node_and_lose_nothing_that_was_acknow
 #[test]
 fn a_write_that_was_acknowledged_before_its_fsync_is_lost_if_the_fsync_fails() {
     let lost = (0..20).any(|seed| {
-        let mut setup = struck_at_a_write(TriggeredFault::FailSync, seed);
+        let mut setup = with_write_triggers(TriggeredFault::FailSync, seed);
         setup.mutant = Some("answer-before-fsync".into());
-        went(&setup).violations.iter().any(Violation::is_black_box)
+        run_toy(&setup).violations.iter().any(Violation::is_black_box)
     });
     assert!(lost, "no failed fsync lost an acknowledged write");
 }
@@ -162,7 +162,7 @@ fn a_write_that_was_acknowledged_before_its_fsync_is_lost_if_the_fsync_fails() {
 fn a_node_that_panics_is_a_failure_of_the_system() {
     let mut setup = setup(1);
     setup.mutant = Some("panics".into());
-    let outcome = went(&setup);
+    let outcome = run_toy(&setup);
     let died = outcome
         .violations
         .iter()
@@ -171,7 +171,7 @@ fn a_node_that_panics_is_a_failure_of_the_system() {
 }
 
 #[test]
-fn a_cluster_that_never_serves_again_is_found_out() {
+fn failure_to_recover_is_detected() {
     let mut setup = setup(1);
     setup.mutant = Some("mute-after-restart".into());
     setup.options.recovery_limit_ms = 2_000;
@@ -185,13 +185,13 @@ fn a_cluster_that_never_serves_again_is_found_out() {
             }),
         }],
     };
-    let outcome = went(&setup);
+    let outcome = run_toy(&setup);
     let property = outcome.violations.first().map(Violation::property);
     assert_eq!(property.as_deref(), Some("does-not-recover"));
 }
 
 #[test]
-fn a_run_is_the_same_every_time() {
+fn runs_are_deterministic() {
     for seed in 0..4 {
         let mut setup = with_nemesis("swarm", seed);
         setup.network_profile.loss_ppm = 10_000;
@@ -202,11 +202,11 @@ fn a_run_is_the_same_every_time() {
 }
 
 #[test]
-fn a_replica_that_depends_on_more_than_its_inputs_is_found_out_with_the_event() {
+fn nondeterminism_is_reported_with_the_first_differing_event() {
     let mut setup = setup(1);
     setup.mutant = Some("impure".into());
     let difference = compare_with(&run_as::<Toy>, &setup)
-        .expect("it can be run")
+        .expect("a valid setup")
         .expect("it differs");
     assert!(
         difference
@@ -219,8 +219,8 @@ fn a_replica_that_depends_on_more_than_its_inputs_is_found_out_with_the_event() 
 }
 
 #[test]
-fn too_many_events_are_a_runaway_and_not_an_endless_loop() {
+fn event_limit_ends_a_runaway_run() {
     let mut setup = setup(1);
     setup.max_events = 1_000;
-    assert!(went(&setup).violations.contains(&Violation::Runaway));
+    assert!(run_toy(&setup).violations.contains(&Violation::Runaway));
 }

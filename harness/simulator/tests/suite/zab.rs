@@ -1,4 +1,4 @@
-//! ZAB in the simulator: never accused, whatever breaks; planted bugs found; the same every time.
+//! ZAB in the simulator: false positives, mutant detection and determinism.
 
 use crate::campaigns;
 use crate::size::size;
@@ -6,31 +6,31 @@ use crate::size::size;
 use campaigns::campaign;
 
 #[test]
-fn correct_zab_is_never_accused_under_any_nemesis() {
+fn no_false_positives_under_any_nemesis() {
     let nemeses = ["none", "partition", "kill", "pause", "clock", "packets", "disk"];
-    campaigns::never_accused_under("zab", &nemeses);
+    campaigns::assert_passes_under("zab", &nemeses);
 }
 
 #[test]
-fn correct_zab_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("zab", size(6, 150)), 4);
+fn swarm_has_no_false_positives() {
+    campaigns::assert_no_false_positives(campaign("zab", size(6, 150)), 4);
 }
 
 #[test]
-fn correct_zab_keeps_its_promise_of_sequential_consistency() {
+fn local_reads_are_sequentially_consistent() {
     let mut campaign = campaign("zab", size(6, 100));
     let settings = &mut campaign.swarm.base.settings;
     settings.insert("reads".into(), "local".into());
-    campaigns::never_accused(campaign, 6);
+    campaigns::assert_no_false_positives(campaign, 6);
 }
 
 #[test]
-fn a_swarm_run_is_the_same_every_time() {
-    campaigns::same_every_time("zab");
+fn swarm_runs_are_deterministic() {
+    campaigns::assert_deterministic("zab");
 }
 
 #[test]
-fn planted_bugs_of_every_kind_are_found_within_a_few_runs() {
+fn mutants_of_every_kind_are_detected() {
     let bugs = [
         "zab/fle-vote-order-not-total",
         "zab/observer-votes-counted",
@@ -47,7 +47,7 @@ fn planted_bugs_of_every_kind_are_found_within_a_few_runs() {
         "zab/session-reorder",
         "zab/forwarded-retry-applied-twice",
     ];
-    campaigns::found(bugs, 60);
+    campaigns::assert_detected(bugs, 60);
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! What the schemes cost: the same runs of each under each kind of fault, five nodes, of which the first coordinates, and eight
-//! clients. The numbers depend on nothing but the seeds.
+//! Measures the cost of each commit scheme under each kind of fault, with five nodes and eight clients. The first node
+//! coordinates. The results depend only on the seeds.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -11,7 +11,7 @@ use perjury_simulator::{RunOptions, Setup, run};
 
 const SECONDS: u64 = 10;
 
-/// What a line is called, the system, and a setting.
+/// Each scheme's label, system and setting.
 pub const SCHEMES: &[(&str, &str, &str)] = &[
     ("2PC", "2pc", ""),
     ("3PC with quorums", "3pc", ""),
@@ -48,23 +48,23 @@ fn setup(system: &str, setting: &str, nemesis: &str, seed: u64) -> Setup {
     setup
 }
 
-/// What the runs of a line came to.
+/// One row of the table: the totals of a scheme under a fault.
 #[derive(Default)]
 pub struct Line {
     done: u64,
     messages: u64,
     fsyncs: u64,
-    /// How long rows were held of which a participant did not know the outcome, in milliseconds.
+    /// How long in-doubt participants held their row locks, in milliseconds.
     held_ms: Vec<u64>,
     /// The longest time from the first to the last step of a transaction, in nanoseconds.
     longest_ns: u64,
-    /// Transactions that somebody saw half done.
+    /// Transactions that a client saw partially applied.
     half_done: u64,
-    /// Runs that broke a promise.
+    /// Runs that violated a guarantee.
     pub broken: u64,
 }
 
-/// Runs a scheme under a fault, with so many seeds.
+/// Runs a scheme under a fault, with seeds 1 to `runs`.
 pub fn observe(system: &str, setting: &str, nemesis: &str, runs: u64) -> Line {
     let mut line = Line::default();
     for seed in 1..=runs {
@@ -74,7 +74,7 @@ pub fn observe(system: &str, setting: &str, nemesis: &str, runs: u64) -> Line {
             transcript: Some((0, u64::MAX)),
             ..RunOptions::default()
         };
-        let outcome = run(&setup(system, setting, nemesis, seed), &wanted).expect("it can be run");
+        let outcome = run(&setup(system, setting, nemesis, seed), &wanted).expect("a valid setup");
         let history = &outcome.finished.history;
         let done = |f: &Function, outcome| *f == Function::Txn && outcome == Outcome::Ok;
         let operations = history.operations.iter();
@@ -88,25 +88,30 @@ pub fn observe(system: &str, setting: &str, nemesis: &str, runs: u64) -> Line {
             .extend(steps.filter_map(|step| step.field("held_ms")?.parse::<u64>().ok()));
         let mut began = BTreeMap::new();
         for step in &outcome.transcript {
-            if let Some(transaction) = step.narration.as_ref().and_then(|told| told.subject.as_ref()) {
+            if let Some(transaction) = step
+                .narration
+                .as_ref()
+                .and_then(|narration| narration.subject.as_ref())
+            {
                 let open_ns = step.at_ns - *began.entry(transaction).or_insert(step.at_ns);
                 line.longest_ns = line.longest_ns.max(open_ns);
             }
         }
         line.half_done += commitment::half_done(history) as u64;
-        let convicts = |one: &perjury_checker::Finding| one.verdict == Verdict::Invalid;
-        line.broken += u64::from(outcome.summary.findings.iter().any(convicts));
+        let is_invalid = |one: &perjury_checker::Finding| one.verdict == Verdict::Invalid;
+        line.broken += u64::from(outcome.summary.findings.iter().any(is_invalid));
     }
     line
 }
 
-/// The heads of the table.
-pub const HEADS: &str = "| scheme | fault | transactions a second | messages each | fsyncs each | longest in doubt | in doubt in all | \
-                         longest open | seen half done | runs that broke a promise |\n|---|---|---|---|---|---|---|---|---|---|";
+/// The table header.
+pub const HEADER: &str = "| scheme | fault | transactions a second | messages each | fsyncs each | \
+    longest in doubt | in doubt in all | longest open | seen half done | runs that broke a promise |\n\
+    |---|---|---|---|---|---|---|---|---|---|";
 
 impl Line {
-    /// As a line of the table.
-    pub fn told(&self, name: &str, fault: &str, runs: u64) -> String {
+    /// Formats the totals as a table row.
+    pub fn to_row(&self, name: &str, fault: &str, runs: u64) -> String {
         let each = |count: u64| count as f64 / self.done.max(1) as f64;
         format!(
             "| {name} | {fault} | {:.0} | {:.1} | {:.1} | {:.1} s | {:.1} s | {:.1} s | {} | {} of {runs} |",

@@ -1,5 +1,5 @@
-//! A small replica, so that the simulator is tested apart from any real protocol: node 1 orders everything, others
-//! say so.
+//! A minimal replica for testing the simulator itself. Node 1 orders all operations; the others forward reads to it and
+//! reject writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,13 +21,13 @@ pub struct Toy {
     mutant: Option<String>,
     store: BTreeMap<Arc<str>, (Value, u64)>,
     restarted: bool,
-    /// Asked by others, until the answer is there.
+    /// Reads forwarded to node 1 that await its response.
     forwarded: BTreeMap<u64, RequestId>,
     next: u64,
     beats: u64,
 }
 
-/// What nodes say.
+/// A message between nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Message {
     Beat(u64),
@@ -35,7 +35,7 @@ pub enum Message {
     Value { ticket: u64, value: Value, version: u64 },
 }
 
-/// What is worth recording.
+/// A recorded step.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Trace {
     Started { keys: usize },
@@ -50,7 +50,7 @@ pub struct Record {
     version: u64,
 }
 
-/// What makes the replica depend on more than its inputs: for the test that such a thing is found.
+/// Global state that makes the `impure` mutant nondeterministic.
 static IMPURE: AtomicU64 = AtomicU64::new(0);
 
 impl Toy {
