@@ -1,10 +1,9 @@
-//! How many states an exploration sees a second of CPU time, and how many bytes each costs:
+//! Measures the model checker's states per CPU second and bytes per state:
 //! `cargo bench -p perjury-simulator --bench explore`.
 //!
-//! Three-node Raft, the code that ships, with invariants and the clients' history checked in every state, on one
-//! thread. States are distinct; steps are those that changed anything, to states seen before too. "Allocated" counts
-//! the tables with what is empty in them; "resident" is by how much the process grew, which has everything in it.
-//! Words given after `--` choose the cases whose names have one of them in them.
+//! Explores the bundled Raft with three nodes on one thread, checking invariants and the client history in every state.
+//! States are distinct. Steps exclude no-ops but include those to visited states. "Allocated" is the tables' capacity,
+//! and "resident" the growth of the whole process. Arguments after `--` filter the cases by name.
 
 use std::fs;
 use std::time::Duration;
@@ -12,20 +11,20 @@ use std::time::Duration;
 use nix::time::{ClockId, clock_gettime};
 use perjury_simulator::explore::{Bounds, ClientOperation, DiskModel, Exploration, Limits, explore};
 
-/// A case that has more states stops there.
-const MOST_STATES: u64 = 10_000_000;
+/// The state limit per case.
+const MAX_STATES: u64 = 10_000_000;
 
-/// What the processor has spent on this thread.
-fn spent() -> Duration {
+/// This thread's CPU time.
+fn cpu_time() -> Duration {
     clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID)
         .expect("threads' time is counted")
         .into()
 }
 
-/// Bytes of this process that are in memory; 0 where the system does not tell.
+/// The resident set size, or 0 if it is unavailable.
 fn resident_bytes() -> u64 {
-    let told = fs::read_to_string("/proc/self/statm").ok();
-    let pages = told.and_then(|text| text.split_whitespace().nth(1)?.parse::<u64>().ok());
+    let statm = fs::read_to_string("/proc/self/statm").ok();
+    let pages = statm.and_then(|text| text.split_whitespace().nth(1)?.parse::<u64>().ok());
     pages.unwrap_or(0) * 4096
 }
 
@@ -33,25 +32,25 @@ fn measure(name: &str, bounds: &Bounds, symmetry: bool) {
     let exploration = Exploration {
         symmetry,
         limits: Limits {
-            states: MOST_STATES,
+            states: MAX_STATES,
             bytes: 4 << 30,
         },
         ..Exploration::new("raft", bounds.clone())
     };
-    let (before, began) = (resident_bytes(), spent());
-    let (mut resident, mut told) = (before, 0);
-    let walked = explore(&exploration, &mut |seen| {
-        if seen.states >= told + 1_000_000 {
-            told = seen.states;
+    let (before, began) = (resident_bytes(), cpu_time());
+    let (mut resident, mut last_sampled) = (before, 0);
+    let result = explore(&exploration, &mut |seen| {
+        if seen.states >= last_sampled + 1_000_000 {
+            last_sampled = seen.states;
             resident = resident.max(resident_bytes());
         }
         true
     })
     .expect("it can be explored");
-    let seconds = (spent() - began).as_secs_f64();
-    assert!(walked.violation.is_none(), "{name}: {:?}", walked.violation);
-    let seen = walked.seen;
-    let a_state = |bytes: u64| bytes as f64 / seen.states as f64;
+    let seconds = (cpu_time() - began).as_secs_f64();
+    assert!(result.violation.is_none(), "{name}: {:?}", result.violation);
+    let seen = result.seen;
+    let per_state = |bytes: u64| bytes as f64 / seen.states as f64;
     println!(
         "{name:<44} symmetry {:<3} {:>10} states, {:>11} steps, depth {:>2}, {}: {:>5.2} M states/s, {:>5.2} M steps/s, {:>5.1} B a \
          state allocated, {:>5.1} resident  ({seconds:.1} s; {} states of a node, {} messages, {} inboxes)",
@@ -59,11 +58,11 @@ fn measure(name: &str, bounds: &Bounds, symmetry: bool) {
         seen.states,
         seen.steps,
         seen.depth,
-        if walked.exhausted { "all" } else { "cut" },
+        if result.exhausted { "all" } else { "cut" },
         seen.states as f64 / 1e6 / seconds,
         seen.steps as f64 / 1e6 / seconds,
-        a_state(seen.bytes),
-        a_state(resident - before),
+        per_state(seen.bytes),
+        per_state(resident - before),
         seen.distinct.nodes,
         seen.distinct.messages,
         seen.distinct.inboxes,

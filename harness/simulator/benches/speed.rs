@@ -1,10 +1,9 @@
 //! How fast the simulator is: `cargo bench -p perjury-simulator --bench speed`.
 //!
-//! Five-node Raft with disks, clocks, invariants, the recorded history and its checking, on one thread. Each line says
-//! how many events and how many simulated seconds a second of the processor's time comes to, in the fastest of three
-//! goes; what other programs do at the same time does not count. The lines differ in what goes on in the cluster:
-//! swarm runs as `perjury hunt` draws them (faults, bad weather, from one rack to satellites: an operation every few
-//! seconds to hundreds a second), the same with all machines side by side, under a light load, and quiet clusters.
+//! Runs five-node Raft on one thread, with disks, clocks, invariants and history checking. Each line gives events and
+//! simulated seconds per CPU second, as the best of three repetitions. The cases are the swarm runs of `perjury hunt`
+//! (faults, all network profiles and slowness factors, from under one to hundreds of operations per second), the same
+//! without slowness, the same under light load, and clusters without faults.
 
 use std::time::Duration;
 
@@ -12,17 +11,17 @@ use nix::time::{ClockId, clock_gettime};
 use perjury_runner::Options;
 use perjury_simulator::{Draws, RunOptions, Setup, Swarm, run};
 
-/// Goes of each line; the fastest counts.
-const GOES: usize = 3;
+/// Repetitions per case. The fastest counts.
+const REPETITIONS: usize = 3;
 
-/// What the processor has spent on this thread.
-fn spent() -> Duration {
+/// This thread's CPU time.
+fn cpu_time() -> Duration {
     clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID)
         .expect("threads' time is counted")
         .into()
 }
 
-/// Drawn runs, with what they have in common.
+/// Generates the setups for seeds 1 to `runs`.
 fn swarm(runs: u64, draws: Draws, options: Options) -> Vec<Setup> {
     let mut swarm = Swarm::new(Setup::new("raft", "cas", options));
     swarm.draws = draws;
@@ -31,13 +30,13 @@ fn swarm(runs: u64, draws: Draws, options: Options) -> Vec<Setup> {
         .collect()
 }
 
-/// A line of the report.
+/// Measures one case and prints its line.
 fn measure(name: &str, setups: &[Setup]) {
     let (mut events, mut virtual_ns, mut operations) = (0, 0, 0);
     let mut best = Duration::MAX;
-    for _ in 0..GOES {
+    for _ in 0..REPETITIONS {
         (events, virtual_ns, operations) = (0, 0, 0);
-        let before = spent();
+        let before = cpu_time();
         for setup in setups {
             let outcome = run(setup, &RunOptions::default()).expect("it can be run");
             assert!(outcome.is_clean(), "{name}: {:?}", outcome.violations);
@@ -45,7 +44,7 @@ fn measure(name: &str, setups: &[Setup]) {
             virtual_ns += outcome.virtual_ns;
             operations += outcome.summary.operations;
         }
-        best = best.min(spent() - before);
+        best = best.min(cpu_time() - before);
     }
     let (cpu_s, simulated_s) = (best.as_secs_f64(), virtual_ns as f64 / 1e9);
     println!(

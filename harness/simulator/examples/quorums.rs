@@ -1,11 +1,11 @@
-//! What quorums of every size promise, and what runs show of it: `cargo run --release -p perjury-simulator --example quorums`.
+//! Compares the guarantees of each quorum size with simulated runs:
+//! `cargo run --release -p perjury-simulator --example quorums`.
 //!
-//! Each line is the same runs of a store of quorums: three or five nodes, eight clients that read and write three keys as
-//! fast as they can, links that are slow by chance, one message in fifty lost. Nothing repairs what a replica missed, so that
-//! staleness is that of the quorums alone. "missed" is the share of reads that returned something older than the last write
-//! that was over when they began, and than the last but one; "predicted" is that of random quorums, of which a write goes to W
-//! replicas and no further (Bailis et al., VLDB 2012). Here a write is sent to all N, so that reads are fresher than that.
-//! The last column tells how long after a write 99 % of the reads saw it. The numbers depend on nothing but the seeds.
+//! Each row runs Quorum NWR with the same seeds: three or five nodes, eight unthrottled clients on three keys, random
+//! link delays and 2 % message loss. Repair is off, so staleness depends only on the quorums. "missed" is the share of
+//! reads that missed the last one or two writes completed before they began. "predicted" assumes random quorums, where
+//! a write reaches only W replicas (Bailis et al., VLDB 2012). Here a write is sent to all N, so reads are fresher. The
+//! last columns give the time after which 99 % of the reads see a write. The results depend only on the seeds.
 
 use perjury_checker::linearizability::Options as Checking;
 use perjury_checker::models::Cell;
@@ -14,7 +14,7 @@ use perjury_checker::{Verdict, check};
 use perjury_runner::Options;
 use perjury_simulator::{NetworkProfile, RunOptions, Setup, predicted_visibility, promise_for, run};
 
-/// Runs of each line, and trials of its prediction.
+/// Runs per row, and Monte Carlo trials per prediction.
 const RUNS: u64 = 30;
 const TRIALS: u64 = 100_000;
 
@@ -30,7 +30,7 @@ fn case(n: u16, w: u16, r: u16) -> Case {
     Case { n, w, r, reads }
 }
 
-/// All of three replicas, five where W + R is about N, and one whose reads store what they found.
+/// All quorums for N = 3, those with W + R of 5 or 6 for N = 5, and one case with ABD reads.
 fn cases() -> Vec<Case> {
     let three = (1..=3).flat_map(|w| (1..=3).map(move |r| case(3, w, r)));
     let five = [5, 6].into_iter().flat_map(|sum| {
@@ -76,7 +76,7 @@ fn setup(case: &Case, seed: u64) -> Setup {
     setup
 }
 
-/// What runs showed.
+/// The combined results of a case's runs.
 #[derive(Default)]
 struct Seen {
     linearizable: u64,
@@ -102,7 +102,7 @@ fn observe(case: &Case) -> Seen {
     seen
 }
 
-/// What was measured in one more run.
+/// Adds one run's measurements to the total.
 fn add(all: &mut Staleness, one: &Staleness) {
     all.behind.resize(all.behind.len().max(one.behind.len()), 0);
     for (sum, count) in all.behind.iter_mut().zip(&one.behind) {
@@ -115,7 +115,7 @@ fn add(all: &mut Staleness, one: &Staleness) {
     all.since_ns.extend(&one.since_ns);
 }
 
-/// After which time 99 % of the reads saw the last write.
+/// The time after which 99 % of the reads see the last write.
 fn visible(curve: &[Visibility]) -> String {
     let enough = |fresh: u64, reads: u64| reads > 0 && 100 * fresh >= 99 * reads;
     let mut points = curve.iter();

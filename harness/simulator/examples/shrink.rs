@@ -1,7 +1,7 @@
-//! Finds every planted bug, shrinks what was found, and says how small it became:
+//! Hunts each Raft mutant, shrinks its failing run, and prints the sizes:
 //! `cargo run --release -p perjury-simulator --example shrink -- FIRST_SEED RUNS [NAME…]`.
 //!
-//! `BLACK=1` looks only at what clients see; `SHOW=1` tells what happens; `OUT=FOLDER` writes each small run to a file.
+//! `BLACK=1` turns invariants off, `SHOW=1` prints the counterexamples, and `OUT=FOLDER` saves each shrunk run.
 
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
@@ -11,7 +11,7 @@ use perjury_simulator::{
 };
 use perjury_systems::raft::MUTANTS;
 
-/// Seconds that this process spent on processors.
+/// This process's CPU time, in seconds.
 fn cpu_s() -> f64 {
     let usage = getrusage(UsageWho::RUSAGE_SELF).expect("it is known");
     (usage.user_time().num_microseconds() + usage.system_time().num_microseconds()) as f64 / 1e6

@@ -9,20 +9,19 @@ use crate::run::Outcome;
 use crate::swarm::Swarm;
 use crate::systems::{self, Budget, Cost, Draws};
 
-/// The median is taken of so many runs.
 const RUNS_PER_MEDIAN: usize = 20;
 
 /// The property that a system breaks by exceeding a budget.
 pub(crate) const OVERSPENT: &str = "costs-too-much";
 
-/// A run with fewer operations than this says nothing of what one costs.
+/// Runs with fewer operations are too short to measure.
 const MIN_OPERATIONS: u64 = 20;
 
-/// Fewer steps than this may all be without effect by chance.
+/// With fewer steps, all may be ineffective by chance.
 const MIN_STEPS: u64 = 20;
 
 impl Cost {
-    /// The amount that a run spent, if the run says anything about it.
+    /// A run's total cost, or `None` if the run does not measure it.
     fn measure(self, outcome: &Outcome) -> Option<u64> {
         let count = |name| outcome.marks.get(name).copied().unwrap_or(0);
         match self {
@@ -54,7 +53,7 @@ impl Cost {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Costs {
     budgets: &'static [Budget],
-    /// For each budget, what an operation took in the runs since the last median, with their seeds.
+    /// For each budget, the cost and seed of each run since the last median.
     spent: Vec<Vec<(f64, u64)>>,
     /// The highest median so far, for each budget.
     pub medians: Vec<f64>,

@@ -49,7 +49,7 @@ pub fn build_request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Res
         ),
         _ => return Err(unknown()),
     };
-    // A read changes nothing, so it needs no session: it may be asked as often as one likes.
+    // Reads are idempotent, so they need no session.
     let reads = matches!(command, Command::Read { .. });
     let session = session.filter(|_| !reads);
     Ok(Request {
@@ -63,7 +63,7 @@ pub fn build_request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Res
     })
 }
 
-/// Nothing older than what the client has seen, if it has seen anything.
+/// Requests a state at least as new as position `seen`. 0 means no constraint.
 fn not_older_than(seen: u64) -> RequestOptions {
     RequestOptions {
         seen: Some(seen).filter(|seen| *seen > 0),
@@ -71,7 +71,7 @@ fn not_older_than(seen: u64) -> RequestOptions {
     }
 }
 
-/// A read of what a client has just asked to be changed, sent without waiting for the answer.
+/// A read that is sent right behind a write of the same key, without waiting for its response.
 pub(crate) fn pipelined_read(request: &Request, key: &Key, seen: u64) -> Request {
     Request {
         session: request.session,
@@ -132,7 +132,7 @@ pub(crate) fn interpret_response(call: &Call, response: Response) -> Answer {
 pub fn conclude_success(call: &Call, reply: &api::Reply, term: u64, quorum: Option<Quorum>) -> Answer {
     Answer::Ok {
         value: call.completion_value(from_api(&reply.value)),
-        // A transaction over several keys has no one version.
+        // A multi-key transaction has no single version.
         version: Some(reply.version).filter(|version| *version > 0),
         term,
         quorum: quorum.map(Arc::new),
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_surely_did_not_happen_is_a_failure() {
+    fn indeterminate_outcomes_are_not_definite_failures() {
         let concluded = |failure| {
             let response = Response {
                 node: NodeId(1),
@@ -213,13 +213,13 @@ mod tests {
             observed, version, ..
         } = concluded(differed)
         else {
-            panic!("it surely failed")
+            panic!("expected a definite failure")
         };
         assert_eq!((observed, version), (Some(Value::Nil), None));
     }
 
     #[test]
-    fn every_function_of_the_workloads_has_a_request_and_reads_need_no_session() {
+    fn calls_convert_to_requests_and_only_reads_omit_the_session() {
         let pair = Value::from(vec![Value::Nil, Value::Int(1)]);
         let part = |name: &str, value| Value::from(vec![name.into(), "x".into(), value]);
         let parts = Value::from(vec![part("append", Value::Int(1)), part("read", Value::Nil)]);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::run::{Outcome, RunOptions, run};
 use crate::setup::Setup;
 
-/// More events than this are not compared one by one.
+/// Longer runs store no per-event hashes.
 const MAX_COMPARED_EVENTS: u64 = 200_000;
 
 /// A run that can be replayed.

@@ -12,7 +12,7 @@ use perjury_systems::replica::{Cluster, Replica};
 use crate::setup::Setup;
 use crate::world::{MILLISECOND, NetworkProfile};
 
-/// A mistreated packet arrives within so many times the mean delay.
+/// The maximum delay under a packet fault, as a multiple of its mean.
 const LONGEST_DELAY: u64 = 41;
 
 /// With a shorter period, even a healthy network is too slow for the detector.
@@ -21,7 +21,7 @@ const SHORTEST_PERIOD_MS: u64 = 20;
 /// With a shorter time-out, the scheduling of real processes decides who seems dead.
 const SHORTEST_REAL_TIMEOUT_MS: u128 = 500;
 
-/// A run whose lists can be judged.
+/// A run whose membership lists can be checked.
 struct DetectionInput<'f> {
     finished: &'f FinishedTest,
     settings: gossip::Settings,
@@ -76,7 +76,7 @@ impl<'f> DetectionInput<'f> {
         });
     }
 
-    /// Stops demanding that nodes be listed as failed this long before their outage ends, while still excusing it.
+    /// In the last `by_ns` of an outage, its nodes may be listed as failed but need not be.
     fn blur_ends(&mut self, by_ns: u64) {
         let down = self
             .outages
@@ -143,7 +143,7 @@ pub fn check_simulated(setup: &Setup, finished: &FinishedTest) -> Option<Finding
         Effect::Down(nodes) => Some(nodes.len()),
         _ => None,
     };
-    // A few failures in a large cluster have to be found sooner than many.
+    // The detection bound is tighter if only a few nodes fail.
     if let Some(affected) = run.outages.iter().map(down).sum::<Option<usize>>()
         && quiet
         && !setup.quorum_trial
@@ -155,7 +155,7 @@ pub fn check_simulated(setup: &Setup, finished: &FinishedTest) -> Option<Finding
     run.detector.bound_ns = (run.detector.bound_ns as f64 / rate.max(0.01)) as u64;
     let (heal, end) = (run.phase_start(Phase::Heal), run.phase_start(Phase::Final));
     if quiet {
-        // The trial of a quorum kills nodes without a record.
+        // The quorum trial kills nodes without recording a fault.
         run.excuse(heal, end);
     } else {
         let echo_ms = if network_profile.echo_ppm > 0 {
@@ -167,7 +167,7 @@ pub fn check_simulated(setup: &Setup, finished: &FinishedTest) -> Option<Finding
             u64::from(echo_ms) + u64::from(network_profile.clog_ms) + u64::from(network_profile.reorder_ms);
         run.excuse(0, end.saturating_add(stray_ms * MILLISECOND));
     }
-    // A restarted node answers again a moment before its fault counts as healed.
+    // A restarted node responds shortly before its fault counts as healed.
     run.blur_ends(u64::from(network_profile.boot_ms) * 2 * MILLISECOND);
     run.check(network_profile.scale_time(SHORTEST_PERIOD_MS))
 }

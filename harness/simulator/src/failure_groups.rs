@@ -48,7 +48,7 @@ pub fn group_failures(
     Ok(kinds)
 }
 
-/// The kinds of a run's faults, each once, those that come at their times first.
+/// The distinct kinds of a run's faults, timed ones first.
 fn fault_kinds(setup: &Setup) -> Vec<String> {
     let timed = setup.plan.steps.iter().filter_map(|step| match &step.what {
         StepKind::Inject(fault) => Some(fault.kind().to_owned()),
@@ -59,7 +59,7 @@ fn fault_kinds(setup: &Setup) -> Vec<String> {
         .iter()
         .map(|trigger| format!("{:?} at {:?}", trigger.strike, trigger.on));
     let script = setup.script.iter();
-    let befell = script
+    let scripted = script
         .flat_map(|script| &script.faults)
         .filter_map(|scripted_fault| match scripted_fault.what {
             ScriptedFaultKind::Crash { .. } => Some("crash".to_owned()),
@@ -69,7 +69,7 @@ fn fault_kinds(setup: &Setup) -> Vec<String> {
     let mut seen = std::collections::BTreeSet::new();
     timed
         .chain(triggered)
-        .chain(befell)
+        .chain(scripted)
         .filter(|kind| seen.insert(kind.clone()))
         .collect()
 }

@@ -313,7 +313,7 @@ pub fn hunt_shard(
 ) -> Result<Tally, ConfigError> {
     campaign.validate()?;
     let next = AtomicU64::new(0);
-    // Runs from this number on do not count any more.
+    // Runs from this number on are discarded.
     let end = AtomicU64::new(shard.share_of(campaign.runs));
     let mut tally = if shard == Shard::WHOLE {
         Tally::new(&campaign.swarm)
@@ -322,9 +322,9 @@ pub fn hunt_shard(
     };
     let mut error = None;
     thread::scope(|scope| {
-        let (tell, told) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         for _ in 0..campaign.jobs.max(1) {
-            let tell = tell.clone();
+            let sender = sender.clone();
             let (next, end) = (&next, &end);
             scope.spawn(move || {
                 while !stop() {
@@ -333,31 +333,31 @@ pub fn hunt_shard(
                         return;
                     }
                     let seed = campaign.first_seed.wrapping_add(shard.global_index(number));
-                    let came = campaign.run_seed(seed);
-                    let last = match &came {
+                    let result = campaign.run_seed(seed);
+                    let last = match &result {
                         Ok((_, found)) => found.is_some() && !campaign.keep_going,
                         Err(_) => true,
                     };
                     if last {
                         end.fetch_min(number + 1, Ordering::Relaxed);
                     }
-                    if tell.send((number, seed, came)).is_err() {
+                    if sender.send((number, seed, result)).is_err() {
                         return;
                     }
                 }
             });
         }
-        drop(tell);
-        // What came before an earlier run was over.
+        drop(sender);
+        // Results that arrived out of order.
         let mut early = BTreeMap::new();
         let mut counted = 0;
-        for (number, seed, came) in told {
-            early.insert(number, (seed, came));
+        for (number, seed, result) in receiver {
+            early.insert(number, (seed, result));
             while counted < end.load(Ordering::Relaxed)
-                && let Some((seed, came)) = early.remove(&counted)
+                && let Some((seed, result)) = early.remove(&counted)
             {
                 counted += 1;
-                match came {
+                match result {
                     Ok((run, found)) => {
                         if tally.count_run(&run) {
                             tally.found.extend(found);

@@ -1,4 +1,4 @@
-//! What the runs of a hunt have shown together. A hunt without a violation is valid only if this has no gaps.
+//! The combined coverage of a hunt's runs. A hunt without a violation is valid only if it has no gaps.
 //!
 //! A single run may be too short or too disturbed for its workload's minimum, so only a share of the runs has to reach it.
 
@@ -152,7 +152,7 @@ impl HuntCoverage {
         )
     }
 
-    /// What the hunt has not shown.
+    /// The coverage gaps.
     pub fn gaps(&self) -> Vec<Gap> {
         let workloads = self.workloads.iter();
         let mut gaps: Vec<Gap> = workloads

@@ -64,7 +64,7 @@ pub struct Likelihood {
     pub events_between: Vec<String>,
 }
 
-/// Lines that are told of the decisive moment.
+/// The maximum number of lines shown for the decisive interval.
 const MAX_LINES: usize = 12;
 
 /// Estimates the likelihood of a run's failure over time. `stop` is polled before each branch. Returns `None` if the
@@ -116,7 +116,7 @@ pub fn likelihood(
     };
     let mut moments = Vec::new();
     for number in 0..=estimate.moments {
-        // The last one is the failure itself: what has happened is certain.
+        // The last point is the failure itself, where the likelihood is 1.
         moments.extend(at(end * number / estimate.moments.max(1))?);
     }
     for _ in 0..estimate.moments {
@@ -146,7 +146,7 @@ pub fn likelihood(
     }))
 }
 
-/// The events of a range in words, but for clients' work; the last lines, if there are many.
+/// Describes the last events of a range, without timers, fsyncs and client traffic.
 fn describe_events(
     setup: &Setup,
     wanted: RunOptions,
@@ -172,8 +172,7 @@ fn describe_events(
     Ok(happened)
 }
 
-/// Whether the likelihood rises from one moment to another by more than twice what chance explains: the standard error of
-/// the difference of two shares, if both were drawn from what they have in common.
+/// A two-proportion z-test: whether the rise exceeds twice the pooled standard error.
 fn rises_significantly(from: &BranchPoint, to: &BranchPoint) -> bool {
     let branches = (from.branches + to.branches) as f64;
     let shared = (from.failed + to.failed) as f64 / branches.max(1.0);
@@ -183,7 +182,7 @@ fn rises_significantly(from: &BranchPoint, to: &BranchPoint) -> bool {
     rise > 0.0 && rise > 2.0 * error
 }
 
-/// Between which neighbours it rises most; the earlier ones, where several rise as much.
+/// The adjacent points with the largest rise. The earliest pair wins a tie.
 fn steepest_rise(moments: &[BranchPoint]) -> Option<(usize, usize)> {
     let mut best: Option<(usize, f64)> = None;
     for (place, pair) in moments.windows(2).enumerate() {
@@ -209,11 +208,11 @@ mod tests {
     }
 
     #[test]
-    fn what_was_certain_from_the_start_has_no_decisive_moment() {
+    fn only_rises_beyond_sampling_error_are_significant() {
         assert!(!rises_significantly(&moment(20), &moment(20)));
         assert!(
             !rises_significantly(&moment(18), &moment(20)),
-            "chance explains that"
+            "within sampling error"
         );
         assert!(rises_significantly(&moment(2), &moment(12)) && rises_significantly(&moment(0), &moment(20)));
         assert!(!rises_significantly(&moment(12), &moment(2)));

@@ -39,7 +39,7 @@ pub fn record_lockstep(setup: &Setup, invariants: bool) -> Result<(Lockstep, Run
     let mut log = outcome.turn_log.unwrap_or_default();
     let turns = log.count_turns();
     if let Some(Violation::Invariant(_)) = unseen {
-        // It ended the run before clients could see what comes of it.
+        // The violation ended the run before clients could see its effects, so record again without invariants.
         let all = RunOptions {
             invariants: false,
             ..wanted

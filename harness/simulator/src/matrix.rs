@@ -196,9 +196,9 @@ pub fn matrix(
     let next = AtomicUsize::new(0);
     let halt = AtomicBool::new(false);
     thread::scope(|scope| {
-        let (tell, told) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         for _ in 0..matrix.jobs.max(1) {
-            let (tell, next, halt) = (tell.clone(), &next, &halt);
+            let (sender, next, halt) = (sender.clone(), &next, &halt);
             let jobs = &jobs;
             scope.spawn(move || {
                 while !halt.load(Ordering::Relaxed) && !stop() {
@@ -206,14 +206,14 @@ pub fn matrix(
                         return;
                     };
                     let hunted = hunt(matrix, mutants[job.row], *job, clock, stop);
-                    if tell.send((*job, hunted)).is_err() {
+                    if sender.send((*job, hunted)).is_err() {
                         return;
                     }
                 }
             });
         }
-        drop(tell);
-        for (job, hunted) in told {
+        drop(sender);
+        for (job, hunted) in receiver {
             match hunted {
                 Ok(hunted) => {
                     let place = 2 * job.campaign as usize + usize::from(!job.checks_invariants);
@@ -241,7 +241,7 @@ pub fn matrix(
     error.map_or(Ok(rows), Err)
 }
 
-/// The row in this place, if all its hunts are over.
+/// The row at this index, if all its hunts have finished.
 fn complete(
     system: &str,
     hunts: &[Vec<Option<HuntResult>>],
@@ -266,7 +266,7 @@ fn complete(
     })
 }
 
-/// Plays the schedules that are about a mutant; to the correct system all of them.
+/// Plays the schedules that target a mutant, or all schedules for the correct system.
 fn play_schedules(matrix: &Matrix, mutant: Option<&str>) -> Result<Vec<ScheduleResult>, ConfigError> {
     let mut directed = Vec::new();
     for (name, text) in SCHEDULES {
@@ -357,7 +357,7 @@ fn hunt(
     Ok(hunted)
 }
 
-/// Takes note of the first of each kind.
+/// Records the first violation of each kind.
 fn note_violations(hunted: &mut HuntResult, seed: u64, outcome: &Outcome) {
     for violation in &outcome.violations {
         let kind = violation.kind();

@@ -125,7 +125,8 @@ impl Violation {
             Violation::System(Failure::NodeDied { reason, .. }) => Some(reason),
             _ => None,
         };
-        // Further lines hold the compared values and, at their end, a panic's location. Indented, they count for that alone.
+        // Later lines hold the compared values and a panic's location. Indenting them makes the signature use only the
+        // location.
         let indented = message.map(|message| message.replace('\n', "\n "));
         FailureKind {
             property: self.property(),
@@ -295,7 +296,7 @@ impl Outcome {
     }
 }
 
-/// The mark of the cluster as a whole, which no node can see.
+/// A cluster-wide coverage mark, which no single node can observe.
 pub const TWO_LEADERS: Mark = Mark {
     name: "two-leaders-at-once",
     about: "two nodes claimed to lead at the same time",
@@ -335,7 +336,6 @@ fn validate_as<R: Simulated>(setup: &Setup) -> Result<(), ConfigError> {
     R::validate(&setup.cluster())
 }
 
-/// The shape of a setup's workload.
 fn workload_options<R: Simulated>(setup: &Setup) -> perjury_workloads::Options {
     let cluster = setup.cluster();
     let agrees_within_ms = agrees_within_ms_as::<R>(&cluster);
@@ -344,7 +344,7 @@ fn workload_options<R: Simulated>(setup: &Setup) -> perjury_workloads::Options {
         .to_options(promise_of::<R>(&setup.effective_cluster()), agrees_within_ms)
 }
 
-/// The runner of a setup that is valid.
+/// Validates a setup and builds its runner.
 fn runner_as<R: Simulated>(setup: &Setup) -> Result<Runner, ConfigError> {
     validate_as::<R>(setup)?;
     let workload = perjury_workloads::build(&setup.workload.name, &workload_options::<R>(setup))
@@ -359,7 +359,7 @@ fn runner_as<R: Simulated>(setup: &Setup) -> Result<Runner, ConfigError> {
     }
 }
 
-/// The same, of a bundled system.
+/// Like `runner_as`, for the bundled system that the setup names.
 pub(crate) fn runner_of(setup: &Setup) -> Result<Runner, ConfigError> {
     with_system!(&*setup.system, R => runner_as::<R>(setup))
         .unwrap_or_else(|| Err(systems::unknown_system(&setup.system)))
@@ -389,8 +389,8 @@ pub fn run_until(
         .unwrap_or_else(|| Err(systems::unknown_system(&setup.system)))
 }
 
-/// The user is asked once in so many events.
-const EVENTS_BETWEEN_QUESTIONS: u64 = 1 << 10;
+/// The number of events between calls of `stop`.
+const STOP_POLL_EVENTS: u64 = 1 << 10;
 
 /// Runs a test of any system, bundled or not. The system name in the setup is ignored.
 ///
@@ -450,7 +450,7 @@ pub fn run_watched<R: Simulated>(
             differed = world.mutant_counts().differed;
             mutated_events.push(world.events);
         }
-        world.events.is_multiple_of(EVENTS_BETWEEN_QUESTIONS) && stop()
+        world.events.is_multiple_of(STOP_POLL_EVENTS) && stop()
     });
     let trial_limit_ms = environment.trial_limit_ms();
     let Environment {
@@ -492,7 +492,7 @@ pub fn run_watched<R: Simulated>(
                     *why = known;
                 }
             }
-            // Who did not start keeps the others from serving, and not they it.
+            // List stopped nodes first: they are the likely cause of the others' unavailability.
             nodes.sort_by_key(|(node, _)| world.is_up(*node));
         }
     }
@@ -528,13 +528,13 @@ pub fn run_watched<R: Simulated>(
     }
     violations.extend(summary.failures.iter().cloned().map(Violation::System));
     let traffic = world.traffic();
-    let (messages, syncs, observations) = world.taps.messages.take().map_or_else(Default::default, |post| {
+    let (messages, syncs, observations) = world.taps.messages.take().map_or_else(Default::default, |log| {
         let MessageLog {
             messages,
             syncs,
             observations,
             ..
-        } = *post;
+        } = *log;
         (Some(messages), syncs, observations)
     });
     Ok(Outcome {
@@ -571,7 +571,7 @@ pub fn run_watched<R: Simulated>(
     })
 }
 
-/// One thread, since campaigns run on all of them, and a budget that no single run may exceed.
+/// One thread, since campaigns already use all cores, and a fixed budget per run.
 pub(crate) fn checker_options() -> Checking {
     Checking {
         budget: Budget::default().with_states(2_000_000).with_bytes(256 << 20),

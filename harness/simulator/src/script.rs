@@ -129,7 +129,7 @@ impl Script {
     /// # Errors
     /// The first entry that names an unknown node.
     pub fn validate(&self, nodes: u16) -> Result<(), String> {
-        let there = |node: &Node, what: &str, place: usize| {
+        let check_node = |node: &Node, what: &str, place: usize| {
             if (1..=nodes).contains(&node.0) {
                 return Ok(());
             }
@@ -139,17 +139,17 @@ impl Script {
             ))
         };
         for (place, timer) in self.timers.iter().enumerate() {
-            there(&timer.node, "timer", place)?;
+            check_node(&timer.node, "timer", place)?;
         }
         for (place, delivery) in self.deliveries.iter().enumerate() {
-            there(&delivery.from, "delivery", place)?;
-            there(&delivery.to, "delivery", place)?;
+            check_node(&delivery.from, "delivery", place)?;
+            check_node(&delivery.to, "delivery", place)?;
         }
         for (place, scripted_fault) in self.faults.iter().enumerate() {
-            there(&scripted_fault.node, "mishap", place)?;
+            check_node(&scripted_fault.node, "mishap", place)?;
         }
         for (place, asked) in self.requests.iter().enumerate() {
-            there(&asked.node, "request", place)?;
+            check_node(&asked.node, "request", place)?;
         }
         Ok(())
     }

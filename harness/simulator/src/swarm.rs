@@ -60,7 +60,7 @@ pub struct MutantHint {
     pub timing: BTreeMap<String, String>,
 }
 
-/// Disks fail like this when something happens that makes it matter, which triggers and the weather see to.
+/// Disk faults that plans omit unless named. Triggers and the disk profile inject them where they matter.
 const AT_EVENTS: [FaultSort; 3] = [
     FaultSort::DiskSlow,
     FaultSort::DiskFull,
@@ -70,11 +70,11 @@ const AT_EVENTS: [FaultSort; 3] = [
 /// Workloads whose operations have several keys.
 const TRANSACTIONS: [&str; 4] = ["txn-append", "txn-register", "bank", "long-fork"];
 
-/// Settings that hurried elections take the place of.
+/// The settings that runs with rapid elections override.
 const TIMING: [&str; 2] = ["heartbeat-ms", "election-timeout-ms"];
 
 impl Draws {
-    /// Nothing is slowed down if the system's own times are given.
+    /// Disables slowness if `base` sets any of the system's durations.
     fn unless_timed(self, base: &Setup) -> Self {
         Draws {
             slowness: self.slowness && !slowness::is_timed(base),
@@ -87,7 +87,7 @@ impl Draws {
 pub fn draw_traitors(count: u16, nodes: u16, seed: u64) -> BTreeMap<NodeId, Lie> {
     let mut rng = stream(seed, "traitors");
     let mut traitors = BTreeMap::new();
-    // Traitors with one strategy support each other's lies.
+    // Byzantine nodes with the same strategy corroborate each other.
     let shared = chance_percent(&mut rng, 50).then(|| pick(&mut rng, &Lie::BASIC));
     while traitors.len() < usize::from(count.min(nodes)) {
         let node = NodeId(1 + draw_below(&mut rng, u64::from(nodes)) as u16);
@@ -96,7 +96,7 @@ pub fn draw_traitors(count: u16, nodes: u16, seed: u64) -> BTreeMap<NodeId, Lie>
     traitors
 }
 
-/// More events than a run that was drawn needs, by far.
+/// Far more events than a generated run needs.
 const MAX_EVENTS: u64 = 3_000_000;
 
 impl Swarm {
@@ -146,7 +146,7 @@ impl Swarm {
         Swarm::new(base)
     }
 
-    /// In some runs that the user has left free, a kind of trigger point for which the rest of the run is chosen.
+    /// In half of the unconstrained runs, picks a kind of trigger point to tailor the run to.
     fn draw_focus(&self, drawing: &DrawTable, seed: u64) -> Option<&'static Moment> {
         let rng = &mut stream(seed, "focus");
         let is_free = self.draws.triggers
@@ -157,8 +157,8 @@ impl Swarm {
             .then(|| &drawing.moments[draw_below(rng, drawing.moments.len() as u64) as usize])
     }
 
-    /// Draws who lies, if anybody is to and the system bears it.
-    fn draw_liars(
+    /// Chooses the Byzantine nodes, if the nemesis calls for them and the system tolerates any.
+    fn assign_traitors(
         &self,
         setup: &mut Setup,
         nemesis: &Nemesis,
@@ -173,16 +173,16 @@ impl Swarm {
             setup.options.nodes = setup.options.nodes.max(system.nodes_for_traitors(1).unwrap_or(0));
         }
         let (nodes, seed) = (setup.options.nodes, setup.options.seed);
-        let bears = (system.max_traitors)(nodes);
-        if nemesis.has_traitors() && bears == 0 {
+        let tolerated = (system.max_traitors)(nodes);
+        if nemesis.has_traitors() && tolerated == 0 {
             return Err(ConfigError(format!(
                 "{} with {nodes} nodes does not tolerate a Byzantine node",
                 setup.system
             )));
         }
-        let lies = asked || (nemesis.is_swarm() && chance_percent(&mut stream(seed, "liars"), 80));
-        if lies && setup.traitors.is_empty() {
-            setup.traitors = draw_traitors(bears, nodes, seed);
+        let wants_traitors = asked || (nemesis.is_swarm() && chance_percent(&mut stream(seed, "liars"), 80));
+        if wants_traitors && setup.traitors.is_empty() {
+            setup.traitors = draw_traitors(tolerated, nodes, seed);
             let rng = &mut stream(seed, "recycling");
             if chance_percent(rng, 25) {
                 let strategy = pick(rng, &[Lie::RepeatParts, Lie::ReuseParts]);
@@ -206,8 +206,8 @@ impl Swarm {
         };
         let mut rng = stream(seed, "swarm");
         let rng = &mut rng;
-        let looks = chance_percent(rng, 75);
-        let hint = self.hint.as_ref().filter(|_| looks);
+        let uses_hint = chance_percent(rng, 75);
+        let hint = self.hint.as_ref().filter(|_| uses_hint);
         let mut setup = self.base.clone();
         setup.options.seed = seed;
         setup.noise = None;
@@ -232,7 +232,7 @@ impl Swarm {
         if self.draws.nodes {
             setup.options.nodes = setup.options.nodes.max(nemesis.least_nodes());
         }
-        self.draw_liars(&mut setup, &nemesis, hint)?;
+        self.assign_traitors(&mut setup, &nemesis, hint)?;
         if self.draws.workload {
             draw_workload(&mut setup, drawing.workloads, rng);
         }
@@ -241,13 +241,13 @@ impl Swarm {
             None if self.draws.workload => draw_transactions(&mut setup, &mut stream(seed, "transactions")),
             None => {}
         }
-        // Elections and faults in quick succession, on machines fast enough for that.
-        let hurried = match moment {
+        // A hectic run has rapid elections and faults, and fast restarts.
+        let hectic_percent = match moment {
             Some(moment) if moment.hectic => 75,
             Some(_) => 20,
             None => 35,
         };
-        let hectic = chance_percent(rng, hurried);
+        let hectic = chance_percent(rng, hectic_percent);
         if let Some(hint) = &self.hint
             && !(hectic && self.draws.settings)
         {
@@ -266,9 +266,9 @@ impl Swarm {
             }
             draw_quorums(&mut setup, &self.base, &mut stream(seed, "quorums"));
         }
-        let checkers = |name: &str| can_check(&setup, name, hint.is_some());
-        if !checkers(&setup.workload.name)
-            && let Some(fit) = drawing.workloads.iter().find(|name| checkers(name))
+        let is_checkable = |name: &str| can_check(&setup, name, hint.is_some());
+        if !is_checkable(&setup.workload.name)
+            && let Some(fit) = drawing.workloads.iter().find(|name| is_checkable(name))
         {
             setup.workload.name = (*fit).to_owned();
         }
@@ -281,7 +281,7 @@ impl Swarm {
             setup.network_profile = draw_profile(rng);
             setup.network_profile.late_request_ppm = draw_late_requests(&mut stream(seed, "late-requests"));
             let packets = hint.is_some_and(|hint| hint.nemesis.contains("packets"));
-            // Where every message is answered, each copy would breed more.
+            // If every message gets a response, duplicates would multiply.
             if !answers_everything(&setup.system) {
                 draw_echoes(&mut setup.network_profile, packets, &mut stream(seed, "echoes"));
             }
@@ -293,7 +293,7 @@ impl Swarm {
         planning.unless_named.extend(AT_EVENTS);
         if self.draws.pace {
             setup.options.time_limit_ms = pick(rng, &[1_000, 2_000, 4_000, 6_000, 10_000]);
-            // Time for a few strikes.
+            // Leave time for a few triggers to fire.
             let rare = moment.and_then(|moment| moment.every_ms.iter().min());
             setup.options.time_limit_ms = setup.options.time_limit_ms.max(3 * rare.unwrap_or(&0));
             planning.time_limit_ms = setup.options.time_limit_ms;
@@ -329,7 +329,7 @@ impl Swarm {
         let hinted = wanted.map(|wanted| wanted.parse().and_then(|nemesis| draw(&nemesis)));
         setup.plan = match hinted {
             Some(Ok(hinted)) => hinted,
-            // So few nodes cannot have what the hint asks for.
+            // There is no hint, or the cluster is too small for its faults.
             Some(Err(_)) | None => draw(&nemesis).map_err(|error| ConfigError(error.to_string()))?,
         };
         setup.quorum_trial |= self.draws.trial && chance_percent(rng, 50);
@@ -363,7 +363,7 @@ impl Swarm {
             let times = slowness::draw(&mut stream(seed, "slowness"));
             let mut slow = setup.clone();
             slowness::slow_down(&mut slow, times);
-            // A system may set limits to its own times.
+            // The scaled durations may exceed the system's limits.
             if validate(&slow).is_ok() {
                 setup = slow;
             }
@@ -380,20 +380,20 @@ fn can_check(setup: &Setup, workload: &str, is_hinted: bool) -> bool {
 }
 
 fn draw_workload(setup: &mut Setup, workloads: &[&str], rng: &mut ChaCha8Rng) {
-    // Several systems may be of one type, and serve different ones of its workloads.
-    let served = registry::find_system(&setup.system).map_or(workloads, |system| system.workloads);
-    let served: Vec<&str> = workloads
+    // Systems that share a replica type may support different workloads.
+    let supported = registry::find_system(&setup.system).map_or(workloads, |system| system.workloads);
+    let supported: Vec<&str> = workloads
         .iter()
         .copied()
-        .filter(|name| served.contains(name))
+        .filter(|name| supported.contains(name))
         .collect();
-    setup.workload = WorkloadSpec::named(pick(rng, &served));
+    setup.workload = WorkloadSpec::named(pick(rng, &supported));
     if chance_percent(rng, 60) {
         setup.workload.keys = Some(pick(rng, &[1, 1, 2, 3, 5]));
     }
     setup.options.concurrency = pick(rng, &[3, 5, 8, 10, 15]);
     setup.options.rate = pick(rng, &[30.0, 60.0, 100.0, 200.0, 400.0]);
-    // To tolerate traitors all nodes talk to all, so an operation takes n times as many messages.
+    // Byzantine fault tolerance needs all-to-all messages, so an operation costs n times as many.
     if registry::find_system(&setup.system)
         .is_some_and(|system| (system.max_traitors)(setup.options.nodes) > 0)
     {
@@ -402,16 +402,16 @@ fn draw_workload(setup: &mut Setup, workloads: &[&str], rng: &mut ChaCha8Rng) {
     setup.options.request_timeout_ms = pick(rng, &[250, 500, 1_000]);
 }
 
-/// Now and then transactions take the place of what was drawn, where the system has them.
+/// Occasionally switches to a transactional workload, if the system supports one.
 fn draw_transactions(setup: &mut Setup, rng: &mut ChaCha8Rng) {
-    let served = registry::find_system(&setup.system).map_or(&[][..], |system| system.workloads);
-    let served: Vec<&str> = served
+    let supported = registry::find_system(&setup.system).map_or(&[][..], |system| system.workloads);
+    let supported: Vec<&str> = supported
         .iter()
         .copied()
         .filter(|name| TRANSACTIONS.contains(name))
         .collect();
-    if !served.is_empty() && chance_percent(rng, 15) {
-        setup.workload.name = pick(rng, &served).to_owned();
+    if !supported.is_empty() && chance_percent(rng, 15) {
+        setup.workload.name = pick(rng, &supported).to_owned();
         setup.workload.txn_length = pick(rng, &[None, None, Some(2), Some(8)]);
         setup.workload.reads = pick(rng, &[None, None, Some(20), Some(80)]);
     }

@@ -54,7 +54,7 @@ struct DelaySampler {
 }
 
 impl DelaySampler {
-    /// The delays at each replica: any node coordinates.
+    /// The delays at each replica, with random coordinators for the write and the read.
     fn replica_delays(&mut self) -> Vec<Delays> {
         let [writer, reader] = [(); 2].map(|()| draw_below(&mut self.rng, self.nodes) as usize);
         (0..self.replicas)
@@ -67,7 +67,7 @@ impl DelaySampler {
             .collect()
     }
 
-    /// From one node to another; what is lost is sent again.
+    /// The one-way delay between nodes, including retransmissions.
     fn link_delay(&mut self, itself: bool) -> u64 {
         if itself {
             return 0;
@@ -88,7 +88,7 @@ impl DelaySampler {
         fsync_us * MICROSECOND + heavy_tailed(&mut self.rng, fsync_jitter_us * MICROSECOND)
     }
 
-    /// From the coordinator's last word on the write to its client, and from the reading client to its coordinator.
+    /// The latency of the write's response plus that of the read's request.
     fn client_delay(&mut self) -> u64 {
         let ways = [(); 2].map(|()| {
             let rng = &mut self.rng;

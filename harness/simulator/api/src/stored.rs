@@ -16,7 +16,7 @@ use perjury_systems::observation::Observation;
 /// The file in a simulated run's folder that has everything that the run depends on.
 pub const PLAN: &str = "plan.json";
 
-/// Events before the breach of an invariant that are described in its story.
+/// The number of events before an invariant violation from which its counterexample is selected.
 const MAX_TRACE_EVENTS: u64 = 50_000;
 
 /// What each node observed, with the time.
@@ -52,7 +52,7 @@ pub(crate) fn convert(
     context: &mut RunContext<'_>,
 ) -> Result<(ExecutedTest, Comparison, Observations)> {
     let (events, wanted) = (context.events, run_options(&case));
-    // The history is judged with the budget that was asked for; failures are in what the test left behind.
+    // The engine rechecks the history with the requested budget, and finds system failures in `finished`.
     let ends_run =
         |violation: &&Violation| !matches!(violation, Violation::History(_) | Violation::System(_));
     let violation = outcome.violations.iter().find(ends_run).cloned();
@@ -62,7 +62,7 @@ pub(crate) fn convert(
         true => Comparison::Nothing,
         false => case.compare(&outcome).map_err(Error::usage)?,
     };
-    // The whole run comes to something else.
+    // A full replay would not match an interrupted run.
     case.expected = (!cut_short).then(|| ExpectedOutcome::of(&outcome));
     case.version = env!("CARGO_PKG_VERSION").to_owned();
     events.note(format_args!(
@@ -83,10 +83,10 @@ pub(crate) fn convert(
         steps: Vec::new(),
     });
     if let (Some(invariant_violation), Some(evidence)) = (invariant_violation, &mut evidence) {
-        // The breach ended the run before clients could see what comes of it. The same run again, without looking
-        // inside, shows that; and this time with what the nodes did before.
+        // The violation ended the run before clients could see its effects. Rerun without invariants to show them, with
+        // a transcript of the preceding events.
         let from = match invariant_violation.subject {
-            // A transaction that is found half done in the end may have begun at any time.
+            // A transaction that is incomplete at the end may have begun at any time.
             Some(_) => 0,
             None => outcome.events.saturating_sub(MAX_TRACE_EVENTS),
         };

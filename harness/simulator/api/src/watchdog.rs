@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 
 use perjury_systems::NodeId;
 
-/// The messages, records, syncs and trace events of one run.
+/// The limit on messages, records, syncs and trace events per run.
 const MAX_OUTPUTS: u64 = 5_000_000;
-/// By how much the process may grow during one run, and for each further run at the same time.
+/// The limit on memory growth during a run, and the extra allowance per concurrent run.
 const MAX_GROWTH_MIB: (u64, u64) = (2_048, 256);
 const POLL: Duration = Duration::from_millis(50);
 /// As for a main thread. Unoptimized futures are large.

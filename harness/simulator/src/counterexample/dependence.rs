@@ -113,7 +113,7 @@ impl<'a> Graph<'a> {
         }
     }
 
-    /// 1 for what occurs in one event, and nearly 0 for what occurs in all.
+    /// Inverse frequency: 1 for a single occurrence, and nearly 0 for one in every event.
     fn rarity(&self, occurrences: usize) -> f64 {
         let all = self.events.len() as f64 + 1.0;
         (all / occurrences as f64).ln() / all.ln()

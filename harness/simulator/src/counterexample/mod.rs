@@ -28,10 +28,10 @@ const MAIN_CAUSES: usize = 9;
 /// The number of faults, and of milestones, that a short counterexample has room for.
 const CONTEXT: usize = 8;
 
-/// The most steps that are told of one transaction.
+/// The maximum number of steps shown for one transaction.
 const MAX_TRANSACTION_STEPS: usize = 20;
 
-/// The most kinds of omitted lines that are counted apart.
+/// The maximum number of step kinds in the `omitted:` line.
 const MAX_KINDS: usize = 5;
 
 /// One line of a counterexample.
@@ -200,7 +200,7 @@ fn explain(lines: &[TranscriptLine], violation: &InvariantViolation) -> Vec<usiz
     causes
 }
 
-/// The first of the ranked lines, in the order of time.
+/// The top-ranked lines, in time order.
 fn main_causes(lines: &[TranscriptLine], ranked: &[usize]) -> Vec<Sentence> {
     let first: BTreeSet<usize> = ranked.iter().copied().take(MAIN_CAUSES).collect();
     first.iter().map(|index| Sentence::from(&lines[*index])).collect()
@@ -245,9 +245,9 @@ fn last_milestones(system: &str, lines: &[TranscriptLine]) -> Vec<usize> {
         .collect()
 }
 
-/// The steps of a transaction at all nodes, and the restarts that may have cost them one. Of too many the middle is left out.
+/// A transaction's steps on all nodes, and the restarts that may have lost one. A long list loses its middle.
 fn select_transaction(lines: &[TranscriptLine], transaction: &str) -> BTreeSet<usize> {
-    // The nodes that took a step of it since they last started.
+    // The nodes that took part in the transaction since they last started.
     let mut exposed = BTreeSet::new();
     let mut belongs = |line: &TranscriptLine| match line
         .narration

@@ -13,7 +13,7 @@ pub const MAX_LOOKBACK: usize = 100_000;
 /// The maximum number of a witness's operations whose responses are shown.
 const MAX_RESPONSES: usize = 3;
 
-/// A recorded step, and the place of its line.
+/// A recorded step and its line index.
 struct Candidate<'a> {
     place: usize,
     node: Node,
@@ -36,17 +36,17 @@ pub(super) fn explain_violation(lines: &[TranscriptLine], violation: &str) -> Ve
             Some(Candidate { place, node, step })
         });
     let steps: Vec<_> = newest_first.collect();
-    let (breaking, before) = steps.split_at(steps.partition_point(|one| one.place >= start));
-    let input = (lines[start].topic != Topic::Synced || breaking.is_empty()).then_some(start);
+    let (violating, before) = steps.split_at(steps.partition_point(|one| one.place >= start));
+    let input = (lines[start].topic != Topic::Synced || violating.is_empty()).then_some(start);
     // Many invariants are about two steps of one kind at one node.
-    let predecessor = breaking.first().and_then(|last| {
+    let predecessor = violating.first().and_then(|last| {
         before
             .iter()
             .find(|one| one.node == last.node && one.step.kind() == last.step.kind())
     });
     // Others are about a step that the node has forgotten, which the violation describes.
     let words = words_of(violation);
-    let kept: Vec<_> = breaking.iter().flat_map(|one| one.step.leaves()).collect();
+    let kept: Vec<_> = violating.iter().flat_map(|one| one.step.leaves()).collect();
     let described = before.iter().filter(|one| one.node == last.node).find(|one| {
         let leaves = one.step.leaves();
         let is_lost = |leaf: &(&str, &str)| {
@@ -57,16 +57,17 @@ pub(super) fn explain_violation(lines: &[TranscriptLine], violation: &str) -> Ve
             || (leaves.len() > 1 && leaves.iter().all(|(_, value)| words.contains(value)))
     });
     // The dependence graph has no edge for what a node should have known, or for the truth behind a false message.
-    let evidence = (breaking.iter().take(2))
+    let evidence = (violating.iter().take(2))
         .chain(predecessor)
         .chain(described)
-        .chain(missed_acknowledgement(breaking, before).into_iter().flatten())
-        .chain(likely_lies(breaking, before).into_iter().flatten());
+        .chain(missed_acknowledgement(violating, before).into_iter().flatten())
+        .chain(likely_lies(violating, before).into_iter().flatten());
     let chosen = evidence.map(|one| one.place).chain(input).collect();
     add_causes(lines, chosen, &[lines.len() - 1], violation)
 }
 
-/// The same for a violation in the client history, starting from the responses to the operations of its witness.
+/// Like `explain_violation`, for a violation in the client history. Starts from the responses to the witness's
+/// operations.
 pub(super) fn explain_witness(lines: &[TranscriptLine], witness: &Witness) -> Vec<usize> {
     let mut responses: Vec<usize> = Vec::new();
     for operation in &witness.operations {
@@ -111,37 +112,38 @@ fn add_causes(lines: &[TranscriptLine], chosen: Vec<usize>, seeds: &[usize], vio
     all
 }
 
-/// The last lie that the breaking node was told, and the last one whose falsified values the breaking steps name.
+/// The last falsified message sent to the violating node, and the last one whose false values appear in the violating
+/// steps.
 fn likely_lies<'a>(
-    breaking: &[Candidate<'_>],
+    violating: &[Candidate<'_>],
     before: &'a [Candidate<'a>],
 ) -> [Option<&'a Candidate<'a>>; 2] {
-    let values: Vec<_> = breaking.iter().flat_map(|one| one.step.leaves()).collect();
+    let values: Vec<_> = violating.iter().flat_map(|one| one.step.leaves()).collect();
     let last = |fits: &dyn Fn(MessageDifference<'_>) -> bool| {
         before
             .iter()
             .find(|one| MessageDifference::from_step(one.step).is_some_and(fits))
     };
     [
-        last(&|lie| breaking.iter().any(|one| one.node.to_string() == lie.receiver)),
+        last(&|lie| violating.iter().any(|one| one.node.to_string() == lie.receiver)),
         last(&|lie| lie.falsified.iter().any(|value| values.contains(value))),
     ]
 }
 
-/// If a read is the breach: its invocation, and the newest write that was acknowledged before.
+/// For a stale read: its invocation, and the newest write acknowledged before it.
 fn missed_acknowledgement<'a>(
-    breaking: &[Candidate<'_>],
+    violating: &[Candidate<'_>],
     before: &'a [Candidate<'a>],
 ) -> Option<Vec<&'a Candidate<'a>>> {
-    let mut reads = breaking.iter().filter(|one| one.step.kind() == "ReadServed");
+    let mut reads = violating.iter().filter(|one| one.step.kind() == "ReadServed");
     let invocation = |read: &Candidate<'_>, one: &Candidate<'_>| {
         one.node == read.node
             && one.step.kind() == "ReadInvoked"
             && one.step.field("id") == read.step.field("id")
     };
-    // A read that is served at once is invoked in the breaking event.
+    // A read that is served at once is invoked in the violating event.
     let (invoked, earlier) =
-        reads.find_map(|read| match breaking.iter().any(|one| invocation(read, one)) {
+        reads.find_map(|read| match violating.iter().any(|one| invocation(read, one)) {
             true => Some((None, before)),
             false => {
                 let place = before.iter().position(|one| invocation(read, one))?;
@@ -175,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_vote_is_shown_with_the_first_however_long_ago() {
+    fn double_vote_shows_the_distant_first_vote() {
         let campaigned = || Trace::Campaigned { term: 23 };
         let mut steps = vec![(3, voted(2, 1)), (5, campaigned()), (3, voted(23, 5))];
         steps.extend(vec![(4, voted(24, 2)); 30]);
@@ -184,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stale_read_is_told_with_the_acknowledgement_that_it_missed() {
+    fn stale_read_shows_the_missed_acknowledgement() {
         let id = RequestId(5);
         let steps = [
             (2, Trace::Acked { id, index: 1497 }),

@@ -9,7 +9,8 @@ use crate::world::{Topic, TranscriptLine};
 const MAX_DURABLE: usize = 6;
 const MAX_CRASHES: usize = 2;
 
-/// Ranks high the first record that each of the last crashes discarded. No event depends on a record that is missing.
+/// Promotes the first record lost in each recent crash. The dependence graph misses these, since no event depends on a
+/// lost record.
 pub(super) fn promote_discarded(lines: &[TranscriptLine], causes: &mut Vec<usize>) {
     let is_discarded = |index: usize| lines[index].topic == Topic::Discarded;
     let earlier = (1..causes.iter().copied().max().unwrap_or(0)).rev();

@@ -4,12 +4,12 @@ use std::fmt;
 
 use super::{Datum, labelled, spell_out};
 
-/// The most fields that the sentence of a lie names, of the true ones and of the false ones.
+/// The maximum number of fields printed per list.
 const MAX_FIELDS: usize = 3;
 
 type Fields<'a> = Vec<(&'a str, &'a str)>;
 
-/// The difference between a message that was sent and the one that the protocol wanted.
+/// The difference between a falsified message and the correct one.
 pub(crate) struct MessageDifference<'a> {
     pub(crate) receiver: &'a str,
     kind: &'a str,
@@ -19,7 +19,7 @@ pub(crate) struct MessageDifference<'a> {
 }
 
 impl<'a> MessageDifference<'a> {
-    /// The lie, if the step is a [`perjury_systems::traitor::FalseMessage`].
+    /// Returns `None` unless the step is a [`perjury_systems::traitor::FalseMessage`].
     pub(crate) fn from_step(step: &'a Datum) -> Option<Self> {
         let Datum::Record(_, fields) = step else {
             return None;

@@ -13,7 +13,7 @@ pub(crate) use lie::MessageDifference;
 /// The name of a type, a variant or a field; empty where there is none, as in a tuple.
 pub type Name = Cow<'static, str>;
 
-/// The most items of a list that are written out.
+/// The maximum number of list items printed.
 const MAX_LISTED_ITEMS: usize = 8;
 
 /// A step or a message, or a part of one.
@@ -106,12 +106,12 @@ impl fmt::Display for Datum {
     }
 }
 
-/// A step or a message in words.
+/// Formats a step or a message as text.
 pub(crate) fn in_words(value: &impl Serialize) -> String {
     Datum::new(value).to_string()
 }
 
-/// The name of the variant that a value is, without taking it apart; empty if it has no name.
+/// The name of a value's enum variant, or an empty string. Does not serialise its fields.
 pub(crate) fn variant_name(value: &impl Serialize) -> &'static str {
     serde_variant::to_variant_name(value).unwrap_or_default()
 }
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_told_without_the_syntax_of_a_program() {
+    fn values_are_printed_as_plain_text() {
         let node = NodeId(1);
         let voted = Trace::Voted {
             term: 3,
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_names_what_lies_within_its_fields() {
+    fn leaves_include_nested_fields() {
         let last = Position { term: 2, index: 7 };
         let step = Datum::new(&Trace::SnapshotTaken {
             last,
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lie_is_told_by_what_it_falsifies() {
+    fn falsified_message_shows_the_changed_fields() {
         let [said, instead_of] = [true, false].map(|granted| Message::VoteReply { term: 3, granted });
         assert_eq!(
             in_words(&FalseMessage {

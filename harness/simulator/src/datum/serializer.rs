@@ -9,12 +9,12 @@ use super::{Datum, Name};
 type Str = &'static str;
 type Result<T = Datum> = std::result::Result<T, Error>;
 
-/// Numbers from here on are hashes, which are shown in eight digits: no counter or time gets so far.
+/// No counter or time gets this large, so such numbers are printed as eight-digit hashes.
 const MIN_HASH: u64 = 1 << 53;
 
 #[derive(Default)]
 pub(super) struct ToDatum {
-    /// Hashes stay whole, since they are the halves of a longer one.
+    /// Disables folding, for the two halves of a digest.
     keeps_hashes: bool,
 }
 
@@ -23,7 +23,7 @@ fn fold_hash(hash: u64) -> Datum {
     Datum::Atom(format!("{:08x}", (hash ^ (hash >> 32)) as u32))
 }
 
-/// The parts of a value so far.
+/// Collects the fields of a compound value.
 pub(super) struct CompoundBuilder {
     name: Str,
     fields: Vec<(Name, Datum)>,
@@ -47,7 +47,7 @@ impl CompoundBuilder {
         Datum::Record(self.name.into(), self.fields)
     }
 
-    /// The name of a struct says no more than the field that holds it.
+    /// Drops the struct's name, which adds nothing to the name of the enclosing field.
     fn into_struct(self) -> Datum {
         match (self.name, &self.fields[..]) {
             ("Zxid" | "Ballot" | "Tag" | "Tx", [(_, major), (_, minor), ..]) => {

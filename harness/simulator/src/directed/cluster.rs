@@ -24,16 +24,16 @@ use crate::run::Violation;
 use crate::systems::Simulated;
 use crate::world::Invariants;
 
-/// The most messages until a cluster comes to rest.
+/// The maximum number of deliveries in `deliver_all`.
 const MAX_MESSAGES_UNTIL_REST: usize = 10_000;
 
-/// A healthy majority serves within so many rounds of everybody's timers.
+/// The number of timer rounds within which a healthy majority must be available.
 const MAX_ROUNDS: usize = 60;
 
-/// A node that serves answers a read within so many rounds.
+/// The maximum number of attempts of a final read, one per round.
 const MAX_FINAL_ROUNDS: usize = 10;
 
-/// Between two rounds of timers, so that requests, handovers and leases run out.
+/// The time between timer rounds, which lets requests, leadership transfers and leases expire.
 const ROUND: Duration = Duration::from_millis(200);
 
 struct DirectedNode<R: Replica> {
@@ -59,11 +59,11 @@ struct PendingRequest {
     process: u64,
 }
 
-/// The cluster, and what its clients saw.
+/// The cluster and its client history.
 pub(super) struct DirectedCluster<R: Simulated> {
     cluster: Cluster,
     machines: BTreeMap<NodeId, DirectedNode<R>>,
-    /// On the way, oldest first.
+    /// Messages in flight, oldest first.
     net: Vec<Packet<R>>,
     held: Vec<Packet<R>>,
     watch: Box<dyn Invariants<R>>,
@@ -79,7 +79,7 @@ pub(super) struct DirectedCluster<R: Simulated> {
 }
 
 impl<R: Simulated> DirectedCluster<R> {
-    /// All nodes run. `cluster` has passed [`Replica::validate`].
+    /// Starts all nodes. `cluster` must have passed [`Replica::validate`].
     pub(super) fn new(cluster: Cluster) -> Self {
         let machine = || DirectedNode {
             driver: None,
@@ -89,7 +89,7 @@ impl<R: Simulated> DirectedCluster<R> {
             prompt: true,
             counts: MutantCounts::default(),
         };
-        let mut stage = DirectedCluster {
+        let mut directed = DirectedCluster {
             machines: cluster.nodes.iter().map(|node| (*node, machine())).collect(),
             watch: R::invariants(&cluster),
             cluster,
@@ -105,16 +105,16 @@ impl<R: Simulated> DirectedCluster<R> {
             keys: Vec::new(),
             story: Vec::new(),
         };
-        for node in stage.cluster.nodes.clone() {
-            stage.start(node);
+        for node in directed.cluster.nodes.clone() {
+            directed.start(node);
         }
-        stage
+        directed
     }
 
-    /// Takes a step.
+    /// Executes a directive.
     ///
     /// # Errors
-    /// Why it cannot be taken.
+    /// If the directive is invalid for this system, or its expectation is not met.
     pub(super) fn take_step(&mut self, step: &Directive) -> Result<(), String> {
         match step {
             Directive::Timer(node, name) => {
@@ -177,9 +177,9 @@ impl<R: Simulated> DirectedCluster<R> {
             Directive::ExpectLeader(node) => {
                 if !self.leads(*node) {
                     let last = self.story.len().saturating_sub(12);
-                    let told = self.story[last..].join("\n  ");
+                    let recent_steps = self.story[last..].join("\n  ");
                     return Err(format!(
-                        "{node} is not the leader; the preceding steps were:\n  {told}"
+                        "{node} is not the leader; the preceding steps were:\n  {recent_steps}"
                     ));
                 }
             }
@@ -193,8 +193,7 @@ impl<R: Simulated> DirectedCluster<R> {
         Ok(())
     }
 
-    /// Everything is well from now on: every node runs, everything arrives, somebody is elected, every key is read at
-    /// every node.
+    /// Restarts all nodes, delivers all messages, waits until a write succeeds, and reads every key at every node.
     pub(super) fn heal(&mut self) {
         let nodes = self.cluster.nodes.clone();
         let held = std::mem::take(&mut self.held);
@@ -211,13 +210,13 @@ impl<R: Simulated> DirectedCluster<R> {
         }
         for key in self.keys.clone() {
             for node in &nodes {
-                self.read_in_the_end(*node, &key, &nodes);
+                self.final_read(*node, &key, &nodes);
             }
         }
     }
 
-    /// Reads a key at a node, again and again until it is answered; in vain where the node does not serve.
-    fn read_in_the_end(&mut self, node: NodeId, key: &str, nodes: &[NodeId]) {
+    /// Retries a read until it succeeds or the rounds run out.
+    fn final_read(&mut self, node: NodeId, key: &str, nodes: &[NodeId]) {
         for _ in 0..MAX_FINAL_ROUNDS {
             let Ok(id) = self.call(node, Function::Read, key, Value::Nil) else {
                 return;
@@ -230,7 +229,7 @@ impl<R: Simulated> DirectedCluster<R> {
         }
     }
 
-    /// What clients saw, what became of the mistake, what happened in words, what was seen to be broken.
+    /// Returns the history, the mutant's counters, the trace, and the invariant and liveness violations.
     pub(super) fn finish(
         mut self,
     ) -> Result<(History, MutantCounts, Vec<String>, Vec<Violation>), ConfigError> {
@@ -272,7 +271,7 @@ impl<R: Simulated> DirectedCluster<R> {
         driver.is_some_and(|driver| driver.replica().status().role == Role::Leader)
     }
 
-    /// Whether clients turn to this node.
+    /// Whether clients send their requests to this node.
     fn may_serve(&self, node: NodeId) -> bool {
         R::LEADERLESS || self.leads(node)
     }
@@ -385,7 +384,7 @@ impl<R: Simulated> DirectedCluster<R> {
         }
     }
 
-    /// Takes messages off the net, the oldest first.
+    /// Removes and returns a link's messages in flight, oldest first.
     fn take_messages(&mut self, from: NodeId, to: NodeId, count: Option<usize>) -> Vec<Packet<R>> {
         let mut left = count.unwrap_or(usize::MAX);
         let (taken, rest) = std::mem::take(&mut self.net).into_iter().partition(|packet| {
@@ -414,7 +413,7 @@ impl<R: Simulated> DirectedCluster<R> {
         }
     }
 
-    /// Delivers among these nodes until nothing is on the way between them; the rest is lost.
+    /// Delivers messages among these nodes until none are left. Drops all others.
     fn deliver_all(&mut self, nodes: &[NodeId]) {
         for _ in 0..MAX_MESSAGES_UNTIL_REST {
             self.net
@@ -427,7 +426,7 @@ impl<R: Simulated> DirectedCluster<R> {
         }
     }
 
-    /// Time passes at everybody, and everybody's timers that are due run out.
+    /// Advances time by one round and fires these nodes' due timers.
     fn run_round(&mut self, nodes: &[NodeId]) {
         self.now += ROUND;
         for node in nodes {
@@ -436,7 +435,7 @@ impl<R: Simulated> DirectedCluster<R> {
         }
     }
 
-    /// Whether these nodes, of which everybody is healthy, carry out a write.
+    /// Whether these healthy nodes complete a write within `MAX_ROUNDS`.
     fn can_serve(&mut self, nodes: &[NodeId]) -> Result<bool, String> {
         for _ in 0..MAX_ROUNDS {
             if let Some(leader) = nodes.iter().copied().find(|node| self.may_serve(*node)) {
@@ -565,7 +564,7 @@ impl<R: Simulated> DirectedCluster<R> {
 }
 
 impl<R: Replica> DirectedNode<R> {
-    /// The process ends.
+    /// Stops the process and keeps its mutant counters.
     fn stop(&mut self) {
         if let Some(driver) = self.driver.take() {
             let counts = driver.replica().mutant_counts();
@@ -583,7 +582,7 @@ fn make_durable<R: Replica>(durable: &mut Durable<R::Record>, lsn: Lsn, what: Lo
     }
 }
 
-/// A message in one line that is not too long.
+/// A message's `Debug` output, or only its name if that is too long.
 fn describe_message(message: &(impl Debug + serde::Serialize)) -> String {
     const LONGEST: usize = 200;
     let text = format!("{message:?}");

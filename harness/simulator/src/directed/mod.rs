@@ -53,21 +53,21 @@ pub struct Schedule {
 /// One step. Nodes are named n1, n2, ….
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Directive {
-    /// A timer runs out: `timer n1 election`.
+    /// Fires a timer: `timer n1 election`.
     Timer(NodeId, String),
-    /// Everything on the way is lost, the node campaigns, the others are asked and answer once, and what else was sent
-    /// is lost, a new leader's first messages included: `elect n1 n2 n3`.
+    /// The node campaigns, with one round trip to each listed voter. All other messages are dropped, including earlier
+    /// ones and the new leader's first: `elect n1 n2 n3`.
     Elect(NodeId, Vec<NodeId>),
-    /// The heartbeat's timer runs out, and what follows from it among these nodes comes to rest; what is sent to
-    /// others is lost: `beat n1 n2 n3`.
+    /// Fires the heartbeat timer and delivers all resulting messages among these nodes. Messages to others are dropped:
+    /// `beat n1 n2 n3`.
     Beat(NodeId, Vec<NodeId>),
-    /// Messages are delivered, the oldest first, all or so many: `deliver n1 n2 1`.
+    /// Delivers all of a link's messages, or the oldest N: `deliver n1 n2 1`.
     Deliver(NodeId, NodeId, Option<usize>),
     /// Messages are set aside: `hold n1 n2`.
     Hold(NodeId, NodeId),
     /// Messages that were set aside are delivered: `release n1 n2`.
     Release(NodeId, NodeId),
-    /// Messages are lost: `lose n1 n2`, or everything on the way: `lose`.
+    /// Drops a link's messages (`lose n1 n2`) or all messages in flight (`lose`).
     Lose(Option<(NodeId, NodeId)>),
     /// A client writes: `write n1 x 7`.
     Write(NodeId, String, i64),
@@ -77,21 +77,21 @@ enum Directive {
     Join(NodeId, NodeId),
     /// An operator removes a node: `leave n1 n3`.
     Leave(NodeId, NodeId),
-    /// An operator puts a node in another's place: `replace n1 n3 n4`.
+    /// An operator replaces one node with another: `replace n1 n3 n4`.
     Replace(NodeId, NodeId, NodeId),
-    /// The process ends; so many of the writes that were not durable survive: `kill n1 2`.
+    /// Kills a node, keeping its first N unsynced writes: `kill n1 2`.
     Kill(NodeId, usize),
     /// The process starts: `start n1`.
     Start(NodeId),
-    /// The process ends and the disk is emptied: `wipe n1`.
+    /// Kills a node and wipes its disk: `wipe n1`.
     Wipe(NodeId),
-    /// Nothing becomes durable by itself from now on: `hold-disk n1`.
+    /// Turns off automatic fsyncs: `hold-disk n1`.
     HoldDisk(NodeId),
-    /// Everything written is durable: `sync n1`.
+    /// Makes all writes durable: `sync n1`.
     Sync(NodeId),
-    /// The schedule makes sense only if the node leads now: `expect n1 leads`.
+    /// Fails with an error unless the node is the leader: `expect n1 leads`.
     ExpectLeader(NodeId),
-    /// Healthy and connected, these nodes are a majority, and have to serve: `serve n2 n3`.
+    /// Requires this healthy, connected majority to be available: `serve n2 n3`.
     Serve(Vec<NodeId>),
     /// Steps that are repeated: `repeat 3`, …, `end`.
     Repeat(usize, Vec<(usize, Directive)>),
@@ -153,7 +153,6 @@ pub fn find_bundled(name: &str) -> Result<Schedule, ScheduleError> {
 }
 
 impl Schedule {
-    /// The cluster that it is for.
     fn cluster(&self, mutant: Option<&str>) -> Cluster {
         let short = mutant.map(|name| name.split_once('/').map_or(name, |(_, short)| short).to_owned());
         Cluster {
@@ -178,38 +177,38 @@ impl Schedule {
 fn play<R: Simulated>(schedule: &Schedule, mutant: Option<&str>) -> Result<ScheduleOutcome, ConfigError> {
     let cluster = schedule.cluster(mutant);
     R::validate(&cluster)?;
-    let mut stage = DirectedCluster::<R>::new(cluster);
-    apply_directive(&mut stage, &schedule.steps)?;
-    stage.heal();
+    let mut directed = DirectedCluster::<R>::new(cluster);
+    apply_directive(&mut directed, &schedule.steps)?;
+    directed.heal();
     let workload = perjury_workloads::build("register", &perjury_workloads::Options::default())
         .map_err(|error| ConfigError(error.to_string()))?;
-    let (history, mutant, told, watched) = stage.finish()?;
+    let (history, mutant, trace, other_violations) = directed.finish()?;
     let mut violations: Vec<Violation> = workload
         .findings(&history, &checker_options())
         .into_iter()
         .filter(|finding| finding.verdict == Verdict::Invalid)
         .map(Violation::History)
         .collect();
-    violations.extend(watched);
+    violations.extend(other_violations);
     Ok(ScheduleOutcome {
         violations,
         mutant,
-        story: told,
+        story: trace,
     })
 }
 
 fn apply_directive<R: Simulated>(
-    stage: &mut DirectedCluster<R>,
+    directed: &mut DirectedCluster<R>,
     steps: &[(usize, Directive)],
 ) -> Result<(), ConfigError> {
     for (line, step) in steps {
         match step {
             Directive::Repeat(times, steps) => {
                 for _ in 0..*times {
-                    apply_directive(stage, steps)?;
+                    apply_directive(directed, steps)?;
                 }
             }
-            step => stage
+            step => directed
                 .take_step(step)
                 .map_err(|problem| ConfigError(format!("line {line}: {problem}")))?,
         }
@@ -222,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_schedule_convicts_what_it_says_and_leaves_the_correct_system_alone() {
+    fn schedules_detect_their_mutants_and_pass_without_them() {
         for (name, text) in SCHEDULES {
             let schedule: Schedule = text.parse().expect("a schedule");
             let correct = schedule.play(None).expect("it can be played");
@@ -236,7 +235,7 @@ mod tests {
                 );
                 assert!(played.mutant.differed > 0, "{name} {mutant}");
                 let seen = played.violations.iter().any(Violation::is_black_box);
-                // Clients of a cluster that stands still see nothing that is wrong.
+                // A stalled cluster leaves no anomaly in the history.
                 let stalls = mutant == "raft/learner-refuses-vote";
                 assert!(
                     seen || stalls || schedule.system != "raft",
@@ -248,8 +247,8 @@ mod tests {
     }
 
     #[test]
-    fn the_hard_schedules_of_the_literature_are_there() {
-        let convicted: Vec<String> = SCHEDULES
+    fn schedules_cover_the_known_bugs_from_the_literature() {
+        let detected: Vec<String> = SCHEDULES
             .iter()
             .flat_map(|(_, text)| text.parse::<Schedule>().expect("a schedule").convicts)
             .collect();
@@ -264,7 +263,7 @@ mod tests {
             "basic-paxos/learner-counts-across-ballots",
             "paxos/accepted-replies-not-matched-to-ballot",
         ] {
-            assert!(convicted.iter().any(|one| one == mutant), "{mutant}");
+            assert!(detected.iter().any(|one| one == mutant), "{mutant}");
         }
         let control = find_bundled("late-winner").expect("it is there");
         assert_eq!(control.convicts, Vec::<String>::new());

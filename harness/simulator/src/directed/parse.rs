@@ -8,7 +8,6 @@ use perjury_systems::replica::NodeId;
 
 use super::{Directive, Schedule};
 
-/// The most nodes of a schedule.
 const MAX_NODES: u16 = 15;
 
 /// A parse error in a schedule, with the line number and the expected syntax.
@@ -23,7 +22,7 @@ impl fmt::Display for ScheduleError {
 
 impl std::error::Error for ScheduleError {}
 
-/// A repetition that has not ended.
+/// A `repeat` whose `end` has not been parsed yet.
 struct OpenRepetition {
     line: usize,
     times: usize,
@@ -43,7 +42,6 @@ impl FromStr for Schedule {
             convicts: Vec::new(),
             steps: Vec::new(),
         };
-        // The repetitions that have not ended.
         let mut open: Vec<OpenRepetition> = Vec::new();
         for (line, text) in (1..).zip(text.lines()) {
             let wrong = |problem: String| ScheduleError(format!("line {line}: {problem}"));
@@ -103,7 +101,7 @@ impl FromStr for Schedule {
     }
 }
 
-/// Takes a line that describes the cluster. Says whether it was one.
+/// Parses a header line. Returns false for any other line.
 fn parse_header(schedule: &mut Schedule, verb: &str, rest: &[&str]) -> Result<bool, String> {
     match (verb, rest) {
         ("system", [name]) => schedule.system = (*name).to_owned(),
@@ -189,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_line_is_named_with_what_would_be_right() {
+    fn parse_errors_give_the_line_and_the_expected_syntax() {
         for (text, problem) in [
             ("", "the schedule has no steps"),
             ("elect n1 n2", "line 1: `nodes N` must come before the first step"),

@@ -14,34 +14,33 @@ use super::faults::plural;
 use super::{ADMIN_TICKETS, Alarm, Environment};
 use crate::world::{MILLISECOND, draw_below, draw_exponential};
 
-/// A change that was not carried out by then is given up.
+/// The timeout of a membership change, including its retries.
 const CHANGE_TIMEOUT: u64 = 5_000 * MILLISECOND;
 
-/// Between two attempts.
 const RETRY_PAUSE: u64 = 100 * MILLISECOND;
 
-/// How often it is looked whether all members are there, once everything is healed.
+/// The interval between checks for missing members after the heal.
 const REPAIR_INTERVAL: u64 = 500 * MILLISECOND;
 
-/// An attempt that is not answered by then is made again.
+/// The time after which an unanswered attempt is retried.
 const ATTEMPT_TIMEOUT: u64 = 2_500 * MILLISECOND;
 
 /// The percentage of joins that replace another node.
 const REPLACE_PERCENT: u64 = 35;
 
-/// The percentage of leavers that go on receiving the log.
+/// The percentage of removed nodes that become learners.
 const LEARN_PERCENT: u64 = 40;
 
 /// The percentage of requests that go to any claimed leader.
 const ANY_CLAIMANT_PERCENT: u64 = 30;
 
-/// One change of one node.
+/// The addition or removal of one node.
 #[derive(Clone, Copy, Debug)]
 struct MembershipChange {
     fault: u32,
     node: Node,
     joins: bool,
-    /// Whose place it takes.
+    /// The voter that the joining node replaces.
     replaces: Option<Node>,
 }
 
@@ -50,7 +49,7 @@ struct MembershipChange {
 pub(super) struct PendingChanges {
     next: u64,
     changes: BTreeMap<u64, MembershipChange>,
-    /// Whom to ask next when nobody claims to lead.
+    /// The round-robin target while there is no leader.
     next_to_ask: u16,
 }
 
@@ -63,14 +62,14 @@ impl<R: Replica> Environment<R> {
         self.begin_change(fault, true);
     }
 
-    /// One node after the other.
+    /// Adds or removes the fault's nodes, one at a time.
     fn begin_change(&mut self, fault: u32, joins: bool) {
         self.admins.changes.retain(|_, change| change.fault != fault);
         if joins
             && let Some(active) = self.active.get_mut(&fault)
             && let ResolvedFault::Leave { nodes } = &active.fault
         {
-            // A change that was given up may have been carried out all the same, so every node joins again.
+            // A removal that timed out may still have taken effect, so every node rejoins.
             let missing: Vec<Node> = nodes
                 .iter()
                 .filter(|node| !active.outside.contains(node))
@@ -153,7 +152,7 @@ impl<R: Replica> Environment<R> {
         }
     }
 
-    /// Makes an attempt, under a number of its own so that a late answer to an earlier one is not mistaken for its.
+    /// Sends an attempt with a fresh ticket, so that late responses to earlier attempts are ignored.
     pub(super) fn attempt_change(&mut self, ticket: u64) {
         let Some(change) = self.admins.changes.remove(&ticket) else {
             return;
@@ -193,7 +192,7 @@ impl<R: Replica> Environment<R> {
         );
     }
 
-    /// Now and then those who left go on to receive the log.
+    /// Turns a random subset of the removed nodes into learners.
     fn make_learners(&mut self, fault: u32) {
         let left = self
             .active
@@ -207,13 +206,13 @@ impl<R: Replica> Environment<R> {
             if draw_below(&mut self.rng, 100) < LEARN_PERCENT {
                 let request = Request::new(None, Command::Reconfigure(Reconfigure::Learn(NodeId(node.0))));
                 let at = self.world.now() + self.client_latency();
-                // Nobody waits for the answer.
+                // The response is ignored.
                 self.ask_as_operator(at, leader, ADMIN_TICKETS, request);
             }
         }
     }
 
-    /// A voter whose place a node takes when it joins again, once in a while.
+    /// Occasionally chooses a voter for a rejoining node to replace.
     fn whom_to_replace(&mut self, fault: u32, node: Node) -> Option<Node> {
         let replaced_before = self.active.get(&fault).is_none_or(|active| active.replaced);
         if replaced_before || draw_below(&mut self.rng, 100) >= REPLACE_PERCENT {
@@ -232,14 +231,14 @@ impl<R: Replica> Environment<R> {
         let other = others[draw_below(&mut self.rng, others.len() as u64) as usize];
         if let Some(active) = self.active.get_mut(&fault) {
             active.replaced = true;
-            // It joins later, whatever is heard of the change: that may be carried out unheard.
+            // It rejoins regardless of the response, since an unacknowledged change may still take effect.
             active.outside.push_back(other);
         }
         Some(other)
     }
 
-    /// Once everything is healed, members that are missing are asked back until all are there: a change that nobody
-    /// heard of any more, or that a deposed leader confirmed, may have been carried out, or undone, in the end.
+    /// After the heal, keeps re-adding missing members. A change that timed out may still take effect, and one that a
+    /// deposed leader confirmed may be rolled back.
     pub(super) fn repair_members(&mut self) {
         if self.phase > Phase::Recover {
             return;
@@ -248,21 +247,20 @@ impl<R: Replica> Environment<R> {
             self.world.now() + self.network_profile.scale_time(REPAIR_INTERVAL),
             Alarm::Repair,
         );
-        let Some((spokesman, voters)) = self.find_spokesman() else {
+        let Some((contact, voters)) = self.find_best_informed_node() else {
             return;
         };
         let missing = self.members.iter().find(|member| !voters.contains(member));
         if let Some(missing) = missing {
             let request = Request::new(None, Command::Reconfigure(Reconfigure::Join(*missing)));
             let at = self.world.now() + self.client_latency();
-            // Nobody waits for the answer.
-            self.ask_as_operator(at, spokesman, ADMIN_TICKETS, request);
+            // The response is ignored.
+            self.ask_as_operator(at, contact, ADMIN_TICKETS, request);
         }
     }
 
-    /// Who knows the voters best, and whom it takes for them: the leader, or, where nobody ever leads, the node with the
-    /// newest configuration.
-    fn find_spokesman(&self) -> Option<(Node, Vec<NodeId>)> {
+    /// The leader and its voters. In a leaderless system, uses the node with the newest configuration.
+    fn find_best_informed_node(&self) -> Option<(Node, Vec<NodeId>)> {
         let status = |node: Node| Some((node, self.world.replica(node)?.status()));
         let (node, status) = if R::LEADERLESS {
             self.world
@@ -275,7 +273,7 @@ impl<R: Replica> Environment<R> {
         Some((node, status.voters))
     }
 
-    /// An operator hands leadership over.
+    /// Requests a leadership transfer and schedules the next one.
     pub(super) fn transfer(&mut self) {
         let every = u64::from(self.network_profile.transfer_every_ms) * MILLISECOND;
         if every == 0 || self.phase > Phase::Main {
@@ -295,7 +293,7 @@ impl<R: Replica> Environment<R> {
             },
         );
         let at = self.world.now() + self.client_latency();
-        // Nobody waits for the answer.
+        // The response is ignored.
         self.ask_as_operator(at, leader, ADMIN_TICKETS, request);
     }
 
@@ -306,8 +304,7 @@ impl<R: Replica> Environment<R> {
         let leader = response.as_ref().map(|response| Node(response.node.0));
         let done = match response.map(|response| response.result) {
             Some(Ok(_)) => true,
-            // An attempt whose answer was lost may have been carried out. (Where a node took another's place, that
-            // one joins as well, whether it had left or not.)
+            // An earlier attempt whose response was lost may have taken effect. A replaced node rejoins either way.
             Some(Err(Failure::Invalid { .. })) => leader.is_some_and(|leader| {
                 self.world.replica(leader).is_some_and(|replica| {
                     replica.status().voters.contains(&NodeId(change.node.0)) == change.joins

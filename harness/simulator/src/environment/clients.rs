@@ -25,14 +25,13 @@ struct PendingRequest {
 #[derive(Debug)]
 pub(super) struct Clients {
     first_probe: usize,
-    /// How many requests each one made.
+    /// The number of requests per client.
     attempts: Vec<u64>,
-    /// How far in the system's order each one has seen it.
+    /// The highest log position that each client has seen.
     seen: Vec<u64>,
-    /// Whether a client reads what it changes before it is told that it is changed: a system that reads its own state has
-    /// to keep the order of a session.
+    /// Whether clients pipeline a read behind each write. This tests session order in systems with local reads.
     pipelines: bool,
-    /// How many replicas are to store and to answer, if requests say so.
+    /// The per-request write and read quorums, if any.
     quorums: Option<(u16, u16)>,
     failing_txn_percent: u64,
     open: FxHashMap<u64, PendingRequest>,
@@ -116,7 +115,7 @@ impl<R: Replica> Environment<R> {
                 if let Some(asked) = &mut self.operator_requests
                     && client >= self.clients.first_probe
                 {
-                    // A probe; in a scripted run nobody probes.
+                    // Scripted runs have no probes, so this one is recorded as an operator request.
                     asked.push((arrives, node, request.command.clone()));
                 }
                 if let Some(delay) = self.late_by(trip, timeout_ms * MILLISECOND) {

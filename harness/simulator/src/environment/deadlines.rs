@@ -2,20 +2,19 @@
 
 use std::collections::VecDeque;
 
-/// The attempts that were begun, by when their clients have waited long enough. One alarm of the world stands for all
-/// of them: most attempts are answered, and cost it nothing.
+/// The deadlines of attempts. They share one alarm, so attempts that complete in time cost no event.
 #[derive(Debug, Default)]
 pub(super) struct Deadlines {
-    /// When, and which attempt; in this order.
+    /// Deadlines and attempt IDs, sorted by deadline.
     waits: VecDeque<(u64, u64)>,
     alarm: Option<u64>,
 }
 
 impl Deadlines {
-    /// A client waits until `at`. Says for when an alarm is to be planned, if it is.
+    /// Adds a deadline. Returns the time of a new alarm, if one is needed.
     pub(super) fn wait(&mut self, at: u64, attempt: u64) -> Option<u64> {
-        let place = self.waits.partition_point(|(earlier, _)| *earlier <= at);
-        self.waits.insert(place, (at, attempt));
+        let index = self.waits.partition_point(|(earlier, _)| *earlier <= at);
+        self.waits.insert(index, (at, attempt));
         self.alarm_for(at)
     }
 
@@ -27,8 +26,7 @@ impl Deadlines {
         self.alarm
     }
 
-    /// An alarm came: the next attempt that is still open and has been waited for long enough; or, if there is none,
-    /// for when the next alarm is to be planned.
+    /// Returns the next open attempt that has timed out, or else the time of a new alarm, if one is needed.
     pub(super) fn on_alarm(&mut self, now: u64, is_open: impl Fn(u64) -> bool) -> Result<u64, Option<u64>> {
         if self.alarm.is_some_and(|planned| planned <= now) {
             self.alarm = None;
@@ -52,18 +50,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_still_open_runs_out_and_one_alarm_stands_for_all() {
-        let mut patience = Deadlines::default();
-        assert_eq!(patience.wait(100, 1), Some(100));
-        assert_eq!(patience.wait(130, 2), None);
-        assert_eq!(patience.wait(120, 3), None);
-        assert_eq!(patience.wait(160, 4), None);
+    fn only_open_attempts_time_out_and_share_one_alarm() {
+        let mut deadlines = Deadlines::default();
+        assert_eq!(deadlines.wait(100, 1), Some(100));
+        assert_eq!(deadlines.wait(130, 2), None);
+        assert_eq!(deadlines.wait(120, 3), None);
+        assert_eq!(deadlines.wait(160, 4), None);
         let open = |attempt| attempt != 1 && attempt != 4;
-        assert_eq!(patience.on_alarm(100, open), Err(Some(120)));
-        assert_eq!(patience.on_alarm(130, open), Ok(3));
-        assert_eq!(patience.on_alarm(130, open), Ok(2));
-        assert_eq!(patience.on_alarm(130, open), Err(None));
-        assert_eq!(patience.wait(150, 5), Some(150));
-        assert_eq!(patience.wait(140, 6), Some(140), "it would be too late");
+        assert_eq!(deadlines.on_alarm(100, open), Err(Some(120)));
+        assert_eq!(deadlines.on_alarm(130, open), Ok(3));
+        assert_eq!(deadlines.on_alarm(130, open), Ok(2));
+        assert_eq!(deadlines.on_alarm(130, open), Err(None));
+        assert_eq!(deadlines.wait(150, 5), Some(150));
+        assert_eq!(deadlines.wait(140, 6), Some(140), "the alarm at 150 is too late");
     }
 }

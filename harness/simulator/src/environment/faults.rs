@@ -10,33 +10,33 @@ use perjury_systems::replica::Replica;
 use super::{Alarm, Environment};
 use crate::world::{CrashSurvival, MILLISECOND, draw_below};
 
-/// How long a disk stands still before its node is killed, at least and at most.
+/// The range of the disk stall that precedes a kill.
 const STALL: (u64, u64) = (200 * MILLISECOND, 600 * MILLISECOND);
 
-/// How often it is looked whether there is something to lose by now.
+/// The interval between checks for unsynced writes.
 const POLL_INTERVAL: u64 = 50 * MILLISECOND;
 
-/// A node that is to be killed in the middle of a step is killed after this long even if it does nothing.
+/// A mid-step kill happens after this time even if the node takes no step.
 const KILL_DEADLINE: u64 = 30 * MILLISECOND;
 
-/// A fault in force.
+/// A fault that is not yet healed.
 #[derive(Debug)]
 pub(super) struct ActiveFault {
     pub(super) fault: ResolvedFault,
-    /// For kills: nodes still to be killed, with when at the latest.
+    /// For kills: the nodes still to be killed, with their deadlines.
     pub(super) pending: BTreeMap<Node, u64>,
     /// For kills: nodes to be started again.
     pub(super) down: BTreeSet<Node>,
     pub(super) lost: u64,
     pub(super) reported: bool,
     pub(super) healing: bool,
-    /// For faults of membership: who really left.
+    /// For membership faults: the nodes whose removal was confirmed.
     pub(super) left: BTreeSet<Node>,
-    /// For faults of membership: who is still to join again.
+    /// For membership faults: the nodes that have yet to rejoin.
     pub(super) outside: VecDeque<Node>,
-    /// For faults of membership: somebody was given another's place.
+    /// For membership faults: whether a join has replaced a voter.
     pub(super) replaced: bool,
-    /// Nodes on which something was hit, and how hard.
+    /// The number of affected processes, logs or fsyncs.
     pub(super) hits: u64,
 }
 
@@ -60,7 +60,7 @@ impl ActiveFault {
 impl<R: Replica> Environment<R> {
     pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault) {
         let mut active = ActiveFault::new(fault.clone());
-        let mut told = Some(FaultEffect::default());
+        let mut immediate_effect = Some(FaultEffect::default());
         match fault {
             ResolvedFault::Cut { links } => {
                 for link in links {
@@ -76,7 +76,7 @@ impl<R: Replica> Environment<R> {
                 for node in nodes {
                     active.hits += u64::from(self.world.pause(node));
                 }
-                told = Some(FaultEffect::new(
+                immediate_effect = Some(FaultEffect::new(
                     active.hits > 0,
                     format!("paused {}", plural(active.hits, "process")),
                 ));
@@ -92,23 +92,23 @@ impl<R: Replica> Environment<R> {
                     match defect {
                         DiskFault::Slow { fsync_ms } => self.world.slow_disk(node, fsync_ms * MILLISECOND),
                         DiskFault::Full => self.world.fill_disk(node, true),
-                        DiskFault::FlippedBit => active.hits += u64::from(self.world.rot_disk(node)),
+                        DiskFault::FlippedBit => active.hits += u64::from(self.world.corrupt_disk(node)),
                     }
                 }
             }
             ResolvedFault::Kill { nodes, crash } => {
-                told = None;
+                immediate_effect = None;
                 self.begin_kill(id, &nodes, crash, &mut active);
             }
-            ResolvedFault::Leave { .. } => told = None,
+            ResolvedFault::Leave { .. } => immediate_effect = None,
             ResolvedFault::External { .. } => {
                 return self.report_injected(id, Err(NEEDS_SYSTEM_FILE.to_owned()));
             }
         }
         let leaves = matches!(active.fault, ResolvedFault::Leave { .. });
-        active.reported = told.is_some();
+        active.reported = immediate_effect.is_some();
         self.active.insert(id, active);
-        if let Some(effect) = told {
+        if let Some(effect) = immediate_effect {
             self.report_injected(id, Ok(effect));
         } else if leaves {
             self.begin_leave(id);
@@ -130,7 +130,7 @@ impl<R: Replica> Environment<R> {
                     active.hits += 1;
                 }
                 Crash::Kill => {
-                    self.world.doom_node(node);
+                    self.world.kill_during_next_step(node);
                     let at = now + self.network_profile.scale_time(KILL_DEADLINE);
                     active.pending.insert(node, at);
                     self.world.set_alarm(at, Alarm::Crash { fault: id, node });
@@ -151,7 +151,7 @@ impl<R: Replica> Environment<R> {
         }
     }
 
-    /// A node that is to be killed may be killed now.
+    /// Executes a pending kill, or postpones it until there are unsynced writes to lose.
     pub(super) fn crash(&mut self, fault: u32, node: Node) {
         let now = self.world.now();
         let Some(active) = self.active.get(&fault) else {
@@ -164,7 +164,7 @@ impl<R: Replica> Environment<R> {
             return;
         };
         let keep = match crash {
-            // The record that was torn is as good as none.
+            // A torn record counts as lost.
             Crash::Kill | Crash::TornWrite => CrashSurvival::Prefix,
             Crash::LoseUnsynced => CrashSurvival::Nothing,
         };
@@ -263,7 +263,7 @@ impl<R: Replica> Environment<R> {
                 };
                 FaultEffect::new(steps > 0, format!("{steps} steps ran with clocks that had {how}"))
             }
-            ResolvedFault::Disk { nodes, defect } => return self.mend_disks(id, nodes, defect),
+            ResolvedFault::Disk { nodes, defect } => return self.heal_disks(id, nodes, defect),
             ResolvedFault::Kill { .. } => {
                 if active.pending.is_empty() {
                     self.start_again(id);
@@ -285,12 +285,12 @@ impl<R: Replica> Environment<R> {
         self.report_healed(id, Ok(effect));
     }
 
-    fn mend_disks(&mut self, id: u32, nodes: BTreeSet<Node>, defect: DiskFault) {
+    fn heal_disks(&mut self, id: u32, nodes: BTreeSet<Node>, defect: DiskFault) {
         let mut slow = 0;
         let mut down = BTreeSet::new();
         for node in nodes {
             match defect {
-                DiskFault::Slow { .. } => slow += self.world.hasten_disk(node),
+                DiskFault::Slow { .. } => slow += self.world.restore_disk_speed(node),
                 DiskFault::Full => self.world.fill_disk(node, false),
                 DiskFault::FlippedBit => self.world.restore_disk(node),
             }
@@ -304,7 +304,7 @@ impl<R: Replica> Environment<R> {
         match defect {
             DiskFault::Slow { .. } => active.hits = slow,
             DiskFault::Full => active.hits = down.len() as u64,
-            // It was counted when it was damaged.
+            // Counted at injection.
             DiskFault::FlippedBit => {}
         }
         active.down = down;
@@ -322,7 +322,7 @@ impl<R: Replica> Environment<R> {
         self.report_started(id);
     }
 
-    /// A node is up again, or will never be.
+    /// Handles a node that restarted or died permanently.
     pub(super) fn on_restarted(&mut self, node: Node) {
         let mut waiting = Vec::new();
         for (id, active) in &mut self.active {

@@ -32,45 +32,45 @@ use step_counts::StepCounts;
 use trial::{QuorumTrial, TRIAL_TICKET};
 use wake::{AlarmResult, RunnerWakeup};
 
-/// Whole logs are compared once in so many events.
+/// The interval between full invariant checks, which compare whole logs.
 const EVENTS_BETWEEN_CHECKPOINTS: u64 = 1 << 14;
 
-/// Requests of the environment itself are numbered from here on.
+/// The first ticket of the environment's own requests.
 const ADMIN_TICKETS: u64 = 1 << 63;
 
 /// An event that the environment plans.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Alarm {
-    /// The runner wants to be called.
+    /// Wakes the runner.
     Wake,
-    /// An answer reaches its client.
+    /// A response reaches its client.
     Answer(
-        /// Larger than most of what is planned, and rarer: what is planned is kept small.
+        /// Boxed to keep events small: responses are larger and rarer than most.
         Box<(u64, Answer)>,
     ),
     /// A request reaches a node after its attempt has timed out.
     LateRequest(Box<(Node, u64, Request)>),
-    /// Some client may have waited long enough.
+    /// A client request may have timed out.
     TimeOut,
-    /// A node whose disk stands still may have something to lose by now.
+    /// Polls a pending kill.
     Crash { fault: u32, node: Node },
-    /// A change of members is tried, or tried again.
+    /// Retries a membership change.
     Admin { ticket: u64 },
-    /// A change of members has taken too long.
+    /// A membership change timed out.
     GiveUp { fault: u32, healing: bool },
-    /// Members that are missing are asked back.
+    /// Re-adds missing members.
     Repair,
-    /// Whether the cluster has come to rest.
+    /// Checks for convergence.
     Rest,
-    /// Leadership is handed over.
+    /// Requests a leadership transfer.
     Transfer,
-    /// The majority that is on trial is asked.
+    /// Sends the next request of the quorum trial.
     Trial,
-    /// The operator asks what the script says.
+    /// Sends a scripted operator request.
     Request { place: usize },
     /// The script is over.
     End,
-    /// The weather changes, as the script says.
+    /// The script turns the profile's disturbances on or off.
     NetworkProfile { bad: bool },
 }
 
@@ -81,7 +81,7 @@ pub(crate) struct Environment<R: Replica> {
     pub(crate) runner: Runner,
     network_profile: NetworkProfile,
     calm: bool,
-    /// Draws what faults and the operator do.
+    /// The RNG for faults and operator requests.
     rng: ChaCha8Rng,
     script: Option<Script>,
     clients: Clients,
@@ -89,32 +89,32 @@ pub(crate) struct Environment<R: Replica> {
     noise: u64,
     triggers: Vec<crate::world::Trigger>,
     active: BTreeMap<u32, ActiveFault>,
-    /// Those that are members from the start.
+    /// The initial members.
     members: Vec<NodeId>,
     admins: PendingChanges,
     /// The kinds of faults that the plan has.
     kinds: BTreeSet<&'static str>,
     pub(crate) has_trial: bool,
     trial: Option<QuorumTrial>,
-    /// A majority that did not serve.
+    /// The majority that failed the quorum trial.
     stalled_quorum: Option<Vec<Node>>,
     wake: RunnerWakeup,
     booting: usize,
     phase: Phase,
-    /// Kept for their room.
+    /// Reused buffers.
     notes: Vec<WorldNotice>,
     inputs: VecDeque<Input>,
     actions: Vec<Action>,
     pub(crate) leadership: Leadership,
     pub(crate) step_counts: StepCounts<R::Trace>,
-    /// The triggers that struck, with node and time.
+    /// The triggers that fired, with node and time.
     pub(crate) struck: Vec<(usize, Node, u64)>,
     /// The runner's notices, if they are kept.
     pub(crate) notices: Vec<Notice>,
     keeps_notices: bool,
-    /// When whom the operator asked what, if somebody wants to know.
+    /// The time, node and command of each operator request, if recorded.
     pub(crate) operator_requests: Option<Vec<(u64, Node, Command)>>,
-    /// Where the noise is to be drawn anew, and when it was.
+    /// The event at which to reseed the run, and the time at which that happened.
     pub(crate) branch: Option<Branch>,
     pub(crate) branched_ns: Option<u64>,
     /// The first node that died before the cluster was available.
@@ -126,15 +126,15 @@ pub(crate) struct Environment<R: Replica> {
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RunEnd {
-    /// As it should.
+    /// The test completed.
     Finished,
-    /// An invariant broke.
+    /// An invariant was violated.
     Broken(InvariantViolation),
-    /// A healthy majority did not serve.
+    /// A healthy majority was unavailable.
     Stalled(Vec<Node>),
-    /// There were more events than any run needs.
+    /// The event limit was reached.
     Runaway,
-    /// Nothing was planned any more, though the test was not over.
+    /// The event queue ran empty before the test completed.
     Stuck,
 }
 
@@ -188,8 +188,8 @@ impl<R: Replica> Environment<R> {
         }
     }
 
-    /// Runs until the test is over. `each` is called after every event with the world, and says whether the user has had
-    /// enough: then the runner heals everything and comes to an end.
+    /// Runs the test to its end. `each` is called after every event. If it returns true, the runner heals all faults
+    /// and finishes early.
     pub(crate) fn run(&mut self, max_events: u64, mut each: impl FnMut(&World<R, Alarm>) -> bool) -> RunEnd {
         for node in self.world.nodes() {
             self.world.start(node, 0);
@@ -239,7 +239,7 @@ impl<R: Replica> Environment<R> {
         }
     }
 
-    /// Until nothing follows from what happened.
+    /// Handles notices and runner inputs until none are left.
     fn process_inputs(&mut self) {
         loop {
             if !self.world.notes.is_empty() {
@@ -339,7 +339,7 @@ impl<R: Replica> Environment<R> {
         self.answer_later(ticket, answer);
     }
 
-    /// The operator asks a node.
+    /// Sends an operator request.
     fn ask_as_operator(&mut self, at: u64, node: Node, ticket: u64, request: Request) {
         if let Some(asked) = &mut self.operator_requests {
             asked.push((at, node, request.command.clone()));
@@ -376,7 +376,7 @@ impl<R: Replica> Environment<R> {
             Alarm::Admin { ticket } => self.attempt_change(ticket),
             Alarm::GiveUp { fault, healing } => self.admin_gives_up(fault, healing),
             Alarm::Trial => self.try_quorum(),
-            // Of use only when the run is over.
+            // Only `wait_for_rest` uses this alarm.
             Alarm::Rest => {}
             Alarm::Request { place } => self.send_scripted_request(place),
             Alarm::End => self.done = true,

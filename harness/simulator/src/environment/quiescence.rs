@@ -9,14 +9,13 @@ use perjury_systems::replica::Replica;
 use super::{Alarm, Environment};
 use crate::world::{EventResult, MILLISECOND};
 
-/// Between two looks.
 const POLL_INTERVAL: u64 = 100 * MILLISECOND;
 
-/// More events than any cluster needs to come to rest.
+/// More events than any cluster needs to converge.
 const MAX_EVENTS: u64 = 2_000_000;
 
 impl<R: Replica> Environment<R> {
-    /// Waits until the cluster is at rest, for as long as it may take; what does not hold then is a breach.
+    /// Waits for the cluster to converge, and records an invariant violation if it misses its time bound.
     pub(super) fn wait_for_rest(&mut self) {
         let whole = self.phase == Phase::Done && self.script.is_none() && self.all_up();
         let Some(within) = self.world.rests_within().filter(|_| whole) else {

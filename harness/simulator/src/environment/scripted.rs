@@ -6,7 +6,7 @@ use perjury_systems::replica::Replica;
 use super::{ADMIN_TICKETS, Alarm, Environment};
 
 impl<R: Replica> Environment<R> {
-    /// Plans what the operator asks, the weather, and the end.
+    /// Schedules the script's operator requests, profile changes and end.
     pub(super) fn begin_script(&mut self) {
         let Some(script) = &self.script else {
             return;
@@ -21,7 +21,7 @@ impl<R: Replica> Environment<R> {
         }
     }
 
-    /// Nobody waits for the answer.
+    /// The response is ignored.
     pub(super) fn send_scripted_request(&mut self, place: usize) {
         let Some(asked) = self.script.as_ref().and_then(|script| script.requests.get(place)) else {
             return;

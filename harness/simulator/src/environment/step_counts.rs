@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::datum::variant_name;
 
-/// The kinds with their names and counts, the most frequent first, where it is found soonest.
+/// Each kind's name and count. Frequent kinds move to the front to speed up the search.
 #[derive(Debug)]
 pub(crate) struct StepCounts<Trace>(Vec<(Discriminant<Trace>, &'static str, u64)>);
 
@@ -19,13 +19,13 @@ impl<Trace: Serialize> StepCounts<Trace> {
     pub(super) fn add_all(&mut self, traces: &[Trace]) {
         for trace in traces {
             let kind = discriminant(trace);
-            let Some(place) = self.0.iter().position(|(known, ..)| *known == kind) else {
+            let Some(index) = self.0.iter().position(|(known, ..)| *known == kind) else {
                 self.0.push((kind, variant_name(trace), 1));
                 continue;
             };
-            self.0[place].2 += 1;
-            if place > 0 && self.0[place].2 > self.0[place - 1].2 {
-                self.0.swap(place, place - 1);
+            self.0[index].2 += 1;
+            if index > 0 && self.0[index].2 > self.0[index - 1].2 {
+                self.0.swap(index, index - 1);
             }
         }
     }

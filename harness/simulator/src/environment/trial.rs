@@ -13,17 +13,16 @@ use perjury_systems::replica::Replica;
 use super::{ADMIN_TICKETS, Alarm, Environment};
 use crate::world::{CrashSurvival, MILLISECOND, draw_below};
 
-/// The trial's own requests, of which no other answer is awaited.
+/// The ticket shared by all requests of the trial.
 pub(super) const TRIAL_TICKET: u64 = ADMIN_TICKETS + (1 << 62);
 
-/// Within this time a healthy majority has to serve.
+/// The time within which a healthy majority must be available.
 const LIMIT_MS: u64 = 10_000;
 
-/// Between two requests.
 const REQUEST_INTERVAL: u64 = 100 * MILLISECOND;
 
-/// Whether an answer shows that the majority serves: the write is done, or, where a register is written once, an earlier one
-/// of the trial is.
+/// Whether a response shows availability. On a write-once register, a failed precondition means that an earlier write
+/// of the trial succeeded.
 pub(super) fn is_served(result: &Result<Reply, Failure>) -> bool {
     matches!(result, Ok(_) | Err(Failure::Precondition { .. }))
 }
@@ -38,12 +37,12 @@ pub(super) struct QuorumTrial {
 }
 
 impl<R: Replica> Environment<R> {
-    /// How long a healthy majority may take to serve, in milliseconds.
+    /// The trial's time limit, in milliseconds.
     pub(crate) fn trial_limit_ms(&self) -> u64 {
         self.network_profile.scale_time(LIMIT_MS)
     }
 
-    /// Begins the trial, if there is a majority that is less than all.
+    /// Begins the trial, unless a majority needs all nodes.
     pub(super) fn begin_trial(&mut self) {
         let Some((quorum, outside)) = self.draw_quorum() else {
             return;
@@ -78,9 +77,9 @@ impl<R: Replica> Environment<R> {
         (!outside.is_empty() && !dead).then_some((quorum, outside))
     }
 
-    /// Whether these are a majority of each.
+    /// Whether `quorum` is a majority of every configuration.
     fn is_quorum(&self, quorum: &[Node], configurations: &BTreeSet<Vec<Node>>) -> bool {
-        // Where two configurations are in force at once, a majority of both together and one more is one of each.
+        // In joint consensus, a majority of the union plus a spare is a majority of both configurations.
         let spare = usize::from(self.kinds.contains(&kinds::MEMBERSHIP));
         configurations.iter().all(|voters| {
             let votes = |voter: &&Node| quorum.contains(voter) && self.world.has_a_vote(**voter);
@@ -89,7 +88,7 @@ impl<R: Replica> Environment<R> {
         })
     }
 
-    /// Asks a node of the majority, or gives the trial up.
+    /// Sends a write to the next node of the majority, or ends the trial at its deadline.
     pub(super) fn try_quorum(&mut self) {
         let Some(trial) = &mut self.trial else {
             return;
@@ -97,7 +96,7 @@ impl<R: Replica> Environment<R> {
         let now = self.world.now();
         if now >= trial.until {
             let quorum = std::mem::take(&mut trial.quorum);
-            // A change that was decided before, and that nobody knew of, may ask for others.
+            // A membership change that surfaced during the trial may require a different majority.
             if self.is_quorum(&quorum, &self.world.configurations()) {
                 self.stalled_quorum = Some(quorum);
             } else {
@@ -121,7 +120,7 @@ impl<R: Replica> Environment<R> {
         );
     }
 
-    /// The majority serves: the rest comes back.
+    /// Ends the trial and restarts the other nodes.
     pub(super) fn end_trial(&mut self) {
         if let Some(trial) = self.trial.take() {
             for node in trial.outside {
@@ -137,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_register_that_an_earlier_request_of_the_trial_wrote_is_service() {
+    fn failed_precondition_counts_as_available() {
         let written = Failure::Precondition {
             observed: Value::Int(1),
             version: 1,

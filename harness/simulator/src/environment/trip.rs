@@ -5,8 +5,8 @@ use perjury_systems::replica::Replica;
 use super::Environment;
 use crate::world::{MILLION, exponential_of, hash_uniform};
 
-/// A request's way to a node, or its answer's way back. What befalls it depends on nothing else, so that a request
-/// more or less does not change what befalls the others.
+/// One direction of a client request. Its latency and loss depend only on these fields and the seed, so adding or
+/// removing a request does not affect the others.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Trip {
     pub(super) client: u64,
@@ -34,7 +34,7 @@ impl<R: Replica> Environment<R> {
         is_late.then(|| timeout_ns + self.draw_for(trip, 3) % (2 * timeout_ns + 1))
     }
 
-    /// How long a request or an answer takes, in nanoseconds.
+    /// The latency of a request or response, in nanoseconds.
     pub(super) fn travel_time(&self, trip: Trip) -> u64 {
         let drawn = self.draw_for(trip, 1);
         self.network_profile

@@ -1,9 +1,9 @@
 //! Schedules the runner's wake-ups.
 
-/// The one call that the runner has asked for, and the one alarm of the world that stands for it.
+/// The runner's requested wake-up time, and the alarm scheduled for it.
 ///
-/// A call that is put off costs nothing at first: the alarm that comes too early is planned anew. So the world never
-/// holds more than one alarm that counts; those that an earlier call has overtaken are told by their time.
+/// Postponing a wake-up schedules nothing: the early alarm reschedules itself. Only one alarm is ever current, and
+/// stale ones are recognized by their time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RunnerWakeup {
     wanted: Option<u64>,
@@ -12,11 +12,11 @@ pub(super) struct RunnerWakeup {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AlarmResult {
-    /// The call is due.
+    /// The wake-up is due.
     Due,
-    /// The call was put off: plan an alarm for then.
+    /// The wake-up was postponed, and needs an alarm at this time.
     Early(u64),
-    /// The alarm was overtaken.
+    /// The alarm is stale.
     Overtaken,
 }
 
@@ -26,7 +26,7 @@ impl RunnerWakeup {
         planned: None,
     };
 
-    /// The call is wanted at `at`, and at no other time. Says for when an alarm is to be planned, if it is.
+    /// Moves the wake-up to `at`. Returns the time of a new alarm, if one is needed.
     pub(super) fn request_at(&mut self, at: u64) -> Option<u64> {
         self.wanted = Some(at);
         if self.planned.is_some_and(|planned| planned <= at) {
@@ -36,7 +36,6 @@ impl RunnerWakeup {
         self.planned
     }
 
-    /// An alarm came.
     pub(super) fn on_alarm(&mut self, now: u64) -> AlarmResult {
         if self.planned != Some(now) {
             return AlarmResult::Overtaken;
@@ -61,16 +60,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_that_is_put_off_comes_at_its_new_time() {
+    fn postponed_wakeup_fires_at_its_new_time() {
         let mut wake = RunnerWakeup::NONE;
         assert_eq!(wake.request_at(100), Some(100));
-        assert_eq!(wake.request_at(200), None, "the alarm at 100 is as good");
+        assert_eq!(wake.request_at(200), None, "the alarm at 100 is reused");
         assert_eq!(wake.on_alarm(100), AlarmResult::Early(200));
         assert_eq!(wake.on_alarm(200), AlarmResult::Due);
     }
 
     #[test]
-    fn a_call_that_is_brought_forward_comes_once() {
+    fn advanced_wakeup_fires_once() {
         let mut wake = RunnerWakeup::NONE;
         assert_eq!(wake.request_at(200), Some(200));
         assert_eq!(wake.request_at(100), Some(100));
@@ -79,7 +78,7 @@ mod tests {
         assert_eq!(
             wake.on_alarm(200),
             AlarmResult::Overtaken,
-            "nobody wants it any more"
+            "the alarm at 200 is stale"
         );
         assert_eq!(wake.on_alarm(300), AlarmResult::Due);
     }

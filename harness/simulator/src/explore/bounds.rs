@@ -30,7 +30,7 @@ pub enum ClientOperation {
 }
 
 impl ClientOperation {
-    /// The call; `number` counts operations from 1.
+    /// The workload call. `number` counts operations from 1.
     pub(super) fn to_call(self, number: usize) -> Call {
         let own = Value::Int(number as i64);
         let (f, value) = match self {
@@ -69,10 +69,10 @@ pub struct Bounds {
     pub disk: DiskModel,
 }
 
-/// The largest total of each bound: they are counted in a few bits.
+/// The maximum of each bound, since a counter has three bits.
 const MAX_BOUND: u8 = 7;
-const MOST_NODES: u16 = 5;
-const MOST_OPERATIONS: usize = 4;
+const MAX_NODES: u16 = 5;
+const MAX_OPERATIONS: usize = 4;
 
 impl Default for Bounds {
     /// Three nodes, a write and a read, two elections, nothing else.
@@ -96,15 +96,15 @@ impl Bounds {
     /// # Errors
     /// If a bound is too large; the error gives its maximum.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        if self.nodes == 0 || self.nodes > MOST_NODES {
+        if self.nodes == 0 || self.nodes > MAX_NODES {
             return Err(ConfigError(format!(
-                "cannot explore {} nodes; expected 1 to {MOST_NODES}",
+                "cannot explore {} nodes; expected 1 to {MAX_NODES}",
                 self.nodes
             )));
         }
-        if self.operations.len() > MOST_OPERATIONS {
+        if self.operations.len() > MAX_OPERATIONS {
             return Err(ConfigError(format!(
-                "cannot explore {} operations; the maximum is {MOST_OPERATIONS}",
+                "cannot explore {} operations; the maximum is {MAX_OPERATIONS}",
                 self.operations.len()
             )));
         }
@@ -148,7 +148,7 @@ pub(super) enum Resource {
 const BITS: u32 = 3;
 const COUNTED_BITS: u32 = 5 * BITS;
 
-/// The used-up bounds and the clients' state, in one word.
+/// The consumed bounds and the ID of the clients' state, packed into one word.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counters(pub(super) u32);
 
@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_bound_is_counted_apart_up_to_the_most() {
+    fn packed_counters_are_independent() {
         let kinds = [
             Resource::Elections,
             Resource::Heartbeats,
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_that_cannot_be_counted_are_refused_with_what_can() {
+    fn oversized_bound_is_rejected_with_the_maximum() {
         let many = Bounds {
             crashes: 8,
             ..Bounds::default()

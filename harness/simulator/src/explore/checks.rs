@@ -7,17 +7,17 @@ use perjury_systems::invariants::InvariantViolation;
 use super::event::NodeEvent;
 use super::machine::{ExploredNode, ReplicaSnapshot};
 use super::system::{Explored, ObservedStep};
-use super::tables::{Asymmetric, MOST_NODES, NONE, TransitionTables, node_id, pair};
+use super::tables::{Asymmetric, MAX_NODES, NONE, TransitionTables, node_id, pair};
 
-/// The joint history of the nodes after a step; or the invariant that it broke, counted from 0.
+/// The ID of the cluster history after a step, or the index of an invariant violation.
 pub(super) type Checked = Result<u32, u32>;
 
-/// How many steps are kept to be judged again: a few kilobytes each.
+/// The capacity of the step cache. An entry takes a few kilobytes.
 const MAX_RECENT_STEPS: usize = 1 << 11;
 
 impl<R: Explored> TransitionTables<R> {
-    /// The nodes' joint history at the start.
-    pub(super) fn shared_at_first(&mut self) -> Result<Checked, Asymmetric> {
+    /// The initial cluster history.
+    pub(super) fn initial_shared(&mut self) -> Result<Checked, Asymmetric> {
         let count = self.symmetry.len();
         let mut numbers = Vec::with_capacity(count);
         for permutation in 0..count {
@@ -25,7 +25,7 @@ impl<R: Explored> TransitionTables<R> {
             for node in self.symmetry.images(permutation).to_vec() {
                 let boot = ExploredNode::boot(&self.world, node_id(usize::from(node)));
                 if let Err(invariant_violation) =
-                    self.check(&mut shared, &[], usize::from(node), &boot.glimpses)
+                    self.check(&mut shared, &[], usize::from(node), &boot.snapshots)
                 {
                     self.invariant_violations.push(invariant_violation);
                     return Ok(Err(self.invariant_violations.len() as u32 - 1));
@@ -37,7 +37,7 @@ impl<R: Explored> TransitionTables<R> {
         Ok(Ok(numbers[0]))
     }
 
-    /// The nodes' joint history after a step; `locals` are the nodes' states before it.
+    /// The cluster history after a step. `locals` are the nodes' states before it.
     #[inline]
     pub(super) fn shared_after(
         &mut self,
@@ -56,7 +56,7 @@ impl<R: Explored> TransitionTables<R> {
             }
             return Ok(checked);
         }
-        let mut seen = [0; MOST_NODES];
+        let mut seen = [0; MAX_NODES];
         for (seen, local) in seen.iter_mut().zip(locals) {
             *seen = self.locals[*local as usize].seen;
         }
@@ -71,7 +71,7 @@ impl<R: Explored> TransitionTables<R> {
         Ok(checked)
     }
 
-    /// Judges a step and its images.
+    /// Checks a step and its images under all permutations.
     fn check_all(&mut self, shared: u32, outcome: u32, locals: &[u32]) -> Result<Checked, Asymmetric> {
         let one = &self.outcomes[outcome as usize];
         let (local, what) = (one.local, NodeEvent::of(one.what));
@@ -79,14 +79,14 @@ impl<R: Explored> TransitionTables<R> {
         let mut numbers = Vec::with_capacity(count);
         for permutation in 0..count {
             let image = self.local_image(local, permutation);
-            let glimpses = self.observed_steps(image, self.image_of(what, permutation));
+            let snapshots = self.observed_steps(image, self.image_of(what, permutation));
             let mut past = self.shared[self.shared_image(shared, permutation) as usize].clone();
-            let mut images = [0; MOST_NODES];
+            let mut images = [0; MAX_NODES];
             for (node, local) in locals.iter().enumerate() {
                 images[self.symmetry.image(permutation, node)] = self.local_image(*local, permutation);
             }
             let node = usize::from(self.locals[image as usize].node);
-            match self.check(&mut past, &images[..self.nodes], node, &glimpses) {
+            match self.check(&mut past, &images[..self.nodes], node, &snapshots) {
                 Ok(()) => numbers.push(self.shared_number(past)),
                 Err(invariant_violation) => {
                     self.invariant_violations.push(invariant_violation);
@@ -98,20 +98,20 @@ impl<R: Explored> TransitionTables<R> {
         Ok(Ok(numbers[0]))
     }
 
-    /// The observable parts of a step. The same ones are judged again and again, each time after another past.
+    /// The replica snapshots of a step. Cached, because one step is checked against many cluster histories.
     fn observed_steps(&mut self, local: u32, what: NodeEvent) -> Rc<[ReplicaSnapshot<R>]> {
         let key = pair(local, what.number());
         if let Some(known) = self.recent.get(&key) {
             return Rc::clone(known);
         }
-        let glimpses: Rc<[ReplicaSnapshot<R>]> = self.step(local, what).glimpses.into();
+        let snapshots: Rc<[ReplicaSnapshot<R>]> = self.step(local, what).snapshots.into();
         if self.memo {
             if self.recent.len() == MAX_RECENT_STEPS {
                 self.recent.clear();
             }
-            self.recent.insert(key, Rc::clone(&glimpses));
+            self.recent.insert(key, Rc::clone(&snapshots));
         }
-        glimpses
+        snapshots
     }
 
     fn check(
@@ -119,25 +119,25 @@ impl<R: Explored> TransitionTables<R> {
         shared: &mut R::Shared,
         locals: &[u32],
         node: usize,
-        glimpses: &[ReplicaSnapshot<R>],
+        snapshots: &[ReplicaSnapshot<R>],
     ) -> Result<(), InvariantViolation> {
         let me = node_id(node);
-        for glimpse in glimpses {
-            if glimpse.restarted {
+        for snapshot in snapshots {
+            if snapshot.restarted {
                 R::stop_shared(shared, me);
             }
-            // When nodes first start, there is nothing to be known of the others.
+            // At the first start, `locals` is empty: the other nodes have no history yet.
             let owns: Vec<&R::Own> = (0..self.nodes)
                 .map(|other| match locals.get(other) {
                     Some(local) if other != node => &self.machines[*local as usize].own,
-                    _ => &glimpse.before,
+                    _ => &snapshot.before,
                 })
                 .collect();
             let observed = ObservedStep {
                 node: me,
-                replica: &glimpse.replica,
-                traces: &glimpse.traces,
-                durable: glimpse.durable,
+                replica: &snapshot.replica,
+                traces: &snapshot.traces,
+                durable: snapshot.durable,
             };
             R::check_shared(shared, observed, &owns)?;
         }

@@ -14,23 +14,23 @@ use rustc_hash::FxHashMap;
 use super::bounds::ClientOperation;
 use crate::calls::{build_request, interpret_response};
 
-/// The result that an answer gives a client.
+/// The definite outcome of an attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum ClientResult {
-    /// It happened, with this result.
+    /// The operation succeeded with this result.
     Done(Value),
-    /// It compared, and saw this.
+    /// A compare-and-set failed and observed this value.
     Differed(Value),
-    /// It surely did not happen.
+    /// The attempt definitely failed.
     Refused,
 }
 
 /// An invocation or a completion.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum ClientEvent {
-    /// It sends its operation, for the first time or again.
+    /// A client sends or retries its operation.
     Sent(usize),
-    /// It is answered.
+    /// A client receives a response.
     Answered(usize, ClientResult),
 }
 
@@ -39,22 +39,21 @@ pub(super) enum ClientEvent {
 struct OperationState {
     /// How many attempts were made.
     attempts: u8,
-    /// How many of them were refused.
+    /// How many of them definitely failed.
     refused: u8,
-    /// The outcome; none while that is open.
+    /// The outcome, or `None` while pending.
     result: Option<ClientResult>,
-    /// The operations that were over before this one began: all that real time tells.
+    /// The real-time order: a bitmask of the operations that completed before this one began.
     after: u8,
 }
 
 #[derive(Clone, Debug)]
 struct ClientsState {
     operations: Vec<OperationState>,
-    /// One order of events that leads here; any other gives the same history but for the order of overlapping
-    /// operations.
+    /// One event sequence that reaches this state. Others differ only in the order of concurrent operations.
     events: Vec<ClientEvent>,
     /// Why the history is not linearizable, if it is not.
-    lie: Option<Arc<str>>,
+    violation: Option<Arc<str>>,
 }
 
 /// Every state of the clients that was reached. State 0 is the one before anything was sent.
@@ -65,7 +64,7 @@ pub(super) struct ClientStates {
     numbers: FxHashMap<Vec<OperationState>, u32>,
 }
 
-/// Requests of one attempt are this far from those of the next.
+/// The difference between the request IDs of consecutive attempts.
 const ATTEMPT_STRIDE: u64 = 16;
 
 impl ClientStates {
@@ -73,7 +72,7 @@ impl ClientStates {
         let calls: Vec<Call> = operations
             .iter()
             .enumerate()
-            .map(|(place, doing)| doing.to_call(place + 1))
+            .map(|(place, operation)| operation.to_call(place + 1))
             .collect();
         let known = vec![OperationState::default(); calls.len()];
         ClientStates {
@@ -81,7 +80,7 @@ impl ClientStates {
             states: vec![ClientsState {
                 operations: known,
                 events: Vec::new(),
-                lie: None,
+                violation: None,
             }],
             calls,
         }
@@ -95,18 +94,17 @@ impl ClientStates {
         &self.calls[operation]
     }
 
-    /// How many states there are.
     pub(super) fn len(&self) -> usize {
         self.states.len()
     }
 
-    /// How often an operation was sent, if it may be sent (again): none once its outcome is known.
+    /// The number of attempts so far, or `None` if the operation has completed.
     pub(super) fn count_attempts(&self, state: u32, operation: usize) -> Option<u8> {
         let known = &self.states[state as usize].operations[operation];
         known.result.is_none().then_some(known.attempts)
     }
 
-    /// The request of an attempt, counted from 0. All attempts are one session's request, so that it is applied once.
+    /// The request for an attempt, counted from 0. Attempts share a session and sequence number, for deduplication.
     pub(super) fn build_request(&self, operation: usize, attempt: u8) -> (RequestId, Request) {
         let id = RequestId(operation as u64 + 1 + u64::from(attempt) * ATTEMPT_STRIDE);
         let session = Some((operation as u64 + 1, 1));
@@ -120,10 +118,10 @@ impl ClientStates {
         ((id.0 - 1) % ATTEMPT_STRIDE) as usize
     }
 
-    /// The result in an answer; none if it tells nothing.
+    /// The client event for a response, or `None` if the outcome is indeterminate.
     pub(super) fn result_of(&self, id: RequestId, response: Response) -> Option<ClientEvent> {
         let operation = self.operation_of(id);
-        let told = match interpret_response(&self.calls[operation], response) {
+        let outcome = match interpret_response(&self.calls[operation], response) {
             Answer::Ok { value, .. } => ClientResult::Done(value),
             Answer::Failed {
                 observed: Some(observed),
@@ -132,10 +130,10 @@ impl ClientStates {
             Answer::Failed { .. } | Answer::Unavailable { .. } => ClientResult::Refused,
             Answer::Unknown { .. } => return None,
         };
-        Some(ClientEvent::Answered(operation, told))
+        Some(ClientEvent::Answered(operation, outcome))
     }
 
-    /// The state after what clients did and saw in one step.
+    /// The state after one step's client events.
     pub(super) fn step(&mut self, state: u32, seen: &[ClientEvent]) -> u32 {
         let mut clients = self.states[state as usize].clone();
         for one in seen {
@@ -144,18 +142,18 @@ impl ClientStates {
         let next = self.states.len() as u32;
         let number = *self.numbers.entry(clients.operations.clone()).or_insert(next);
         if number == next {
-            clients.lie = self.lie(&clients.events);
+            clients.violation = self.violation(&clients.events);
             self.states.push(clients);
         }
         number
     }
 
-    /// Why what the clients saw is not linearizable, if it is not.
+    /// The linearizability violation in this state, if any.
     pub(super) fn find_violation(&self, state: u32) -> Option<&Arc<str>> {
-        self.states[state as usize].lie.as_ref()
+        self.states[state as usize].violation.as_ref()
     }
 
-    fn lie(&self, events: &[ClientEvent]) -> Option<Arc<str>> {
+    fn violation(&self, events: &[ClientEvent]) -> Option<Arc<str>> {
         let mut builder = HistoryBuilder::default();
         for (index, seen) in events.iter().enumerate() {
             let pushed = builder.push(self.event(index as u64, seen));
@@ -179,7 +177,7 @@ impl ClientStates {
                 let argument = self.calls[*operation].value.clone();
                 (*operation, EventKind::Invoke, argument, None, None)
             }
-            ClientEvent::Answered(operation, told) => match told {
+            ClientEvent::Answered(operation, outcome) => match outcome {
                 ClientResult::Done(value) => (*operation, EventKind::Ok, value.clone(), None, None),
                 ClientResult::Differed(observed) => (
                     *operation,
@@ -216,7 +214,7 @@ impl ClientStates {
 
 impl ClientsState {
     fn record_event(&mut self, seen: ClientEvent) {
-        let over = (0..self.operations.len())
+        let completed = (0..self.operations.len())
             .filter(|place| self.operations[*place].result.is_some())
             .fold(0, |mask, place| mask | 1 << place);
         match &seen {
@@ -226,21 +224,21 @@ impl ClientsState {
                 if known.attempts > 1 {
                     return;
                 }
-                known.after = over;
+                known.after = completed;
             }
-            ClientEvent::Answered(operation, told) => {
+            ClientEvent::Answered(operation, outcome) => {
                 let known = &mut self.operations[*operation];
                 if known.result.is_some() {
-                    // Another attempt was answered before.
+                    // Another attempt has already completed the operation.
                     return;
                 }
-                if *told == ClientResult::Refused {
+                if *outcome == ClientResult::Refused {
                     known.refused += 1;
                     if known.refused < known.attempts {
                         return;
                     }
                 }
-                known.result = Some(told.clone());
+                known.result = Some(outcome.clone());
             }
         }
         self.events.push(seen);
@@ -256,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_that_misses_a_completed_write_is_a_lie_and_an_overlapping_one_is_not() {
+    fn read_may_miss_a_concurrent_write_but_not_a_completed_one() {
         let mut table = ClientStates::new(&[ClientOperation::Write, ClientOperation::Read]);
         let written = table.step(0, &[ClientEvent::Sent(0), done(0, Value::Nil)]);
         let stale = table.step(written, &[ClientEvent::Sent(1), done(1, Value::Nil)]);
@@ -274,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn states_are_told_apart_by_real_time_and_not_by_the_order_of_overlapping_events() {
+    fn states_distinguish_only_real_time_order() {
         let mut table = ClientStates::new(&[ClientOperation::Write, ClientOperation::Write]);
         let one = table.step(0, &[ClientEvent::Sent(0), ClientEvent::Sent(1)]);
         let other = table.step(0, &[ClientEvent::Sent(1), ClientEvent::Sent(0)]);
@@ -288,12 +286,12 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_was_sent_twice_has_failed_only_when_both_attempts_have() {
+    fn retried_operation_fails_only_if_all_attempts_fail() {
         let mut table = ClientStates::new(&[ClientOperation::Append]);
         let refused = ClientEvent::Answered(0, ClientResult::Refused);
         let sent = table.step(0, &[ClientEvent::Sent(0), ClientEvent::Sent(0), refused.clone()]);
         assert_eq!(table.count_attempts(sent, 0), Some(2));
-        let over = table.step(sent, &[refused]);
-        assert_eq!(table.count_attempts(over, 0), None);
+        let completed = table.step(sent, &[refused]);
+        assert_eq!(table.count_attempts(completed, 0), None);
     }
 }

@@ -5,13 +5,13 @@
 pub(super) enum NodeEvent {
     /// This message arrives.
     Message(u32),
-    /// This timer runs out.
+    /// This timer fires.
     Timer(u32),
     /// This operation's request arrives; attempts are counted from 0.
     Request(u32, u8),
     /// An fsync.
     Sync,
-    /// A crash that so many writes survive which were not durable.
+    /// A crash that keeps this many unsynced writes.
     Crash(u32),
 }
 

@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 
 use rustc_hash::{FxHashMap, FxHasher};
 
-/// Numbers of things that are told apart by what they write, or by how they hash: by 128 bits.
+/// Assigns IDs to values by a 128-bit fingerprint of their text or their `Hash`.
 #[derive(Debug, Default)]
 pub(super) struct TextInterner {
     numbers: FxHashMap<u128, u32>,
@@ -13,7 +13,7 @@ pub(super) struct TextInterner {
 }
 
 impl TextInterner {
-    /// The number of what is written, or the one that it gets now.
+    /// Returns the ID of the written text, assigning `next` if it is new.
     pub(super) fn intern(&mut self, next: u32, write: impl FnOnce(&mut String) -> fmt::Result) -> u32 {
         self.text.clear();
         let written = write(&mut self.text);
@@ -24,14 +24,13 @@ impl TextInterner {
             .or_insert(next)
     }
 
-    /// The number of what hashes so, or the one that it gets now.
+    /// Returns the ID of a hashable value, assigning `next` if it is new.
     pub(super) fn number_of(&mut self, next: u32, thing: &impl Hash) -> u32 {
         let mut hashes = Fingerprint::default();
         thing.hash(&mut hashes);
         *self.numbers.entry(hashes.value()).or_insert(next)
     }
 
-    /// How many there are.
     pub(super) fn len(&self) -> usize {
         self.numbers.len()
     }
@@ -42,14 +41,13 @@ impl TextInterner {
     }
 }
 
-/// 128 bits of a text.
 fn fingerprint(bytes: &[u8]) -> u128 {
     let mut hashes = Fingerprint::default();
     hashes.write(bytes);
     hashes.value()
 }
 
-/// Two hashes that have nothing in common but their input.
+/// Two independent 64-bit hashes.
 struct Fingerprint {
     one: FxHasher,
     other: u64,

@@ -13,7 +13,7 @@ use rand_chacha::ChaCha8Rng;
 use super::bounds::{Bounds, DiskModel};
 use super::system::{Explored, ObservedStep, TimerPurpose};
 
-/// Time stands still, at a moment that is not the beginning of time.
+/// The clocks are fixed at an arbitrary nonzero time.
 const CLOCKS: Clocks = (Duration::from_secs(1000), Duration::from_secs(1000));
 
 /// The constants of all nodes and states.
@@ -28,14 +28,14 @@ pub(super) struct ExploreConfig {
 pub(super) enum MachineInput<R: Explored> {
     /// A message arrives.
     Message(NodeId, R::Message),
-    /// A timer runs out.
+    /// A timer fires.
     Timer(R::Timer),
     /// A client's request arrives.
     Request(RequestId, Request),
     /// An fsync makes everything durable.
     Sync,
-    /// The process ends; so many of the writes that were not durable survive. It starts again at once, since a node
-    /// that is down is one to which nothing happens.
+    /// A crash that keeps this many unsynced writes. The node restarts at once, since being down is equivalent to not
+    /// being scheduled.
     Crash(usize),
 }
 
@@ -45,7 +45,7 @@ pub(super) struct ExploredNode<R: Explored> {
     disk: Durable<R::Record>,
     tail: Vec<(Lsn, LogWrite<R>)>,
     pub(super) own: R::Own,
-    /// How often it crashed: what a node draws differs from one incarnation to the next.
+    /// The number of crashes, which seeds the node's RNG.
     incarnation: u8,
 }
 
@@ -54,21 +54,21 @@ pub(super) struct StepResult<R: Explored> {
     pub(super) machine: ExploredNode<R>,
     pub(super) sent: Vec<(NodeId, R::Message)>,
     pub(super) answers: Vec<(RequestId, Response)>,
-    /// The replica each time it was called, with what it recorded, and how far its log was durable.
-    pub(super) glimpses: Vec<ReplicaSnapshot<R>>,
-    /// What the node's own past says against it.
+    /// A snapshot after each call of the replica that recorded traces.
+    pub(super) snapshots: Vec<ReplicaSnapshot<R>>,
+    /// The first violation of a per-node invariant.
     pub(super) invariant_violation: Option<InvariantViolation>,
 }
 
 /// A replica right after it was called.
 #[derive(Debug)]
 pub(super) struct ReplicaSnapshot<R: Explored> {
-    /// What was known of the node before.
+    /// The node's history before the call.
     pub(super) before: R::Own,
     pub(super) replica: R,
     pub(super) traces: Vec<R::Trace>,
     pub(super) durable: Lsn,
-    /// The node's process had ended before.
+    /// Whether this call started the process.
     pub(super) restarted: bool,
 }
 
@@ -102,11 +102,11 @@ impl<R: Explored> ExploredNode<R> {
         stepped
     }
 
-    /// Lets something happen to a copy of this node.
-    pub(super) fn step(&self, world: &ExploreConfig, me: NodeId, happens: MachineInput<R>) -> StepResult<R> {
+    /// Applies an input to a copy of this node.
+    pub(super) fn step(&self, world: &ExploreConfig, me: NodeId, input: MachineInput<R>) -> StepResult<R> {
         let mut machine = self.clone();
         let mut out = Vec::new();
-        match happens {
+        match input {
             MachineInput::Message(from, message) => {
                 machine
                     .driver
@@ -143,7 +143,7 @@ impl<R: Explored> ExploredNode<R> {
         stepped
     }
 
-    /// The first writes of the tail become durable.
+    /// Makes the first `count` unsynced writes durable.
     fn persist(&mut self, count: usize) {
         for (lsn, what) in self.tail.drain(..count) {
             self.disk.end = lsn;
@@ -160,7 +160,7 @@ impl<R: Explored> ExploredNode<R> {
         self.tail.len()
     }
 
-    /// The timers that run and may run out, in order.
+    /// The armed timers that may fire, sorted.
     pub(super) fn timers(&self) -> Vec<(R::Timer, TimerPurpose)> {
         let armed = self.driver.armed_timers();
         let mut timers: Vec<_> = armed
@@ -170,7 +170,7 @@ impl<R: Explored> ExploredNode<R> {
         timers
     }
 
-    /// Writes everything that tells this node from others.
+    /// Writes the text that identifies this node state.
     pub(super) fn write_state(&self, bounds: &Bounds, out: &mut String) -> std::fmt::Result {
         let durable = self.driver.durable_until();
         self.driver.replica().write_state(durable, out)?;
@@ -184,7 +184,7 @@ impl<R: Explored> ExploredNode<R> {
         for (_, written) in &self.tail {
             write!(out, "|{written:?}")?;
         }
-        // What is on the disk matters to those that read it again.
+        // The disk's contents matter only after a crash.
         if bounds.crashes > 0 {
             let snapshot = self.disk.snapshot.as_ref().map(|(_, bytes)| bytes);
             write!(out, "|{} {snapshot:?}", self.incarnation)?;
@@ -196,7 +196,7 @@ impl<R: Explored> ExploredNode<R> {
     }
 }
 
-/// Positions begin anew: what matters of them is their order.
+/// Renumbers log positions from 1, since only their order matters.
 fn renumber_log<Record>(disk: &mut Durable<Record>) {
     let mut positions: Vec<&mut Lsn> = disk.records.iter_mut().map(|(lsn, _)| lsn).collect();
     positions.extend(disk.snapshot.iter_mut().map(|(lsn, _)| lsn));
@@ -213,12 +213,12 @@ impl<R: Explored> StepResult<R> {
             machine,
             sent: Vec::new(),
             answers: Vec::new(),
-            glimpses: Vec::new(),
+            snapshots: Vec::new(),
             invariant_violation: None,
         }
     }
 
-    /// Where the disk is instant, what was written is durable before anything else happens.
+    /// Under `DiskModel::Instant`, syncs all writes within the same step.
     fn sync_if_instant(&mut self, world: &ExploreConfig, me: NodeId) {
         while world.bounds.disk == DiskModel::Instant && !self.machine.tail.is_empty() {
             let all = self.machine.tail.len();
@@ -258,7 +258,7 @@ impl<R: Explored> StepResult<R> {
             self.invariant_violation.get_or_insert(invariant_violation);
         }
         if !traces.is_empty() {
-            self.glimpses.push(ReplicaSnapshot {
+            self.snapshots.push(ReplicaSnapshot {
                 before,
                 replica: self.machine.driver.replica().clone(),
                 traces,

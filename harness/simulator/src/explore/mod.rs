@@ -161,9 +161,9 @@ pub struct ViolationPath {
 /// The property that a step breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BrokenProperty {
-    /// This breach of an invariant.
+    /// The index of an invariant violation.
     Invariant(u32),
-    /// The clients' history, in this state of theirs.
+    /// The ID of a client state that is not linearizable.
     History(u32),
 }
 

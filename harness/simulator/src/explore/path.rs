@@ -8,14 +8,14 @@ use super::system::Explored;
 use super::tables::node_id;
 use crate::datum::in_words;
 
-/// Every step of a path.
+/// Describes each step of a path.
 pub(super) fn describe_path<R: Explored>(search: &StateSearch<R>, path: &[Transition]) -> Vec<String> {
     path.iter()
         .map(|step| describe_transition(search, step))
         .collect()
 }
 
-/// A transition in words: the event, and the node's steps, messages and answers.
+/// Describes a transition: its event, and the node's traces, responses and messages.
 fn describe_transition<R: Explored>(search: &StateSearch<R>, step: &Transition) -> String {
     let tables = &search.tables;
     let me = node_id(step.node);
@@ -57,9 +57,9 @@ fn describe_transition<R: Explored>(search: &StateSearch<R>, step: &Transition) 
         sends.push(format!("sends to {to}: {}", in_words(message)));
     }
     let traces = stepped
-        .glimpses
+        .snapshots
         .iter()
-        .flat_map(|glimpse| &glimpse.traces)
+        .flat_map(|snapshot| &snapshot.traces)
         .map(in_words);
     let answers = stepped.answers.iter().map(|(id, response)| {
         let operation = tables.clients.operation_of(*id) + 1;

@@ -7,15 +7,13 @@ use super::event::NodeEvent;
 use super::machine::ExploreConfig;
 use super::symmetry::Symmetry;
 use super::system::Explored;
-use super::tables::{Asymmetric, MOST_NODES, TransitionTables};
+use super::tables::{Asymmetric, MAX_NODES, TransitionTables};
 use super::visited::VisitedStates;
 use super::{BrokenProperty, Exploration, Limits};
 
-/// The most words of a state.
-const MAX_STATE_WORDS: usize = 2 * MOST_NODES + 2;
+const MAX_STATE_WORDS: usize = 2 * MAX_NODES + 2;
 
-/// A state: each node, what is on its way to each node, what the nodes did together, and what was used up with the
-/// clients' state.
+/// A cluster state as interned IDs: each node, each inbox, the cluster history, and then the `Counters`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct GlobalState {
     words: [u32; MAX_STATE_WORDS],
@@ -38,42 +36,42 @@ impl GlobalState {
 /// One step from a state.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transition {
-    /// The node to which something happens.
+    /// The node that handles the event.
     pub(super) node: usize,
     /// The event.
     pub(super) what: NodeEvent,
-    /// The message stays on its way, to be delivered again.
+    /// The message stays in flight as a duplicate.
     pub(super) redeliver: bool,
     pub(super) outcome: u32,
-    /// The state that it leads to, before nodes are renamed.
+    /// The successor state, before canonicalisation.
     pub(super) next: GlobalState,
     hash: u64,
     /// The broken property.
     pub(super) broken: Option<BrokenProperty>,
 }
 
-/// Why the walk ended.
+/// Why the search ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum SearchEnd {
-    /// Everything within the bounds was seen.
+    /// All states within the bounds were visited.
     Exhausted,
-    /// The limit of states or of memory was reached, or the walk was interrupted.
+    /// The search reached its state or memory limit, or was interrupted.
     Stopped,
-    /// Something is broken after a step from this state.
+    /// A step from this state causes a violation.
     Broken(u32),
 }
 
-/// A walk.
+/// A search in progress.
 pub(super) struct StateSearch<R: Explored> {
     pub(super) tables: TransitionTables<R>,
     pub(super) visited: VisitedStates,
-    /// Steps taken, to states seen before too.
+    /// Transitions taken, including those to visited states.
     pub(super) steps: u64,
     /// The number of the first state of each depth.
     pub(super) depths: Vec<u32>,
-    /// Invariants are not asked.
+    /// Ignore invariant violations.
     black_box: bool,
-    /// The steps from the state that is being left.
+    /// A reused buffer for the transitions of the state being expanded.
     found: Vec<Transition>,
 }
 
@@ -110,14 +108,14 @@ impl<R: Explored> StateSearch<R> {
                 *inbox = self.tables.inbox_with(*inbox, outcome.sent[to]);
             }
         }
-        match self.tables.shared_at_first()? {
+        match self.tables.initial_shared()? {
             Ok(shared) => words[GlobalState::shared_index(nodes)] = shared,
             Err(invariant_violation) => return Ok(Err(invariant_violation)),
         }
         Ok(Ok(GlobalState { words }))
     }
 
-    /// Walks until everything was seen, something is broken, or a limit is reached. `stop` is asked now and then.
+    /// Searches until it runs out of states, finds a violation or reaches a limit. Polls `stop` periodically.
     pub(super) fn walk(
         &mut self,
         limits: Limits,
@@ -148,7 +146,7 @@ impl<R: Explored> StateSearch<R> {
             {
                 return Ok(SearchEnd::Stopped);
             }
-            if self.leave(number)? {
+            if self.expand(number)? {
                 return Ok(SearchEnd::Broken(number));
             }
             number += 1;
@@ -156,8 +154,8 @@ impl<R: Explored> StateSearch<R> {
         Ok(SearchEnd::Exhausted)
     }
 
-    /// Takes every step from a state; says whether one breaks something.
-    fn leave(&mut self, number: u32) -> Result<bool, Asymmetric> {
+    /// Adds all successors of a state. Returns whether a transition causes a violation.
+    fn expand(&mut self, number: u32) -> Result<bool, Asymmetric> {
         let state = self.state(number);
         let mut found = std::mem::take(&mut self.found);
         self.steps_from(&state, &mut found)?;
@@ -169,7 +167,7 @@ impl<R: Explored> StateSearch<R> {
             step.next = self.canonical_state(&step.next);
             step.hash = VisitedStates::hash(&step.next.words[..words]);
         }
-        // Looking at every place first lets the machine fetch them from memory together.
+        // Touch all slots first, so that their cache misses overlap.
         let near = found
             .iter()
             .fold(0, |near, step| near ^ self.visited.prefetch(step.hash));
@@ -192,7 +190,7 @@ impl<R: Explored> StateSearch<R> {
         GlobalState { words }
     }
 
-    /// Every step from a state that changes anything.
+    /// Collects the transitions from a state, except no-ops.
     pub(super) fn steps_from(
         &mut self,
         state: &GlobalState,
@@ -249,7 +247,7 @@ impl<R: Explored> StateSearch<R> {
         counted.spent(spent) < self.tables.world.bounds.limit_of(spent)
     }
 
-    /// Takes a step if the bounds allow it and it changes anything; `inbox` is what is left on the way to the node.
+    /// Adds a transition unless it exceeds the bounds or is a no-op. `inbox` is the node's remaining inbox.
     #[inline]
     fn try_step(
         &mut self,
@@ -269,7 +267,7 @@ impl<R: Explored> StateSearch<R> {
         }
         let number = self.tables.successor_of(state.words[node], what)?;
         let outcome = *self.tables.outcome(number);
-        // A message that does nothing is as good as one that never arrives.
+        // A message without effect is equivalent to a lost one.
         if outcome.is_noop {
             return Ok(());
         }
@@ -314,15 +312,14 @@ impl<R: Explored> StateSearch<R> {
         Ok(())
     }
 
-    /// The state that stands for this one and all its images: the one whose nodes are in the order of their orbits;
-    /// of several, the least.
+    /// The representative of a state's orbit: the smallest image whose nodes are sorted by their own orbits.
     #[inline]
     pub(super) fn canonical_state(&mut self, state: &GlobalState) -> GlobalState {
         let nodes = self.tables.nodes;
         if self.tables.symmetry.len() == 1 {
             return *state;
         }
-        let mut orbits = [0; MOST_NODES];
+        let mut orbits = [0; MAX_NODES];
         for (orbit, word) in orbits[..nodes].iter_mut().zip(&state.words) {
             *orbit = self.tables.locals[*word as usize].orbit;
         }
@@ -355,7 +352,7 @@ impl<R: Explored> StateSearch<R> {
         image
     }
 
-    /// How many different states a state and its images are.
+    /// The number of distinct images of a state.
     pub(super) fn orbit_size(&mut self, number: u32) -> usize {
         let group = self.tables.symmetry.len();
         if group == 1 {
@@ -363,9 +360,9 @@ impl<R: Explored> StateSearch<R> {
         }
         let state = self.state(number);
         let nodes = self.tables.nodes;
-        // A state that is kept has its nodes in the order of their orbits.
+        // Stored states are canonical, so their nodes are sorted by orbit.
         let orbit = |place: usize| self.tables.locals[state.words[place] as usize].orbit;
-        // Only a permutation among equal nodes can leave a state as it is.
+        // Only a permutation of equivalent nodes can map a state to itself.
         if (1..nodes).all(|place| orbit(place - 1) != orbit(place)) {
             return group;
         }
@@ -373,13 +370,13 @@ impl<R: Explored> StateSearch<R> {
         group / same.count()
     }
 
-    /// Bytes that are allocated for states and numbers.
+    /// Bytes allocated for states and tables.
     pub(super) fn bytes(&self) -> usize {
         self.visited.bytes() + self.tables.bytes()
     }
 
-    /// The steps from the first state to what a step from state `last` breaks, in names that stay the same on the
-    /// way.
+    /// The path from the initial state to the violation after state `last`. It is replayed without canonicalisation, so
+    /// that node names stay consistent.
     pub(super) fn path_to(&mut self, last: u32) -> Result<Vec<Transition>, Asymmetric> {
         let mut way = vec![last];
         while let Some(number) = way.last().filter(|number| **number > 0) {
@@ -412,7 +409,7 @@ impl<R: Explored> StateSearch<R> {
 /// Whether a permutation puts the nodes into the order of their orbits.
 #[inline]
 fn is_sorted_by(symmetry: &Symmetry, permutation: usize, orbits: &[u32]) -> bool {
-    let mut placed = [0; MOST_NODES];
+    let mut placed = [0; MAX_NODES];
     for (image, orbit) in symmetry.images(permutation).iter().zip(orbits) {
         placed[usize::from(*image)] = *orbit;
     }

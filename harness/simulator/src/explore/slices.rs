@@ -6,13 +6,13 @@ use rustc_hash::FxHasher;
 
 const EMPTY: u32 = u32::MAX;
 
-/// Every distinct list that was asked for. List 0 is the empty one.
+/// Assigns an ID to each distinct list. ID 0 is the empty list.
 #[derive(Debug)]
 pub(super) struct SliceInterner {
     elements: Vec<u32>,
-    /// The list without each of its elements, once that was asked for.
+    /// Per element: the cached ID of its list without it.
     shorter: Vec<u32>,
-    /// Where each list begins; one more than there are lists.
+    /// The start offset of each list, plus a final end offset.
     starts: Vec<u32>,
     /// Open addressing, at most half full.
     slots: Vec<u32>,
@@ -30,7 +30,6 @@ impl SliceInterner {
         slices
     }
 
-    /// How many there are.
     pub(super) fn len(&self) -> usize {
         self.starts.len() - 1
     }
@@ -42,7 +41,7 @@ impl SliceInterner {
         &self.elements[self.starts[number] as usize..self.starts[number + 1] as usize]
     }
 
-    /// The number of a list, a new one if it was never asked for.
+    /// Returns a list's ID, assigning one if it is new.
     pub(super) fn intern(&mut self, list: &[u32]) -> u32 {
         let mask = self.slots.len() - 1;
         let mut slot = hash(list) as usize & mask;
@@ -63,7 +62,7 @@ impl SliceInterner {
         number
     }
 
-    /// The list without the element at a place.
+    /// The ID of the list with one element removed.
     #[inline]
     pub(super) fn without(&mut self, number: u32, place: usize) -> u32 {
         let at = self.starts[number as usize] as usize + place;
@@ -108,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_lists_have_one_number_and_different_ones_have_different_ones() {
+    fn each_distinct_list_has_one_id() {
         let mut slices = SliceInterner::new();
         assert_eq!(slices.intern(&[]), 0);
         let numbers: Vec<u32> = (0..5000)

@@ -1,6 +1,6 @@
 //! Permutations of the nodes.
 
-/// All permutations that an exploration treats as one, the identity first: a group.
+/// The permutation group for symmetry reduction. The identity comes first.
 #[derive(Clone, Debug)]
 pub(super) struct Symmetry {
     permutations: Vec<Vec<u8>>,
@@ -9,7 +9,7 @@ pub(super) struct Symmetry {
 }
 
 impl Symmetry {
-    /// All permutations of so many nodes, or only the identity.
+    /// All permutations of the nodes if `on`, or else only the identity.
     pub(super) fn new(nodes: usize, on: bool) -> Self {
         let mut permutations = vec![(0..nodes as u8).collect::<Vec<u8>>()];
         if on {
@@ -40,12 +40,12 @@ impl Symmetry {
         self.permutations.len()
     }
 
-    /// Where a permutation takes each node.
+    /// The image of each node under a permutation.
     pub(super) fn images(&self, permutation: usize) -> &[u8] {
         &self.permutations[permutation]
     }
 
-    /// Where a permutation takes a node.
+    /// The image of one node under a permutation.
     pub(super) fn image(&self, permutation: usize, node: usize) -> usize {
         usize::from(self.permutations[permutation][node])
     }
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn permutations_are_all_there_and_compose_as_functions_do() {
+    fn group_is_complete_and_composes_correctly() {
         let symmetry = Symmetry::new(4, true);
         assert_eq!(symmetry.len(), 24);
         assert_eq!(symmetry.images(0), [0, 1, 2, 3]);

@@ -103,8 +103,8 @@ pub trait Explored: Simulated + Clone {
     fn write_seen(own: &Self::Own, out: &mut dyn fmt::Write) -> fmt::Result;
 }
 
-/// Raft's settings that depend on time or on what is not explored: the name, the value, the reason.
-const STILL: &[(&str, &str, &str)] = &[
+/// The settings that make Raft independent of time, as (name, value, reason).
+const REQUIRED_SETTINGS: &[(&str, &str, &str)] = &[
     (
         "prevote",
         "off",
@@ -118,8 +118,8 @@ const STILL: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Raft's settings that make states few; others may be given.
-const FEW: &[(&str, &str)] = &[
+/// Defaults that keep Raft's state space small. The user may override them.
+const DEFAULT_SETTINGS: &[(&str, &str)] = &[
     ("check-quorum", "off"),
     ("identity", "trust"),
     ("snapshot-every", "0"),
@@ -130,7 +130,7 @@ impl Explored for Raft {
     type Shared = ClusterHistory;
 
     fn hold_still(settings: &mut BTreeMap<String, String>) -> Result<(), ConfigError> {
-        for (name, value, reason) in STILL {
+        for (name, value, reason) in REQUIRED_SETTINGS {
             let given = settings
                 .entry((*name).to_owned())
                 .or_insert_with(|| (*value).to_owned());
@@ -140,7 +140,7 @@ impl Explored for Raft {
                 )));
             }
         }
-        for (name, value) in FEW {
+        for (name, value) in DEFAULT_SETTINGS {
             settings
                 .entry((*name).to_owned())
                 .or_insert_with(|| (*value).to_owned());

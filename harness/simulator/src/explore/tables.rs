@@ -24,7 +24,7 @@ use super::slices::SliceInterner;
 use super::symmetry::Symmetry;
 use super::system::{Explored, TimerPurpose};
 
-pub(super) const MOST_NODES: usize = 5;
+pub(super) const MAX_NODES: usize = 5;
 pub(super) const NONE: u32 = u32::MAX;
 
 /// The system does not treat its nodes alike.
@@ -34,18 +34,18 @@ pub(super) struct Asymmetric(pub(super) String);
 /// The part of a node's state that every step looks at.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NodeSummary {
-    /// The least of its images: the same for all of them.
+    /// The smallest ID among its images, which identifies its orbit.
     pub(super) orbit: u32,
-    /// What other nodes' steps are judged by.
+    /// The ID of the part of its history that checks of other nodes use.
     pub(super) seen: u32,
-    /// The timers that may run out, as a list.
+    /// The ID of its list of enabled timers.
     timers: u32,
     /// Writes that are not durable.
     pub(super) unsynced: u16,
     pub(super) node: u16,
 }
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Debug)]
 pub(super) struct SentMessage<M> {
     pub(super) from: u8,
@@ -58,17 +58,17 @@ pub(super) struct NodeTransition {
     pub(super) local: u32,
     pub(super) what: u32,
     pub(super) next: u32,
-    /// The messages that are sent to each node, as a list.
-    pub(super) sent: [u32; MOST_NODES],
-    /// What clients did and saw.
+    /// Per receiver: the ID of the list of sent messages.
+    pub(super) sent: [u32; MAX_NODES],
+    /// The ID of the list of client events.
     pub(super) seen: u32,
-    /// Which invariant the node's own past says is broken, counted from 1.
+    /// The index of a per-node invariant violation plus one, or 0 for none.
     pub(super) invariant_violation: u32,
-    /// Nothing follows at all.
+    /// The event has no effect.
     pub(super) is_noop: bool,
-    /// What the nodes did together is to be looked at.
+    /// The step must be checked against the cluster history.
     pub(super) shared: bool,
-    /// The states of other nodes too.
+    /// That check also needs the other nodes' histories.
     pub(super) around: bool,
 }
 
@@ -77,7 +77,7 @@ pub(super) struct TransitionTables<R: Explored> {
     pub(super) nodes: usize,
     pub(super) symmetry: Symmetry,
     pub(super) clients: ClientStates,
-    /// Whether what follows is remembered, or computed each time.
+    /// Whether transitions are memoised.
     pub(super) memo: bool,
 
     pub(super) locals: Vec<NodeSummary>,
@@ -105,10 +105,10 @@ pub(super) struct TransitionTables<R: Explored> {
     pub(super) shared: Vec<R::Shared>,
     pub(super) shared_numbers: TextInterner,
     pub(super) shared_images: Vec<u32>,
-    /// By what they did before and the outcome; where other nodes are looked at, also by what is seen of those.
+    /// Check results by cluster history and transition. `shared_around` is also keyed by the nodes' histories.
     pub(super) shared_after: FxHashMap<u64, Checked>,
-    pub(super) shared_around: FxHashMap<(u32, u32, [u32; MOST_NODES]), Checked>,
-    /// What there is to be seen of steps that were judged lately.
+    pub(super) shared_around: FxHashMap<(u32, u32, [u32; MAX_NODES]), Checked>,
+    /// The snapshots of recently checked steps.
     pub(super) recent: FxHashMap<u64, Rc<[ReplicaSnapshot<R>]>>,
     pub(super) invariant_violations: Vec<InvariantViolation>,
 }
@@ -165,13 +165,13 @@ impl<R: Explored> TransitionTables<R> {
         self.local_images[local as usize * self.symmetry.len() + permutation]
     }
 
-    /// The timers of a node that may run out, each with what that uses up.
+    /// A node's enabled timers, each with the bound that it consumes.
     #[inline]
     pub(super) fn enabled_timers(&self, local: u32) -> &[(u32, Resource)] {
         &self.timer_lists[self.locals[local as usize].timers as usize]
     }
 
-    /// The image of what is on its way to a node.
+    /// The image of an inbox.
     #[inline]
     pub(super) fn inbox_image(&mut self, inbox: u32, permutation: usize) -> u32 {
         let at = inbox as usize * self.symmetry.len() + permutation;
@@ -187,7 +187,7 @@ impl<R: Explored> TransitionTables<R> {
         self.inbox_images[at]
     }
 
-    /// The image of what the nodes did together.
+    /// The image of a cluster history.
     #[inline]
     pub(super) fn shared_image(&self, shared: u32, permutation: usize) -> u32 {
         self.shared_images[shared as usize * self.symmetry.len() + permutation]
@@ -199,7 +199,7 @@ impl<R: Explored> TransitionTables<R> {
         &self.outcomes[number as usize]
     }
 
-    /// Starts all nodes: what follows for each.
+    /// Starts all nodes and returns the ID of each one's transition.
     pub(super) fn boot_all(&mut self) -> Result<Vec<u32>, Asymmetric> {
         let mut boots = vec![NONE; self.nodes];
         for node in 0..self.nodes {
@@ -221,7 +221,7 @@ impl<R: Explored> TransitionTables<R> {
         Ok(boots)
     }
 
-    /// The successor of a node's state after an event.
+    /// The ID of the transition that an event causes in a node state.
     #[inline]
     pub(super) fn successor_of(&mut self, local: u32, what: NodeEvent) -> Result<u32, Asymmetric> {
         if self.memo
@@ -273,14 +273,14 @@ impl<R: Explored> TransitionTables<R> {
         }
     }
 
-    /// Computes what follows.
+    /// Runs the replica code for an event.
     pub(super) fn step(&self, local: u32, what: NodeEvent) -> StepResult<R> {
         let me = node_id(usize::from(self.locals[local as usize].node));
         self.machines[local as usize].step(&self.world, me, self.to_input(what))
     }
 
-    /// Takes in a step with its images, and compares them; `nodes` are those that stepped. Says the number of the
-    /// first outcome; those of the images follow.
+    /// Interns a step and its images, and verifies their symmetry. `nodes` has the node of each image. Returns the ID
+    /// of the first transition; its images have the following IDs.
     fn admit_step(
         &mut self,
         (local, what): (u32, NodeEvent),
@@ -292,8 +292,9 @@ impl<R: Explored> TransitionTables<R> {
             seen.push(ClientEvent::Sent(operation as usize));
         }
         let answers = |step: &StepResult<R>| -> Vec<ClientEvent> {
-            let told = step.answers.iter().cloned();
-            told.filter_map(|(id, response)| self.clients.result_of(id, response))
+            let responses = step.answers.iter().cloned();
+            responses
+                .filter_map(|(id, response)| self.clients.result_of(id, response))
                 .collect()
         };
         let answered = answers(&steps[0]);
@@ -308,11 +309,11 @@ impl<R: Explored> TransitionTables<R> {
         let first = self.outcomes.len() as u32;
         let mut nexts = Vec::with_capacity(steps.len());
         for (permutation, step) in steps.into_iter().enumerate() {
-            let silent = step.glimpses.is_empty();
+            let silent = step.snapshots.is_empty();
             let around = step
-                .glimpses
+                .snapshots
                 .iter()
-                .any(|glimpse| R::looks_around(&glimpse.traces));
+                .any(|snapshot| R::looks_around(&snapshot.traces));
             let invariant_violation = step.invariant_violation.map_or(0, |invariant_violation| {
                 self.invariant_violations.push(invariant_violation);
                 self.invariant_violations.len() as u32
@@ -352,13 +353,13 @@ impl<R: Explored> TransitionTables<R> {
         Ok(first)
     }
 
-    /// Numbers what is sent: for each image, the list for each node.
+    /// Interns the sent messages. Returns a list ID per image and receiver.
     fn admit_messages(
         &mut self,
         nodes: &[usize],
         steps: &[StepResult<R>],
-    ) -> Result<Vec<[u32; MOST_NODES]>, Asymmetric> {
-        let mut lists = vec![[0; MOST_NODES]; steps.len()];
+    ) -> Result<Vec<[u32; MAX_NODES]>, Asymmetric> {
+        let mut lists = vec![[0; MAX_NODES]; steps.len()];
         for to in 0..self.nodes {
             let mut numbers: Vec<Vec<u32>> = Vec::with_capacity(steps.len());
             for (permutation, step) in steps.iter().enumerate() {
@@ -388,19 +389,19 @@ impl<R: Explored> TransitionTables<R> {
         Ok(lists)
     }
 
-    /// Notes that `things[p]` is the image of `things[0]` under each permutation `p`, and what follows for the
-    /// images' images.
+    /// Records that `ids[p]` is the image of `ids[0]` under permutation `p`, and derives the other images by
+    /// composition.
     pub(super) fn link_images(
         &mut self,
-        things: &[u32],
+        ids: &[u32],
         images: impl Fn(&mut Self) -> &mut Vec<u32>,
         name: &str,
     ) -> Result<(), Asymmetric> {
         let count = self.symmetry.len();
-        for (before, thing) in things.iter().enumerate() {
+        for (before, original) in ids.iter().enumerate() {
             for after in 0..count {
-                let image = things[self.symmetry.compose(after, before)];
-                let known = &mut images(self)[*thing as usize * count + after];
+                let image = ids[self.symmetry.compose(after, before)];
+                let known = &mut images(self)[*original as usize * count + after];
                 if *known != NONE && *known != image {
                     return Err(Asymmetric(format!(
                         "{name} has two images under one renaming of the nodes"
@@ -473,7 +474,7 @@ impl<R: Explored> TransitionTables<R> {
         }) as u32
     }
 
-    /// An inbox without the message at a place.
+    /// An inbox with one message removed.
     #[inline]
     pub(super) fn inbox_without(&mut self, inbox: u32, place: usize) -> u32 {
         let after = self.inboxes.without(inbox, place);
@@ -481,7 +482,7 @@ impl<R: Explored> TransitionTables<R> {
         after
     }
 
-    /// An inbox with a list of messages more.
+    /// An inbox with a list of messages added.
     #[inline]
     pub(super) fn inbox_with(&mut self, inbox: u32, list: u32) -> u32 {
         if list == 0 {
@@ -513,7 +514,7 @@ impl<R: Explored> TransitionTables<R> {
         }
     }
 
-    /// The clients' state after what they did and saw.
+    /// The clients' state after a list of client events.
     pub(super) fn clients_after(&mut self, clients: u32, seen: u32) -> u32 {
         if seen == 0 {
             return clients;
@@ -541,7 +542,7 @@ impl<R: Explored> TransitionTables<R> {
         }
     }
 
-    /// Distinct things of each kind.
+    /// The number of distinct components of each kind.
     pub(super) fn counts(&self) -> super::DistinctCounts {
         super::DistinctCounts {
             nodes: self.locals.len(),
@@ -553,8 +554,7 @@ impl<R: Explored> TransitionTables<R> {
         }
     }
 
-    /// Bytes that are allocated for numbers; what the nodes' states, the messages and the pasts hold themselves
-    /// is not among them.
+    /// Bytes allocated for the tables, without the heap data of node states, messages and histories.
     pub(super) fn bytes(&self) -> usize {
         let map = |capacity: usize, entry: usize| capacity * (entry + 1) * 8 / 7;
         self.inboxes.bytes()

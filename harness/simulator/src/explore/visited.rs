@@ -1,16 +1,16 @@
 //! The set of visited states, each packed with its predecessor. States are compared exactly, so hash collisions cannot
 //! hide one.
 
-/// States in one block of memory, so that nothing is copied or left half empty when there are more.
+/// States are stored in fixed-size blocks, so that growth neither copies them nor doubles the memory.
 const STATES_PER_BLOCK: usize = 1 << 15;
 
 const EMPTY: u32 = u32::MAX;
 
-/// All states that were seen, numbered in the order in which they were; each is as many words as the first.
+/// The visited states, numbered in order of discovery. All have the same number of words.
 #[derive(Debug)]
 pub(super) struct VisitedStates {
     words: usize,
-    /// Each state with its parent's number behind it.
+    /// Each state, followed by its parent's number.
     blocks: Vec<Box<[u32]>>,
     len: usize,
     /// Open addressing: numbers of states, and a byte of each one's hash.
@@ -19,7 +19,7 @@ pub(super) struct VisitedStates {
 }
 
 impl VisitedStates {
-    /// No states yet, of so many words each.
+    /// An empty set for states of `words` words.
     pub(super) fn new(words: usize) -> Self {
         VisitedStates {
             words,
@@ -30,7 +30,6 @@ impl VisitedStates {
         }
     }
 
-    /// How many there are.
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -44,7 +43,7 @@ impl VisitedStates {
         &self.blocks[block][at..at + self.words]
     }
 
-    /// The state that it came from; itself for the first.
+    /// A state's predecessor. The initial state is its own.
     pub(super) fn parent(&self, number: u32) -> u32 {
         let (block, place) = (
             number as usize / STATES_PER_BLOCK,
@@ -60,7 +59,7 @@ impl VisitedStates {
         (self.slots[slot] != EMPTY).then(|| self.slots[slot])
     }
 
-    /// Adds a state unless it was seen before; says whether it is new.
+    /// Adds a state. Returns whether it is new.
     pub(super) fn insert(&mut self, state: &[u32], hash: u64, parent: u32) -> bool {
         let slot = self.find_slot(state, hash);
         if self.slots[slot] != EMPTY {
@@ -76,14 +75,14 @@ impl VisitedStates {
         true
     }
 
-    /// Looks at the place where a state with this hash belongs.
+    /// Loads this hash's slot into the CPU cache.
     #[inline]
     pub(super) fn prefetch(&self, hash: u64) -> u32 {
         let slot = hash as usize & (self.slots.len() - 1);
         self.slots[slot] ^ u32::from(self.tags[slot])
     }
 
-    /// Looks at the state that is probably the one with this hash, if there is one.
+    /// Loads the state in this hash's slot into the CPU cache, if its tag matches.
     #[inline]
     pub(super) fn touch_known(&self, hash: u64) -> u32 {
         let slot = hash as usize & (self.slots.len() - 1);
@@ -133,7 +132,7 @@ impl VisitedStates {
 
     fn grow(&mut self) {
         let size = self.slots.len() * 2;
-        // The old tables go first: the new ones are made from the states.
+        // Free the old tables first to lower peak memory. The new ones are rebuilt from the states.
         self.slots = Vec::new();
         self.tags = Vec::new();
         let (mut slots, mut tags) = (vec![EMPTY; size], vec![0; size]);
@@ -176,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn every_state_is_there_once_with_its_parent_also_after_the_table_grew() {
+    fn states_and_parents_survive_table_growth() {
         let mut visited = VisitedStates::new(3);
         let state = |number: u32| [number, number / 7, 5];
         for number in 0..100_000 {
@@ -195,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_allocated_is_little_more_than_what_is_held() {
+    fn memory_overhead_per_state_is_small() {
         let mut visited = VisitedStates::new(8);
         for number in 0..1_000_000 {
             insert(&mut visited, &[number, 1, 2, 3, 4, 5, 6, 7], 0);

@@ -13,15 +13,15 @@ use crate::swarm::slowness;
 use crate::systems;
 use crate::world::{NetworkProfile, Trigger, TriggeredFault};
 
-/// With how many noises it is tried what a run's end does alone.
-const FRESH_NOISES: u64 = 20;
+/// The number of scheduling seeds tried after dropping the start of a run.
+const PREFIX_RETRIES: u64 = 20;
 
 impl Shrinker<'_> {
-    /// Everything that can be done without writing the run out.
+    /// Applies all reductions that need no script.
     pub(super) fn shrink_coarsely(&mut self) {
         self.try_change(slowness::speed_up);
         self.cut_short();
-        self.forget_the_beginning();
+        self.drop_prefix();
         self.fair_profile();
         loop {
             let before = self.setup.clone();
@@ -37,8 +37,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Nothing after the failure matters, if it ended the run; else the main phase is halved for as long as that
-    /// works.
+    /// Ends the main phase at the failure, and then halves it while the run still fails.
     fn cut_short(&mut self) {
         let phases = &self.outcome.finished.phases;
         let main = phases
@@ -55,8 +54,8 @@ impl Shrinker<'_> {
         {}
     }
 
-    /// What happened long before the failure often does not matter; a run without it is much cheaper to go on with.
-    fn forget_the_beginning(&mut self) {
+    /// Drops the start of the run, which rarely matters. That makes all later candidates much cheaper.
+    fn drop_prefix(&mut self) {
         for kept_ms in [250, 500, 1_000, 2_000, 4_000] {
             let limit_ms = self.setup.options.time_limit_ms;
             if kept_ms * 2 > limit_ms {
@@ -82,7 +81,7 @@ impl Shrinker<'_> {
             }
             move_lull(&mut candidate, |at_ms| at_ms.saturating_sub(from_ms));
             candidate.options.time_limit_ms = kept_ms * 3 / 2;
-            if self.accept_with(candidate, FRESH_NOISES) {
+            if self.accept_with(candidate, PREFIX_RETRIES) {
                 self.cut_short();
                 return;
             }
@@ -170,7 +169,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Brings everything nearer to the beginning.
+    /// Scales down the fault times and the time limit.
     fn shorten_run(&mut self) {
         self.cut_short();
         for percent in [25, 50, 75] {
@@ -199,14 +198,14 @@ pub(super) fn count_faults(setup: &Setup) -> usize {
     setup.plan.faults().count() + setup.triggers.len()
 }
 
-/// The main phase ends here, and with it the plan.
+/// Sets the length of the main phase, and drops later faults.
 fn set_time_limit(setup: &mut Setup, time_limit_ms: u64) {
     setup.options.time_limit_ms = time_limit_ms.max(50);
     setup.plan.steps.retain(|step| step.at_ms <= time_limit_ms);
     setup.triggers.retain(|trigger| trigger.after_ms <= time_limit_ms);
 }
 
-/// Removes `size` faults from the one in place `from` on: those of the plan first, then the triggers.
+/// Removes `size` faults starting at index `from`. Planned faults are numbered before triggers.
 fn remove(setup: &mut Setup, from: usize, size: usize) {
     let ids: Vec<u32> = setup.plan.faults().map(|(id, _)| id).collect();
     let gone = |place: usize| (from..from + size).contains(&place);
@@ -224,7 +223,7 @@ fn remove(setup: &mut Setup, from: usize, size: usize) {
     });
 }
 
-/// Takes the last nodes away, and with them what hits them alone.
+/// Removes the highest-numbered nodes, and the faults that affect only them.
 fn shrink_cluster(setup: &mut Setup, nodes: u16) {
     setup.options.nodes = nodes;
     setup.members = setup.members.map(|members| members.min(nodes));
@@ -244,7 +243,7 @@ fn shrink_cluster(setup: &mut Setup, nodes: u16) {
     debug_assert!(steps.windows(2).all(|pair| pair[0].at_ms <= pair[1].at_ms));
 }
 
-/// Takes the nodes that are no more out of a fault. Says whether anything is left of it.
+/// Restricts a fault to the remaining nodes. Returns whether it still has a target.
 fn fit_to_nodes(fault: &mut Fault, nodes: u16) -> bool {
     let target = |target: &mut Target| match target {
         Target::Nodes(those) => {

@@ -193,7 +193,7 @@ struct Shrinker<'a> {
     effort: ShrinkBudget,
     runs: u64,
     events: u64,
-    /// How many events there may be.
+    /// The value of `events` at which the budget is spent.
     until: u64,
     stop: &'a dyn Fn() -> bool,
     progress: &'a mut dyn FnMut(u64, &RunSize),
@@ -217,15 +217,15 @@ fn exceeds_tolerance(setup: &Setup) -> bool {
         || setup.traitors.len() > usize::from((system.max_traitors)(setup.options.nodes))
 }
 
-/// With how many other noises a run is drawn and written out again, in search of a smaller one.
+/// The number of other scheduling seeds from which script shrinking is restarted.
 const RESTARTS: u64 = 8;
 
-/// A run with so few messages is small enough.
+/// A run with at most this many messages needs no restarts.
 const FEW_MESSAGES: u64 = 10;
 
 impl Shrinker<'_> {
-    /// Writes the run out and makes it small; then the same with runs of other noise, which may be smaller. Where
-    /// things are taken out one by one, there are many smallest runs.
+    /// Shrinks the run as a script, restarts from other scheduling seeds, and keeps the smallest result. Greedy removal
+    /// has many local minima.
     fn shrink_scripted_repeatedly(&mut self) {
         let drawn = self.setup.clone();
         self.shrink_scripted();
@@ -263,7 +263,7 @@ impl Shrinker<'_> {
         self.events >= self.until || (self.stop)()
     }
 
-    /// Takes the candidate if it has the same kind of failure.
+    /// Accepts the candidate if it has the same kind of failure.
     fn try_candidate(&mut self, candidate: Setup) -> bool {
         if candidate == self.setup || self.is_spent() {
             return false;
@@ -272,11 +272,11 @@ impl Shrinker<'_> {
             return false;
         }
         self.runs += 1;
-        // A candidate that cannot be run (too few nodes for the plan) is none.
+        // Reject invalid candidates, such as one with too few nodes for its plan.
         let Ok(outcome) = (self.run)(&candidate, &self.run_options) else {
             return false;
         };
-        // What a run costs besides its events: it is set up, and judged.
+        // The 100 accounts for setting up and checking the run.
         self.events += outcome.events + 100;
         let breaks = outcome.failure_kind().as_ref() == Some(&self.kind);
         if breaks {
@@ -287,7 +287,7 @@ impl Shrinker<'_> {
         breaks
     }
 
-    /// Takes the candidate if it has the same kind of failure, with this noise or another.
+    /// Like `try_candidate`, but retries with other scheduling seeds.
     fn accept(&mut self, candidate: Setup) -> bool {
         self.accept_with(candidate, self.effort.noises)
     }

@@ -15,10 +15,10 @@ use crate::world::{NetworkProfile, TriggeredFault};
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// Between two things that happen, once time is pressed together, in nanoseconds.
+/// The target gaps between events when time is compressed, in nanoseconds.
 const GAPS: [u64; 3] = [10 * MILLISECOND, 2 * MILLISECOND, MILLISECOND];
 
-/// One thing that can be taken out.
+/// An item that shrinking can remove.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Removable {
     Timer(usize),
@@ -31,14 +31,14 @@ enum Removable {
 }
 
 impl Shrinker<'_> {
-    /// Writes the run out, and takes out of it what can be taken out. What needs a healed network to fail (a cluster
-    /// that does not recover) stays as it is.
+    /// Converts the run to a script and minimises that. Liveness failures need a healed network, so they are left
+    /// unchanged.
     pub(super) fn shrink_scripted(&mut self) {
-        if self.setup.script.is_none() && !self.write_out() {
+        if self.setup.script.is_none() && !self.convert_to_script() {
             return;
         }
         self.remove_ineffective();
-        self.bring_the_end_forward();
+        self.truncate_script();
         loop {
             let before = self.setup.clone();
             self.isolate_nodes();
@@ -50,10 +50,10 @@ impl Shrinker<'_> {
                 break;
             }
         }
-        self.press_time();
+        self.compress_time();
     }
 
-    fn write_out(&mut self) -> bool {
+    fn convert_to_script(&mut self) -> bool {
         // A script drops every message that it does not list, so no system would make progress in it.
         if !self.outcome.violates_safety() {
             return false;
@@ -66,8 +66,8 @@ impl Shrinker<'_> {
         let Ok(outcome) = (self.run)(&self.setup, &wanted) else {
             return false;
         };
-        for (at_its_node, late) in [(true, true), (true, false), (false, true), (false, false)] {
-            if let Some(written) = write_out(&self.setup, &outcome, at_its_node, late)
+        for (pin_triggers, round_up) in [(true, true), (true, false), (false, true), (false, false)] {
+            if let Some(written) = convert_to_script(&self.setup, &outcome, pin_triggers, round_up)
                 && self.try_candidate(written)
             {
                 return true;
@@ -76,7 +76,7 @@ impl Shrinker<'_> {
         false
     }
 
-    /// Takes out what had no effect.
+    /// Removes the items that had no effect.
     fn remove_ineffective(&mut self) {
         let Some(script) = &self.setup.script else { return };
         let played = &self.outcome.played;
@@ -103,8 +103,8 @@ impl Shrinker<'_> {
         self.try_candidate(candidate);
     }
 
-    /// Nothing after the operations that prove it matters.
-    fn bring_the_end_forward(&mut self) {
+    /// Binary-searches for the earliest end at which the run still fails.
+    fn truncate_script(&mut self) {
         let mut ends: Vec<u64> = self
             .outcome
             .finished
@@ -130,7 +130,7 @@ impl Shrinker<'_> {
         self.remove_ineffective();
     }
 
-    /// Takes nodes out of the game, one after the other.
+    /// Tries to remove all events of each node.
     fn isolate_nodes(&mut self) {
         for node in (1..=self.setup.options.nodes).map(Node) {
             let mut candidate = self.setup.clone();
@@ -152,13 +152,14 @@ impl Shrinker<'_> {
 
     fn remove_items(&mut self) {
         ddmin(removable_items(&self.setup).len(), &mut |range| {
-            // Making a candidate takes as long as the run is: trying all in vain would take its square.
+            // Building a candidate takes linear time, so building all of them after the budget is spent would be
+            // quadratic.
             if self.is_spent() {
                 return None;
             }
             let gone = removable_items(&self.setup)[range].iter().copied().collect();
             let candidate = without(&self.setup, &gone);
-            // A single thing is worth other noise; it is cheap by now.
+            // Retry single removals with other scheduling seeds, since runs are cheap by now.
             let taken = if gone.len() == 1 {
                 self.accept(candidate)
             } else {
@@ -171,7 +172,7 @@ impl Shrinker<'_> {
         });
     }
 
-    /// No more clients than have something to do, and as few as can do it.
+    /// Removes idle clients, and then merges the others.
     fn fewer_clients(&mut self) {
         let Some(script) = &self.setup.script else { return };
         let used: BTreeSet<usize> = script.operations.iter().map(|one| one.client).collect();
@@ -197,10 +198,10 @@ impl Shrinker<'_> {
         {}
     }
 
-    /// Brings what happens nearer together, in its order.
-    fn press_time(&mut self) {
+    /// Shortens the gaps between events, keeping their order.
+    fn compress_time(&mut self) {
         for gap_ns in GAPS {
-            // All of it, or as much of it as can be.
+            // `ddmin` only enumerates the ranges of gaps to try, largest first.
             let moments = event_times(&self.setup).len();
             let mut pressed = vec![false; moments];
             ddmin(moments, &mut |range| {
@@ -221,12 +222,12 @@ impl Shrinker<'_> {
     }
 }
 
-fn filter_by_index<T: Clone>(things: &[T], keep: impl Fn(usize) -> bool) -> Vec<T> {
-    let places = things.iter().enumerate().filter(|(place, _)| keep(*place));
-    places.map(|(_, thing)| thing.clone()).collect()
+fn filter_by_index<T: Clone>(items: &[T], keep: impl Fn(usize) -> bool) -> Vec<T> {
+    let places = items.iter().enumerate().filter(|(place, _)| keep(*place));
+    places.map(|(_, element)| element.clone()).collect()
 }
 
-/// Everything that can be taken out, in the order of time.
+/// All removable items, in time order.
 fn removable_items(setup: &Setup) -> Vec<Removable> {
     let Some(script) = &setup.script else {
         return Vec::new();
@@ -295,7 +296,7 @@ fn without(setup: &Setup, gone: &BTreeSet<Removable>) -> Setup {
     setup
 }
 
-/// The moments at which anything happens, in nanoseconds.
+/// The distinct times of all events, in nanoseconds.
 fn event_times(setup: &Setup) -> Vec<u64> {
     let mut moments: Vec<u64> = Vec::new();
     if let Some(script) = &setup.script {
@@ -315,7 +316,7 @@ fn event_times(setup: &Setup) -> Vec<u64> {
     moments
 }
 
-/// Shortens the times before the moments that are chosen to `gap_ns`, if they are longer.
+/// Caps the gap before each chosen event time at `gap_ns`.
 fn compress_gaps(setup: &mut Setup, chosen: &[bool], gap_ns: u64) {
     let before = event_times(setup);
     let mut now = 0;
@@ -360,18 +361,18 @@ fn compress_gaps(setup: &mut Setup, chosen: &[bool], gap_ns: u64) {
     }
 }
 
-/// The run as a script. With `at_its_node`, triggers wait for nothing but the moment at which they struck.
-fn write_out(setup: &Setup, outcome: &Outcome, at_its_node: bool, late: bool) -> Option<Setup> {
+/// Converts a recorded run to a script. `pin_triggers` fixes each trigger to the node and time at which it fired.
+fn convert_to_script(setup: &Setup, outcome: &Outcome, pin_triggers: bool, round_up: bool) -> Option<Setup> {
     let (recording, asked) = outcome.recording.as_ref()?;
     let began = |wanted: Phase| {
         let mut phases = outcome.finished.phases.iter();
         phases.find(|(phase, _)| *phase == wanted).map(|(_, at)| *at)
     };
     let started = began(Phase::Start)?;
-    // It may break before the main phase.
+    // The run may fail before its main phase.
     let main = began(Phase::Main).unwrap_or(started);
-    // What the plan does comes so much later, as its time counts from the main phase, which now begins at once.
-    let offset_ms = if late {
+    // Fault times count from the main phase, which begins at once in a script, so they need this offset.
+    let offset_ms = if round_up {
         (main - started).div_ceil(MILLISECOND)
     } else {
         (main - started) / MILLISECOND
@@ -451,7 +452,7 @@ fn write_out(setup: &Setup, outcome: &Outcome, at_its_node: bool, late: bool) ->
     for trigger in &mut written.triggers {
         trigger.after_ms += offset_ms;
     }
-    if at_its_node {
+    if pin_triggers {
         for (place, node, at) in &outcome.struck {
             let trigger = &mut written.triggers[*place];
             trigger.node = Some(*node);
@@ -459,7 +460,7 @@ fn write_out(setup: &Setup, outcome: &Outcome, at_its_node: bool, late: bool) ->
             trigger.skip = 0;
         }
     }
-    // What is cut off is written out already.
+    // The script's deliveries already reflect partitions.
     written.triggers.retain(|trigger| {
         !matches!(
             trigger.strike,
@@ -469,7 +470,7 @@ fn write_out(setup: &Setup, outcome: &Outcome, at_its_node: bool, late: bool) ->
     Some(written)
 }
 
-/// Frozen processes, bent clocks and broken disks, with the nodes that they hit: everything else is written out already.
+/// The pause, clock and disk faults, with their resolved targets. The script covers all other faults.
 fn plan(setup: &Setup, outcome: &Outcome, offset_ms: u64) -> Plan {
     let resolved = |id: u32| {
         let mut records = outcome.finished.faults.iter();

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn few_legal_rows_have_every_legal_pair() {
+    fn covering_array_is_small_and_has_every_legal_pair() {
         let is_legal = |row: &Row| row[1] + row[2] < 6;
         let rows = cover_pairs(&[4; 6], &[vec![0; 6]], &is_legal);
         let mut covered = BTreeSet::new();

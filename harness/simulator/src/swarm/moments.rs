@@ -11,10 +11,10 @@ use crate::systems::DrawTable;
 use crate::systems::drawing::{Event, Moment};
 use crate::world::{Trigger, TriggerOn, TriggeredFault, chance_percent, draw_below, draw_between, pick};
 
-fn again_and_again(moment: &Moment, setup: &Setup, rng: &mut ChaCha8Rng) -> Vec<Trigger> {
+fn repeated_triggers(moment: &Moment, setup: &Setup, rng: &mut ChaCha8Rng) -> Vec<Trigger> {
     let heal_ms = pick(rng, moment.heal_ms);
     let every_ms = pick(rng, moment.every_ms);
-    // All that strikes alike, or a mixture.
+    // Either one event and fault for all triggers, or a mixture.
     let one = chance_percent(rng, 50).then(|| pick(rng, moment.strikes));
     let mut triggers = Vec::new();
     let mut after_ms = 0;
@@ -37,7 +37,7 @@ fn again_and_again(moment: &Moment, setup: &Setup, rng: &mut ChaCha8Rng) -> Vec<
     triggers
 }
 
-/// The nodes that a cut leaves on the struck node's side: mostly nobody, else a few, up to just about half of the cluster.
+/// The nodes on the target's side of a partition: often none, and at most half of the cluster.
 fn draw_beside(nodes: u16, strike: TriggeredFault, rng: &mut ChaCha8Rng) -> Vec<Node> {
     if !matches!(strike, TriggeredFault::CutOff | TriggeredFault::CutOffLeader) || chance_percent(rng, 50) {
         return Vec::new();
@@ -50,11 +50,11 @@ fn draw_beside(nodes: u16, strike: TriggeredFault, rng: &mut ChaCha8Rng) -> Vec<
     beside.into_iter().collect()
 }
 
-/// A run with more triggers than this is slow, since every output is held against them.
+/// Every output is matched against the triggers, so more would slow the run down.
 const MAX_TRIGGERS: usize = 40;
 
-/// What strikes at any events, those that do so more often more than once.
-const STRIKES: &[TriggeredFault] = &[
+/// The faults for triggers at arbitrary events. Repeating one increases its probability.
+const FAULTS: &[TriggeredFault] = &[
     TriggeredFault::KillBefore,
     TriggeredFault::KillAfter,
     TriggeredFault::KillAfter,
@@ -67,7 +67,7 @@ const STRIKES: &[TriggeredFault] = &[
     TriggeredFault::CutOffLeader,
 ];
 
-/// Draws triggers, at moments of the named kind if there is one of that name.
+/// Generates triggers, preferring the `wanted` kind of trigger point.
 pub(super) fn draw_triggers(
     setup: &Setup,
     drawing: &DrawTable,
@@ -76,13 +76,13 @@ pub(super) fn draw_triggers(
 ) -> Vec<Trigger> {
     if chance_percent(rng, 30) {
         let any = &drawing.moments[draw_below(rng, drawing.moments.len() as u64) as usize];
-        return again_and_again(any, setup, rng);
+        return repeated_triggers(any, setup, rng);
     }
     let wanted = drawing.moments.iter().find(|moment| Some(moment.name) == wanted);
     if let Some(wanted) = wanted
         && chance_percent(rng, 80)
     {
-        return again_and_again(wanted, setup, rng);
+        return repeated_triggers(wanted, setup, rng);
     }
     let count = pick(rng, &[0, 0, 0, 0, 1, 2, 4, 8]);
     let mut steps = BTreeSet::new();
@@ -101,7 +101,7 @@ pub(super) fn draw_triggers(
                 3 => TriggerOn::Snapshot,
                 _ => TriggerOn::Step(pick(rng, &steps).to_owned()),
             };
-            let strike = pick(rng, STRIKES);
+            let strike = pick(rng, FAULTS);
             Trigger {
                 node,
                 on,
@@ -114,11 +114,11 @@ pub(super) fn draw_triggers(
         })
         .collect();
     triggers.sort_by_key(|trigger| trigger.after_ms);
-    let bears_wipes = registry::find_system(&setup.system)
+    let tolerates_wipes = registry::find_system(&setup.system)
         .is_none_or(|system| !system.unsupported_faults.contains(&"wipe"));
     for trigger in triggers
         .iter_mut()
-        .filter(|trigger| trigger.strike == TriggeredFault::Wipe && !bears_wipes)
+        .filter(|trigger| trigger.strike == TriggeredFault::Wipe && !tolerates_wipes)
     {
         trigger.strike = TriggeredFault::KillAfter;
     }
@@ -133,7 +133,7 @@ mod tests {
     use crate::systems;
 
     #[test]
-    fn planted_bugs_ask_for_moments_and_faults_that_there_are() {
+    fn mutant_hints_name_known_trigger_points_and_faults() {
         for system in SYSTEMS {
             let drawing = systems::draw_table(system.name).expect("it can be simulated");
             assert!(drawing.steps.len() >= 3, "{}", system.name);

@@ -11,7 +11,7 @@ pub(super) fn answers_everything(system: &str) -> bool {
         .is_some_and(|system| system.workloads.contains(&"commit") || system.workloads.contains(&"orders"))
 }
 
-/// Copies of packets that come back seconds later, more often if packets are what matters.
+/// Enables duplicates that arrive seconds late in some runs, more often if the hint names packet faults.
 pub(super) fn draw_echoes(network_profile: &mut NetworkProfile, packets: bool, rng: &mut ChaCha8Rng) {
     if chance_percent(rng, if packets { 75 } else { 25 }) {
         network_profile.echo_ppm = pick(rng, &[20_000, 200_000, 500_000]);

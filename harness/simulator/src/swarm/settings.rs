@@ -46,7 +46,7 @@ fn set_if_free(setup: &mut Setup, base: &Setup, name: &str, value: u32) {
     }
 }
 
-/// Logs that keep next to nothing: what comes late finds that everything around it is gone.
+/// Compacts logs aggressively in some runs, so that late messages refer to discarded entries.
 pub(super) fn draw_small_logs(setup: &mut Setup, base: &Setup, rng: &mut ChaCha8Rng) {
     if chance_percent(rng, 20) {
         set_if_free(setup, base, "snapshot-every", 5);
@@ -54,8 +54,7 @@ pub(super) fn draw_small_logs(setup: &mut Setup, base: &Setup, rng: &mut ChaCha8
     }
 }
 
-/// Requests that say themselves how many replicas have to store and to answer, where the system itself would be content with
-/// one.
+/// In some runs, moves W and R into the requests, and sets the system's own defaults to 1.
 pub(super) fn draw_quorums(setup: &mut Setup, base: &Setup, rng: &mut ChaCha8Rng) {
     let number = |name: &str| setup.settings.get(name).and_then(|text| text.parse::<u16>().ok());
     let given = ["n", "w", "r"]

@@ -12,25 +12,25 @@ use rand_chacha::ChaCha8Rng;
 use crate::setup::Setup;
 use crate::world::{NetworkProfile, pick};
 
-/// From one rack to satellites.
+/// Slowness factors, from a single rack to satellite links.
 const SLOWNESS: [u32; 7] = [1, 1, 2, 5, 10, 20, 40];
 
-/// How many times as long as usual everything takes.
+/// Picks a slowness factor.
 pub(super) fn draw(rng: &mut ChaCha8Rng) -> u32 {
     pick(rng, &SLOWNESS)
 }
 
-/// Whether a setting of this name is a time.
+/// Whether a setting is a duration.
 fn is_time(setting: &str) -> bool {
     setting.ends_with("-ms") || setting.ends_with("-us")
 }
 
-/// Whether a setup fixes how long anything takes at its nodes.
+/// Whether a setup sets any of the system's durations.
 pub(super) fn is_timed(setup: &Setup) -> bool {
     setup.settings.keys().any(|name| is_time(name))
 }
 
-/// Everything takes so many times as long.
+/// Multiplies all durations by `times`.
 pub(super) fn slow_down(setup: &mut Setup, times: u32) {
     setup.options.rate /= f64::from(times);
     let slowness = setup.network_profile.slowness * times;
@@ -38,7 +38,7 @@ pub(super) fn slow_down(setup: &mut Setup, times: u32) {
     setup.network_profile.slowness = slowness;
 }
 
-/// Everything takes as long as usual.
+/// Undoes `slow_down`.
 pub(crate) fn speed_up(setup: &mut Setup) {
     let times = setup.network_profile.slowness.max(1);
     setup.options.rate *= f64::from(times);
@@ -46,7 +46,7 @@ pub(crate) fn speed_up(setup: &mut Setup) {
     setup.network_profile.slowness = 1;
 }
 
-fn scale_times(setup: &mut Setup, long: &dyn Fn(u64) -> u64) {
+fn scale_times(setup: &mut Setup, scale: &dyn Fn(u64) -> u64) {
     let options = &mut setup.options;
     for limit_ms in [
         &mut options.time_limit_ms,
@@ -54,30 +54,30 @@ fn scale_times(setup: &mut Setup, long: &dyn Fn(u64) -> u64) {
         &mut options.recovery_limit_ms,
         &mut options.start_limit_ms,
     ] {
-        *limit_ms = long(*limit_ms);
+        *limit_ms = scale(*limit_ms);
     }
     if let Some(lull) = &mut options.lull {
-        (lull.from_ms, lull.until_ms) = (long(lull.from_ms), long(lull.until_ms));
+        (lull.from_ms, lull.until_ms) = (scale(lull.from_ms), scale(lull.until_ms));
     }
     for setting in registry::find_system(&setup.system).map_or(&[][..], |system| system.settings) {
         let given = setup.settings.get(setting.name);
-        let usual = given.map_or(setting.default, String::as_str);
+        let unscaled = given.map_or(setting.default, String::as_str);
         if is_time(setting.name)
-            && let Ok(usual) = usual.parse()
+            && let Ok(unscaled) = unscaled.parse()
         {
-            let now = long(usual).to_string();
+            let now = scale(unscaled).to_string();
             setup.settings.insert(setting.name.to_owned(), now);
         }
     }
-    stretch_profile(&mut setup.network_profile, long);
-    stretch_plan(&mut setup.plan, long);
+    stretch_profile(&mut setup.network_profile, scale);
+    stretch_plan(&mut setup.plan, scale);
     for trigger in &mut setup.triggers {
-        trigger.after_ms = long(trigger.after_ms);
-        trigger.heal_ms = long(trigger.heal_ms);
+        trigger.after_ms = scale(trigger.after_ms);
+        trigger.heal_ms = scale(trigger.heal_ms);
     }
 }
 
-fn stretch_profile(network_profile: &mut NetworkProfile, long: &dyn Fn(u64) -> u64) {
+fn stretch_profile(network_profile: &mut NetworkProfile, scale: &dyn Fn(u64) -> u64) {
     for time_us in [
         &mut network_profile.latency_us,
         &mut network_profile.jitter_us,
@@ -85,7 +85,7 @@ fn stretch_profile(network_profile: &mut NetworkProfile, long: &dyn Fn(u64) -> u
         &mut network_profile.fsync_jitter_us,
         &mut network_profile.client_us,
     ] {
-        *time_us = long(*time_us);
+        *time_us = scale(*time_us);
     }
     for time_ms in [
         &mut network_profile.reorder_ms,
@@ -96,23 +96,23 @@ fn stretch_profile(network_profile: &mut NetworkProfile, long: &dyn Fn(u64) -> u
         &mut network_profile.transfer_every_ms,
         &mut network_profile.boot_ms,
     ] {
-        *time_ms = long(u64::from(*time_ms)) as u32;
+        *time_ms = scale(u64::from(*time_ms)) as u32;
     }
 }
 
-fn stretch_plan(plan: &mut Plan, long: &dyn Fn(u64) -> u64) {
+fn stretch_plan(plan: &mut Plan, scale: &dyn Fn(u64) -> u64) {
     for step in &mut plan.steps {
-        step.at_ms = long(step.at_ms);
+        step.at_ms = scale(step.at_ms);
         match &mut step.what {
-            StepKind::Inject(Fault::Packets { packets, .. }) => packets.delay_ms = long(packets.delay_ms),
+            StepKind::Inject(Fault::Packets { packets, .. }) => packets.delay_ms = scale(packets.delay_ms),
             StepKind::Inject(Fault::Clock {
                 skew: ClockFault::Strobe { every_ms, .. },
                 ..
-            }) => *every_ms = long(*every_ms),
+            }) => *every_ms = scale(*every_ms),
             StepKind::Inject(Fault::Disk {
                 defect: DiskFault::Slow { fsync_ms },
                 ..
-            }) => *fsync_ms = long(*fsync_ms),
+            }) => *fsync_ms = scale(*fsync_ms),
             StepKind::Inject(_) | StepKind::Heal => {}
         }
     }
@@ -127,34 +127,34 @@ mod tests {
     use crate::systems::Draws;
 
     #[test]
-    fn whatever_was_slowed_down_is_as_fast_again_and_nothing_else_is_changed() {
+    fn speed_up_undoes_slow_down() {
         let mut swarm = Swarm::new(Setup::new("raft", "cas", Options::default()));
         for seed in 1..40 {
             swarm.draws = Draws::ALL;
-            let mut slow = swarm.draw_setup(seed).expect("it can be drawn");
+            let mut slow = swarm.draw_setup(seed).expect("a setup");
             swarm.draws.slowness = false;
-            let usual = swarm.draw_setup(seed).expect("it can be drawn");
+            let unscaled = swarm.draw_setup(seed).expect("a setup");
             let times = u64::from(slow.network_profile.slowness);
-            assert_eq!(slow.options.time_limit_ms, usual.options.time_limit_ms * times);
-            assert_eq!(slow.plan.steps.len(), usual.plan.steps.len());
+            assert_eq!(slow.options.time_limit_ms, unscaled.options.time_limit_ms * times);
+            assert_eq!(slow.plan.steps.len(), unscaled.plan.steps.len());
             speed_up(&mut slow);
-            // What is not given is as usual.
-            for (name, value) in &usual.settings {
+            // Scaling makes default durations explicit, so compare only the original settings.
+            for (name, value) in &unscaled.settings {
                 assert_eq!(slow.settings.get(name), Some(value), "seed {seed}");
             }
-            slow.settings.clone_from(&usual.settings);
-            slow.options.rate = usual.options.rate;
-            assert_eq!(slow, usual, "seed {seed}");
+            slow.settings.clone_from(&unscaled.settings);
+            slow.options.rate = unscaled.options.rate;
+            assert_eq!(slow, unscaled, "seed {seed}");
         }
     }
 
     #[test]
-    fn who_sets_a_time_has_it_as_it_is() {
+    fn explicit_duration_disables_slowness() {
         let mut base = Setup::new("raft", "cas", Options::default());
         base.settings.insert("heartbeat-ms".to_owned(), "70".to_owned());
         let swarm = Swarm::new(base);
         for seed in 1..20 {
-            let setup = swarm.draw_setup(seed).expect("it can be drawn");
+            let setup = swarm.draw_setup(seed).expect("a setup");
             assert_eq!(setup.settings["heartbeat-ms"], "70");
             assert_eq!(setup.network_profile.slowness, 1);
         }

@@ -32,7 +32,7 @@ impl Drawn for BasicPaxos {
         moments: MOMENTS,
         settings: draw_settings,
     };
-    // Several times what the median of twenty runs of the correct system came to.
+    // Several times the correct system's median over 20 runs.
     const BUDGETS: &'static [Budget] = &[
         (Cost::Messages, 20.0),
         (Cost::Fsyncs, 9.0),
@@ -60,13 +60,13 @@ const MOMENTS: &[Moment] = moments! {
     "accept" calm, heal [5, 50, 150, 400], every [60, 150, 400];
         Message("Accept") => KillAfter, Message("Accept") => CutOff, Message("Accept") => Pause,
         Step("Accepted") => KillAfter, Message("Accepted") => KillAfter, Message("Accepted") => CutOff;
-    // The same where half of the acceptors might be taken for a majority.
+    // The same in an even-sized cluster, where a bug may count half of the acceptors as a majority.
     "even" calm, heal [50, 150, 400], every [60, 150, 400], nodes [4];
         Message("Accept") => KillAfter, Message("Accept") => CutOff, Message("Prepare") => CutOff;
-    // A proposer that has its promises, and is stopped before or while it proposes.
+    // A proposer that crashes before or during phase 2.
     "propose" hectic, heal [1, 5, 50], every [60, 150, 400];
         Step("Proposed") => KillAfter, Message("Accept") => KillAfter, Step("Began") => KillAfter;
-    // An acceptor that restarts as soon as its promise is on the way.
+    // An acceptor that restarts right after sending its promise.
     "promise" hectic, heal [1, 5, 20], every [60, 150, 400];
         Message("Promise") => KillAfter, Message("Promise") => KillAfter, Message("Accepted") => KillAfter,
         Step("Promised") => KillAfter;

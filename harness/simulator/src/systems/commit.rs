@@ -13,7 +13,7 @@ use crate::setup::Setup;
 use crate::world::{Invariants, chance_percent, pick};
 
 impl Simulated for Commit {
-    // Whoever owns a row has to be there.
+    // A row is available only while its owner is up.
     fn majority_serves(_: &Cluster) -> bool {
         false
     }
@@ -62,19 +62,19 @@ const STEPS: &[&str] = &[
 ];
 
 const MOMENTS: &[Moment] = moments! {
-    // A participant that is gone when it has voted.
+    // A participant that fails right after voting.
     "vote" calm, heal [1, 5, 50, 300], every OFTEN;
         Message("Yes") => KillAfter, Message("Yes") => KillAfter, Message("Yes") => CutOff,
         Step("Prepared") => KillAfter;
-    // A coordinator that is gone when it has told its decision to some.
+    // A coordinator that crashes after sending its decision to some participants.
     "decide" calm, heal [1, 5, 50, 300], every OFTEN;
         Message("Commit") => KillAfter, Message("Commit") => KillAfter, Step("Decided") => KillAfter,
         Message("Abort") => KillAfter;
-    // A decision that some participants hear of late.
+    // A decision that reaches some participants late.
     "tell" calm, heal [50, 200, 600], every OFTEN;
         Message("Yes") => CutOff, Message("Commit") => KillAfter, Message("Commit") => CutOff,
         Step("Committed") => CutOff, Message("Done") => CutOff;
-    // Votes and decisions that come when nobody waits for them any more.
+    // Votes and decisions that arrive after their timeouts.
     "late" hectic, heal [20, 60, 200], every OFTEN;
         Message("Prepare") => Pause, Message("Yes") => Pause, Step("Began") => Pause,
         Message("Abort") => Pause;
@@ -82,7 +82,7 @@ const MOMENTS: &[Moment] = moments! {
     "split" calm, heal [100, 300, 800], every [150, 400, 1_000], nodes [4, 5, 7];
         Message("PreCommit") => CutOff, Step("PreCommitted") => CutOff, Message("Uncertain") => CutOff,
         Step("InDoubt") => CutOff;
-    // A coordinator that is gone in the middle of a saga.
+    // A node that fails in the middle of a saga.
     "step" calm, heal [5, 50, 300, 600], every OFTEN;
         Message("Prepare") => KillAfter, Message("Prepare") => CutOff, Step("Executed") => CutOff,
         Step("Executed") => KillAfter;
@@ -90,20 +90,20 @@ const MOMENTS: &[Moment] = moments! {
     "undo" calm, heal [50, 200, 600], every OFTEN;
         Message("Abort") => CutOff, Message("Done") => CutOff, Step("Compensated") => CutOff,
         Step("Compensated") => KillAfter;
-    // A participant that is gone when it has settled something.
+    // A participant that crashes right after a confirm or cancel.
     "settle" calm, heal [1, 5, 50], every OFTEN;
         Step("Confirmed") => KillAfter, Step("Confirmed") => KillAfter, Step("Cancelled") => KillAfter;
-    // A producer that is gone when its order is taken.
+    // A producer that fails right after committing an order.
     "commit" calm, heal [1, 5, 50, 300], every OFTEN;
         Step("Committed") => KillAfter, Step("Committed") => CutOff, Step("Ordered") => KillAfter;
-    // An event that gets lost on its way.
+    // An event that is lost in transit.
     "publish" calm, heal [20, 100, 300], every OFTEN;
         Message("Publish") => CutOff, Message("Published") => CutOff, Message("Yes") => CutOff,
         Message("Half") => Pause;
-    // A consumer that is gone when it has applied an event.
+    // A consumer that crashes right after applying an event.
     "consume" calm, heal [1, 5, 50], every OFTEN;
         Step("Executed") => KillAfter, Message("Yes") => KillAfter, Message("Yes") => KillAfter;
-    // Enough participants that some are a majority.
+    // Enough participants that a majority differs from all.
     "many" calm, heal [20, 60, 200], every [400, 1_000], nodes [5, 7];
         Message("Yes") => CutOff, Message("Prepare") => Pause;
 };
@@ -137,7 +137,7 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
     some(40, "request-timeout-ms", &["150", "400"]);
     some(60, "work-ms", &["0", "1", "20", "100"]);
     some(50, "snapshot-every", &["20", "100"]);
-    // Each scheme has some of them.
+    // Each scheme has only some of these settings.
     let has = registry::find_system(&setup.system).map_or(&[][..], |system| system.settings);
     drawn.retain(|name, _| has.iter().any(|setting| setting.name == *name));
     drawn

@@ -57,28 +57,28 @@ pub(crate) enum Event {
     Message(&'static str),
 }
 
-/// Moments of one kind: at which promises are made, or relied upon.
+/// A kind of trigger point: events at which a protocol makes or relies on a guarantee.
 #[derive(Debug)]
 pub(crate) struct Moment {
-    /// The name by which planted bugs ask for it.
+    /// The name that mutant hints use.
     pub(crate) name: &'static str,
-    /// When to strike, and how.
+    /// The events, each with the fault that it triggers.
     pub(crate) strikes: &'static [(Event, TriggeredFault)],
-    /// How long it lasts: one of these.
+    /// The choices for a fault's duration.
     pub(crate) heal_ms: &'static [u64],
-    /// The mean time from one strike to the next: one of these.
+    /// The choices for the mean time between triggers.
     pub(crate) every_ms: &'static [u64],
-    /// Clusters of these sizes are best for it; empty for any.
+    /// The preferred cluster sizes, or empty for any.
     pub(crate) nodes: &'static [u16],
-    /// It comes up only where elections follow each other quickly.
+    /// Whether it needs rapid elections.
     pub(crate) hectic: bool,
-    /// The settings without which it does not occur.
+    /// The settings that it requires.
     pub(crate) settings: &'static [(&'static str, &'static str)],
-    /// The faults that bring it about, or that do not disturb it. `None` for any.
+    /// A nemesis that causes it or does not interfere with it. `None` for any.
     pub(crate) nemesis: Option<&'static str>,
 }
 
-/// A table of [`Moment`]s: the name and the timing, and then each event with its strike.
+/// A table of [`Moment`]s: the name and the timing, and then each event with its fault.
 macro_rules! moments {
     ($($name:literal $pace:ident, heal $heal:tt, every $every:expr $(, nodes [$($nodes:literal),+])?
         $(, with $setting:literal = $value:literal)? $(, under $nemesis:literal)?;
@@ -100,7 +100,7 @@ macro_rules! moments {
 }
 pub(crate) use moments;
 
-/// One strike on the heels of the other.
+/// Trigger intervals for faults in quick succession, in milliseconds.
 pub(crate) const OFTEN: [u64; 3] = [60, 150, 400];
 
 /// A cost, and its limit in the median run.

@@ -15,7 +15,7 @@ use crate::world::{Invariants, NetworkProfile, chance_percent, pick};
 impl Simulated for Gossip {
     const SIMPLER: &'static [(&'static str, &'static str)] = &[("rumours", "off")];
 
-    // What a node acknowledged may be nowhere else yet.
+    // An acknowledged write may exist on only one node.
     fn survives_a_lost_disk(_: &Cluster) -> bool {
         false
     }
@@ -76,10 +76,11 @@ impl Drawn for Gossip {
     }
 }
 
-/// The most operations of a drawn run. Keys are independent, so more runs find more than longer ones.
+/// The maximum number of operations per run. Keys are independent, so more runs find more than longer ones.
 const MAX_OPERATIONS: f64 = 150.0;
 
-/// Leaves only the first fault, in fair weather and for longer than detection takes: only then is a detector without excuse.
+/// Keeps only the first fault, on a mild network and for longer than the detection bound. Only then must the failure
+/// detector report it.
 fn keep_one_long_fault(setup: &mut Setup) {
     let settings = gossip::Settings::parse(&setup.settings).unwrap_or_default();
     let nodes = usize::from(setup.options.nodes);
@@ -100,11 +101,11 @@ fn keep_one_long_fault(setup: &mut Setup) {
 }
 
 const MOMENTS: &[Moment] = moments! {
-    // What is new reaches some only.
+    // A rumour that reaches only some nodes.
     "spread" calm, heal [50, 200, 600], every OFTEN;
         Step("Held") => CutOff, Message("Rumours") => CutOff, Message("Rumours") => KillAfter,
         Message("Rumours") => Pause;
-    // Two nodes compare, and one of them is gone in between.
+    // A node that fails during an anti-entropy exchange.
     "compare" calm, heal [5, 50, 300], every OFTEN;
         Message("Digest") => KillAfter, Message("Newer") => KillAfter, Message("Newer") => CutOff,
         Message("Entries") => KillAfter;

@@ -78,14 +78,14 @@ pub struct DrawTable {
     pub workloads: &'static [&'static str],
     /// The names of the recorded steps that can trigger a fault. There must be at least three.
     pub steps: &'static [&'static str],
-    /// Moments of one kind at which something strikes again and again, one kind at least.
+    /// The kinds of trigger points for repeated faults. There must be at least one.
     pub(crate) moments: &'static [Moment],
-    /// Draws settings that are legal together, of those that are not given: whether elections are hurried, chance.
+    /// Generates compatible values for the settings that are not set. The flag requests rapid elections.
     pub(crate) settings: fn(&Setup, bool, &mut ChaCha8Rng) -> BTreeMap<&'static str, String>,
 }
 
 impl DrawTable {
-    /// The moments of this kind, if there are any.
+    /// Looks up a kind of trigger point by name.
     pub(crate) fn find_moment(&self, name: &str) -> Option<&'static Moment> {
         self.moments.iter().find(|kind| kind.name == name)
     }
@@ -102,7 +102,7 @@ pub fn promise_for(system: &str, cluster: &Cluster) -> checked::Promise {
     with_system!(system, R => promise_of::<R>(cluster)).unwrap_or_default()
 }
 
-/// The same, by the system's type.
+/// Like [`promise_for`], by replica type.
 pub(crate) fn promise_of<R: Replica>(cluster: &Cluster) -> checked::Promise {
     match R::promise(cluster) {
         Promise::Linearizable => checked::Promise::Linearizable,
@@ -117,7 +117,7 @@ pub fn agrees_within_ms(system: &str, cluster: &Cluster) -> u64 {
     with_system!(system, R => agrees_within_ms_as::<R>(cluster)).unwrap_or_default()
 }
 
-/// The same, by the system's type.
+/// Like [`agrees_within_ms`], by replica type.
 pub(crate) fn agrees_within_ms_as<R: Replica>(cluster: &Cluster) -> u64 {
     R::agrees_within(cluster).map_or(0, |within| within.as_millis() as u64)
 }
@@ -130,7 +130,7 @@ pub fn draw_table(system: &str) -> Result<DrawTable, ConfigError> {
     with_system!(system, R => R::DRAWING).ok_or_else(|| unknown_system(system))
 }
 
-/// Adapts a drawn run to its system; see [`Drawn::adapt`].
+/// Adapts a generated run to its system; see [`Drawn::adapt`].
 pub(crate) fn adapt_setup(setup: &mut Setup, draws: Draws) -> bool {
     with_system!(&*setup.system, R => R::adapt(setup, draws)).unwrap_or(true)
 }
@@ -145,7 +145,7 @@ pub(crate) fn budgets(system: &str) -> &'static [Budget] {
     with_system!(system, R => R::BUDGETS).unwrap_or_default()
 }
 
-/// Says that there is no such system, and which there are.
+/// The error for an unknown system, which lists the valid names.
 pub(crate) fn unknown_system(system: &str) -> ConfigError {
     // `perjury-sim` names a protocol by its type.
     if system.contains("::") {

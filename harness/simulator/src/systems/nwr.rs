@@ -19,12 +19,12 @@ impl Simulated for Nwr {
         ("read-repair", "off"),
     ];
 
-    // Of the nodes that hold a key, a majority of all may have too few.
+    // A majority of the cluster may contain too few of a key's replicas.
     fn majority_serves(_: &Cluster) -> bool {
         false
     }
 
-    // Of W copies another one is left.
+    // With W ≥ 2, another copy survives.
     fn survives_a_lost_disk(cluster: &Cluster) -> bool {
         nwr::Settings::parse(&cluster.settings).is_ok_and(|settings| settings.w >= 2)
     }
@@ -54,7 +54,7 @@ impl Drawn for Nwr {
         moments: MOMENTS,
         settings: draw_settings,
     };
-    // Several times what the median of twenty runs of the correct system came to.
+    // Several times the correct system's median over 20 runs.
     const BUDGETS: &'static [Budget] = &[
         (Cost::Messages, 60.0),
         (Cost::Fsyncs, 7.0),
@@ -80,15 +80,15 @@ const STEPS: &[&str] = &[
 ];
 
 const MOMENTS: &[Moment] = moments! {
-    // A coordinator that is gone when its write has reached only some replicas.
+    // A coordinator that fails after its write has reached only some replicas.
     "half" calm, heal [20, 80, 200], every OFTEN;
         Step("Tagged") => CutOff, Step("Wrote") => CutOff, Message("Store") => KillAfter,
         Message("Store") => CutOff;
-    // A replica that is gone when it has stored something.
+    // A replica that fails right after storing a write.
     "store" calm, heal [5, 50, 200, 600], every OFTEN;
         Step("Wrote") => KillAfter, Message("Stored") => KillAfter, Message("Stored") => Pause,
         Message("Stored") => CutOff;
-    // A change of the ring that reaches only some.
+    // A ring change that reaches only some nodes.
     "view" calm, heal [50, 150, 400], every OFTEN, under "membership,partition";
         Step("Adopted") => CutOff, Step("Adopted") => Pause, Step("CaughtUp") => KillAfter,
         Step("Adopted") => KillAfter;
@@ -98,7 +98,8 @@ const MOMENTS: &[Moment] = moments! {
         Message("Stored") => Rot, Step("Wrote") => Rot;
 };
 
-/// Settings that are legal together: what is promised is judged, so that quorums that need not meet are no alarm.
+/// Generates compatible settings. Quorums need not intersect, since a run is checked only against what its settings
+/// guarantee.
 fn draw_settings(setup: &Setup, _: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
     let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();
     let given = |name: &str| setup.settings.get(name).map(String::as_str);
@@ -118,15 +119,15 @@ fn draw_settings(setup: &Setup, _: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'sta
         &[(3, 2, 2), (3, 2, 2), (3, 2, 2), (3, 3, 1), (3, 1, 3), (3, 1, 2)]
     };
     let set = setup.workload.name == "set";
-    let promising = |(n, w, r): &(u16, u16, u16)| !set || w + r > *n;
-    let quorums: Vec<_> = quorums.iter().copied().filter(promising).collect();
+    let suits_workload = |(n, w, r): &(u16, u16, u16)| !set || w + r > *n;
+    let quorums: Vec<_> = quorums.iter().copied().filter(suits_workload).collect();
     let (n, w, r) = pick(rng, &quorums);
     if ["n", "w", "r"].iter().all(|name| given(name).is_none()) {
         drawn.insert("n", n.to_string());
         drawn.insert("w", w.to_string());
         drawn.insert("r", r.to_string());
     }
-    // An element that was read has to stay: siblings are kept, and reads stored before they return.
+    // An element must not vanish once read, which takes siblings and ABD's write-back.
     if set {
         drawn.insert("versions", "vector".to_owned());
         drawn.insert("reads", "abd".to_owned());
@@ -153,7 +154,7 @@ fn draw_settings(setup: &Setup, _: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'sta
     if setup.workload.name == "delete" {
         some(60, "gc-grace-ms", &["1", "20", "200"]);
     }
-    // A stream of its own keeps the other choices of a seed.
+    // A separate stream leaves the seed's other choices unchanged.
     let rng = &mut stream(setup.options.seed, "sizes");
     drawn.insert("page-keys", pick(rng, &["1", "2", "5", "64"]).to_owned());
     drawn

@@ -37,7 +37,7 @@ impl Drawn for Paxos {
         moments: MOMENTS,
         settings: draw_settings,
     };
-    // Several times what the median of twenty runs of the correct system came to.
+    // Several times the correct system's median over 20 runs.
     const BUDGETS: &'static [Budget] = &[
         (Cost::Messages, 45.0),
         (Cost::Fsyncs, 12.0),
@@ -76,7 +76,7 @@ const MOMENTS: &[Moment] = moments! {
     "snapshot" hectic, heal [50, 150, 400], every [60, 150, 400];
         Step("SnapshotTaken") => KillAfter, Step("SnapshotTaken") => CutOff,
         Step("SnapshotInstalled") => KillAfter, Step("Executed") => CutOff, Step("BecameLeader") => CutOff;
-    // A change of the members that reaches only some of them.
+    // A membership change that reaches only some nodes.
     "members" calm, heal [100, 300, 1_000], every [60, 150, 400], under "membership,partition";
         Step("ConfigExecuted") => CutOff, Step("ConfigExecuted") => KillAfter,
         Step("ConfigExecuted") => Pause, Step("BecameLeader") => CutOff;
@@ -84,7 +84,7 @@ const MOMENTS: &[Moment] = moments! {
     "read" calm, heal [80, 150, 300, 600], every [60, 150, 400];
         Step("ReadServed") => Pause, Step("ReadServed") => CutOff, Message("HeartbeatReply") => CutOff,
         Step("HandedOver") => CutOff;
-    // A leader that is out of reach when another one asks for promises.
+    // A leader that is isolated when another node starts phase 1.
     "lease" hectic, heal [60, 150, 300], every [60, 150, 400], nodes [3, 3, 5], with "reads" = "lease";
         Step("Prepared") => CutOffLeader, Message("Prepare") => CutOffLeader, Step("BecameLeader") => CutOff;
     // Acceptors that restart while the leader's lease rests on them, and another node campaigns.
@@ -95,8 +95,8 @@ const MOMENTS: &[Moment] = moments! {
         Step("Acked") => CutOff, Step("Learned") => CutOffLeader, Step("BecameLeader") => CutOff;
 };
 
-/// Settings that are legal together, and within the timing that the protocol requires: elections take much longer than
-/// packets and fsyncs.
+/// Generates compatible settings. Election timeouts stay far above network and fsync latencies, as the protocol
+/// requires.
 fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
     let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();
     let given = |name: &str| setup.settings.contains_key(name);

@@ -13,12 +13,12 @@ use crate::setup::Setup;
 use crate::world::{Invariants, chance_percent, pick};
 
 impl Simulated for Pbft {
-    // A quorum is more than a majority, and traitors among it may say nothing.
+    // A quorum is larger than a majority, and Byzantine nodes may stay silent.
     fn majority_serves(_: &Cluster) -> bool {
         false
     }
 
-    // What a node has forgotten it may contradict: it would be one more traitor.
+    // A wiped node may contradict its earlier messages, so it would count as another Byzantine node.
     fn survives_a_lost_disk(_: &Cluster) -> bool {
         false
     }
@@ -59,7 +59,7 @@ const STEPS: &[&str] = &[
 ];
 
 const MOMENTS: &[Moment] = moments! {
-    // A replica that is out of reach as soon as it has executed something: the others may not know.
+    // A replica that fails right after executing a request, possibly before the others have.
     "execute" hectic, heal [150, 400, 1_000], every [150, 400], nodes [4, 4, 5, 7];
         Step("Executed") => CutOff, Step("Executed") => KillAfter, Step("Prepared") => CutOff,
         Message("Commit") => CutOff, Message("Commit") => KillAfter;
@@ -73,7 +73,7 @@ const MOMENTS: &[Moment] = moments! {
         Step("StateInstalled") => KillAfter, Step("StateInstalled") => CutOffLeader;
 };
 
-/// Settings that are legal together.
+/// Generates compatible settings.
 fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
     let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();
     let given = |name: &str| setup.settings.contains_key(name);
@@ -93,7 +93,7 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
     some(40, "chunk-bytes", &["256", "1024", "4096"]);
     some(20, "session-capacity", &["3", "100"]);
     some(25, "request-timeout-ms", &["300", "600"]);
-    // A stream of its own keeps the other choices of a seed.
+    // A separate stream leaves the seed's other choices unchanged.
     let rng = &mut stream(setup.options.seed, "sizes");
     drawn.insert("max-inflight", pick(rng, &["1", "4", "4", "32"]).to_owned());
     drawn.insert("resend-batches", pick(rng, &["2", "16", "16"]).to_owned());

@@ -41,7 +41,7 @@ impl Drawn for Raft {
         moments: MOMENTS,
         settings: draw_settings,
     };
-    // Several times what the median of twenty runs of the correct system came to.
+    // Several times the correct system's median over 20 runs.
     const BUDGETS: &'static [Budget] = &[
         (Cost::Messages, 30.0),
         (Cost::Fsyncs, 11.0),
@@ -73,14 +73,14 @@ const MOMENTS: &[Moment] = moments! {
     // A leader that is cut off as soon as it leads, or as soon as it has committed.
     "lead" hectic, heal [60, 150, 300], every OFTEN;
         Step("BecameLeader") => CutOff, Step("Committed") => CutOff;
-    // A voter that restarts as soon as its vote is on the way.
+    // A voter that restarts right after sending its vote.
     "vote" hectic, heal [1, 1, 5, 20], every OFTEN, nodes [3, 3, 5];
         Message("VoteReply") => KillAfter, Message("VoteReply") => KillAfter,
         Step("TermChanged") => KillAfter;
     "append" calm, heal [50, 150, 400], every OFTEN;
         Step("BecameLeader") => KillAfter, Message("Append") => KillAfter, Message("Append") => CutOff,
         Message("Append") => Pause;
-    // What was acknowledged has to survive.
+    // Faults right after an acknowledgement, which must not lose the write.
     "acknowledge" calm, heal [5, 100, 300], every OFTEN;
         Step("Acked") => KillAfter, Message("AppendReply") => KillAfter, Message("AppendReply") => CutOff,
         Step("Acked") => Pause, Step("Recovered") => CutOffLeader;
@@ -90,7 +90,7 @@ const MOMENTS: &[Moment] = moments! {
         Step("BecameLeader") => CutOff, Step("SnapshotInstalled") => CutOffLeader;
     "truncate" calm, heal [5, 50, 150], every OFTEN;
         Step("Truncated") => KillAfter, Step("Truncated") => KillBefore, Step("Committed") => CutOff;
-    // A change of the members that reaches only some of them.
+    // A membership change that reaches only some nodes.
     "members" calm, heal [100, 300, 1_000], every OFTEN, nodes [4, 4, 5, 6], under "membership,partition";
         Step("ConfigAppended") => CutOff, Step("ConfigAppended") => KillAfter,
         Step("ConfigAppended") => Pause, Step("ConfigRolledBack") => CutOff, Step("BecameLeader") => CutOff,
@@ -99,13 +99,13 @@ const MOMENTS: &[Moment] = moments! {
     "read" calm, heal [80, 150, 300, 600], every OFTEN, nodes [3, 3, 5];
         Step("ReadServed") => Pause, Step("ReadServed") => CutOff, Message("ReadIndexReply") => Pause,
         Step("HandedOver") => CutOff;
-    // A leader that is replaced while it counts on nobody having replaced it.
+    // A leader that is replaced while it relies on its lease.
     "lease" calm, heal [1_000, 2_000], every [1_500, 2_500], nodes [3, 3, 5], with "reads" = "lease", under "none";
         Step("ReadServed") => CutOffLeader, Step("Committed") => CutOff, Step("HandedOver") => CutOff;
     // Followers that restart while the leader's lease rests on them, and another node campaigns.
     "restart" calm, heal [600, 1_500], every [400, 1_000], nodes [3, 3, 5], with "reads" = "lease", under "none";
         Message("AppendReply") => CutFromLeader, Message("PreVote") => RestartPeers;
-    // A disk that is damaged where something was acknowledged, and leaders that are replaced by whoever is left.
+    // Corruption of acknowledged entries, followed by leader changes.
     "rot" calm, heal [150, 400, 1_000], every OFTEN;
         Message("AppendReply") => Rot, Step("Appended") => Rot, Step("Committed") => CutOff,
         Step("BecameLeader") => CutOff, Step("Recovered") => CutOffLeader;
@@ -114,8 +114,8 @@ const MOMENTS: &[Moment] = moments! {
         Step("BecameLeader") => CutOff;
 };
 
-/// Settings that are legal together, and within the timing that the protocol requires: elections take much longer than
-/// packets and fsyncs.
+/// Generates compatible settings. Election timeouts stay far above network and fsync latencies, as the protocol
+/// requires.
 fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
     let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();
     let given = |name: &str| setup.settings.get(name).map(String::as_str);

@@ -16,7 +16,7 @@ impl Simulated for Zab {
         Box::new(zab::invariants::Invariants::default())
     }
 
-    // An oracle names whomever it likes, also nodes that are gone.
+    // The oracle may elect any node, including one that is down.
     fn majority_serves(cluster: &Cluster) -> bool {
         zab::Settings::parse(&cluster.settings)
             .is_ok_and(|settings| settings.election == zab::ElectionMethod::Fast)
@@ -45,7 +45,7 @@ impl Drawn for Zab {
         moments: MOMENTS,
         settings: draw_settings,
     };
-    // Several times what the median of twenty runs of the correct system came to.
+    // Several times the correct system's median over 20 runs.
     const BUDGETS: &'static [Budget] = &[
         (Cost::Messages, 55.0),
         (Cost::Fsyncs, 10.0),
@@ -82,23 +82,23 @@ const STEPS: &[&str] = &[
 ];
 
 const MOMENTS: &[Moment] = moments! {
-    // Votes that are lost with whoever cast them.
+    // Nodes that fail during or right after an election.
     "vote" hectic, heal [1, 20, 100], every OFTEN;
         Step("Looking") => KillAfter, Step("Elected") => KillAfter, Step("Elected") => CutOff,
         Step("Established") => CutOff;
-    // Epochs that are agreed to, and forgotten.
+    // Nodes that fail right after accepting an epoch.
     "discovery" hectic, heal [1, 20, 100, 200], every OFTEN;
         Message("AckEpoch") => KillAfter, Message("AckEpoch") => CutOff, Step("EpochAccepted") => KillAfter,
         Step("Discovered") => CutOff, Message("NewEpoch") => CutOff;
-    // Learners and leaders that are lost in the middle of a synchronisation.
+    // Learners and leaders that fail during synchronisation.
     "sync" hectic, heal [1, 20, 100, 300], every OFTEN;
         Step("EpochAdopted") => KillAfter, Message("AckNewLeader") => KillAfter,
         Message("NewLeader") => KillAfter, Message("NewLeader") => CutOff, Step("SyncBegun") => KillAfter,
         Step("Appended") => KillAfter;
-    // A leader that is cut off as soon as it serves, or with something outstanding.
+    // A leader that is isolated as soon as it is established, or with outstanding proposals.
     "lead" hectic, heal [60, 150, 300], every OFTEN;
         Step("Established") => CutOff, Step("Proposed") => CutOff, Step("Committed") => CutOff;
-    // What was acknowledged has to survive.
+    // Faults right after an acknowledgement, which must not lose the write.
     "acknowledge" calm, heal [5, 100, 300], every OFTEN;
         Step("Settled") => KillAfter, Message("Ack") => KillAfter, Message("Ack") => CutOff,
         Step("Committed") => KillAfter;
@@ -114,8 +114,8 @@ const MOMENTS: &[Moment] = moments! {
         Message("Synced") => Pause, Step("ReadServed") => Pause, Step("ReadServed") => CutOff;
 };
 
-/// Settings that are legal together, and within the timing that the protocol requires: elections take much longer than
-/// packets and fsyncs.
+/// Generates compatible settings. Election timeouts stay far above network and fsync latencies, as the protocol
+/// requires.
 fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
     let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();
     let given = |name: &str| setup.settings.contains_key(name);

@@ -17,12 +17,12 @@ pub(crate) fn draw_between(rng: &mut ChaCha8Rng, low: u64, high: u64) -> u64 {
     low + draw_below(rng, high.saturating_sub(low).saturating_add(1))
 }
 
-/// Whether to do what comes up so many times in a million. Draws nothing for a chance of 0.
+/// Returns true with a probability of `ppm` per million. A probability of 0 does not advance the RNG.
 pub(crate) fn chance_ppm(rng: &mut ChaCha8Rng, ppm: u32) -> bool {
     ppm > 0 && draw_below(rng, MILLION) < u64::from(ppm)
 }
 
-/// About exponential with this mean: −log₂ of a uniform number, with straight lines between powers of two.
+/// An approximately exponential sample: −log₂ of a uniform number, interpolated linearly between powers of two.
 pub(crate) fn draw_exponential(rng: &mut ChaCha8Rng, mean: u64) -> u64 {
     if mean == 0 {
         return 0;
@@ -30,7 +30,7 @@ pub(crate) fn draw_exponential(rng: &mut ChaCha8Rng, mean: u64) -> u64 {
     exponential_of(rng.next_u64(), mean)
 }
 
-/// The same, of a uniform number.
+/// Maps a uniform number to an approximately exponential one.
 pub(crate) fn exponential_of(uniform: u64, mean: u64) -> u64 {
     let (whole, fraction) = negative_log2(uniform);
     // In units of 2⁻¹⁶: the mean of `whole + fraction` is one and a half.
@@ -38,8 +38,8 @@ pub(crate) fn exponential_of(uniform: u64, mean: u64) -> u64 {
     mul_div(mean, 2 * drawn, 3 << 16)
 }
 
-/// Heavy-tailed with this mean (about Pareto at 2.5: one in a hundred is four times the mean or more), at most twenty
-/// times the mean.
+/// A heavy-tailed sample, capped at 20 times the mean. Approximately Pareto with shape 2.5: 1 % of the samples are at
+/// least four times the mean.
 pub(crate) fn heavy_tailed(rng: &mut ChaCha8Rng, mean: u64) -> u64 {
     if mean == 0 {
         return 0;
@@ -47,10 +47,10 @@ pub(crate) fn heavy_tailed(rng: &mut ChaCha8Rng, mean: u64) -> u64 {
     heavy_tailed_of(rng.next_u64(), mean)
 }
 
-/// The same, of a uniform number.
+/// Maps a uniform number to a heavy-tailed one.
 pub(crate) fn heavy_tailed_of(uniform: u64, mean: u64) -> u64 {
     let (whole, fraction) = negative_log2(uniform);
-    // The least is 0.6 of the mean; every halving of the chance adds a third, the last one in part.
+    // The minimum is 0.6 times the mean. Each halving of the probability adds a third; the last is interpolated.
     let most = mean.saturating_mul(20);
     let least = mul_div(mean, 6, 10);
     let drawn = (0..whole.min(24)).fold(least, |drawn, _| mul_div(drawn, 132, 100).min(most));
@@ -58,11 +58,11 @@ pub(crate) fn heavy_tailed_of(uniform: u64, mean: u64) -> u64 {
     drawn.saturating_add(part).min(most)
 }
 
-/// `value · by / over`, rounded down; `u64::MAX` if that is too much.
+/// `value · by / over`, rounded down and saturating.
 #[inline]
 pub(crate) fn mul_div(value: u64, by: u64, over: u64) -> u64 {
     match value.checked_mul(by) {
-        // Mostly it fits, and shorter numbers are divided much faster.
+        // The common case: 64-bit division is much faster than 128-bit.
         Some(product) => product / over,
         None => {
             let quotient = u128::from(value) * u128::from(by) / u128::from(over);
@@ -71,8 +71,8 @@ pub(crate) fn mul_div(value: u64, by: u64, over: u64) -> u64 {
     }
 }
 
-/// A uniform number that depends on these alone: what is drawn for one thing does not change with what is drawn for
-/// others (the finalizer of SplitMix64, after each).
+/// A uniform number that depends only on `words`, so that one random choice does not shift others. Applies the
+/// SplitMix64 finalizer after each word.
 pub(crate) fn hash_uniform(words: [u64; 4]) -> u64 {
     words.into_iter().fold(0, |sum: u64, word| {
         let mut mixed = sum.wrapping_add(word).wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -82,19 +82,19 @@ pub(crate) fn hash_uniform(words: [u64; 4]) -> u64 {
     })
 }
 
-/// How often 1 was halved to come near a uniform number, and how far the next halving is, in parts of 2¹⁶.
+/// Approximates −log₂(`uniform` / 2⁶⁴) as an integer part and a 16-bit fraction.
 fn negative_log2(uniform: u64) -> (u32, u32) {
     let whole = uniform.leading_zeros().min(40);
     let rest = (uniform << (whole + 1).min(63)) >> 48;
     (whole, (0xffff - rest) as u32)
 }
 
-/// One of some choices.
+/// A uniformly random element.
 pub(crate) fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
     choices[draw_below(rng, choices.len() as u64) as usize]
 }
 
-/// Whether to do what comes up so many times in a hundred.
+/// Returns true with a probability of `chance` percent.
 pub(crate) fn chance_percent(rng: &mut ChaCha8Rng, chance: u64) -> bool {
     draw_below(rng, 100) < chance
 }
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn draws_have_the_mean_that_was_asked_for() {
+    fn distributions_have_the_requested_mean() {
         let near = |got: u64, want: u64| assert!(got.abs_diff(want) * 20 <= want, "{got} is not near {want}");
         near(mean(|rng| draw_exponential(rng, 1_000_000)), 1_000_000);
         near(
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_scaled_like_what_does() {
+    fn mul_div_is_exact_or_saturates() {
         for value in [0, 7, 1_000_003, u64::MAX / 3, u64::MAX] {
             for (by, over) in [(1, 1), (132, 100), (6, 10), (999_999, 1_000_000), (u64::MAX, 2)] {
                 let exact = u128::from(value) * u128::from(by) / u128::from(over);

@@ -10,17 +10,17 @@ use super::chance::{MILLION, mul_div};
 /// The wall clock at the start of a run, since the Unix epoch.
 const WALL_AT_START: u64 = 1_700_000_000 * 1_000_000_000;
 
-/// A monotonic and a wall clock that are off in their own ways. All times in nanoseconds.
+/// A monotonic clock and a wall clock, each with its own skew. All times are in nanoseconds.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
-    /// The rate's own error, and the one in force, in parts per million.
+    /// The baseline drift and the current drift, in parts per million.
     usual_ppm: i64,
     rate_ppm: i64,
-    /// Since when the rate has been what it is, and what both clocks showed then.
+    /// The time of the last rate change, and both clocks' readings at that time.
     since: u64,
     monotonic: u64,
     wall: u64,
-    /// How far the wall clock is ahead besides.
+    /// The wall clock's offset from a jump fault.
     offset_ms: i64,
     strobe: Option<(i64, u64)>,
 }
@@ -39,7 +39,7 @@ impl Clock {
         }
     }
 
-    /// Gives the monotonic clock another zero. With `random`, it shows anything from a millisecond to weeks.
+    /// Resets the monotonic clock's origin. With `random`, it starts anywhere from a millisecond to weeks.
     pub(crate) fn restart(&mut self, now: u64, incarnation: u32, random: Option<u64>) {
         self.rebase(now);
         self.monotonic = match random {
@@ -48,20 +48,19 @@ impl Clock {
         };
     }
 
-    /// Bends it.
     pub(crate) fn set_fault(&mut self, now: u64, skew: ClockFault) {
         match skew {
             ClockFault::Jump { offset_ms } => self.offset_ms = offset_ms,
             ClockFault::Drift { rate_ppm } => {
                 self.rebase(now);
-                // It never stands still.
+                // The clock must keep advancing.
                 self.rate_ppm = rate_ppm.max(-999_000);
             }
             ClockFault::Strobe { offset_ms, every_ms } => self.strobe = Some((offset_ms, every_ms.max(1))),
         }
     }
 
-    /// Sets it right: what a jump or a strobe added is gone, and the rate is its usual one.
+    /// Undoes jumps and strobes, and restores the baseline drift.
     pub(crate) fn clear_fault(&mut self, now: u64) {
         self.rebase(now);
         self.rate_ppm = self.usual_ppm;
@@ -85,7 +84,7 @@ impl Clock {
         )
     }
 
-    /// The first moment at which the monotonic clock shows `due` or more.
+    /// The earliest virtual time at which the monotonic clock reads at least `due`.
     pub(crate) fn time_showing(&self, due: Duration) -> u64 {
         let due = due.as_nanos() as u64;
         let left = due.saturating_sub(self.monotonic);
@@ -124,7 +123,7 @@ mod tests {
     const SECOND: u64 = 1_000_000_000;
 
     #[test]
-    fn a_timer_runs_out_at_the_first_moment_at_which_the_clock_says_so() {
+    fn timer_expires_exactly_when_a_drifting_clock_reaches_it() {
         for ppm in [-999_000, -300_000, -1, 0, 1, 77, 250_000, 3_000_000] {
             let mut clock = Clock::new(0, 0);
             clock.set_fault(3, ClockFault::Drift { rate_ppm: ppm });
@@ -137,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn the_monotonic_clock_never_goes_back_whatever_is_bent() {
+    fn monotonic_clock_never_decreases_under_skew() {
         let mut clock = Clock::new(40, -5);
         let mut last = Duration::ZERO;
         let skews = [

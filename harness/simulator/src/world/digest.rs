@@ -19,7 +19,7 @@ impl RollingHash {
 
     #[inline]
     pub(crate) fn mix_word(&mut self, word: u64) {
-        // The addition keeps leading zeros from being nothing.
+        // Without the addition, leading zeros would not change the hash.
         self.0 = (self.0.rotate_left(23) ^ word)
             .wrapping_mul(FACTOR)
             .wrapping_add(1);
@@ -27,7 +27,7 @@ impl RollingHash {
 
     #[inline]
     pub(crate) fn mix_value(&mut self, value: &impl Serialize) {
-        // Hashing writes nothing, so nothing can fail but a type's own refusal, and that hashes alike everywhere.
+        // Only the type's own `Serialize` can fail, and it does so on every machine.
         if value.serialize(&mut *self).is_err() {
             self.mix_word(u64::MAX);
         }
@@ -43,7 +43,7 @@ impl RollingHash {
     }
 }
 
-/// A type refuses to be serialised.
+/// A type's `Serialize` implementation failed.
 #[derive(Debug)]
 pub(crate) struct HashError;
 
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_hashes_differently_and_stays_so_for_ever() {
+    fn hashes_are_distinct_and_stable() {
         let hashes = [
             hash(&("ab", "c")),
             hash(&("a", "bc")),

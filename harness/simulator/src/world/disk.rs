@@ -17,11 +17,11 @@ pub(crate) struct Disk<R: Replica> {
     new_snapshots: Vec<(Lsn, Vec<u8>)>,
     durable: Lsn,
     written: Lsn,
-    /// Up to where the fsync under way will have made things durable.
+    /// The position that the fsync in progress will make durable.
     pub(crate) syncing: Option<Lsn>,
     /// Fsyncs do not return before this moment.
     pub(crate) stalled_until: u64,
-    /// Each fsync takes so much longer, on average, in nanoseconds; and how many did.
+    /// The mean delay added to each fsync, in nanoseconds, and the number of delayed fsyncs.
     pub(crate) slowed_by: u64,
     pub(crate) slow_syncs: u64,
     /// The next fsync fails.
@@ -31,8 +31,8 @@ pub(crate) struct Disk<R: Replica> {
     /// The write that the last crash tore.
     pub(crate) torn: Option<R::Record>,
     /// A durable record that cannot be read.
-    rotten: Option<Lsn>,
-    /// Records are deleted by segments of so many, so that some that were released are found again.
+    corrupt_lsn: Option<Lsn>,
+    /// Records per segment. Only whole segments are deleted, so a restart can still find released records.
     segment: usize,
 }
 
@@ -51,7 +51,7 @@ impl<R: Replica> Disk<R> {
             fails_sync: false,
             full: false,
             torn: None,
-            rotten: None,
+            corrupt_lsn: None,
             segment: segment.max(1),
         }
     }
@@ -97,7 +97,7 @@ impl<R: Replica> Disk<R> {
         self.syncing
     }
 
-    /// The fsync that was to reach `lsn` did.
+    /// Completes the fsync up to `lsn`.
     pub(crate) fn end_sync(&mut self, lsn: Lsn) {
         self.syncing = None;
         self.make_durable(lsn);
@@ -111,7 +111,7 @@ impl<R: Replica> Disk<R> {
         }
     }
 
-    /// The node stops; of what was not durable, the first `kept` writes survive. Says how many were lost.
+    /// Discards all but the first `kept` unsynced writes. Returns the number lost.
     pub(crate) fn crash(&mut self, kept: u64) -> u64 {
         let lost = self.count_unsynced().saturating_sub(kept);
         let end = Lsn(self.written.0 - lost);
@@ -127,38 +127,39 @@ impl<R: Replica> Disk<R> {
         lost
     }
 
-    /// A record rots: a durable one that is needed and is not the last (which would look torn). Says whether there is one.
+    /// Corrupts a durable record after the snapshot, but not the last, which would look like a torn write. Returns
+    /// whether there was such a record.
     pub(crate) fn corrupt_record(&mut self, rng: &mut ChaCha8Rng) -> bool {
         let after = self.snapshot.as_ref().map_or(Lsn(0), |(lsn, _)| *lsn);
         let from = self.records.partition_point(|(lsn, _)| *lsn <= after);
-        let places = self.records.len().saturating_sub(from + 1);
-        if places > 0 {
-            let place = from + draw_below(rng, places as u64) as usize;
-            self.rotten = Some(self.records[place].0);
+        let candidates = self.records.len().saturating_sub(from + 1);
+        if candidates > 0 {
+            let index = from + draw_below(rng, candidates as u64) as usize;
+            self.corrupt_lsn = Some(self.records[index].0);
         }
-        places > 0
+        candidates > 0
     }
 
-    pub(crate) fn is_rotten(&self) -> bool {
-        self.rotten.is_some()
+    pub(crate) fn is_corrupt(&self) -> bool {
+        self.corrupt_lsn.is_some()
     }
 
-    /// The rotten record can be read again.
+    /// Repairs the corrupt record.
     pub(crate) fn restore(&mut self) {
-        self.rotten = None;
+        self.corrupt_lsn = None;
     }
 
-    /// The log ends before the rotten record: what a careless reader makes of it.
+    /// Truncates the log at the corrupt record, as a buggy decoder would.
     pub(crate) fn end_at_damage(&mut self) {
-        if let Some(rotten) = self.rotten.take() {
+        if let Some(corrupt_lsn) = self.corrupt_lsn.take() {
             self.records
-                .truncate(self.records.partition_point(|(lsn, _)| *lsn < rotten));
-            self.written = Lsn(rotten.0 - 1);
+                .truncate(self.records.partition_point(|(lsn, _)| *lsn < corrupt_lsn));
+            self.written = Lsn(corrupt_lsn.0 - 1);
             self.durable = self.written;
         }
     }
 
-    /// Has `decoder` read the torn write of `record`. Returns whether it added a record to the log.
+    /// Decodes a torn write of `record` with `decoder`. Returns whether that added a record to the log.
     pub(crate) fn read_torn(
         &mut self,
         record: &R::Record,
@@ -188,7 +189,7 @@ impl<R: Replica> Disk<R> {
         Ok(true)
     }
 
-    /// Everything is gone. Positions begin anew.
+    /// Erases the disk and resets its positions.
     pub(crate) fn wipe(&mut self) {
         *self = Disk {
             slowed_by: self.slowed_by,

@@ -12,17 +12,17 @@ pub(super) enum PlannedEvent<A> {
     Deliver {
         from: u16,
         to: u16,
-        /// How often the receiver had been started when it was sent: a connection ends with either process.
+        /// The receiver's incarnation at send time, because a restart breaks connections.
         life: u32,
-        /// Which message of its name it is on its link, if somebody wants to know.
+        /// The message's number among those of its name on its link, if the run is recorded.
         nth: u32,
-        /// Where the message is kept.
-        letter: u32,
+        /// The message's slot in the slab.
+        slot: u32,
     },
-    Look {
+    PollTimers {
         node: u16,
     },
-    /// A node is told that its connection with another one broke.
+    /// A node notices a broken connection.
     Disconnected {
         node: u16,
         peer: u16,
@@ -35,7 +35,7 @@ pub(super) enum PlannedEvent<A> {
     Ask {
         node: u16,
         ticket: u64,
-        /// Larger than most messages, and rarer: what is planned is kept small.
+        /// Boxed to keep events small: requests are larger and rarer than messages.
         request: Box<Request>,
     },
     Boot {
@@ -43,17 +43,17 @@ pub(super) enum PlannedEvent<A> {
         incarnation: u32,
     },
     Clog,
-    Unstrike {
+    HealTrigger {
         trigger: usize,
         node: u16,
     },
-    /// A timer of a script.
+    /// The script allows a timer to fire.
     Permit {
         timer: usize,
         node: u16,
     },
     /// A scripted fault of a machine.
-    Befall {
+    MachineFault {
         node: u16,
         what: ScriptedFaultKind,
     },
@@ -61,19 +61,19 @@ pub(super) enum PlannedEvent<A> {
 }
 
 impl<A> PlannedEvent<A> {
-    /// The node (from 0) for which it waits while that is frozen.
+    /// The index of the node whose pause would defer this event.
     pub(super) fn concerns(&self) -> Option<u16> {
         match self {
             PlannedEvent::Deliver { to: node, .. }
-            | PlannedEvent::Look { node }
+            | PlannedEvent::PollTimers { node }
             | PlannedEvent::Disconnected { node, .. }
             | PlannedEvent::Synced { node, .. }
             | PlannedEvent::Ask { node, .. }
             | PlannedEvent::Boot { node, .. } => Some(*node),
             PlannedEvent::Clog
-            | PlannedEvent::Unstrike { .. }
+            | PlannedEvent::HealTrigger { .. }
             | PlannedEvent::Permit { .. }
-            | PlannedEvent::Befall { .. }
+            | PlannedEvent::MachineFault { .. }
             | PlannedEvent::Alarm(_) => None,
         }
     }
@@ -84,26 +84,26 @@ impl<A> PlannedEvent<A> {
 pub(crate) enum WorldNotice {
     /// A node answered a request.
     Reply { ticket: u64, response: Response },
-    /// A request's connection broke, with the node that held it.
+    /// A request's connection was reset because its node stopped.
     Reset { ticket: u64 },
-    /// Nobody listened when a request came.
+    /// A request reached a node that was down.
     Refused { ticket: u64 },
-    /// A node was killed, as was wished; so many writes were lost.
+    /// A node was killed and lost `lost` writes.
     Killed { node: Node, lost: u64 },
     /// A node is up.
     Booted { node: Node },
-    /// A node ended by itself.
+    /// A node crashed on its own.
     Died { node: Node, reason: String },
-    /// A trigger struck.
+    /// A trigger fired.
     Struck { trigger: usize, node: Node },
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum EventResult<A> {
-    /// A node did something.
+    /// A node took a step.
     Stepped(Node),
     /// An alarm of the environment.
     Alarm(A),
-    /// Nothing that concerns anybody.
+    /// The environment has nothing to handle.
     Nothing,
 }

@@ -10,18 +10,18 @@ use serde::Serialize;
 use super::network::Arrivals;
 use crate::datum::variant_name;
 
-/// Messages that are kept of a run at most; at 32 bytes each this is 64 MB.
+/// The maximum number of messages stored per run: 64 MB at 32 bytes each.
 const MAX_MESSAGES: usize = 2_000_000;
 
-/// Takes down every message. Whoever does not want them has none of this, and pays nothing.
+/// Records every message. Runs that do not request it pay nothing.
 #[derive(Debug)]
 pub(crate) struct MessageLog {
     pub(crate) messages: Messages,
-    /// When whose disk began to make writes durable, in nanoseconds.
+    /// The start time, in nanoseconds, and node of each fsync.
     pub(crate) syncs: Vec<(u64, Node)>,
-    /// When which node came to know what.
+    /// The time and node of each observation.
     pub(crate) observations: Vec<(u64, Node, Observation)>,
-    /// When a message arrives, from whom and for whom: its number.
+    /// The numbers of messages in flight, by arrival time, sender and receiver.
     under_way: BTreeMap<(u64, u16, u16), u64>,
 }
 
@@ -37,7 +37,7 @@ impl Default for MessageLog {
 }
 
 impl MessageLog {
-    /// A message leaves. Nodes are counted from 0.
+    /// Records a sent message. Node indices start at 0.
     pub(super) fn on_sent(
         &mut self,
         now: u64,
@@ -73,7 +73,7 @@ impl MessageLog {
         }
     }
 
-    /// A message comes to a node, whether it runs or not. What waited for a frozen node counts from when it came.
+    /// Records an arrival, as a loss unless the node `listens`. A message deferred by a pause keeps its arrival time.
     pub(super) fn on_arrived(&mut self, now: u64, from: u16, to: u16, listens: bool) {
         if let Some(number) = self.under_way.remove(&(now, from, to))
             && !listens

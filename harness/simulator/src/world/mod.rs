@@ -63,7 +63,7 @@ use turns::{TurnKind, TurnLog};
 pub(crate) const MILLISECOND: u64 = 1_000_000;
 const MICROSECOND: u64 = 1_000;
 
-/// How much of what was not durable survives a crash.
+/// Which unsynced writes survive a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CrashSurvival {
     Nothing,
@@ -81,51 +81,51 @@ pub(crate) struct PacketCounts {
 pub(crate) struct Recorders {
     /// The events to be described in full, and their descriptions.
     pub(crate) transcript: Option<Transcript>,
-    /// The messages between nodes, if somebody wants them.
+    /// The messages between nodes.
     pub(crate) messages: Option<Box<MessageLog>>,
-    /// The material for a script, if it is kept.
+    /// The events from which a script is built.
     pub(crate) recording: Option<Recording>,
-    /// The turns that processes can be led through, if they are kept.
+    /// The turns for a lockstep replay.
     pub(crate) turn_log: Option<TurnLog>,
 }
 
-/// A cluster; `A` is what whoever watches plans besides.
+/// A simulated cluster. `A` is the type of the environment's alarms.
 #[derive(Debug)]
 pub(crate) struct World<R: Replica, A> {
     now: u64,
     seed: u64,
     cluster: Cluster,
     network_profile: NetworkProfile,
-    /// The weather without faults.
+    /// The profile in use while `calm` is set.
     calm_profile: NetworkProfile,
     calm: bool,
     agenda: EventQueue<PlannedEvent<A>>,
     machines: Vec<SimulatedNode<R>>,
-    /// The events that came for a node while it was frozen.
+    /// The deferred events of each paused node.
     held: Vec<Vec<PlannedEvent<A>>>,
     network: Network,
-    /// The messages under way.
-    letters: Slab<R::Message>,
+    /// The messages in flight.
+    message_slab: Slab<R::Message>,
     rng: ChaCha8Rng,
     out: Vec<Output<R>>,
     pub(crate) triggers: Triggers,
-    /// Since the world was last asked.
+    /// Notices that the environment has yet to handle.
     pub(crate) notes: Vec<WorldNotice>,
     /// The traces of the current event.
     pub(crate) traces: Vec<R::Trace>,
     watch: Box<dyn Invariants<R>>,
-    /// The first invariant that was found broken.
+    /// The first invariant violation.
     pub(crate) invariant_violation: Option<InvariantViolation>,
-    /// Whether the cluster claims to survive that a node loses what its disk held: no other cluster loses any.
+    /// Whether the system claims to tolerate disk loss. If not, triggers damage no disks.
     pub(crate) survives_a_lost_disk: bool,
-    /// Whether who leads or who is up changed, until somebody takes note.
+    /// Whether the leader or the set of running nodes changed. The environment resets it.
     pub(crate) view_changed: bool,
-    /// Of everything that happened.
+    /// The trace hash.
     pub(crate) hash: RollingHash,
     /// How many events there were.
     pub(crate) events: u64,
     pub(crate) taps: Recorders,
-    /// The script that says which messages arrive and whose timers go off, if there is one.
+    /// In a scripted run, decides which messages arrive and which timers fire.
     pub(crate) play: Option<ScriptPlayer>,
     /// How many messages reached a process.
     pub(crate) delivered: u64,
@@ -148,7 +148,7 @@ impl<R: Replica, A> World<R, A> {
                 let off = |rng: &mut ChaCha8Rng, most: u32| {
                     draw_below(rng, 2 * u64::from(most) + 1) as i64 - i64::from(most)
                 };
-                // Most of the clocks are as fast or slow as they may be: there a missing margin shows.
+                // Most clocks get the maximum drift, which exposes missing safety margins.
                 let most = network_profile.drift_ppm.min(500_000);
                 let ppm = off(&mut own, 8 * most).clamp(-i64::from(most), i64::from(most));
                 let ahead_ms = off(&mut own, network_profile.offset_ms);
@@ -171,7 +171,7 @@ impl<R: Replica, A> World<R, A> {
                 R::FIFO || network_profile.connections,
                 seed,
             ),
-            letters: Slab::default(),
+            message_slab: Slab::default(),
             out: Vec::new(),
             triggers: Triggers::default(),
             notes: Vec::new(),
@@ -207,7 +207,7 @@ impl<R: Replica, A> World<R, A> {
         (1..=self.machines.len() as u16).map(Node)
     }
 
-    /// The replica of a node, if its process runs (or is frozen).
+    /// A node's replica, if its process is running or paused.
     pub(crate) fn replica(&self, node: Node) -> Option<&R> {
         self.machines
             .get(usize::from(node.0) - 1)?
@@ -220,7 +220,7 @@ impl<R: Replica, A> World<R, A> {
         self.replica(node).is_some()
     }
 
-    /// The node that claims to lead the highest term; frozen nodes claim nothing.
+    /// The node that claims to lead the highest term, ignoring paused nodes.
     pub(crate) fn leader(&self) -> Option<(Node, u64)> {
         let claims = self
             .nodes()
@@ -230,7 +230,7 @@ impl<R: Replica, A> World<R, A> {
         claims.max_by_key(|(_, term)| *term)
     }
 
-    /// Everybody who claims to lead, in whatever term.
+    /// All nodes that claim to lead, in any term.
     pub(crate) fn claimants(&self) -> Vec<Node> {
         let claims = self
             .nodes()
@@ -239,7 +239,7 @@ impl<R: Replica, A> World<R, A> {
         claims.map(|(node, _)| node).collect()
     }
 
-    /// The counts of the planted bug, over all nodes and incarnations.
+    /// The mutant's counters, summed over all nodes and incarnations.
     pub(crate) fn mutant_counts(&self) -> MutantCounts {
         let mut sum = MutantCounts::default();
         for machine in &self.machines {
@@ -264,12 +264,12 @@ impl<R: Replica, A> World<R, A> {
         &mut self.machines[usize::from(node.0) - 1]
     }
 
-    /// Calls whoever watches at `at`.
+    /// Schedules an alarm for the environment.
     pub(crate) fn set_alarm(&mut self, at: u64, alarm: A) {
         self.agenda.plan(at.max(self.now), PlannedEvent::Alarm(alarm));
     }
 
-    /// A client's request reaches a node at `at`.
+    /// Schedules the arrival of a client request.
     pub(crate) fn plan_request(&mut self, at: u64, node: Node, ticket: u64, request: Request) {
         let node = node.0 - 1;
         self.agenda.plan(
@@ -282,7 +282,7 @@ impl<R: Replica, A> World<R, A> {
         );
     }
 
-    /// From now on the weather is as bad as it is. Until then a cluster may find its first leader in peace.
+    /// Applies the full network and disk profile. Until then, the cluster can elect its first leader undisturbed.
     pub(crate) fn begin_disturbances(&mut self) {
         self.calm = false;
         self.network.calm = false;
@@ -291,18 +291,18 @@ impl<R: Replica, A> World<R, A> {
         }
     }
 
-    /// The weather is fair from now on, no trigger strikes any more, and what triggers broke is healed.
+    /// Returns to the fault-free profile, disarms all triggers and heals their faults.
     pub(crate) fn end_disturbances(&mut self) {
         self.calm = true;
         self.network.calm_down();
-        // Its time to agree counts from now, so no connection may stay stuck behind a packet that a fault delayed.
+        // The convergence bound starts now, so no connection may stay blocked behind a delayed packet.
         if !R::FIFO && R::agrees_within(&self.cluster).is_some() {
             self.network.drop_connections();
         }
         self.disarm_triggers();
     }
 
-    /// Everything is drawn anew from now on.
+    /// Reseeds the network, the machines and the replicas.
     pub(crate) fn reseed(&mut self, seed: u64) {
         self.seed = seed;
         self.rng = stream(seed, "world");
@@ -321,18 +321,18 @@ impl<R: Replica, A> World<R, A> {
         self.play = Some(ScriptPlayer::new(script, self.machines.len()));
         for (timer, firing) in script.timers.iter().enumerate() {
             let node = firing.node.0 - 1;
-            // A timer that is due goes off a nanosecond after it may.
+            // A due timer fires one nanosecond after it is permitted.
             let at = self.now + firing.at_ns.saturating_sub(1);
             self.agenda.plan(at, PlannedEvent::Permit { timer, node });
         }
         for scripted_fault in &script.faults {
             let (node, what) = (scripted_fault.node.0 - 1, scripted_fault.what);
             let at = self.now + scripted_fault.at_ns;
-            self.agenda.plan(at, PlannedEvent::Befall { node, what });
+            self.agenda.plan(at, PlannedEvent::MachineFault { node, what });
         }
     }
 
-    /// The next event, in full; none if nothing is planned any more.
+    /// Executes the next event. Returns `None` if the queue is empty.
     pub(crate) fn next(&mut self) -> Option<EventResult<A>> {
         let (at, planned) = self.agenda.next()?;
         debug_assert!(at >= self.now, "time never goes back");
@@ -353,9 +353,9 @@ impl<R: Replica, A> World<R, A> {
                 to,
                 life,
                 nth,
-                letter,
-            } => self.deliver((from, to), (life, nth), letter),
-            PlannedEvent::Look { node } => self.look_at_timers(usize::from(node)),
+                slot,
+            } => self.deliver((from, to), (life, nth), slot),
+            PlannedEvent::PollTimers { node } => self.poll_timers(usize::from(node)),
             PlannedEvent::Disconnected { node, peer } => {
                 self.on_disconnected(usize::from(node), usize::from(peer))
             }
@@ -374,59 +374,59 @@ impl<R: Replica, A> World<R, A> {
                 self.clog_link();
                 EventResult::Nothing
             }
-            PlannedEvent::Unstrike { trigger, node } => {
+            PlannedEvent::HealTrigger { trigger, node } => {
                 self.heal_trigger(trigger, Node(node + 1));
                 EventResult::Nothing
             }
             PlannedEvent::Permit { timer, node } => {
-                let place = usize::from(node);
+                let index = usize::from(node);
                 if let Some(play) = &mut self.play {
-                    play.permit_timer(place, timer);
+                    play.permit_timer(index, timer);
                 }
-                self.plan_look(place);
+                self.schedule_timer_poll(index);
                 EventResult::Nothing
             }
-            PlannedEvent::Befall { node, what } => self.apply_scripted_fault(usize::from(node), what),
+            PlannedEvent::MachineFault { node, what } => self.apply_scripted_fault(usize::from(node), what),
             PlannedEvent::Alarm(alarm) => EventResult::Alarm(alarm),
         })
     }
 
-    fn deliver(&mut self, (from, to): (u16, u16), (life, nth): (u32, u32), letter: u32) -> EventResult<A> {
-        let Some(message) = self.letters.remove(letter) else {
+    fn deliver(&mut self, (from, to): (u16, u16), (life, nth): (u32, u32), slot: u32) -> EventResult<A> {
+        let Some(message) = self.message_slab.remove(slot) else {
             return EventResult::Nothing;
         };
-        let place = usize::from(to);
-        let machine = &self.machines[place];
+        let index = usize::from(to);
+        let machine = &self.machines[index];
         let same = machine.incarnation == life || !self.network.connected;
         let listens = machine.driver.is_some() && same;
-        if let Some(post) = &mut self.taps.messages {
-            post.on_arrived(self.now, from, to, listens);
+        if let Some(message_log) = &mut self.taps.messages {
+            message_log.on_arrived(self.now, from, to, listens);
         }
         if !listens {
             if self.network.connected {
-                self.disconnect(usize::from(from), place);
+                self.disconnect(usize::from(from), index);
             }
             return EventResult::Nothing;
         }
         self.delivered += 1;
         if let Some(play) = &mut self.play {
-            play.on_arrived(self.now, usize::from(from), place, variant_name(&message));
+            play.on_arrived(self.now, usize::from(from), index, variant_name(&message));
         }
         let from = NodeId(from + 1);
         if let Some(transcript) = &mut self.taps.transcript {
-            let sent = transcript.in_flight.remove(&letter);
+            let sent = transcript.in_flight.remove(&slot);
             let topic = if sent.is_some_and(|(_, is_copy)| is_copy) {
                 Topic::Duplicate
             } else {
                 Topic::Received
             };
-            self.describe_data(place, topic(Node(from.0)), &message, sent.map(|(event, _)| event));
+            self.describe_data(index, topic(Node(from.0)), &message, sent.map(|(event, _)| event));
         }
         if self.taps.turn_log.is_some() {
             let (from, name) = (Node(from.0), variant_name(&message));
-            self.log_turn(place, TurnKind::Message { from, name, nth });
+            self.log_turn(index, TurnKind::Message { from, name, nth });
         }
-        self.step(place, |driver, clocks, out| {
+        self.step(index, |driver, clocks, out| {
             driver.step(Event::Message { from, message }, clocks, out);
         })
     }
@@ -443,7 +443,7 @@ impl<R: Replica, A> World<R, A> {
         self.agenda.plan(self.now + wait, PlannedEvent::Clog);
     }
 
-    /// Links suffer from a fault: a cut, or mistreated packets.
+    /// Applies a packet fault to a link, or cuts it if `packets` is `None`.
     pub(crate) fn impair_link(&mut self, fault: u32, link: Link, packets: Option<Packets>) {
         let (from, to) = ends(link);
         self.network.impair_link(fault, from, to, packets);
@@ -455,20 +455,20 @@ impl<R: Replica, A> World<R, A> {
         self.network.count_hits(fault, from, to)
     }
 
-    /// A link does not suffer from a fault any more.
+    /// Removes a fault from a link.
     pub(crate) fn restore_link(&mut self, fault: u32, link: Link) {
         let (from, to) = ends(link);
         self.network.restore_link(fault, from, to);
     }
 
-    /// Describes what a node does in this event, if that is wanted.
+    /// Adds a line to the transcript, if there is one.
     #[inline]
-    fn describe(&mut self, place: usize, topic: Topic, text: impl FnOnce(&Self) -> String) {
+    fn describe(&mut self, index: usize, topic: Topic, text: impl FnOnce(&Self) -> String) {
         if self.taps.transcript.is_some() {
             self.transcribe(|world| TranscriptLine {
                 event: world.events,
                 at_ns: world.now,
-                node: Node(place as u16 + 1),
+                node: Node(index as u16 + 1),
                 topic,
                 text: text(world),
                 data: None,
@@ -478,11 +478,11 @@ impl<R: Replica, A> World<R, A> {
         }
     }
 
-    /// The same for a message, a request or a response.
+    /// Adds a message, request or record to the transcript.
     #[inline]
     fn describe_data(
         &mut self,
-        place: usize,
+        index: usize,
         topic: Topic,
         data: &impl serde::Serialize,
         cause: Option<u64>,
@@ -494,7 +494,7 @@ impl<R: Replica, A> World<R, A> {
                 ..TranscriptLine::from_step(
                     world.events,
                     world.now,
-                    Node(place as u16 + 1),
+                    Node(index as u16 + 1),
                     Datum::new(data),
                     None,
                 )
@@ -503,7 +503,7 @@ impl<R: Replica, A> World<R, A> {
     }
 
     #[cold]
-    fn describe_response(&mut self, place: usize, ticket: u64, response: &Response) {
+    fn describe_response(&mut self, index: usize, ticket: u64, response: &Response) {
         let request = self
             .taps
             .transcript
@@ -524,25 +524,25 @@ impl<R: Replica, A> World<R, A> {
             ..TranscriptLine::from_step(
                 world.events,
                 world.now,
-                Node(place as u16 + 1),
+                Node(index as u16 + 1),
                 Datum::new(&response.result),
                 None,
             )
         });
     }
 
-    /// The same for a step that a node records.
+    /// Adds a protocol step to the transcript.
     #[inline]
-    fn describe_step(&mut self, place: usize, step: impl FnOnce() -> (Datum, Option<Narration>)) {
+    fn describe_step(&mut self, index: usize, step: impl FnOnce() -> (Datum, Option<Narration>)) {
         if self.taps.transcript.is_some() {
             self.transcribe(|world| {
                 let (step, narration) = step();
-                TranscriptLine::from_step(world.events, world.now, Node(place as u16 + 1), step, narration)
+                TranscriptLine::from_step(world.events, world.now, Node(index as u16 + 1), step, narration)
             });
         }
     }
 
-    /// Hardly anybody wants it, so that it is kept out of the way of what every event runs through.
+    /// Transcripts are rare, so this stays off the hot path.
     #[cold]
     #[inline(never)]
     fn transcribe(&mut self, line: impl FnOnce(&Self) -> TranscriptLine) {

@@ -10,13 +10,13 @@ use super::scheduler::SchedulerState;
 const MICROSECOND: u64 = 1_000;
 const MILLISECOND: u64 = 1_000_000;
 
-/// A packet that others overtake is held back for at least this long.
+/// The minimum delay of a reordered packet.
 const OVERTAKEN_AFTER: u64 = 5 * MILLISECOND;
 
-/// That a connection broke is noticed within this time.
+/// The maximum time until a node notices a broken connection.
 const MAX_DISCONNECT_DELAY: u64 = 50 * MILLISECOND;
 
-/// One fault of one link, with how many packets it dropped or mistreated.
+/// A fault on one link, with the number of packets that it affected.
 #[derive(Debug)]
 struct ActiveLinkFault {
     fault: u32,
@@ -27,18 +27,18 @@ struct ActiveLinkFault {
 
 #[derive(Debug, Default)]
 struct SimulatedLink {
-    /// How many thousandths of the usual latency it has.
+    /// The link's latency, in thousandths of the profile's.
     slowness: u64,
-    /// What its latency exceeds the least one by has a heavy tail.
+    /// Whether its jitter is heavy-tailed.
     heavy: bool,
     active_faults: Vec<ActiveLinkFault>,
-    /// From when until when what is sent waits.
+    /// The interval during which packets are held back.
     clogged: (u64, u64),
     /// With connections: when the last packet arrives.
     last_arrival: u64,
-    /// With connections: it broke, and the sender does not know yet, but will by then.
+    /// With connections: the connection is broken, and the sender will notice at `notified_at`.
     broken: bool,
-    told_at: u64,
+    notified_at: u64,
 }
 
 impl SimulatedLink {
@@ -52,16 +52,16 @@ impl SimulatedLink {
         }
     }
 
-    /// The least that a packet takes, and the mean of what it takes besides.
+    /// The minimum latency and the mean jitter, in nanoseconds.
     fn latency(&self, network_profile: &NetworkProfile) -> (u64, u64) {
-        // A microsecond has as many nanoseconds as one has thousandths.
+        // Microseconds times thousandths gives nanoseconds.
         (
             network_profile.latency_us * self.slowness,
             network_profile.jitter_us * self.slowness,
         )
     }
 
-    /// A packet's delay beyond the least.
+    /// Samples a packet's jitter.
     fn extra_delay(&self, rng: &mut ChaCha8Rng, mean: u64) -> u64 {
         if self.heavy {
             heavy_tailed(rng, mean)
@@ -71,14 +71,14 @@ impl SimulatedLink {
     }
 }
 
-/// How long a packet takes on a link of some cluster, in nanoseconds, if nothing befalls it.
+/// Samples the latency of a random link without faults, in nanoseconds.
 pub(crate) fn usual_delay(network_profile: &NetworkProfile, rng: &mut ChaCha8Rng) -> u64 {
     let line = SimulatedLink::draw(network_profile, rng);
     let (least, jitter) = line.latency(network_profile);
     least + line.extra_delay(rng, jitter)
 }
 
-/// A node is to be told that its connection with another one broke.
+/// A pending notification that a node's connection to a peer broke.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BrokenConnection {
     pub(crate) at: u64,
@@ -86,7 +86,7 @@ pub(crate) struct BrokenConnection {
     pub(crate) peer: usize,
 }
 
-/// When the copies of a packet arrive: none, one or two times.
+/// The arrival times of a packet and of its duplicate, if any.
 pub(crate) type Arrivals = [Option<u64>; 2];
 
 /// All directed links between nodes.
@@ -95,21 +95,21 @@ pub(crate) struct Network {
     nodes: usize,
     lines: Vec<SimulatedLink>,
     network_profile: NetworkProfile,
-    /// The weather without faults.
+    /// The profile in use while `calm` is set.
     calm_profile: NetworkProfile,
     /// Nodes talk over connections.
     pub(crate) connected: bool,
-    /// Who is to be told of a connection that broke.
+    /// Disconnect notifications that the world has yet to schedule.
     pub(crate) broken: Vec<BrokenConnection>,
-    /// Nothing is lost, doubled, held back or clogged, but for faults.
+    /// Disables the profile's loss, duplication, reordering and clogs. Injected faults still apply.
     pub(crate) calm: bool,
     rng: ChaCha8Rng,
-    /// What else decides when packets arrive while it is not calm.
+    /// The scheduler, which adjusts arrival times unless `calm` is set.
     pub(crate) order: SchedulerState,
-    /// Packets sent, and of these lost, over all links.
+    /// Packets sent and lost, over all links.
     pub(crate) sent: u64,
     pub(crate) lost: u64,
-    /// Whether the last packet was held back, and not only by its usual latency.
+    /// Whether the last packet was delayed beyond its link's latency.
     pub(crate) held_back: bool,
 }
 
@@ -135,12 +135,12 @@ impl Network {
         }
     }
 
-    /// Draws the fates of packets anew from now on; how slow each link is stays.
+    /// Reseeds the per-packet choices. Links keep their latencies.
     pub(crate) fn reseed(&mut self, seed: u64) {
         self.rng = stream(seed, "network/anew");
     }
 
-    /// Nothing is lost, doubled, held back or clogged any more, but for faults.
+    /// Sets `calm` and ends all clogs.
     pub(crate) fn calm_down(&mut self) {
         self.calm = true;
         for line in &mut self.lines {
@@ -152,7 +152,7 @@ impl Network {
         &mut self.lines[from * self.nodes + to]
     }
 
-    /// Links from `from` to `to` (counted from 0) suffer from a fault: a cut, or mistreated packets.
+    /// Applies a packet fault to a link, or cuts it if `packets` is `None`. Node indices start at 0.
     pub(crate) fn impair_link(&mut self, fault: u32, from: usize, to: usize, packets: Option<Packets>) {
         self.link_mut(from, to).active_faults.push(ActiveLinkFault {
             fault,
@@ -171,17 +171,17 @@ impl Network {
             .sum()
     }
 
-    /// A link does not suffer from a fault any more.
+    /// Removes a fault from a link.
     pub(crate) fn restore_link(&mut self, fault: u32, from: usize, to: usize) {
         self.link_mut(from, to)
             .active_faults
             .retain(|one| one.fault != fault);
     }
 
-    /// Some links become slow for a while, each from its own moment on and for its own time.
+    /// Clogs a random subset of the links, each with its own start and duration.
     pub(crate) fn clog_links(&mut self, now: u64) {
         let longest = u64::from(self.network_profile.clog_ms) * MILLISECOND;
-        // From one link to all of them, few being as likely as many.
+        // A uniform share, so that small and large clogs are equally likely.
         let share = draw_between(&mut self.rng, 1, 100);
         for line in &mut self.lines {
             if draw_below(&mut self.rng, 100) < share {
@@ -191,30 +191,29 @@ impl Network {
         }
     }
 
-    /// A connection breaks: each of both ends is told, after everything of that connection that still reaches it and
-    /// before anything of the next one. What an end sends until then is lost.
+    /// Breaks a connection. Each end is notified after the last packet of this connection and before the first of the
+    /// next. Packets that it sends until then are lost.
     pub(crate) fn disconnect(&mut self, now: u64, one: usize, other: usize) {
         let noticed = self.network_profile.scale_time(MAX_DISCONNECT_DELAY);
         for (node, peer) in [(one, other), (other, one)] {
             let last_arrival = self.link_mut(peer, node).last_arrival;
             let line = self.link_mut(node, peer);
-            if line.broken && last_arrival <= line.told_at {
-                // Nothing of a later connection is under way to it.
+            if line.broken && last_arrival <= line.notified_at {
+                // The pending notification suffices: no packet of a later connection is in flight.
                 continue;
             }
             let at = last_arrival.max(now) + draw_between(&mut self.rng, 1, noticed);
             self.link_mut(peer, node).last_arrival = at;
             let line = self.link_mut(node, peer);
-            (line.broken, line.told_at) = (true, at);
+            (line.broken, line.notified_at) = (true, at);
             self.broken.push(BrokenConnection { at, node, peer });
         }
     }
 
-    /// A node was told that its connection with another one broke: what it sends now goes through the next one, unless
-    /// that broke meanwhile.
+    /// Switches a notified node to the next connection, unless that has broken too.
     pub(crate) fn note_disconnect_seen(&mut self, now: u64, node: usize, peer: usize) {
         let line = self.link_mut(node, peer);
-        line.broken &= line.told_at > now;
+        line.broken &= line.notified_at > now;
     }
 
     /// From now on packets travel without connections, and overtake those that are still held up.
@@ -225,7 +224,7 @@ impl Network {
         }
     }
 
-    /// A packet leaves. Says when it arrives, if it does.
+    /// Sends a packet and returns its arrival times.
     pub(crate) fn send(&mut self, now: u64, from: usize, to: usize) -> Arrivals {
         self.sent += 1;
         let Network {
@@ -263,19 +262,19 @@ impl Network {
                 continue;
             };
             let mut percent = |share: u8| draw_below(rng, 100) < u64::from(share);
-            let (gone, doubled, overtaken) = (
+            let (gone, duplicated, overtaken) = (
                 percent(packets.loss_percent),
                 percent(packets.duplicate_percent),
                 percent(packets.reorder_percent),
             );
             let delay = heavy_tailed(rng, packets.delay_ms * MILLISECOND);
             dropped |= gone;
-            copies += u32::from(doubled);
+            copies += u32::from(duplicated);
             arrival += delay;
             if overtaken {
                 arrival += network_profile.scale_time(OVERTAKEN_AFTER) + delay;
             }
-            active_fault.hits += u64::from(gone || doubled || overtaken || delay > 0);
+            active_fault.hits += u64::from(gone || duplicated || overtaken || delay > 0);
             *held_back |= overtaken || delay > 0;
         }
         if !*calm {
@@ -296,12 +295,12 @@ impl Network {
         if dropped || line.broken {
             *lost += 1;
             if *connected {
-                // A connection loses nothing in its middle: it breaks.
+                // A connection has no gaps, so a lost packet breaks it.
                 self.disconnect(now, from, to);
             }
             return [None, None];
         }
-        // Nothing is drawn where there are none.
+        // Does not advance the RNG if late duplicates are off.
         let echoes = network_profile.echo_ppm > 0
             && network_profile
                 .echo_to
@@ -348,15 +347,15 @@ mod tests {
         assert!(network.send(11, 0, 1)[0].is_some());
     }
 
-    /// An event at one of two ends.
-    enum Happens {
+    /// An event at one end of a connection.
+    enum EndpointEvent {
         Send,
         Arrive { connection: u64, number: u64 },
-        Told,
+        Disconnected,
     }
 
     #[test]
-    fn a_connection_delivers_in_order_without_a_gap_until_both_ends_are_told_that_it_broke() {
+    fn connection_is_fifo_and_gapless_between_disconnects() {
         let network_profile = NetworkProfile {
             jitter_us: 5_000,
             heavy_percent: 50,
@@ -369,14 +368,14 @@ mod tests {
         let mut network = network(network_profile, true);
         let mut agenda = super::super::event_queue::EventQueue::default();
         for turn in 0..4_000 {
-            agenda.plan(turn * MILLISECOND, (turn as usize % 2, Happens::Send));
+            agenda.plan(turn * MILLISECOND, (turn as usize % 2, EndpointEvent::Send));
         }
-        // For each end: its connections so far, what it sent in this one, and what it got since it was told last.
+        // Per end: the connection number, the packets sent on it, and the next packet expected.
         let (mut connection, mut sent, mut got) = ([0; 2], [0; 2], [None; 2]);
-        let (mut arrived, mut told) = (0, [0; 2]);
-        while let Some((now, (end, happens))) = agenda.next() {
-            match happens {
-                Happens::Send => {
+        let (mut arrived, mut disconnects) = (0, [0; 2]);
+        while let Some((now, (end, event))) = agenda.next() {
+            match event {
+                EndpointEvent::Send => {
                     if sent[end] % 50 == 7 {
                         network.clog_links(now);
                     }
@@ -384,11 +383,11 @@ mod tests {
                     assert_eq!(again, None, "nothing comes twice");
                     if let Some(arrival) = arrival {
                         let (connection, number) = (connection[end], sent[end]);
-                        agenda.plan(arrival, (1 - end, Happens::Arrive { connection, number }));
+                        agenda.plan(arrival, (1 - end, EndpointEvent::Arrive { connection, number }));
                     }
                     sent[end] += 1;
                 }
-                Happens::Arrive { connection, number } => {
+                EndpointEvent::Arrive { connection, number } => {
                     let (known, next) = got[end].unwrap_or((connection, 0));
                     assert_eq!(
                         (connection, number),
@@ -398,18 +397,21 @@ mod tests {
                     got[end] = Some((known, next + 1));
                     arrived += 1;
                 }
-                Happens::Told => {
+                EndpointEvent::Disconnected => {
                     network.note_disconnect_seen(now, end, 1 - end);
                     (connection[end], sent[end], got[end]) = (connection[end] + 1, 0, None);
-                    told[end] += 1;
+                    disconnects[end] += 1;
                 }
             }
             for BrokenConnection { at, node, peer } in network.broken.drain(..) {
                 assert!(at > now && peer == 1 - node);
-                agenda.plan(at, (node, Happens::Told));
+                agenda.plan(at, (node, EndpointEvent::Disconnected));
             }
         }
-        assert!(arrived > 300 && told[0] > 5 && told[1] > 5, "{arrived} {told:?}");
+        assert!(
+            arrived > 300 && disconnects[0] > 5 && disconnects[1] > 5,
+            "{arrived} {disconnects:?}"
+        );
     }
 
     #[test]

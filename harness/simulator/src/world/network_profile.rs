@@ -102,7 +102,7 @@ impl NetworkProfile {
         boot_ms: 20,
     };
 
-    /// The same machines while nothing is to go wrong: no slower than usual.
+    /// This profile with network and fsync latencies capped at the scaled defaults.
     pub(crate) fn without_faults(&self) -> NetworkProfile {
         let fair = |time_us| self.scale_time(time_us);
         NetworkProfile {
@@ -116,14 +116,13 @@ impl NetworkProfile {
         }
     }
 
-    /// How long a request or an answer takes between a client and a node, in nanoseconds, where what is about
-    /// exponential with a given mean is drawn like this.
+    /// The one-way latency between a client and a node, in nanoseconds. `exponential` samples with a given mean.
     pub(crate) fn client_latency(&self, exponential: impl FnOnce(u64) -> u64) -> u64 {
         let mean = self.client_us * 1_000;
         mean / 2 + exponential(mean / 2)
     }
 
-    /// A time that is usually so long, in any unit.
+    /// Scales a duration, in any unit, by `slowness`.
     pub(crate) fn scale_time(&self, usual: u64) -> u64 {
         usual * u64::from(self.slowness)
     }

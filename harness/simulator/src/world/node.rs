@@ -12,37 +12,37 @@ use rand_chacha::ChaCha8Rng;
 use super::clock::Clock;
 use super::disk::Disk;
 
-/// A node's process, or the lack of one.
+/// A simulated machine. `driver` is `None` while its process is down.
 #[derive(Debug)]
 pub(crate) struct SimulatedNode<R: Replica> {
     pub(crate) driver: Option<Driver<R>>,
     pub(crate) disk: Disk<R>,
     pub(crate) clock: Clock,
-    /// Noise of this machine: fsyncs, crashes.
+    /// The machine's RNG, for boot times and crashes.
     pub(crate) rng: ChaCha8Rng,
     /// How often it was started.
     pub(crate) incarnation: u32,
-    /// How many fsyncs were begun since.
+    /// The number of fsyncs begun in this incarnation.
     pub(crate) syncs: u64,
     pub(crate) paused: bool,
-    /// It ended by itself and is never started again.
+    /// The node crashed on its own and is never restarted.
     pub(crate) dead: bool,
     /// Its disk was emptied.
     pub(crate) wiped: bool,
-    /// It is not to be started for now.
+    /// The node must stay down for now.
     pub(crate) barred: bool,
     /// It is to be killed in the middle of its next step.
     pub(crate) kill_in_next_step: bool,
-    /// When the next look at its timers is planned; `u64::MAX` for never.
-    pub(crate) looks_at: u64,
-    /// Requests that it has not answered, with what the clients call them.
+    /// The time of the next timer poll, or `u64::MAX` for none.
+    pub(crate) timer_poll_at: u64,
+    /// The tickets of pending requests, by request ID.
     pub(crate) waiting: BTreeMap<u64, u64>,
     pub(crate) next_request: u64,
     /// The term that it claims to lead; kept up to date with its steps.
     pub(crate) claim: Option<u64>,
-    /// Steps since its clock was last bent or mended.
+    /// Steps since a clock fault was last injected or healed.
     pub(crate) steps_on_clock: u64,
-    /// The counts of the planted bug in earlier incarnations.
+    /// The mutant's counters from earlier incarnations.
     pub(crate) counts: MutantCounts,
     /// The marks that earlier incarnations reached.
     marks: Marks,
@@ -62,7 +62,7 @@ impl<R: Replica> SimulatedNode<R> {
             wiped: false,
             barred: false,
             kill_in_next_step: false,
-            looks_at: u64::MAX,
+            timer_poll_at: u64::MAX,
             waiting: BTreeMap::new(),
             next_request: 0,
             claim: None,
@@ -72,7 +72,7 @@ impl<R: Replica> SimulatedNode<R> {
         }
     }
 
-    /// Lets the driver do something. A panic of the protocol is caught: the process is dead then, with these words.
+    /// Calls the driver. If the protocol panics, returns the panic message, and the process counts as dead.
     pub(crate) fn run_driver(
         &mut self,
         now: u64,
@@ -84,11 +84,11 @@ impl<R: Replica> SimulatedNode<R> {
         };
         let clocks = self.clock.read(now);
         self.steps_on_clock += 1;
-        // Neither is looked at again after a panic: the driver is dropped, the outputs are cleared.
+        // Unwind safe: after a panic, the driver is dropped and the outputs are cleared.
         catch_unwind(AssertUnwindSafe(|| what(driver, clocks, out))).map_err(|panic| panic_message(&*panic))
     }
 
-    /// Takes note of what the replica claims to be. Says whether that is news.
+    /// Refreshes the leadership claim. Returns whether it changed.
     pub(crate) fn update_claim(&mut self) -> bool {
         let claim = self
             .driver
@@ -97,7 +97,7 @@ impl<R: Replica> SimulatedNode<R> {
         std::mem::replace(&mut self.claim, claim) != claim
     }
 
-    /// The process ends. Says which requests it leaves without an answer.
+    /// Stops the process. Returns the tickets of its pending requests.
     pub(crate) fn stop(&mut self) -> Vec<u64> {
         if let Some(driver) = self.driver.take() {
             let counts = driver.replica().mutant_counts();
@@ -107,7 +107,7 @@ impl<R: Replica> SimulatedNode<R> {
         }
         self.paused = false;
         self.kill_in_next_step = false;
-        self.looks_at = u64::MAX;
+        self.timer_poll_at = u64::MAX;
         if !R::USER_DEFINED {
             self.next_request = 0;
         }
@@ -121,7 +121,7 @@ impl<R: Replica> SimulatedNode<R> {
         self.marks.and(now.unwrap_or_default())
     }
 
-    /// The counts of the planted bug.
+    /// The mutant's counters over all incarnations.
     pub(crate) fn mutant_counts(&self) -> MutantCounts {
         let now = self
             .driver

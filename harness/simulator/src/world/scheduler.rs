@@ -18,13 +18,13 @@ use super::chance::{draw_below, draw_exponential};
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// Among so many messages changes of priority are drawn: about as many as a run has while there are faults.
+/// Priority change points are chosen among this many messages, about the number in a main phase.
 const MESSAGES: u64 = 20_000;
 
-/// What the chain of the lowest priority waits for, beyond the usual latency.
+/// The extra delay of the chain with the lowest initial priority.
 const LONGEST_WAIT: u64 = 20 * MILLISECOND;
 
-/// A chain that lost its priority waits up to this long at every message.
+/// The maximum extra delay per message of a demoted chain.
 const LOST_PRIORITY_WAIT: u64 = 250 * MILLISECOND;
 
 /// The policy that orders the arrival of messages.
@@ -43,7 +43,7 @@ pub enum Scheduler {
     Pct(u32),
 }
 
-/// Changes of priority, unless it is said how many.
+/// The default number of priority changes.
 const DEFAULT_CHANGES: u32 = 3;
 
 impl FromStr for Scheduler {
@@ -83,13 +83,12 @@ impl Scheduler {
 }
 
 impl<R: Replica, A> World<R, A> {
-    /// Leaves the order of messages to this scheduler.
     pub(crate) fn set_scheduler(&mut self, scheduler: Scheduler) {
         self.network.order = SchedulerState::new(scheduler, self.machines.len(), self.seed);
     }
 }
 
-/// A scheduler at work.
+/// The state of a scheduler during a run.
 #[derive(Debug)]
 pub(crate) enum SchedulerState {
     Timed,
@@ -97,19 +96,19 @@ pub(crate) enum SchedulerState {
     Pct(Chains),
 }
 
-/// Causal chains of messages: the first message that a node sends after one reached it goes on that one's chain; every
-/// other begins a chain of its own.
+/// Causal chains of messages. The first message that a node sends after a delivery continues the delivered message's
+/// chain. Any other starts a new chain.
 #[derive(Debug)]
 pub(crate) struct Chains {
     rng: ChaCha8Rng,
-    /// What a message of each chain waits for; or nothing fixed, once it lost its priority.
+    /// Each chain's delay per message. `None` for a demoted chain, whose delays are random.
     waits: Vec<Option<u64>>,
-    /// Per node: what is under way to it, by its arrival.
+    /// Per node: the arrival times and chains of inbound messages.
     in_flight: Vec<BinaryHeap<Reverse<(u64, usize)>>>,
-    /// Per node: the chain that its next message goes on.
+    /// Per node: the chain that its next message continues.
     current: Vec<Option<usize>>,
     sent: u64,
-    /// At which messages the chain loses its priority.
+    /// The numbers of the messages that demote their chain.
     changes: BTreeSet<u64>,
 }
 
@@ -130,7 +129,7 @@ impl SchedulerState {
         }
     }
 
-    /// When a message arrives that leaves now and that the link would deliver at `timed`, taking `mean` on average.
+    /// The arrival time of a message sent now. `timed` is the link's own arrival time, and `mean` its mean latency.
     pub(crate) fn draw_arrival(&mut self, now: u64, from: usize, to: usize, mean: u64, timed: u64) -> u64 {
         match self {
             SchedulerState::Timed => timed,
@@ -168,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_as_they_are_shown() {
+    fn scheduler_names_round_trip() {
         for scheduler in [Scheduler::Timed, Scheduler::Random, Scheduler::Pct(5)] {
             assert_eq!(scheduler.to_string().parse(), Ok(scheduler));
         }
@@ -177,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_to_a_message_goes_on_its_chain() {
+    fn response_continues_the_chain_of_its_request() {
         let mut order = SchedulerState::new(Scheduler::Pct(0), 2, 7);
         let mut now = 0;
         let mut waits = Vec::new();
@@ -187,7 +186,7 @@ mod tests {
             now = arrival;
         }
         assert!(waits.iter().all(|wait| *wait == waits[0]), "{waits:?}");
-        // One more goes on it; a second message of the same node begins another.
+        // The first message continues the chain, and the second starts a new one.
         order.draw_arrival(now, 0, 1, 0, now);
         order.draw_arrival(now, 0, 1, 0, now);
         let SchedulerState::Pct(chains) = &order else {
@@ -197,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn chance_lets_a_later_message_overtake_an_earlier_one_half_of_the_time() {
+    fn random_scheduler_reorders_half_of_all_pairs() {
         let mut order = SchedulerState::new(Scheduler::Random, 2, 7);
         let mut arrival = || order.draw_arrival(0, 0, 1, MILLISECOND, 0);
         let overtaken = (0..2_000).filter(|_| arrival() > arrival()).count();

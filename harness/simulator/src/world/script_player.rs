@@ -16,11 +16,11 @@ pub struct ScriptEffects {
     pub timers: Vec<bool>,
 }
 
-/// A script under way. Its times count from the start of the world.
+/// Plays a script. Times count from the start of the run.
 #[derive(Debug)]
 pub(crate) struct ScriptPlayer {
     lanes: Vec<MessageStream>,
-    /// The timers that may go off, for each node.
+    /// Per node: the timers that may fire.
     permits: Vec<Vec<usize>>,
     pub(crate) played: ScriptEffects,
 }
@@ -32,9 +32,9 @@ struct MessageStream {
     to: usize,
     message: String,
     sent: u32,
-    /// Number, time, place in the script, by number.
+    /// Scripted deliveries as (message number, time, script index), sorted.
     arrivals: Vec<(u32, u64, usize)>,
-    /// What is on its way: when it arrives, place in the script.
+    /// Messages in flight as (arrival time, script index).
     under_way: Vec<(u64, usize)>,
 }
 
@@ -82,7 +82,7 @@ impl ScriptPlayer {
             .find(|lane| lane.from == from && lane.to == to && lane.message == message)
     }
 
-    /// A message leaves. Says when it arrives, if it does; a third copy is none.
+    /// Returns a sent message's scripted arrival times. Copies beyond the second are ignored.
     pub(crate) fn send(&mut self, now: u64, from: usize, to: usize, message: &str) -> Arrivals {
         let Some(lane) = self.lane(from, to, message) else {
             return [None, None];
@@ -103,7 +103,7 @@ impl ScriptPlayer {
         arrivals
     }
 
-    /// A message reaches a process.
+    /// Marks a delivery as effective.
     pub(crate) fn on_arrived(&mut self, now: u64, from: usize, to: usize, message: &str) {
         let Some(lane) = self.lane(from, to, message) else {
             return;
@@ -114,17 +114,17 @@ impl ScriptPlayer {
         }
     }
 
-    /// A node's next timer may go off.
+    /// Allows a node's next timer to fire.
     pub(crate) fn permit_timer(&mut self, node: usize, timer: usize) {
         self.permits[node].push(timer);
     }
 
-    /// Whether a timer of this node may go off.
+    /// Whether a timer of this node may fire.
     pub(crate) fn permits_timer(&self, node: usize) -> bool {
         !self.permits[node].is_empty()
     }
 
-    /// A timer of this node goes off.
+    /// Consumes a node's oldest timer permit.
     pub(crate) fn on_fired(&mut self, node: usize) {
         if !self.permits[node].is_empty() {
             let timer = self.permits[node].remove(0);
@@ -146,7 +146,7 @@ pub struct Recording {
 }
 
 impl Recording {
-    /// A message leaves. Says which one of its name it is on its link.
+    /// Records a sent message. Returns its number among those of its name on its link.
     pub(crate) fn on_sent(
         &mut self,
         from: usize,

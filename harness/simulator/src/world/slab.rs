@@ -1,9 +1,8 @@
 //! A slab that stores values until they are taken out.
 
-/// The most things that are kept at a time.
 const MAX_ENTRIES: usize = 1 << 24;
 
-/// Things, each in a slot of its own until it is taken out: it is moved in and out, and nothing else moves it about.
+/// Stores each value in a fixed slot, so that it is moved only on insertion and removal.
 #[derive(Debug)]
 pub(crate) struct Slab<T> {
     things: Vec<Option<T>>,
@@ -20,28 +19,28 @@ impl<T> Default for Slab<T> {
 }
 
 impl<T> Slab<T> {
-    /// Keeps a thing; says in which slot.
+    /// Stores a value and returns its slot.
     ///
     /// # Panics
-    /// If more than sixteen million things are kept at a time: the budget of events is to prevent that.
-    pub(crate) fn insert(&mut self, thing: T) -> u32 {
+    /// If the slab already holds `MAX_ENTRIES` values. The event limit should prevent that.
+    pub(crate) fn insert(&mut self, value: T) -> u32 {
         match self.free.pop() {
             Some(slot) => {
-                self.things[slot as usize] = Some(thing);
+                self.things[slot as usize] = Some(value);
                 slot
             }
             None => {
                 assert!(self.things.len() < MAX_ENTRIES, "too much is kept at a time");
-                self.things.push(Some(thing));
+                self.things.push(Some(value));
                 (self.things.len() - 1) as u32
             }
         }
     }
 
-    /// Takes out what is kept in a slot, which is free then.
+    /// Removes a value and frees its slot.
     pub(crate) fn remove(&mut self, slot: u32) -> Option<T> {
-        let thing = self.things[slot as usize].take()?;
+        let value = self.things[slot as usize].take()?;
         self.free.push(slot);
-        Some(thing)
+        Some(value)
     }
 }

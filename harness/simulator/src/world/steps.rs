@@ -23,24 +23,24 @@ use crate::datum::{Datum, in_words, variant_name};
 use crate::script::ScriptedFaultKind;
 
 impl<R: Replica, A> World<R, A> {
-    pub(super) fn look_at_timers(&mut self, place: usize) -> EventResult<A> {
+    pub(super) fn poll_timers(&mut self, index: usize) -> EventResult<A> {
         let now = self.now;
-        let machine = &mut self.machines[place];
-        // A look that was planned for an earlier incarnation, or that a nearer one replaced.
-        if machine.looks_at != now || machine.driver.is_none() {
+        let machine = &mut self.machines[index];
+        // A stale poll: it belongs to a previous incarnation, or an earlier poll replaced it.
+        if machine.timer_poll_at != now || machine.driver.is_none() {
             return EventResult::Nothing;
         }
-        machine.looks_at = u64::MAX;
+        machine.timer_poll_at = u64::MAX;
         let due = machine.driver.as_ref().and_then(Driver::next_timer);
         if due.is_none_or(|due| machine.clock.time_showing(due) > now) {
-            self.plan_look(place);
+            self.schedule_timer_poll(index);
             return EventResult::Nothing;
         }
-        if self.play.as_ref().is_some_and(|play| !play.permits_timer(place)) {
+        if self.play.as_ref().is_some_and(|play| !play.permits_timer(index)) {
             return EventResult::Nothing;
         }
-        self.describe(place, Topic::Work, |world| {
-            let timer = world.machines[place]
+        self.describe(index, Topic::Work, |world| {
+            let timer = world.machines[index]
                 .driver
                 .as_ref()
                 .and_then(Driver::earliest_timer);
@@ -49,16 +49,16 @@ impl<R: Replica, A> World<R, A> {
                 .unwrap_or_default()
         });
         if let Some(play) = &mut self.play {
-            play.on_fired(place);
+            play.on_fired(index);
         }
         if let Some(recording) = &mut self.taps.recording {
-            recording.timers.push((now, Node(place as u16 + 1)));
+            recording.timers.push((now, Node(index as u16 + 1)));
         }
-        self.log_turn(place, TurnKind::Timers);
-        self.step(place, Driver::fire_due_timers)
+        self.log_turn(index, TurnKind::Timers);
+        self.step(index, Driver::fire_due_timers)
     }
 
-    /// The connection of two nodes breaks.
+    /// Breaks the connection between two nodes.
     pub(super) fn disconnect(&mut self, one: usize, other: usize) {
         self.network.disconnect(self.now, one, other);
         self.plan_disconnected();
@@ -71,29 +71,29 @@ impl<R: Replica, A> World<R, A> {
         }
     }
 
-    pub(super) fn on_disconnected(&mut self, place: usize, peer: usize) -> EventResult<A> {
-        self.network.note_disconnect_seen(self.now, place, peer);
-        if self.machines[place].driver.is_none() {
+    pub(super) fn on_disconnected(&mut self, index: usize, peer: usize) -> EventResult<A> {
+        self.network.note_disconnect_seen(self.now, index, peer);
+        if self.machines[index].driver.is_none() {
             return EventResult::Nothing;
         }
         let peer = NodeId(peer as u16 + 1);
-        self.describe(place, Topic::Work, |_| {
+        self.describe(index, Topic::Work, |_| {
             format!("loses its connection with {peer}")
         });
-        self.log_turn(place, TurnKind::Disconnected { peer });
-        self.step(place, |driver, clocks, out| {
+        self.log_turn(index, TurnKind::Disconnected { peer });
+        self.step(index, |driver, clocks, out| {
             driver.on_disconnected(peer, clocks, out)
         })
     }
 
-    pub(super) fn on_synced(&mut self, place: usize, incarnation: u32, lsn: Lsn) -> EventResult<A> {
+    pub(super) fn on_synced(&mut self, index: usize, incarnation: u32, lsn: Lsn) -> EventResult<A> {
         let now = self.now;
-        let machine = &mut self.machines[place];
+        let machine = &mut self.machines[index];
         if machine.incarnation != incarnation || machine.driver.is_none() {
             return EventResult::Nothing;
         }
         if machine.disk.stalled_until > now {
-            let node = place as u16;
+            let node = index as u16;
             let at = machine.disk.stalled_until;
             self.agenda.plan(
                 at,
@@ -106,22 +106,22 @@ impl<R: Replica, A> World<R, A> {
             return EventResult::Nothing;
         }
         if std::mem::take(&mut machine.disk.fails_sync) {
-            // What it said is not to be trusted any more, so it stops and is not asked again (Rebello et al., ATC 2020).
-            self.describe(place, Topic::Fault, |_| "has an fsync that fails".to_owned());
-            self.kill_at(place, CrashSurvival::Prefix);
+            // Retrying a failed fsync is unsafe, so the node stops (Rebello et al., ATC 2020).
+            self.describe(index, Topic::Fault, |_| "has an fsync that fails".to_owned());
+            self.kill_at(index, CrashSurvival::Prefix);
             return EventResult::Nothing;
         }
-        self.describe(place, Topic::Synced, |_| {
+        self.describe(index, Topic::Synced, |_| {
             format!("its log is durable up to {}", lsn.0)
         });
-        self.describe_unsynced(place, |at| (at <= lsn).then_some(Topic::Durable));
-        self.machines[place].disk.end_sync(lsn);
-        self.log_turn(place, TurnKind::Durable { lsn });
-        self.step(place, |driver, clocks, out| driver.on_durable(lsn, clocks, out))
+        self.describe_unsynced(index, |at| (at <= lsn).then_some(Topic::Durable));
+        self.machines[index].disk.end_sync(lsn);
+        self.log_turn(index, TurnKind::Durable { lsn });
+        self.step(index, |driver, clocks, out| driver.on_durable(lsn, clocks, out))
     }
 
-    pub(super) fn on_request(&mut self, place: usize, ticket: u64, request: Request) -> EventResult<A> {
-        let machine = &mut self.machines[place];
+    pub(super) fn on_request(&mut self, index: usize, ticket: u64, request: Request) -> EventResult<A> {
+        let machine = &mut self.machines[index];
         if machine.driver.is_none() {
             self.notes.push(WorldNotice::Refused { ticket });
             return EventResult::Nothing;
@@ -133,44 +133,44 @@ impl<R: Replica, A> World<R, A> {
             transcript
                 .requests
                 .insert(ticket, (self.events, in_words(&request.command)));
-            self.describe_data(place, Topic::Request, &request.command, None);
+            self.describe_data(index, Topic::Request, &request.command, None);
         }
         if self.taps.turn_log.is_some() {
             let request = request.clone();
-            self.log_turn(place, TurnKind::Request { ticket, request });
+            self.log_turn(index, TurnKind::Request { ticket, request });
         }
-        self.step(place, |driver, clocks, out| {
+        self.step(index, |driver, clocks, out| {
             driver.step(Event::Request { id, request }, clocks, out);
         })
     }
 
-    pub(super) fn boot<B>(&mut self, place: usize, incarnation: u32) -> EventResult<B> {
+    pub(super) fn boot<B>(&mut self, index: usize, incarnation: u32) -> EventResult<B> {
         let now = self.now;
-        let machine = &mut self.machines[place];
+        let machine = &mut self.machines[index];
         if machine.driver.is_some() || machine.dead || machine.barred || machine.incarnation != incarnation {
             return EventResult::Nothing;
         }
         let is_random = incarnation > 0 && self.network_profile.random_clock_start;
         let random =
-            is_random.then(|| hash_uniform([self.seed, place as u64, u64::from(incarnation), u64::MAX - 1]));
+            is_random.then(|| hash_uniform([self.seed, index as u64, u64::from(incarnation), u64::MAX - 1]));
         machine.clock.restart(now, incarnation, random);
         machine.incarnation += 1;
-        let me = NodeId(place as u16 + 1);
-        let rng = stream(self.seed, &format!("node/{}/{incarnation}", place + 1));
+        let me = NodeId(index as u16 + 1);
+        let rng = stream(self.seed, &format!("node/{}/{incarnation}", index + 1));
         let clocks = machine.clock.read(now);
         let decoder = R::log_decoder(&self.cluster);
-        if machine.disk.is_rotten() {
+        if machine.disk.is_corrupt() {
             if decoder != Decoder::TruncatesAtDamage {
                 // It refuses to start, as it should, until the record is restored.
                 return EventResult::Nothing;
             }
             machine.disk.end_at_damage();
-            // The replica itself cannot count this: there is none yet.
+            // There is no replica yet that could count the mutation.
             machine.counts.reached += 1;
             machine.counts.differed += 1;
         }
         if let Some(record) = machine.disk.torn.take() {
-            let random = hash_uniform([self.seed, place as u64, u64::from(incarnation), u64::MAX]);
+            let random = hash_uniform([self.seed, index as u64, u64::from(incarnation), u64::MAX]);
             let read = machine.disk.read_torn(&record, decoder, random);
             if !matches!(decoder, Decoder::Correct | Decoder::TruncatesAtDamage) {
                 machine.counts.reached += 1;
@@ -181,24 +181,24 @@ impl<R: Replica, A> World<R, A> {
             }
             match read {
                 Ok(false) => {}
-                Ok(true) => self.describe(place, Topic::Fault, |_| {
+                Ok(true) => self.describe(index, Topic::Fault, |_| {
                     "reads a record from a torn write".to_owned()
                 }),
                 Err(error) => {
-                    return self.on_died(place, format!("did not start after a torn write: {error}"));
+                    return self.on_died(index, format!("did not start after a torn write: {error}"));
                 }
             }
         }
-        let durable = self.machines[place].disk.read();
+        let durable = self.machines[index].disk.read();
         if incarnation > 0
             && let Some(recording) = &mut self.taps.recording
         {
             recording.faults.push((now, Node(me.0), ScriptedFaultKind::Start));
         }
-        self.describe(place, Topic::Started, |_| {
+        self.describe(index, Topic::Started, |_| {
             format!("starts with {} durable writes", durable.end.0)
         });
-        self.log_turn(place, TurnKind::Boot);
+        self.log_turn(index, TurnKind::Boot);
         let cluster = &self.cluster;
         let mut out = std::mem::take(&mut self.out);
         out.clear();
@@ -209,67 +209,67 @@ impl<R: Replica, A> World<R, A> {
         self.view_changed = true;
         match recovered {
             Ok(driver) => {
-                self.machines[place].driver = Some(driver);
+                self.machines[index].driver = Some(driver);
                 self.notes.push(WorldNotice::Booted { node: Node(me.0) });
-                self.after_step(place)
+                self.after_step(index)
             }
-            Err(panic) => self.on_died(place, format!("{} (during recovery)", panic_message(&*panic))),
+            Err(panic) => self.on_died(index, format!("{} (during recovery)", panic_message(&*panic))),
         }
     }
 
     pub(super) fn step(
         &mut self,
-        place: usize,
+        index: usize,
         what: impl FnOnce(&mut Driver<R>, Clocks, &mut Vec<Output<R>>),
     ) -> EventResult<A> {
         self.out.clear();
-        match self.machines[place].run_driver(self.now, &mut self.out, what) {
-            Ok(()) => self.after_step(place),
-            Err(reason) => self.on_died(place, reason),
+        match self.machines[index].run_driver(self.now, &mut self.out, what) {
+            Ok(()) => self.after_step(index),
+            Err(reason) => self.on_died(index, reason),
         }
     }
 
-    pub(super) fn on_died<B>(&mut self, place: usize, reason: String) -> EventResult<B> {
+    pub(super) fn on_died<B>(&mut self, index: usize, reason: String) -> EventResult<B> {
         self.out.clear();
-        self.describe(place, Topic::Fault, |_| reason.clone());
+        self.describe(index, Topic::Fault, |_| reason.clone());
         if let Some(turn) = self.taps.turn_log.as_mut().and_then(TurnLog::last_turn) {
             turn.dies = true;
         }
-        self.kill_at(place, CrashSurvival::Prefix);
+        self.kill_at(index, CrashSurvival::Prefix);
         if let Some(recording) = &mut self.taps.recording {
             recording.faults.pop();
         }
-        self.machines[place].dead = true;
-        let node = Node(place as u16 + 1);
+        self.machines[index].dead = true;
+        let node = Node(index as u16 + 1);
         self.notes.push(WorldNotice::Died { node, reason });
         EventResult::Nothing
     }
 
-    /// Carries out what a step wants done, unless the node is struck in the middle of it.
-    pub(super) fn after_step<B>(&mut self, place: usize) -> EventResult<B> {
-        let node = Node(place as u16 + 1);
-        self.observe(place);
-        self.log_effect(place);
-        while let Some(lie) = self.machines[place].driver.as_mut().and_then(Driver::take_lie) {
-            self.describe_step(place, || (Datum::new(&lie), None));
+    /// Executes a step's outputs, until a fault kills the node.
+    pub(super) fn after_step<B>(&mut self, index: usize) -> EventResult<B> {
+        let node = Node(index as u16 + 1);
+        self.observe(index);
+        self.log_effect(index);
+        while let Some(lie) = self.machines[index].driver.as_mut().and_then(Driver::take_lie) {
+            self.describe_step(index, || (Datum::new(&lie), None));
         }
         let mut out = std::mem::take(&mut self.out);
         let mut carried_out = 0u64;
-        let mut doom = None;
-        if self.machines[place].kill_in_next_step && !out.is_empty() {
-            let machine = &mut self.machines[place];
-            doom = Some(draw_below(&mut machine.rng, out.len() as u64 + 1));
+        let mut kill_after = None;
+        if self.machines[index].kill_in_next_step && !out.is_empty() {
+            let machine = &mut self.machines[index];
+            kill_after = Some(draw_below(&mut machine.rng, out.len() as u64 + 1));
         }
         let mut alive = true;
         let mut damage = None;
-        let mut keep = if doom.is_some() {
+        let mut keep = if kill_after.is_some() {
             CrashSurvival::Nothing
         } else {
             CrashSurvival::Prefix
         };
         let watched = self.triggers.wake_due(self.now);
         for output in &mut out {
-            if doom == Some(carried_out) {
+            if kill_after == Some(carried_out) {
                 alive = false;
             }
             let strike = if watched {
@@ -284,18 +284,18 @@ impl<R: Replica, A> World<R, A> {
             if let Some((trigger, _)) = strike.filter(|(_, fault)| fault.cuts_links()) {
                 self.cut_off(trigger);
             }
-            if matches!(output, Output::Write { .. }) && self.machines[place].disk.full {
-                self.describe(place, Topic::Fault, |_| "has no room left on its disk".to_owned());
+            if matches!(output, Output::Write { .. }) && self.machines[index].disk.full {
+                self.describe(index, Topic::Fault, |_| "has no room left on its disk".to_owned());
                 alive = false;
             }
             if !alive {
                 break;
             }
-            self.carry_out(place, output);
+            self.carry_out(index, output);
             carried_out += 1;
             match strike {
-                Some((_, TriggeredFault::FailSync)) => self.machines[place].disk.fails_sync = true,
-                Some((_, TriggeredFault::FillDisk)) => self.machines[place].disk.full = true,
+                Some((_, TriggeredFault::FailSync)) => self.machines[index].disk.fails_sync = true,
+                Some((_, TriggeredFault::FillDisk)) => self.machines[index].disk.full = true,
                 Some((_, TriggeredFault::KillAfter)) => {
                     alive = false;
                     break;
@@ -306,7 +306,7 @@ impl<R: Replica, A> World<R, A> {
                     break;
                 }
                 Some((_, TriggeredFault::Pause)) => {
-                    self.machines[place].paused = true;
+                    self.machines[index].paused = true;
                     self.view_changed = true;
                 }
                 _ => {}
@@ -314,43 +314,43 @@ impl<R: Replica, A> World<R, A> {
         }
         out.clear();
         self.out = out;
-        if doom.is_some() {
+        if kill_after.is_some() {
             alive = false;
         }
         if !alive {
             if let Some(turn) = self.taps.turn_log.as_mut().and_then(TurnLog::last_turn) {
                 turn.done = Some(carried_out);
             }
-            self.kill_at(place, keep);
-            if doom.is_none()
+            self.kill_at(index, keep);
+            if kill_after.is_none()
                 && let Some(recording) = &mut self.taps.recording
             {
-                // The trigger strikes again.
+                // The trigger fires again on replay, so the script must not repeat the kill.
                 recording.faults.pop();
             }
             if let Some(damage) = damage {
-                self.damage_disk(place, damage);
-                if self.machines[place].disk.is_rotten() {
-                    // Whoever reads a damaged log carelessly starts all the same.
+                self.damage_disk(index, damage);
+                if self.machines[index].disk.is_corrupt() {
+                    // A mutant that ignores the corruption starts anyway.
                     self.start(node, 0);
                 }
             }
             return EventResult::Stepped(node);
         }
-        self.begin_sync(place);
-        if (R::USER_DEFINED || !self.traces.is_empty()) && self.machines[place].update_claim() {
+        self.begin_sync(index);
+        if (R::USER_DEFINED || !self.traces.is_empty()) && self.machines[index].update_claim() {
             self.view_changed = true;
         }
-        self.plan_look_if_armed(place);
+        self.schedule_timer_poll_if_armed(index);
         EventResult::Stepped(node)
     }
 
-    /// Takes down that a node is about to do something, if somebody wants to know.
-    pub(super) fn log_turn(&mut self, place: usize, what: TurnKind) {
+    /// Logs the start of a turn, if turns are recorded.
+    pub(super) fn log_turn(&mut self, index: usize, what: TurnKind) {
         if let Some(turn_log) = &mut self.taps.turn_log {
             let turn = Turn {
-                node: Node(place as u16 + 1),
-                clocks: self.machines[place].clock.read(self.now),
+                node: Node(index as u16 + 1),
+                clocks: self.machines[index].clock.read(self.now),
                 what,
                 done: None,
                 effect: 0,
@@ -360,27 +360,27 @@ impl<R: Replica, A> World<R, A> {
         }
     }
 
-    /// Takes down what it wants done.
-    fn log_effect(&mut self, place: usize) {
+    /// Logs the hash of the turn's outputs and resulting state.
+    fn log_effect(&mut self, index: usize) {
         if let Some(turn) = self.taps.turn_log.as_mut().and_then(TurnLog::last_turn)
-            && let Some(driver) = &self.machines[place].driver
+            && let Some(driver) = &self.machines[index].driver
         {
             turn.effect = effect_hash(&self.out, driver.replica());
         }
     }
 
-    /// Has the invariants checked: before anything that the step wants done is done, since a node that is killed
-    /// in the middle has made the step all the same.
-    pub(super) fn observe(&mut self, place: usize) {
+    /// Checks the invariants before the step's outputs are executed, because the step counts even if the node is killed
+    /// during them.
+    pub(super) fn observe(&mut self, index: usize) {
         for output in &self.out {
             if let Output::Trace(trace) = output {
                 self.traces.push(trace.clone());
             }
         }
-        if let Some(driver) = &self.machines[place].driver
+        if let Some(driver) = &self.machines[index].driver
             && self.invariant_violation.is_none()
         {
-            let me = NodeId(place as u16 + 1);
+            let me = NodeId(index as u16 + 1);
             let seen = self
                 .watch
                 .observe(me, driver.replica(), &self.traces, driver.durable_until());
@@ -393,7 +393,7 @@ impl<R: Replica, A> World<R, A> {
         }
     }
 
-    /// Has the invariants checked in full, which is slow.
+    /// Runs the full invariant check, which is slow.
     pub(crate) fn check_everything(&mut self) {
         let replicas = running_replicas(&self.machines);
         if self.invariant_violation.is_none() {
@@ -401,64 +401,66 @@ impl<R: Replica, A> World<R, A> {
         }
     }
 
-    /// A sentence about measurements that break nothing.
+    /// Describes measurements that are informational only.
     pub(crate) fn describe_measurements(&self) -> Option<String> {
         self.watch.describe_measurements()
     }
 
-    /// Within which time a cluster of which nothing is asked has to be at rest, if anything is promised of it then.
+    /// The time within which an idle cluster must converge, if the system guarantees that.
     pub(crate) fn rests_within(&self) -> Option<Duration> {
         self.watch.rests_within()
     }
 
-    /// Whether it is.
+    /// Checks that the cluster has converged.
     pub(crate) fn is_at_rest(&mut self) -> Result<(), InvariantViolation> {
         self.watch.check_at_rest(&running_replicas(&self.machines))
     }
 
-    fn carry_out(&mut self, place: usize, output: &mut Output<R>) {
-        // Whatever it is, all of it is moved out, so that it can go straight to where it is kept.
+    fn carry_out(&mut self, index: usize, output: &mut Output<R>) {
+        // Takes the output by value to avoid cloning its contents.
         match std::mem::replace(output, Output::Release(Lsn(0))) {
             Output::Write { lsn, what } => {
                 self.hash.mix_word(lsn.0);
-                self.machines[place].disk.write(lsn, what);
+                self.machines[index].disk.write(lsn, what);
             }
-            Output::Release(before) => self.machines[place].disk.release(before),
-            Output::Send { to, message } => self.send(place, to, message),
+            Output::Release(before) => self.machines[index].disk.release(before),
+            Output::Send { to, message } => self.send(index, to, message),
             Output::Reply { id, response } => {
                 self.hash.mix_value(&response);
-                if let Some(ticket) = self.machines[place].waiting.remove(&id.0) {
+                if let Some(ticket) = self.machines[index].waiting.remove(&id.0) {
                     if self.taps.transcript.is_some() {
-                        self.describe_response(place, ticket, &response);
+                        self.describe_response(index, ticket, &response);
                     }
                     self.notes.push(WorldNotice::Reply { ticket, response });
                 }
             }
             Output::Trace(trace) => {
                 self.hash.mix_value(&trace);
-                if let Some(post) = &mut self.taps.messages
+                if let Some(message_log) = &mut self.taps.messages
                     && let Some(seen) = R::observation(&trace)
                 {
-                    post.observations.push((self.now, Node(place as u16 + 1), seen));
+                    message_log
+                        .observations
+                        .push((self.now, Node(index as u16 + 1), seen));
                 }
-                self.describe_step(place, || (Datum::new(&trace), R::narrate(&trace)));
+                self.describe_step(index, || (Datum::new(&trace), R::narrate(&trace)));
             }
         }
     }
 
-    fn send(&mut self, place: usize, to: NodeId, message: R::Message) {
+    fn send(&mut self, index: usize, to: NodeId, message: R::Message) {
         self.hash.mix_word(u64::from(to.0));
         self.hash.mix_value(&message);
         let target = usize::from(to.0).wrapping_sub(1);
-        if target >= self.machines.len() || target == place {
+        if target >= self.machines.len() || target == index {
             return;
         }
         let arrivals = match &mut self.play {
-            Some(play) => play.send(self.now, place, target, variant_name(&message)),
-            None => self.network.send(self.now, place, target),
+            Some(play) => play.send(self.now, index, target, variant_name(&message)),
+            None => self.network.send(self.now, index, target),
         };
         let nth = match &mut self.taps.recording {
-            Some(recording) => recording.on_sent(place, target, variant_name(&message), arrivals),
+            Some(recording) => recording.on_sent(index, target, variant_name(&message), arrivals),
             None => 0,
         };
         let topic = if arrivals == [None, None] {
@@ -466,24 +468,24 @@ impl<R: Replica, A> World<R, A> {
         } else {
             Topic::Sent
         };
-        self.describe_data(place, topic(Node(to.0)), &message, None);
-        let (from, to) = (place as u16, target as u16);
-        if let Some(post) = &mut self.taps.messages {
-            post.on_sent(self.now, from, to, &message, arrivals, self.network.held_back);
+        self.describe_data(index, topic(Node(to.0)), &message, None);
+        let (from, to) = (index as u16, target as u16);
+        if let Some(message_log) = &mut self.taps.messages {
+            message_log.on_sent(self.now, from, to, &message, arrivals, self.network.held_back);
         }
         self.plan_disconnected();
         let life = self.machines[target].incarnation;
         let mut deliver = |at, message, is_copy| {
-            let letter = self.letters.insert(message);
+            let slot = self.message_slab.insert(message);
             if let Some(transcript) = &mut self.taps.transcript {
-                transcript.in_flight.insert(letter, (self.events, is_copy));
+                transcript.in_flight.insert(slot, (self.events, is_copy));
             }
             let planned = PlannedEvent::Deliver {
                 from,
                 to,
                 life,
                 nth,
-                letter,
+                slot,
             };
             self.agenda.plan(at, planned);
         };
@@ -498,8 +500,8 @@ impl<R: Replica, A> World<R, A> {
         }
     }
 
-    pub(super) fn begin_sync(&mut self, place: usize) {
-        let machine = &mut self.machines[place];
+    pub(super) fn begin_sync(&mut self, index: usize) {
+        let machine = &mut self.machines[index];
         let requested = machine
             .driver
             .as_ref()
@@ -507,19 +509,19 @@ impl<R: Replica, A> World<R, A> {
         let Some(lsn) = machine.disk.begin_sync(requested) else {
             return;
         };
-        if let Some(post) = &mut self.taps.messages {
-            post.syncs.push((self.now, Node(place as u16 + 1)));
+        if let Some(message_log) = &mut self.taps.messages {
+            message_log.syncs.push((self.now, Node(index as u16 + 1)));
         }
         let network_profile = if self.calm {
             &self.calm_profile
         } else {
             &self.network_profile
         };
-        // How long it takes depends on nothing but which fsync it is.
+        // The duration depends only on the fsync's identity, not on other random choices.
         machine.syncs += 1;
         self.fsyncs += 1;
         let which = (u64::from(machine.incarnation) << 32) + machine.syncs;
-        let drawn = |what| hash_uniform([self.seed, place as u64, which, what]);
+        let drawn = |what| hash_uniform([self.seed, index as u64, which, what]);
         let mut takes = network_profile.fsync_us * MICROSECOND
             + heavy_tailed_of(drawn(0), network_profile.fsync_jitter_us * MICROSECOND);
         if !self.calm
@@ -533,7 +535,7 @@ impl<R: Replica, A> World<R, A> {
             takes += machine.disk.slowed_by / 2 + drawn(3) % machine.disk.slowed_by;
         }
         let at = (self.now + takes.max(1)).max(machine.disk.stalled_until);
-        let (node, incarnation) = (place as u16, machine.incarnation);
+        let (node, incarnation) = (index as u16, machine.incarnation);
         self.agenda.plan(
             at,
             PlannedEvent::Synced {
@@ -544,38 +546,38 @@ impl<R: Replica, A> World<R, A> {
         );
     }
 
-    /// After a step: only what it armed can run out before the look that is planned.
-    fn plan_look_if_armed(&mut self, place: usize) {
-        let machine = &mut self.machines[place];
+    /// After a step, only a newly armed timer can expire before the scheduled poll.
+    fn schedule_timer_poll_if_armed(&mut self, index: usize) {
+        let machine = &mut self.machines[index];
         let Some(driver) = &mut machine.driver else {
             return;
         };
         let armed = driver.newly_armed();
-        let none_planned = machine.looks_at == u64::MAX;
-        if none_planned || armed.is_some_and(|due| machine.clock.time_showing(due) < machine.looks_at) {
-            self.plan_look(place);
+        let none_planned = machine.timer_poll_at == u64::MAX;
+        if none_planned || armed.is_some_and(|due| machine.clock.time_showing(due) < machine.timer_poll_at) {
+            self.schedule_timer_poll(index);
         }
     }
 
-    /// Makes sure that somebody looks when the node's next timer runs out. A look that comes too early is planned
-    /// anew, so that a timer that is put off over and over again costs one look a period.
-    pub(super) fn plan_look(&mut self, place: usize) {
-        if self.play.as_ref().is_some_and(|play| !play.permits_timer(place)) {
+    /// Schedules a poll for the node's next timer. An early poll reschedules itself, so a timer that is reset
+    /// repeatedly costs one event per period.
+    pub(super) fn schedule_timer_poll(&mut self, index: usize) {
+        if self.play.as_ref().is_some_and(|play| !play.permits_timer(index)) {
             return;
         }
-        let machine = &mut self.machines[place];
+        let machine = &mut self.machines[index];
         let Some(due) = machine.driver.as_ref().and_then(Driver::next_timer) else {
             return;
         };
         let at = machine.clock.time_showing(due).max(self.now + 1);
-        if at < machine.looks_at {
-            machine.looks_at = at;
-            self.agenda.plan(at, PlannedEvent::Look { node: place as u16 });
+        if at < machine.timer_poll_at {
+            machine.timer_poll_at = at;
+            self.agenda
+                .plan(at, PlannedEvent::PollTimers { node: index as u16 });
         }
     }
 }
 
-/// The nodes that run.
 fn running_replicas<R: Replica>(machines: &[SimulatedNode<R>]) -> BTreeMap<NodeId, &R> {
     let numbered = (1..).map(NodeId).zip(machines);
     numbered

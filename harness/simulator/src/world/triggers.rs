@@ -10,7 +10,7 @@ use super::{MILLISECOND, PlannedEvent, Topic, World, WorldNotice, links_around};
 use crate::datum::variant_name;
 use crate::script::ScriptedFaultKind;
 
-/// Faults of triggers have numbers of their own, above those of plans.
+/// The first ID of triggered faults, above those of planned faults.
 const TRIGGER_FAULTS: u32 = 1 << 31;
 
 /// A fault that fires when a node does something: `kill n2 before its 3rd vote`.
@@ -56,8 +56,8 @@ pub enum TriggerOn {
 }
 
 impl TriggerOn {
-    fn is(&self, doing: NodeAction) -> bool {
-        match (self, doing) {
+    fn is(&self, action: NodeAction) -> bool {
+        match (self, action) {
             (TriggerOn::Append, NodeAction::Append)
             | (TriggerOn::Snapshot, NodeAction::Snapshot)
             | (TriggerOn::Reply, NodeAction::Reply) => true,
@@ -151,7 +151,7 @@ impl fmt::Display for Trigger {
     }
 }
 
-/// A node's next action, as triggers tell it apart.
+/// A node's next action, in the form that triggers match.
 #[derive(Clone, Copy, Debug)]
 enum NodeAction {
     Append,
@@ -178,14 +178,14 @@ impl NodeAction {
     }
 }
 
-/// A trigger with how often its event was seen.
+/// A trigger and its state during a run.
 #[derive(Clone, Debug)]
 struct ArmedTrigger {
     trigger: Trigger,
     armed_at: u64,
     seen: u32,
     struck: bool,
-    /// Whom it struck, until it is healed.
+    /// The affected node, until the fault is healed.
     struck_node: Option<Node>,
     /// The leader when it fired, unless that was the node itself.
     leader: Option<Node>,
@@ -203,12 +203,12 @@ impl ArmedTrigger {
         }
     }
 
-    /// Whether the trigger strikes now, when a node does this.
-    fn strikes_now(&mut self, now: u64, node: Node, doing: NodeAction) -> bool {
+    /// Counts a matching action. Returns whether the trigger fires.
+    fn fires_now(&mut self, now: u64, node: Node, action: NodeAction) -> bool {
         if self.struck || now < self.armed_at || self.trigger.node.is_some_and(|whose| whose != node) {
             return false;
         }
-        let matches = self.trigger.on.is(doing);
+        let matches = self.trigger.on.is(action);
         self.seen += u32::from(matches);
         self.struck = matches && self.seen > self.trigger.skip;
         self.struck
@@ -219,10 +219,10 @@ impl ArmedTrigger {
 #[derive(Debug, Default)]
 pub(crate) struct Triggers {
     armed: Vec<ArmedTrigger>,
-    /// Those whose time has not come, the next one last; and those that may strike, in order.
+    /// The triggers that are not yet active, latest first, and the active ones, by index.
     sleeping: Vec<usize>,
     watching: Vec<usize>,
-    /// What any trigger waited for since it could strike, each once.
+    /// The distinct actions of all triggers activated so far.
     watched: Vec<TriggerOn>,
 }
 
@@ -236,21 +236,21 @@ impl Triggers {
                 .map(|one| ArmedTrigger::new(one.clone(), now + one.after_ms * MILLISECOND)),
         );
         self.sleeping.extend(first..self.armed.len());
-        // The first to be armed is the last, to be taken first.
-        let armed_at = |place: &usize| std::cmp::Reverse((self.armed[*place].armed_at, *place));
+        // Latest first, so that `pop` returns the earliest.
+        let armed_at = |index: &usize| std::cmp::Reverse((self.armed[*index].armed_at, *index));
         self.sleeping.sort_by_key(armed_at);
     }
 
-    /// Lets triggers whose time has come watch. Says whether any does.
+    /// Activates the triggers that are due. Returns whether any trigger is active.
     pub(super) fn wake_due(&mut self, now: u64) -> bool {
         let before = self.watching.len();
-        while let Some(place) = self.sleeping.pop_if(|place| self.armed[*place].armed_at <= now) {
-            self.watching.push(place);
+        while let Some(index) = self.sleeping.pop_if(|index| self.armed[*index].armed_at <= now) {
+            self.watching.push(index);
         }
         if self.watching.len() != before {
             self.watching.sort_unstable();
-            for place in &self.watching {
-                let on = &self.armed[*place].trigger.on;
+            for index in &self.watching {
+                let on = &self.armed[*index].trigger.on;
                 if !self.watched.contains(on) {
                     self.watched.push(on.clone());
                 }
@@ -259,23 +259,23 @@ impl Triggers {
         !self.watching.is_empty()
     }
 
-    /// The first trigger that strikes when a node does this; it watches no more.
-    fn take_striking(&mut self, now: u64, node: Node, doing: NodeAction) -> Option<usize> {
-        // Most of what nodes do, nobody waits for.
-        if !self.watched.iter().any(|on| on.is(doing)) {
+    /// Deactivates and returns the first trigger that this action fires.
+    fn take_firing(&mut self, now: u64, node: Node, action: NodeAction) -> Option<usize> {
+        // Fast path: most actions match no trigger.
+        if !self.watched.iter().any(|on| on.is(action)) {
             return None;
         }
         let triggers = &mut self.armed;
         let first = self
             .watching
             .iter()
-            .position(|place| triggers[*place].strikes_now(now, node, doing))?;
+            .position(|index| triggers[*index].fires_now(now, node, action))?;
         Some(self.watching.remove(first))
     }
 }
 
 impl<R: Replica, A> World<R, A> {
-    /// No trigger strikes any more, and what they broke is healed.
+    /// Disarms all triggers and heals their faults.
     pub(super) fn disarm_triggers(&mut self) {
         self.triggers.sleeping.clear();
         self.triggers.watching.clear();
@@ -288,8 +288,8 @@ impl<R: Replica, A> World<R, A> {
 
     pub(super) fn fire_trigger(&mut self, node: Node, output: &Output<R>) -> Option<(usize, TriggeredFault)> {
         let now = self.now;
-        let doing = NodeAction::from_output(output)?;
-        let struck = self.triggers.take_striking(now, node, doing)?;
+        let action = NodeAction::from_output(output)?;
+        let struck = self.triggers.take_firing(now, node, action)?;
         let Trigger { strike, heal_ms, .. } = self.triggers.armed[struck].trigger;
         let node = match strike {
             TriggeredFault::CutOffLeader => self.leader().map_or(node, |(leader, _)| leader),
@@ -317,7 +317,7 @@ impl<R: Replica, A> World<R, A> {
         let at = now + heal_ms * MILLISECOND;
         self.agenda.plan(
             at,
-            PlannedEvent::Unstrike {
+            PlannedEvent::HealTrigger {
                 trigger: struck,
                 node: node.0 - 1,
             },
@@ -334,7 +334,7 @@ impl<R: Replica, A> World<R, A> {
                 ] {
                     self.agenda.plan(
                         self.now + delay,
-                        PlannedEvent::Befall {
+                        PlannedEvent::MachineFault {
                             node: node.0 - 1,
                             what,
                         },
@@ -344,7 +344,7 @@ impl<R: Replica, A> World<R, A> {
         }
     }
 
-    /// The links that a trigger cuts when it strikes this node.
+    /// The links that a trigger cuts when it fires on this node.
     fn links_cut_by(&self, trigger: usize, node: Node) -> Vec<Link> {
         let armed = &self.triggers.armed[trigger];
         match (armed.trigger.strike, armed.leader) {

@@ -17,7 +17,7 @@ pub struct TurnLog {
     pub events: Vec<(u64, LockstepEvent)>,
     /// The reason why real processes cannot repeat the run, if there is one.
     pub obstacle: Option<&'static str>,
-    /// Attempts that a node has answered, and whose client was not told yet.
+    /// Attempts whose response has not reached the client yet.
     replied: BTreeSet<u64>,
 }
 
@@ -112,12 +112,12 @@ impl TurnLog {
         })
     }
 
-    /// A node has answered an attempt.
+    /// Records that a node responded to an attempt.
     pub(crate) fn on_replied(&mut self, attempt: u64) {
         self.replied.insert(attempt);
     }
 
-    /// A client does not wait for its answer any more.
+    /// Records that an attempt timed out.
     pub(crate) fn given_up(&mut self, attempt: u64) {
         self.replied.remove(&attempt);
     }
@@ -157,7 +157,7 @@ pub fn effect_hash<R: Replica>(outputs: &[Output<R>], replica: &R) -> u64 {
     hash.value()
 }
 
-/// A planted mistake is a function, which is shown by its address: another one in every process.
+/// Mutants are function pointers, whose `Debug` output is an address that differs between processes.
 fn without_addresses(state: &str) -> String {
     let mut parts = state.split("0x");
     let mut text = parts.next().unwrap_or_default().to_owned();

@@ -16,7 +16,7 @@ use crate::operation::{RequestId, Response};
 use crate::protocol::context::check_receiver;
 use crate::watchdog::{self, lock};
 
-/// What a task asks of the simulator.
+/// A task's output, queued for the simulator.
 pub(super) enum Output<P: AsyncProtocol> {
     Persist(P::Record),
     Sync(oneshot::Sender<()>),

@@ -18,7 +18,7 @@ thread_local! {
     static REQUESTS: RefCell<[u64; LENGTHS]> = const { RefCell::new([0; LENGTHS]) };
 }
 
-/// Makes this thread's entropy follow from `seed`, unless it already follows from one.
+/// Seeds this thread's entropy, unless it is already seeded.
 pub(super) fn seed_thread(seed: u64) {
     SEED.set(SEED.get().or(Some(seed)));
 }

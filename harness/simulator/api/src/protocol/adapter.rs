@@ -142,7 +142,7 @@ impl<P: Protocol> Replica for Adapter<P> {
                     Command::Reconfigure(Reconfigure::Leave(leaves)) => {
                         node.on_membership(id, MembershipChange::Remove(leaves), cx)
                     }
-                    // Nobody waits for the operator's other commands.
+                    // The operator's other commands need no response.
                     command => {
                         if let Some(operation) = Operation::from_command(command) {
                             node.on_request(id, operation, cx);

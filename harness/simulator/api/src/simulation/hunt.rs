@@ -20,7 +20,8 @@ use crate::watchdog::lock;
 /// A hunt repeats its first runs, and then one in this many, to detect nondeterminism.
 const REPEAT_EVERY: u64 = 32;
 
-/// What the threads of a hunt have seen. Runs are keyed by their number, so that the first does not depend on the threads.
+/// The shared results of a hunt's threads. Keyed by run number, so that the first entry does not depend on thread
+/// timing.
 struct Results {
     coverage: HuntCoverage,
     /// With their outcomes, since nondeterministic code may never fail again.
