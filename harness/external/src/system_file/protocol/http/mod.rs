@@ -5,13 +5,14 @@
 mod redirect;
 mod s3;
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::time::{Duration, Instant};
 
 use perjury_results::Timestamp;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING};
-use reqwest::{Certificate, Client, Method, StatusCode, Url, retry};
+use reqwest::{Certificate, Client, ClientBuilder, Method, StatusCode, Url, retry};
 use tokio::runtime::{Builder, Runtime};
 
 use super::{Connection, Destination, Exchange, Headers, Reply, Settings, json};
@@ -26,7 +27,11 @@ const LEAST_LISTENING: Duration = Duration::from_millis(200);
 /// One client's HTTP connections.
 struct Http {
     runtime: Runtime,
+    /// Trusts only `certificates`.
     client: Client,
+    /// Also trusts the machine's CA certificates, which are slow to load. `None` if it has none.
+    tls_client: OnceCell<Option<Client>>,
+    certificates: Vec<Certificate>,
     settings: Settings,
     last_server: Option<String>,
     /// When the current response is cut off, if it is a stream.
@@ -34,12 +39,16 @@ struct Http {
 }
 
 /// The `ring` provider, which is the simplest to build. Test traffic needs no post-quantum key exchange.
-#[expect(
-    deprecated,
-    reason = "it is so for its lack of key exchanges that resist such computers"
-)]
+#[expect(deprecated, reason = "it lacks post-quantum key exchange")]
 fn crypto_provider() -> rustls::crypto::CryptoProvider {
     rustls::crypto::ring::default_provider()
+}
+
+fn client_builder() -> ClientBuilder {
+    Client::builder()
+        .redirect(reqwest::redirect::Policy::none())
+        .retry(retry::never())
+        .no_proxy()
 }
 
 /// Opens a client's connections.
@@ -49,21 +58,15 @@ fn crypto_provider() -> rustls::crypto::CryptoProvider {
 pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     // This fails harmlessly if another client has already installed it.
     let _ = crypto_provider().install_default();
-    let builder = || {
-        Client::builder()
-            .redirect(reqwest::redirect::Policy::none())
-            .retry(retry::never())
-            .no_proxy()
-    };
     let mut certificates = Vec::new();
     if let Some(file) = &settings.certificate {
         let wrong = |error: &dyn std::fmt::Display| format!("cannot load the certificate {file}: {error}");
         let text = std::fs::read(file).map_err(|error| wrong(&error))?;
         certificates = Certificate::from_pem_bundle(&text).map_err(|error| wrong(&error))?;
     }
-    // The first attempt fails on a machine without CA certificates, which plain HTTP does not need.
-    let client = (builder().tls_certs_merge(certificates.clone()).build())
-        .or_else(|_| builder().tls_certs_only(certificates).build())
+    let client = client_builder()
+        .tls_certs_only(certificates.clone())
+        .build()
         .map_err(|error| innermost_reason(&error))?;
     let runtime = Builder::new_current_thread()
         .enable_all()
@@ -72,6 +75,8 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     Ok(Box::new(Http {
         runtime,
         client,
+        tls_client: OnceCell::new(),
+        certificates,
         settings: settings.clone(),
         last_server: None,
         listen_until: None,
@@ -163,6 +168,22 @@ fn join(base: &Url, target: &str) -> Option<Url> {
 }
 
 impl Http {
+    fn client_for(&self, url: &Url) -> &Client {
+        if url.scheme() != "https" {
+            return &self.client;
+        }
+        let build = || {
+            client_builder()
+                .tls_certs_merge(self.certificates.clone())
+                .build()
+                .ok()
+        };
+        self.tls_client
+            .get_or_init(build)
+            .as_ref()
+            .unwrap_or(&self.client)
+    }
+
     /// Sends a request and follows its redirects; `url` is left at the last one.
     async fn send(
         &self,
@@ -189,7 +210,7 @@ impl Http {
                     Err(why) => return Exchange::NotDone(why),
                 };
             }
-            let mut request = self.client.request(method.clone(), target);
+            let mut request = self.client_for(&target).request(method.clone(), target);
             if !body.is_empty() {
                 if body.starts_with(['{', '[']) {
                     map.entry(CONTENT_TYPE)
