@@ -212,7 +212,7 @@ impl<'h> Lease<'h> {
 fn explain(key: Option<&Key>, first: &Grant, second: &Grant) -> Witness {
     let mut operations: Vec<&Operation> = vec![first.operation, second.operation];
     operations.extend(first.released.into_iter().chain(second.released));
-    operations.sort_by_key(|operation| operation.id);
+    operations.sort_by_cached_key(|operation| operation.id);
     operations.dedup_by_key(|operation| operation.id);
     let moments = operations
         .iter()

@@ -46,7 +46,7 @@ pub fn check_within(history: &History, budget: &Budget) -> Classified {
         .filter(|(_, by)| by.len() > 1)
         .map(|(id, by)| (*id, by))
         .collect();
-    duplicates.sort_by_key(|(_, by)| by[1].id);
+    duplicates.sort_by_cached_key(|(_, by)| by[1].id);
     if given == 0 && unknown.is_none() {
         unknown = Some("no id was generated".to_owned());
     }

@@ -350,7 +350,7 @@ fn build_witness(
             operations.push(observation.by.clone());
         }
     }
-    operations.sort_by_key(|operation| operation.id);
+    operations.sort_by_cached_key(|operation| operation.id);
     let mut story = words::describe_operations(&operations);
     story.push(end);
     Witness {

@@ -81,7 +81,7 @@ fn check_with(history: &History, initial: i64, atomic: bool, budget: &Budget) ->
             (kind, counter.explain(*key, read, bound, initial))
         })
         .collect();
-    witnesses.sort_by_key(|(_, witness)| witness.operations.len());
+    witnesses.sort_by_cached_key(|(_, witness)| witness.operations.len());
     if atomic && violations == 0 {
         for (key, counter) in &keys {
             let gaps = subsets::find_gaps(counter, initial, &deadline)?;
@@ -373,7 +373,7 @@ impl<'h> CounterHistory<'h> {
         let mut operations: Vec<Operation> = needed.into_iter().cloned().collect();
         operations.extend(bound.since.map(|(earlier, _)| earlier.clone()));
         operations.push(read.operation.clone());
-        operations.sort_by_key(|operation| operation.id);
+        operations.sort_by_cached_key(|operation| operation.id);
         Witness {
             key: key.cloned(),
             operations,

@@ -144,7 +144,7 @@ pub(super) fn explain(counter: &CounterHistory, key: Option<&Key>, read: &Read, 
     );
     let mut operations: Vec<Operation> = possible.map(|increment| increment.operation.clone()).collect();
     operations.push(read.operation.clone());
-    operations.sort_by_key(|operation| operation.id);
+    operations.sort_by_cached_key(|operation| operation.id);
     Witness {
         key: key.cloned(),
         operations,

@@ -146,7 +146,7 @@ pub(super) fn find_better_explanation(
             return Some(Hint {
                 sentence: format!(
                     "If that was the initial value, pass --initial {}.",
-                    shell_quote(&json)
+                    shlex::try_quote(&json).ok()?
                 ),
                 first: false,
             });
@@ -183,14 +183,5 @@ fn other_encoding(value: &Value) -> Option<Value> {
         Value::Int(number) => Some(Value::from(&*number.to_string())),
         Value::Text(text) => text.parse().ok().map(Value::Int),
         _ => None,
-    }
-}
-
-fn shell_quote(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    if word.chars().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', "'\\''"))
     }
 }

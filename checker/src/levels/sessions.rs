@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 
 use super::cell::{INITIAL, RegisterHistory};
 use super::{KeyVerdict, Rank};
+use crate::transactions::strong_components;
 
 /// Checks the four guarantees.
 pub(super) fn judge(register: &RegisterHistory<'_>) -> Vec<(Rank, KeyVerdict)> {
@@ -216,12 +217,7 @@ impl VersionGraph {
     }
 
     fn is_acyclic(&self) -> bool {
-        let components = self.find_components();
-        let mut sizes = vec![0u32; self.edges.len()];
-        for &component in &components {
-            sizes[component as usize] += 1;
-        }
-        sizes.iter().all(|&size| size <= 1)
+        self.find_components().iter().all(Option::is_none)
     }
 
     /// Checks whether any of a guarantee's `own` edges is on a cycle. That proves a violation only if the other edges
@@ -229,9 +225,11 @@ impl VersionGraph {
     fn blame_guarantee(&self, own: &[Vec<u32>], others_acyclic: bool) -> KeyVerdict {
         let components = self.find_components();
         let inside = own.iter().enumerate().any(|(from, edges)| {
-            edges
-                .iter()
-                .any(|&to| from as u32 != INITIAL && components[from] == components[to as usize])
+            edges.iter().any(|&to| {
+                from as u32 != INITIAL
+                    && components[from].is_some()
+                    && components[from] == components[to as usize]
+            })
         });
         match (inside, others_acyclic) {
             (false, _) => KeyVerdict::Yes,
@@ -244,49 +242,10 @@ impl VersionGraph {
         }
     }
 
-    /// The strongly connected component of each node (Tarjan, 1972), without recursion.
-    fn find_components(&self) -> Vec<u32> {
-        const NONE: u32 = u32::MAX;
-        let count = self.edges.len();
-        let (mut index, mut low, mut component) = (vec![NONE; count], vec![0; count], vec![NONE; count]);
-        let (mut stack, mut next, mut components) = (Vec::new(), 0, 0);
-        for start in 0..count {
-            if index[start] != NONE {
-                continue;
-            }
-            let mut path = vec![(start, 0)];
-            while let Some((node, edge)) = path.last_mut() {
-                let node = *node;
-                if *edge == 0 {
-                    (index[node], low[node]) = (next, next);
-                    next += 1;
-                    stack.push(node);
-                }
-                if let Some(&to) = self.edges[node].get(*edge) {
-                    *edge += 1;
-                    let to = to as usize;
-                    if index[to] == NONE {
-                        path.push((to, 0));
-                    } else if component[to] == NONE {
-                        low[node] = low[node].min(index[to]);
-                    }
-                    continue;
-                }
-                path.pop();
-                if let Some(&(parent, _)) = path.last() {
-                    low[parent] = low[parent].min(low[node]);
-                }
-                if low[node] == index[node] {
-                    while let Some(member) = stack.pop() {
-                        component[member] = components;
-                        if member == node {
-                            break;
-                        }
-                    }
-                    components += 1;
-                }
-            }
-        }
-        component
+    fn find_components(&self) -> Vec<Option<u32>> {
+        let edges = (0..)
+            .zip(&self.edges)
+            .flat_map(|(from, edges)| edges.iter().map(move |&to| (from, to)));
+        strong_components(self.edges.len(), edges)
     }
 }

@@ -74,7 +74,7 @@ impl<'k> MergedResults<'k> {
             (0, _) => Verdict::Unknown,
             _ => Verdict::Invalid,
         };
-        witnesses.sort_by_key(|(witness, _)| witness.operations.len());
+        witnesses.sort_by_cached_key(|(witness, _)| witness.operations.len());
         let sentence = match verdict {
             Verdict::Valid => {
                 let all = if self.operations > 1 { "All " } else { "" };

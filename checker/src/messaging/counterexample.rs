@@ -11,7 +11,7 @@ pub(super) const MAX_WITNESSES: usize = 10;
 /// Builds a counterexample. The last operation is the culprit.
 pub(super) fn witness(evidence: &[&Operation], conclusion: String) -> Witness {
     let mut operations: Vec<Operation> = evidence.iter().copied().cloned().collect();
-    operations.sort_by_key(|operation| operation.id);
+    operations.sort_by_cached_key(|operation| operation.id);
     operations.dedup_by_key(|operation| operation.id);
     Witness {
         key: operations.first().and_then(|operation| operation.key.clone()),

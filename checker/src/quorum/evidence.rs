@@ -35,7 +35,7 @@ pub fn evidence(history: &History, promise: Promise) -> Option<Finding> {
     for (_, mut operations) in group_by_key(history) {
         let mut removals: Vec<&Operation> =
             operations.iter().copied().filter(|one| may_remove(one)).collect();
-        removals.sort_by_key(|removal| removal.invoked.index);
+        removals.sort_by_cached_key(|removal| removal.invoked.index);
         operations.retain(|operation| quorum(operation).is_some());
         told += operations.len() as u64;
         for operation in &operations {
@@ -237,9 +237,9 @@ fn find_missed_writes<'h>(
     report: &mut impl FnMut(Vec<&'h Operation>, String),
 ) {
     let mut ends: Vec<&Operation> = operations.to_vec();
-    ends.sort_by_key(|operation| operation.returned());
+    ends.sort_by_cached_key(|operation| operation.returned());
     let mut begins: Vec<&Operation> = operations.to_vec();
-    begins.sort_by_key(|operation| operation.invoked.index);
+    begins.sort_by_cached_key(|operation| operation.invoked.index);
     let (mut over, mut floor): (usize, Floor<'h>) = (0, Vec::new());
     for operation in begins {
         while let Some(ended) = ends

@@ -144,7 +144,7 @@ fn explain_read<'h>(
         ),
     };
     core.push(read);
-    core.sort_by_key(|operation| operation.id);
+    core.sort_by_cached_key(|operation| operation.id);
     core.dedup_by_key(|operation| operation.id);
     (kind, core, why)
 }
@@ -204,7 +204,7 @@ impl Irregularities {
         let reads = self.reads;
         // The headline comes from the first witness.
         self.witnesses
-            .sort_by_key(|(_, witness)| witness.operations.len());
+            .sort_by_cached_key(|(_, witness)| witness.operations.len());
         match self.witnesses.first() {
             None if self.unknown => {
                 let why = "Verdict unknown: the history has an operation that registers do not support.";

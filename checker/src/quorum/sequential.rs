@@ -40,7 +40,7 @@ pub fn sequential_consistency(history: &History, options: &Options) -> Finding {
             }
         }
     }
-    witnesses.sort_by_key(|witness: &Witness| witness.operations.len());
+    witnesses.sort_by_cached_key(|witness: &Witness| witness.operations.len());
     let (verdict, sentence) = match (witnesses.first(), unknown) {
         (Some(first), _) => {
             let why = first.story.last().cloned().unwrap_or_default();
@@ -125,7 +125,7 @@ fn find_regression<'h>(last: &'h Operation, core: &[&'h Operation]) -> Option<(&
         .copied()
         .filter(|one| one.process == last.process && one.returned() <= last.invoked.index)
         .collect::<Vec<_>>();
-    own.sort_by_key(|one| one.invoked.index);
+    own.sort_by_cached_key(|one| one.invoked.index);
     let before = own.pop().filter(|_| core.iter().all(alone))?;
     let returned = &last.completion.value;
     // The process saw A, B, then A again, so the read of B is the stale one.

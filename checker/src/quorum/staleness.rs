@@ -164,7 +164,7 @@ pub fn staleness(history: &History) -> Option<Staleness> {
                 writes.push((operation, tag));
             }
         }
-        writes.sort_by_key(|(write, _)| write.returned());
+        writes.sort_by_cached_key(|(write, _)| write.returned());
         for (read, quorum) in reads {
             measured.read(read, quorum.tag, &writes);
         }

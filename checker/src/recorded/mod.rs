@@ -91,7 +91,7 @@ pub fn restore_operations(
         witness.story = story;
         witness.story.dedup();
         witness.operations = witness.operations.iter().map(&recorded).collect();
-        witness.operations.sort_by_key(|operation| operation.id);
+        witness.operations.sort_by_cached_key(|operation| operation.id);
         witness.operations.dedup_by_key(|operation| operation.id);
         witness.culprit = witness.culprit.map(&original);
         for order in &mut witness.orders {

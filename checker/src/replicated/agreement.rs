@@ -57,7 +57,7 @@ fn disagreement<'h>(
 }
 
 fn witness(mut reads: [&Operation; 2]) -> Witness {
-    reads.sort_by_key(|read| read.id);
+    reads.sort_by_cached_key(|read| read.id);
     let mut story = words::describe_operations(reads);
     story.push(
         "These are the last reads of two nodes, and no write was acknowledged since the wait began."

@@ -93,7 +93,7 @@ pub fn classify(history: &History, complete: Complete, budget: &Budget) -> Class
     }
     found
         .witnesses
-        .sort_by_key(|(_, witness)| witness.operations.len());
+        .sort_by_cached_key(|(_, witness)| witness.operations.len());
     let verdict = match (found.violations, found.unknown.is_empty()) {
         (0, true) => Verdict::Valid,
         (0, false) => Verdict::Unknown,
@@ -193,7 +193,7 @@ impl<'h> SetHistory<'h> {
             .enumerate()
             .filter_map(|(rank, element)| Some((elements[element].proof?, rank)));
         let mut proofs: Vec<(&Operation, usize)> = proofs.collect();
-        proofs.sort_by_key(|(proof, _)| proof.returned());
+        proofs.sort_by_cached_key(|(proof, _)| proof.returned());
         // `due` holds the elements that reads must contain by now, except those already found missing.
         let (mut upcoming, mut due) = (proofs.into_iter().peekable(), Vec::new());
         let mut reported: FxHashMap<&Value, ()> = FxHashMap::default();
@@ -335,7 +335,7 @@ impl SetAnomalies {
             .max_by_key(|operation| operation.invoked.index)
             .map(|last| last.id);
         let mut operations: Vec<Operation> = operations.into_iter().cloned().collect();
-        operations.sort_by_key(|operation| operation.id);
+        operations.sort_by_cached_key(|operation| operation.id);
         operations.dedup_by_key(|operation| operation.id);
         self.witnesses.push((
             kind,

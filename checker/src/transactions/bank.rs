@@ -315,7 +315,7 @@ impl Bank {
                 let is_compared = expected.is_some_and(|total| total.differs_from(balances.total));
                 let shown = reference.filter(|_| is_compared).into_iter().chain([*read]);
                 let mut operations: Vec<Operation> = shown.cloned().collect();
-                operations.sort_by_key(|operation| operation.id);
+                operations.sort_by_cached_key(|operation| operation.id);
                 audit.witnesses.push(Witness {
                     key: None,
                     story: words::describe_operations(&operations)

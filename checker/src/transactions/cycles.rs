@@ -242,7 +242,7 @@ pub(super) fn find_families(
                 subgraph: found.len(),
                 cycles: Vec::new(),
             };
-            found.sort_by_key(|&scc| by_component[scc].len());
+            found.sort_by_cached_key(|&scc| by_component[scc].len());
             let mut cycles: Vec<Cycle> = found
                 .iter()
                 .take(MAX_COMPONENTS)
@@ -256,7 +256,7 @@ pub(super) fn find_families(
                         .collect(),
                 })
                 .collect();
-            cycles.sort_by_key(|cycle| cycle.legs.len());
+            cycles.sort_by_cached_key(|cycle| cycle.legs.len());
             cycles.truncate(SHOWN);
             families.push(CycleFamily { cycles, ..family });
         }

@@ -122,7 +122,7 @@ impl Analysis<'_> {
             .iter()
             .map(|member| self.transactions.to_operation(member.number))
             .collect();
-        operations.sort_by_key(|operation| operation.id);
+        operations.sort_by_cached_key(|operation| operation.id);
         let mut story = vec![format!("{}:", evidence.title())];
         let members = evidence
             .members

@@ -151,7 +151,7 @@ impl Graph {
 }
 
 /// The number of each node's strongly connected component; none for nodes that lie on no cycle.
-pub(super) fn strong_components(nodes: usize, edges: impl Iterator<Item = (u32, u32)>) -> Vec<Option<u32>> {
+pub(crate) fn strong_components(nodes: usize, edges: impl Iterator<Item = (u32, u32)>) -> Vec<Option<u32>> {
     let link = |(from, to)| Edge {
         from,
         to,

@@ -85,7 +85,7 @@ pub fn check(transactions: &Transactions) -> Finding {
     }
     for seen in groups.into_values() {
         let mut seen: Vec<(Vec<u32>, u32)> = seen.into_iter().collect();
-        seen.sort_by_key(|(present, _)| present.len());
+        seen.sort_by_cached_key(|(present, _)| present.len());
         for pair in seen.windows(2) {
             let missed = pair[0].0.iter().find(|key| pair[1].0.binary_search(key).is_err());
             let other = pair[1].0.iter().find(|key| pair[0].0.binary_search(key).is_err());
@@ -113,7 +113,7 @@ fn build_witness(transactions: &Transactions, one: (u32, u32), other: (u32, u32)
         transactions.to_operation(one.0),
         transactions.to_operation(other.0),
     ];
-    operations.sort_by_key(|operation| operation.id);
+    operations.sort_by_cached_key(|operation| operation.id);
     let precision = words::Precision::of(&operations);
     let describe = |(number, saw): (u32, u32), missed: u32| {
         let operation = transactions.to_operation(number);

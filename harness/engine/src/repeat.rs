@@ -23,13 +23,21 @@ pub fn program_invocation(command: &str) -> String {
     format!("{program} {command}")
 }
 
-/// Quotes an argument for a POSIX shell.
+/// Quotes an argument for a POSIX shell. `shlex` alone would also quote `kill,pause` and `n=3`.
 pub fn shell_quote(word: &str) -> String {
-    let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./=,:+%@".contains(letter);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
+    let quote = |word: &str| {
+        shlex::Quoter::new()
+            .allow_nul(true)
+            .quote(word)
+            .expect("only NUL is an error")
+            .into_owned()
+    };
+    let masked = word.replace(['=', ',', '%'], "_");
+    if quote(&masked) == masked {
+        word.to_owned()
+    } else {
+        quote(word)
     }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// ` --name value` for a shell, or nothing without a value.

@@ -54,7 +54,8 @@ pub fn main(store: PathBuf) -> Outcome {
 
 fn run_job(store: PathBuf) -> Result<FinishedRun, CommandError> {
     let Job { spec, check_limit } =
-        serde_json::from_reader(std::io::stdin().lock()).map_err(CommandError::harness)?;
+        serde_json::from_slice(std::io::read_to_string(std::io::stdin())?.as_bytes())
+            .map_err(CommandError::harness)?;
     // The guard outlives the cluster, so that an interrupt does not end the check of its history.
     let guard = Mutex::new(None);
     let events = Events::new(move |event| {
@@ -130,7 +131,7 @@ impl Children {
         let status = child.wait()?;
         read?;
         let last = stdout.lines().last().transpose()?.unwrap_or_default();
-        match serde_json::from_str(&last) {
+        match serde_json::from_slice(last.as_bytes()) {
             Ok(Reply::Stored(run)) => Ok(*run),
             Ok(Reply::Unstored { code, problem }) => Err(CommandError::Unkept { code, problem }),
             Ok(Reply::Usage(problem)) => Err(CommandError::Usage(problem)),

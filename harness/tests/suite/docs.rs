@@ -1,5 +1,5 @@
 //! The generated parts of `docs/reference/` match the program: whole pages, and tables behind a comment that names a
-//! `perjury list` command. With `PERJURY_ACCEPT=1` they are rewritten.
+//! `perjury list` command. With `SNAPSHOTS=overwrite` they are rewritten.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -68,14 +68,9 @@ fn reference() -> PathBuf {
 }
 
 fn assert_current(path: &Path, current: &str) {
-    if std::env::var_os("PERJURY_ACCEPT").is_some() {
-        std::fs::write(path, current).expect("written");
-    }
-    let is_current = std::fs::read_to_string(path).is_ok_and(|page| page == current);
-    assert!(
-        is_current,
-        "{} is stale: run this test with PERJURY_ACCEPT=1",
-        path.display()
+    snapbox::assert_data_eq!(
+        current,
+        snapbox::Data::read_from(path, Some(snapbox::data::DataFormat::Text)).raw()
     );
 }
 

@@ -1,7 +1,7 @@
 //! Snapshots of the counterexamples of several mutants. `stories/NAME` is a stored run, and its `story.txt` is the text
 //! that the report shows for it.
 //!
-//! With `PERJURY_ACCEPT=1` the snapshots are rewritten; review the diff.
+//! With `SNAPSHOTS=overwrite` the snapshots are rewritten; review the diff.
 
 use std::path::{Path, PathBuf};
 
@@ -67,11 +67,9 @@ fn the_counterexamples_of_mutants_match_their_snapshots() {
                 folder.display()
             );
         }
-        let file = folder.join("story.txt");
-        if std::env::var_os("PERJURY_ACCEPT").is_some() {
-            std::fs::write(&file, &rendered).expect("it is written");
-        }
-        let reviewed = std::fs::read_to_string(&file).expect("a reviewed story");
-        assert_eq!(rendered, reviewed, "{}", folder.display());
+        snapbox::assert_data_eq!(
+            rendered,
+            snapbox::Data::read_from(&folder.join("story.txt"), None).raw()
+        );
     }
 }

@@ -207,7 +207,7 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
         explanation: Option<Diagnosis>,
         may_not_be_minimal: bool,
     ) -> (Witness, Option<Diagnosis>) {
-        shown.sort_by_key(|operation| operation.id);
+        shown.sort_by_cached_key(|operation| operation.id);
         shown.dedup_by_key(|operation| operation.id);
         let mut story = words::describe_operations(shown.iter().copied().take(SHOWN_OPERATIONS));
         if shown.len() > SHOWN_OPERATIONS {

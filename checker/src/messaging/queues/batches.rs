@@ -137,7 +137,7 @@ impl Queue<'_> {
 
 /// Gives each part an id and positions of its own. Returns the id that each had before.
 fn renumber(parts: &mut [Operation]) -> Vec<usize> {
-    parts.sort_by_key(|part| part.invoked.index);
+    parts.sort_by_cached_key(|part| part.invoked.index);
     let mut events = Vec::new();
     for (id, part) in parts.iter().enumerate() {
         events.push((part.invoked.index, id, false));

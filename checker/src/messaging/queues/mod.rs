@@ -254,7 +254,7 @@ impl Queue<'_> {
     /// A message is late if a later message was dequeued before its own dequeue was invoked.
     fn find_reordered(&self, is_exactly_once: bool, tally: &mut Tally) {
         let mut delivered: Vec<(&Operation, &Operation)> = self.delivered().collect();
-        delivered.sort_by_key(|(enqueue, _)| enqueue.invoked.index);
+        delivered.sort_by_cached_key(|(enqueue, _)| enqueue.invoked.index);
         // For each suffix, the message that left first.
         let mut earliest = delivered.clone();
         for index in (1..earliest.len()).rev() {
@@ -281,7 +281,7 @@ impl Queue<'_> {
             .iter()
             .map(|[first, .., taken]| (first.invoked.time..=end_time(taken), ()));
         tally.maybe_overtaken += excuses::unmatched(overtaken.collect(), &self.pending_windows()).len();
-        late.sort_by_key(|[.., taken]| taken.returned());
+        late.sort_by_cached_key(|[.., taken]| taken.returned());
         let indeterminate = self.indeterminate();
         for (before, evidence @ [first, second, _, taken]) in late.iter().enumerate() {
             let excuses = indeterminate.partition_point(|dequeue| dequeue.invoked.index < taken.returned());

@@ -83,11 +83,11 @@ impl<'h> Queue<'h> {
             if taken < enqueues.len() {
                 let mut acknowledged: Vec<&Operation> =
                     enqueues.iter().copied().filter(|one| is_ok(one)).collect();
-                acknowledged.sort_by_key(|enqueue| enqueue.returned());
+                acknowledged.sort_by_cached_key(|enqueue| enqueue.returned());
                 queue.missing.extend(acknowledged.into_iter().skip(taken));
             }
         }
-        queue.missing.sort_by_key(|enqueue| enqueue.id);
+        queue.missing.sort_by_cached_key(|enqueue| enqueue.id);
         Ok(Queue { operations, ..queue })
     }
 

@@ -339,10 +339,10 @@ fn operation_records_are_parsed_from_json_and_csv() {
         table.replace("400", "400.0") + ",,,,,\n",
     ] {
         expect(&file, Verdict::Valid, &["model register"]);
-        let stale = file.replace("\"output\":\"1\"", "\"output\":\"2\"");
-        if stale != file {
-            expect(&stale, Verdict::Invalid, &[]);
-        }
+        let mut phantom = file.clone();
+        let read_value = file.rfind('1').expect("the last 1 is the value that was read");
+        phantom.replace_range(read_value..=read_value, "2");
+        expect(&phantom, Verdict::Invalid, &[]);
     }
     // An operation without an end is indeterminate. One with the status `fail` had no effect.
     for (end, verdict) in [("", Verdict::Valid), ("90", Verdict::Valid)] {

@@ -31,7 +31,6 @@ fn run_exploration(exploration: &Exploration) -> ExploreResult {
 fn assert_shortest_violation(mutant: &str, bounds: Bounds, property: &str, steps: usize) {
     let mut exploration = Exploration::new("raft", bounds);
     exploration.mutant = Some(mutant.to_owned());
-    let mut shortest = None;
     for symmetry in [true, false] {
         exploration.symmetry = symmetry;
         let result = run_exploration(&exploration);
@@ -41,12 +40,6 @@ fn assert_shortest_violation(mutant: &str, bounds: Bounds, property: &str, steps
             .unwrap_or_else(|| panic!("{mutant} is not found"));
         assert_eq!(violation.property, property, "{mutant}: {}", violation.what);
         assert_eq!(violation.steps.len(), steps, "{mutant}: {:#?}", violation.steps);
-        let same = *shortest.get_or_insert(violation.steps.len());
-        assert_eq!(
-            same,
-            violation.steps.len(),
-            "{mutant}: symmetry changes the length"
-        );
     }
 }
 

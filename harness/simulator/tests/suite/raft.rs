@@ -6,9 +6,7 @@ use crate::size::size;
 use campaigns::{campaign, hunt};
 use perjury_nemesis::{Options as Planning, plan, stream};
 use perjury_runner::{Fate, Options};
-use perjury_simulator::{
-    Draws, RunOptions, SCHEDULES, Schedule, Setup, ShrinkBudget, Swarm, all_marks, run, shrink,
-};
+use perjury_simulator::{Draws, RunOptions, SCHEDULES, Schedule, Setup, Swarm, all_marks, run, shrink};
 
 #[test]
 fn no_false_positives_under_any_nemesis() {
@@ -207,7 +205,7 @@ fn shrunk_run_reproduces_the_violation_deterministically() {
     let small = shrink(
         &found.setup,
         true,
-        ShrinkBudget::default(),
+        campaigns::shrink_budget(),
         &|| false,
         &mut |_, _| {},
     )

@@ -27,7 +27,7 @@ fn violations_without_mutant(
 #[test]
 fn selected_shrunk_runs_pass_without_their_mutants() {
     let budget = ShrinkBudget {
-        events: 300_000,
+        events: crate::size::size(60_000, 300_000),
         noises: 1,
     };
     for (mutant, seed) in campaigns::first(
@@ -85,7 +85,7 @@ fn stalled_quorum_shrinks_and_reports_each_nodes_state() {
     let small = shrink(
         &found.setup,
         true,
-        ShrinkBudget::default(),
+        campaigns::shrink_budget(),
         &|| false,
         &mut |_, _| {},
     );

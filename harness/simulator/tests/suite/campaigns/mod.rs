@@ -1,11 +1,9 @@
 //! Checks shared by the simulator tests of all systems.
 
-#![allow(dead_code, reason = "not every test file uses every helper")]
-
 use perjury_nemesis::{Options as Planning, plan, stream};
 use perjury_runner::Options;
 use perjury_simulator::determinism::compare;
-use perjury_simulator::{Campaign, RunOptions, Setup, Swarm, Tally, run};
+use perjury_simulator::{Campaign, RunOptions, Setup, ShrinkBudget, Swarm, Tally, run};
 use perjury_systems::registry::{self, System};
 
 use crate::size::size;
@@ -23,6 +21,17 @@ pub fn env_or(name: &str, fallback: u64) -> u64 {
 /// The first `count` cases, or all of them at full size.
 pub fn first<T>(count: usize, cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
     cases.into_iter().take(size(count, usize::MAX))
+}
+
+/// The default budget, or less at the small size.
+pub fn shrink_budget() -> ShrinkBudget {
+    size(
+        ShrinkBudget {
+            events: 150_000,
+            noises: 1,
+        },
+        ShrinkBudget::default(),
+    )
 }
 
 /// A swarm campaign over the first `runs` seeds.
@@ -161,18 +170,13 @@ pub fn counterexample_of(bug: &str) -> Vec<String> {
     sentences.iter().map(ToString::to_string).collect()
 }
 
-/// Compares the mutants' counterexamples with a golden file. `PERJURY_ACCEPT=1` rewrites the file.
+/// Compares the mutants' counterexamples with a golden file. `SNAPSHOTS=overwrite` rewrites the file.
 pub fn assert_counterexamples<'a>(bugs: impl IntoIterator<Item = &'a str>, file: &str) {
     let render = |bug| format!("{bug}\n{}\n\n", counterexample_of(bug).join("\n"));
     let file = format!("{}/tests/suite/{file}", env!("CARGO_MANIFEST_DIR"));
-    if std::env::var_os("PERJURY_ACCEPT").is_some() {
-        let stories: String = bugs.into_iter().map(render).collect();
-        return std::fs::write(&file, stories).expect("it is written");
-    }
-    let stories: String = first(2, bugs).map(render).collect();
-    let reviewed = std::fs::read_to_string(file).expect("reviewed stories");
-    assert_eq!(
-        stories,
-        first(2, reviewed.split_inclusive("\n\n")).collect::<String>()
-    );
+    let stored = std::fs::read_to_string(&file).expect("a snapshot");
+    // The small size leaves the other mutants as they are stored.
+    let others: String = stored.split_inclusive("\n\n").skip(size(2, usize::MAX)).collect();
+    let actual = first(2, bugs).map(render).collect::<String>() + &others;
+    snapbox::assert_data_eq!(actual, snapbox::Data::read_from(file.as_ref(), None).raw());
 }
