@@ -306,7 +306,7 @@ pub struct HuntArgs {
     /// hunt in the store.
     #[arg(long = "continue", value_name = "HUNT", num_args = 0..=1, default_missing_value = "latest")]
     pub earlier: Option<PathBuf>,
-    /// Count the findings of this hunt as known, so that only new ones fail. HUNT is its folder or its hunt.json.
+    /// Count the failures of this hunt as known, so that only new ones fail. HUNT is its folder or its hunt.json.
     #[arg(long, value_name = "HUNT")]
     pub baseline: Option<PathBuf>,
     /// Megabytes of the nodes' data that a failed run keeps. Default: as for `test`.

@@ -131,7 +131,7 @@ fn the_page_leads_with_a_new_finding_and_links_only_into_the_store() {
     let hunt = write(&store, &record);
     let top = section(&hunt, "verdict");
     assert!(
-        top.contains("<strong>fresh</strong>") && top.contains("1 new finding, 1 not seen again"),
+        top.contains("<strong>fresh</strong>") && top.contains("1 new failure, 1 not seen again"),
         "{top}"
     );
     let findings = section(&hunt, "findings");

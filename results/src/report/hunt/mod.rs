@@ -243,8 +243,8 @@ fn describe_runs(record: &HuntRecord) -> String {
 
 fn describe_changes(new: usize, not_seen_again: usize) -> String {
     let new = match new {
-        0 => "no new findings".to_owned(),
-        _ => plural(new as u64, "new finding"),
+        0 => "no new failures".to_owned(),
+        _ => plural(new as u64, "new failure"),
     };
     match not_seen_again {
         0 => format!("Since the previous hunt: {new}."),
