@@ -188,10 +188,12 @@ class Node:
                     self.append(f, key, value)
                 return 421, "aborted"
             case "log_txn" if self.bug == "tears":
-                results = []
+                results, has_sent = [], False
                 for step in json.loads(value):
+                    if step[0] == "send":
+                        time.sleep(0.02 if has_sent else 0)
+                        has_sent = True
                     results += self.append(f, key, json.dumps([step]))[1]
-                    time.sleep(0.02)
                 return 200, results
             case "watch" if int(value) < state.compacted and self.bug != "skips-compacted":
                 return 410, "compacted"

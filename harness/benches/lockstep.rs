@@ -118,7 +118,7 @@ fn replay(folder: &Path, case: &ReplayCase, property: &str) -> (String, Reproduc
     let printed = String::from_utf8_lossy(&output.stderr);
     let turns = printed
         .lines()
-        .find(|line| line.contains(" turns, ") || line.contains("the processes did not"))
+        .find(|line| line.contains(" steps, ") || line.contains("the processes did not"))
         .unwrap_or("not led")
         .to_owned();
     let Ok(verdict) = serde_json::from_slice::<serde_json::Value>(&output.stdout) else {
@@ -137,7 +137,7 @@ fn replay(folder: &Path, case: &ReplayCase, property: &str) -> (String, Reproduc
         // A verdict has one property for all invariants; its sentence names the violated one.
         if named == property || sentence.contains(&format!("{property} (")) {
             let how = match method.split(' ').next() {
-                Some("states") => "states",
+                Some("node") => "states",
                 Some("traces") => "traces",
                 _ => "history",
             };

@@ -28,6 +28,10 @@ pub mod situation;
 pub mod streams;
 mod target;
 
+#[cfg(test)]
+#[path = "../../checker/tests/suite/size.rs"]
+mod size;
+
 pub use describe::describe;
 pub use error::NemesisError;
 pub use faults::catalogue::{self, CATALOGUE, FaultSort, NamedNemesis};

@@ -44,6 +44,10 @@ pub mod transfers;
 pub mod view;
 pub mod workload;
 
+#[cfg(test)]
+#[path = "../../checker/tests/suite/size.rs"]
+mod size;
+
 pub use catalogue::{CATALOGUE, UnknownWorkload, all, build, find, guarantees_of};
 pub use gap::{Gap, GapKind};
 pub use guarantees::{Guarantees, Properties, Property, Subject};

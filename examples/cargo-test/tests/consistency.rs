@@ -43,6 +43,8 @@ fn mykv() -> perjury::Result<Test> {
     Ok(Test::from_file("tests/mykv.toml")?
         .set("binary", env!("CARGO_BIN_EXE_mykv"))
         .client(LineClient)
+        // Without a seed, each run has different faults.
+        .seed(1)
         .rate(50.0)
         .time_limit(Duration::from_secs(10)))
 }

@@ -4,7 +4,7 @@ use std::os::unix::fs::symlink;
 
 use libtest_mimic::Failed;
 
-use super::{described, expect, perjury, write};
+use super::{expect, perjury, store_file, write};
 
 /// Passes standard input on only with `-i`, as Docker does. Only n1 lacks the program.
 const DOCKER: &str = r#"
@@ -40,7 +40,7 @@ fn run(replaced: (&str, &str), line: &str) -> Result<(Option<i32>, String), Fail
     std::fs::write(folder.join("docker"), DOCKER)?;
     std::fs::create_dir(folder.join("remote tmp"))?;
     symlink(env!("CARGO_BIN_EXE_perjury"), folder.join("perjury"))?;
-    let text = described("none")?
+    let text = store_file("none")?
         .replace("[node]\n", PLACEMENT)
         .replace("{{ shared }}", &folder.display().to_string());
     write(folder, &text.replacen(replaced.0, replaced.1, 1))?;

@@ -2,36 +2,38 @@
 
 use libtest_mimic::{Failed, Trial};
 
-use super::{described, expect, perjury, write};
+use super::kinds::expect_kinds;
+use super::{perjury, store_file, write};
 
 const STATE: &str = "replica_state = 'sh check.sh {{ name }}'";
 const INTEGRITY: &str = r#"integrity = ["sh check.sh {{ name }}", "text|trim == 'ok'"]"#;
 const EXIT_CODE: &str = r#"integrity = ["sh check.sh {{ name }}", "status == 0"]"#;
 
-/// The key, its script, and the expected result. `hit` holds on n2 after a fault has restarted it.
+/// The key, its script, and the expected exit code, kind and evidence.
+/// `hit` holds on n2 after a fault has restarted it.
 #[rustfmt::skip]
-const CASES: &[(&str, &str, &str, i32, &str)] = &[
-    ("a replica may catch up", STATE, "hit && mkdir once && echo old || echo new", 0, "hold the same"),
-    ("a lasting difference", STATE, "echo a; hit || echo b", 1, "of which 1 not on n2; b"),
-    ("a replica that still changes", STATE, "hit && echo $$ || echo 0", 2, "had not settled"),
-    ("a state that cannot be read", STATE, "echo a; ! hit", 2, "failed on n2"),
-    ("bytes that cannot be compared", STATE, r"hit && printf '\376' || printf '\377'", 2, "not UTF-8"),
-    ("one damage after another", INTEGRITY, "hit && echo bad page || { [ -e n2 ] && echo $1 bad index || echo ok; }", 1, "bad index"),
-    ("a state with the node's name", STATE, "echo $1", 255, "differs before any fault"),
-    ("intact data", INTEGRITY, "echo ok", 0, "integrity check passed"),
-    ("damage that is repaired later", INTEGRITY, "hit && mkdir once && echo bad page || echo ok", 1, "bad page"),
-    ("a check that cannot run", INTEGRITY, "! hit && echo ok", 2, "could not run on n2"),
-    ("damage by exit code", EXIT_CODE, "! hit", 1, "failed on n2"),
-    ("a check that never passes", INTEGRITY, "echo OK", 255, "does not pass on n1 before any fault"),
+const CASES: &[(&str, &str, &str, i32, &str, &str)] = &[
+    ("a replica may catch up", STATE, "hit && mkdir once && echo old || echo new", 0, "valid replica state", ""),
+    ("a lasting difference", STATE, "echo a; hit || echo b", 1, "divergence", "not on n2; b"),
+    ("a replica that still changes", STATE, "hit && echo $$ || echo 0", 2, "unknown replica state", ""),
+    ("a state that cannot be read", STATE, "echo a; ! hit", 2, "unknown replica state", ""),
+    ("bytes that cannot be compared", STATE, r"hit && printf '\376' || printf '\377'", 2, "unknown replica state", "UTF-8"),
+    ("one damage after another", INTEGRITY, "hit && echo bad page || { [ -e n2 ] && echo $1 bad index || echo ok; }", 1, "invalid integrity", "bad index"),
+    ("a state with the node's name", STATE, "echo $1", 255, "start-failed", "replica_state"),
+    ("intact data", INTEGRITY, "echo ok", 0, "valid integrity", ""),
+    ("damage that is repaired later", INTEGRITY, "hit && mkdir once && echo bad page || echo ok", 1, "invalid integrity", "bad page"),
+    ("a check that cannot run", INTEGRITY, "! hit && echo ok", 2, "unknown integrity", ""),
+    ("damage by exit code", EXIT_CODE, "! hit", 1, "invalid integrity", ""),
+    ("a check that never passes", INTEGRITY, "echo OK", 255, "start-failed", "integrity"),
 ];
 
 const PLAN: &str = r#"{"steps": [{"at_ms": 300, "id": 1, "inject": {"kind": "external", "target": {"nodes": ["n2"]},
     "action": {"defined": {"name": "mark", "stopped": true}}}}, {"at_ms": 400, "id": 1, "heal": true}]}"#;
 
 pub fn trials() -> impl Iterator<Item = Trial> {
-    let cases = CASES.iter().map(|&(name, key, script, code, words)| {
+    let cases = CASES.iter().map(|&(name, key, script, code, kind, evidence)| {
         Trial::test(format!("data checks: {name}"), move || {
-            run(key, script, code, words)
+            run(key, script, code, kind, evidence)
         })
     });
     cases.chain([Trial::test(
@@ -50,7 +52,7 @@ touch $node.torn; exit 1"#;
 fn a_crashed_node_recovers_first() -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
-    let file = described("none")?
+    let file = store_file("none")?
         .replace("start  = \"", "start = \"sh start.sh {{ name }} ")
         .replace(
             "ready  = \"GET /health\"",
@@ -60,17 +62,18 @@ fn a_crashed_node_recovers_first() -> Result<(), Failed> {
     std::fs::write(folder.join("start.sh"), SLOW_RECOVERY)?;
     std::fs::write(folder.join("plan.json"), PLAN.replace(r#", "stopped": true"#, ""))?;
     let line = "test --system ./mykv.toml -w register --rate 100 --seed 7 -t 1500ms --restart-crashed --plan plan.json";
-    expect(
+    expect_kinds(
+        folder,
         perjury(folder, &Vec::from_iter(line.split(' ')))?,
         1,
-        &["integrity check passed"],
+        &["crash", "valid integrity"],
     )
 }
 
-fn run(key: &str, script: &str, code: i32, words: &str) -> Result<(), Failed> {
+fn run(key: &str, script: &str, code: i32, kind: &str, evidence: &str) -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
-    let file = described("none")?.replace(
+    let file = store_file("none")?.replace(
         "[node]",
         &format!("[node]\nfailover = 'never'\nstart_timeout = '3s'\n{key}"),
     );
@@ -85,9 +88,11 @@ fn run(key: &str, script: &str, code: i32, words: &str) -> Result<(), Failed> {
     std::fs::write(folder.join("plan.json"), PLAN)?;
     let line = "test --system ./mykv.toml -w register --rate 100 --seed 7 -t 1500ms --recovery-limit 3s --plan plan.json";
     let result = perjury(folder, &Vec::from_iter(line.split(' ')))?;
-    // Overload excuses a divergence, but it is still named.
-    if key == STATE && code == 1 && result.1.contains("was overloaded") {
-        return expect(result, 2, &["Replicas diverged"]);
-    }
-    expect(result, code, &[words])
+    // An excused divergence is printed without its counterexample.
+    assert!(
+        result.0 != Some(code) || result.1.contains(evidence),
+        "no {evidence:?} in:\n{}",
+        result.1
+    );
+    expect_kinds(folder, result, code, &[kind])
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use libtest_mimic::{Failed, Trial};
 
-use super::{described, expect, perjury, write};
+use super::{expect, perjury, store_file, write};
 
 pub fn trials() -> Vec<Trial> {
     let has = |program: &str| Command::new(program).arg("--version").output().is_ok();
@@ -42,7 +42,7 @@ const TEST: &[&str] = &[
 /// The test store, started by a script that runs these commands first.
 fn wrapped(folder: &Path, commands: &str, arguments: &str) -> Result<String, Failed> {
     std::fs::write(folder.join("wrap.sh"), format!("{commands}\nexec \"$@\""))?;
-    Ok(described("none")?.replace("start  = \"", &format!("start  = \"env {arguments} sh wrap.sh ")))
+    Ok(store_file("none")?.replace("start  = \"", &format!("start  = \"env {arguments} sh wrap.sh ")))
 }
 
 fn ordinary() -> Result<(), Failed> {

@@ -6,7 +6,7 @@ use std::path::Path;
 use libtest_mimic::{Failed, Trial};
 use perjury_results::hunt::{HuntFolder, HuntRecord};
 
-use super::{described, expect, perjury, write};
+use super::{expect, perjury, store_file, write};
 
 /// n2 panics once, shortly after the fault `arm`. With the message `twice`, it then also dies without a word.
 const WRAPPER: &str = r#"data=$1 node=$2 message=$3; shift 3
@@ -30,7 +30,7 @@ fn hunt(folder: &Path, bug: &str, table: &str, more: &str) -> Result<(Option<i32
     std::fs::write(folder.join("wrap.sh"), WRAPPER)?;
     let start =
         "start  = \"env TOKEN={{ password }} sh wrap.sh {{ data }} {{ name }} {{ message|default('none') }} ";
-    let file = described(bug)?
+    let file = store_file(bug)?
         .replace("start  = \"", start)
         .replace("[node]", "[node]\nfailover = 'never'");
     write(
@@ -135,7 +135,7 @@ fn mistakes() -> Result<(), Failed> {
 
 fn sizes() -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
-    let file = described("none")?.replace("[node]", "[node]\ninit = 'touch size-{{ all|length }}'");
+    let file = store_file("none")?.replace("[node]", "[node]\ninit = 'touch size-{{ all|length }}'");
     write(folder.path(), &format!("{file}\n[hunt]\nnodes = [2, 1]"))?;
     let line = "hunt --system ./mykv.toml --seed 1 -t 3s -w register --runs 2";
     let (_, output) = perjury(folder.path(), &Vec::from_iter(line.split(' ')))?;
@@ -146,7 +146,7 @@ fn sizes() -> Result<(), Failed> {
 
 fn continued() -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
-    write(folder.path(), &described("none")?)?;
+    write(folder.path(), &store_file("none")?)?;
     let line = "hunt --system ./mykv.toml --seed 1 -t 1s -w register -n none --runs 1 --continue";
     let seed = || -> Result<String, Failed> {
         let (_, output) = perjury(folder.path(), &Vec::from_iter(line.split(' ')))?;

@@ -11,10 +11,10 @@ use libtest_mimic::{Failed, Trial};
 use perjury::checker::{Finding, History, Options};
 use perjury::{ErrorKind, Node, Operation, Response, Test, Value, Verdict, Workload};
 
-use crate::{described, expect, perjury, write};
+use crate::{expect, perjury, store_file, write};
 
 pub fn trials() -> Vec<Trial> {
-    vec![
+    let mut trials = vec![
         Trial::test("library: a violation panics with its evidence", violation),
         Trial::test("library: concurrent tests do not share ports", concurrent),
         Trial::test("library: a panic leaves no node running", panic_in_workload),
@@ -22,17 +22,23 @@ pub fn trials() -> Vec<Trial> {
             "library: a client's mistake is an error, not a verdict",
             mistakes_of_clients,
         ),
-        Trial::test("library: a client runs each messaging workload", messaging),
         Trial::test(
             "library: many results of the wrong shape are not valid",
             wrong_shapes,
         ),
         Trial::test("library: invalid options are usage errors", invalid_options),
-    ]
+    ];
+    for workload in ["queue", "kafka", "kafka-txn", "watch", "lock", "unique-ids"] {
+        trials.push(Trial::test(
+            format!("library: a client runs {workload}"),
+            move || messaging(workload),
+        ));
+    }
+    trials
 }
 
 fn test_of(folder: &Path, mistake: &str) -> Result<Test, Failed> {
-    write(folder, &described(mistake)?)?;
+    write(folder, &store_file(mistake)?)?;
     let test = Test::from_file(folder.join("mykv.toml"))?;
     Ok(test
         .store(folder.join("runs"))
@@ -102,8 +108,8 @@ fn broker(
 }
 
 /// The client is the whole system here.
-fn messaging() -> Result<(), Failed> {
-    let run = |workload: &str, is_faulty: bool| -> Result<Verdict, Failed> {
+fn messaging(workload: &str) -> Result<(), Failed> {
+    let run = |is_faulty: bool| -> Result<Verdict, Failed> {
         let (folder, lists) = (tempfile::tempdir()?, Mutex::new(BTreeMap::new()));
         let client = move |_: Node, operation: Operation| {
             let (f, key, value) = match operation {
@@ -124,13 +130,7 @@ fn messaging() -> Result<(), Failed> {
             .run()?
             .verdict())
     };
-    for workload in ["queue", "kafka", "kafka-txn", "watch", "lock", "unique-ids"] {
-        assert_eq!(
-            [run(workload, false)?, run(workload, true)?],
-            [Verdict::Valid, Verdict::Invalid],
-            "{workload}"
-        );
-    }
+    assert_eq!([run(false)?, run(true)?], [Verdict::Valid, Verdict::Invalid]);
     Ok(())
 }
 
@@ -229,7 +229,9 @@ fn mistakes_of_clients() -> Result<(), Failed> {
 
     // A client that cannot parse any response proves nothing about the system.
     let unparsed = |_, _| async { Err("invalid digit".into()) };
-    let test = test_of(folder.path(), "none")?.client(unparsed);
+    let test = test_of(folder.path(), "none")?
+        .client(unparsed)
+        .recovery_limit(Duration::from_secs(3));
     assert!(
         !test
             .run()

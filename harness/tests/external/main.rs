@@ -3,6 +3,7 @@
 mod containers;
 mod data_checks;
 mod files;
+mod kinds;
 mod known;
 mod library;
 mod own_checks;
@@ -34,18 +35,21 @@ fn main() -> ExitCode {
     }
     let mut trials = vec![
         Trial::test("a_correct_store_passes_with_kills_and_pauses", passes),
-        Trial::test("a_store_that_loses_writes_is_invalid", convicted),
-        Trial::test("a_system_file_is_validated_before_anything_starts", checked),
-        Trial::test("what_a_workload_lacks_is_said_with_the_line_to_add", lacking),
-        Trial::test("a_correct_system_file_passes_try", stands),
-        Trial::test("no_program_outlives_a_control_node_that_is_killed", outlived),
+        Trial::test("a_store_that_loses_writes_is_invalid", lost_writes),
+        Trial::test("a_system_file_is_validated_before_anything_starts", validated),
+        Trial::test(
+            "a_missing_operation_is_reported_with_the_line_to_add",
+            missing_operation,
+        ),
+        Trial::test("a_correct_system_file_passes_try", passes_try),
+        Trial::test("no_program_outlives_a_control_node_that_is_killed", no_orphans),
         Trial::test(
             "a_fault_that_is_healed_while_it_is_injected_is_undone",
             healed_at_once,
         ),
         Trial::test(
             "a_driver_that_lacks_operations_gets_a_supported_workload_suggested",
-            driver_lacking,
+            missing_driver_operation,
         ),
         Trial::test("faults_that_overlap_at_a_node_are_each_reported", overlapping),
     ];
@@ -63,15 +67,18 @@ fn main() -> ExitCode {
     trials.extend(verdicts::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {
         let name = format!("try: {}", mistake.name);
-        Trial::test(name, || named(mistake))
+        Trial::test(name, || try_reports(mistake))
     }));
     if cfg!(target_os = "linux") {
         trials.extend([
-            Trial::test("containers: a good store passes", containers::passes),
-            Trial::test("containers: what cannot be done is refused", containers::refuses),
+            Trial::test("containers: a correct store passes", containers::passes),
+            Trial::test("containers: unsupported faults are rejected", containers::refuses),
         ]);
     }
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    let mut arguments = Arguments::from_args();
+    // The tests mostly wait, so there are more of them than cores.
+    arguments.test_threads.get_or_insert(10);
+    libtest_mimic::run(&arguments, trials).exit_code()
 }
 
 /// A bug in the test store or an error in its system file, and the message that reports it.
@@ -80,7 +87,7 @@ struct Mistake {
     /// The store's `MISTAKE` argument.
     store: &'static str,
     /// A replacement in the system file, as (old, new).
-    written: (&'static str, &'static str),
+    edit: (&'static str, &'static str),
     words: &'static str,
 }
 
@@ -88,61 +95,61 @@ const MISTAKES: &[Mistake] = &[
     Mistake {
         name: "an error that is taken for a result",
         store: "hides-errors",
-        written: ("", ""),
+        edit: ("", ""),
         words: "ok = \"not json.failure\"",
     },
     Mistake {
         name: "a timeout that is classified as failed",
         store: "relays",
-        written: ("[client]", "[client]\nfail = \"status == 504\""),
+        edit: ("[client]", "[client]\nfail = \"status == 504\""),
         words: "`fail` matches too many errors",
     },
     Mistake {
         name: "one address for listening and calling",
         store: "none",
-        written: ("{{ all.http }}", "{{ all.http.listen }}"),
+        edit: ("{{ all.http }}", "{{ all.http.listen }}"),
         words: "a partition would not affect",
     },
     Mistake {
         name: "reads from a cache",
         store: "reads-a-cache",
-        written: ("", ""),
+        edit: ("", ""),
         words: "stale reads in",
     },
     Mistake {
         name: "a compare-and-set that always succeeds",
         store: "always-swaps",
-        written: ("", ""),
+        edit: ("", ""),
         words: "a compare-and-set always succeeds",
     },
     Mistake {
-        name: "an action of one part",
+        name: "a compare-and-set without its expression",
         store: "none",
-        written: (", \"json.swapped\"]", "]"),
+        edit: (", \"json.swapped\"]", "]"),
         words: "a list of two",
     },
     Mistake {
         name: "a node that ignores its port",
         store: "ignores-its-port",
-        written: ("[node]", "[node]\npatience = \"1s\""),
+        edit: ("[node]", "[node]\npatience = \"1s\""),
         words: "ignores its port",
     },
     Mistake {
-        name: "a port by number",
+        name: "a hard-coded port",
         store: "none",
-        written: ("{{ http.listen }}", "127.0.0.1:8080"),
+        edit: ("{{ http.listen }}", "127.0.0.1:8080"),
         words: "pass {{ http.listen }}",
     },
     Mistake {
         name: "a program that becomes a daemon",
         store: "becomes-a-daemon",
-        written: ("", ""),
+        edit: ("", ""),
         words: "must stay in the foreground",
     },
     Mistake {
         name: "a program that takes the same port on every node",
         store: "takes-one-port",
-        written: ("", ""),
+        edit: ("", ""),
         words: "its address is already in use",
     },
 ];
@@ -153,7 +160,7 @@ fn write(folder: &Path, text: &str) -> Result<(), Failed> {
     Ok(())
 }
 
-fn described(mistake: &str) -> Result<String, Failed> {
+fn store_file(mistake: &str) -> Result<String, Failed> {
     Ok(store::system_file(&std::env::current_exe()?, mistake))
 }
 
@@ -166,25 +173,25 @@ fn perjury(folder: &Path, arguments: &[&str]) -> Result<(Option<i32>, String), F
         .args(arguments)
         .current_dir(folder)
         .output()?;
-    let told = String::from_utf8_lossy(&stdout) + String::from_utf8_lossy(&stderr);
-    Ok((status.code(), told.into_owned()))
+    let output = String::from_utf8_lossy(&stdout) + String::from_utf8_lossy(&stderr);
+    Ok((status.code(), output.into_owned()))
 }
 
 fn expect(found: (Option<i32>, String), code: i32, words: &[&str]) -> Result<(), Failed> {
-    let (status, told) = found;
-    if status == Some(code) && words.iter().all(|word| told.contains(word)) {
+    let (status, output) = found;
+    if status == Some(code) && words.iter().all(|word| output.contains(word)) {
         return Ok(());
     }
-    Err(format!("it exits with {status:?}, not {code}, or does not say all of {words:?}:\n{told}").into())
+    Err(format!("expected exit {code} with {words:?}, found {status:?}:\n{output}").into())
 }
 
 /// Runs `perjury test` on the test store with this bug.
 fn test(mistake: &str, more: &[&str]) -> Result<(Option<i32>, String), Failed> {
     let folder = tempfile::tempdir()?;
-    let file = described(mistake)?.replace("[node]", "[node]\nfailover = \"never\"");
+    let file = store_file(mistake)?.replace("[node]", "[node]\nfailover = \"never\"");
     write(folder.path(), &file)?;
-    let usual = ["test", "--system", "./mykv.toml", "--rate", "100", "--seed", "7"];
-    perjury(folder.path(), &[&usual, more].concat())
+    let defaults = ["test", "--system", "./mykv.toml", "--rate", "100", "--seed", "7"];
+    perjury(folder.path(), &[&defaults, more].concat())
 }
 
 fn passes() -> Result<(), Failed> {
@@ -199,7 +206,7 @@ fn passes() -> Result<(), Failed> {
     expect(test("none", &more)?, 0, &["linearizable"])
 }
 
-fn convicted() -> Result<(), Failed> {
+fn lost_writes() -> Result<(), Failed> {
     let more = [
         "--workload",
         "register",
@@ -211,9 +218,9 @@ fn convicted() -> Result<(), Failed> {
     expect(found, 1, &["Expected: registers are linearizable"])
 }
 
-fn checked() -> Result<(), Failed> {
+fn validated() -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
-    let good = described("none")?;
+    let good = store_file("none")?;
     for (from, to, words) in [
         (
             "ready ",
@@ -236,7 +243,7 @@ fn checked() -> Result<(), Failed> {
     Ok(())
 }
 
-fn lacking() -> Result<(), Failed> {
+fn missing_operation() -> Result<(), Failed> {
     let found = test("none", &["--workload", "set"])?;
     expect(
         found,
@@ -245,11 +252,11 @@ fn lacking() -> Result<(), Failed> {
     )
 }
 
-fn driver_lacking() -> Result<(), Failed> {
+fn missing_driver_operation() -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
     let welcome = r#"read hello; echo '{"hello":1,"ops":["read","add"]}'; read end"#;
     std::fs::write(folder.path().join("driver.sh"), welcome)?;
-    let good = described("none")?;
+    let good = store_file("none")?;
     let (nodes, _) = good.split_once("[client]").ok_or("no clients")?;
     write(
         folder.path(),
@@ -277,7 +284,7 @@ fn healed_at_once() -> Result<(), Failed> {
         },
         Action::Heal { id: 1 },
     ];
-    assert_eq!(reports_on(actions)?, ["injected 1", "healed 1"]);
+    assert_eq!(reported_events(actions)?, ["injected 1", "healed 1"]);
     Ok(())
 }
 
@@ -289,7 +296,7 @@ fn overlapping() -> Result<(), Failed> {
     };
     for second in [clock_jump(), kill] {
         assert_eq!(
-            reports_on(vec![inject(2, clock_jump()), inject(1, second)])?,
+            reported_events(vec![inject(2, clock_jump()), inject(1, second)])?,
             ["injected 2", "injected 1"]
         );
     }
@@ -297,12 +304,12 @@ fn overlapping() -> Result<(), Failed> {
 }
 
 /// Performs these actions at once on a one-node cluster, and returns the injections and heals that it reports.
-fn reports_on(mut asked: Vec<Action>) -> Result<Vec<String>, Failed> {
+fn reported_events(mut pending: Vec<Action>) -> Result<Vec<String>, Failed> {
     let folder = tempfile::tempdir()?;
     let system_file = SystemFile::parse(
         "mykv.toml",
         folder.path(),
-        &described("none")?,
+        &store_file("none")?,
         &Default::default(),
     )?;
     let config = ExternalConfig {
@@ -310,11 +317,11 @@ fn reports_on(mut asked: Vec<Action>) -> Result<Vec<String>, Failed> {
         ..ExternalConfig::new(system_file, 1, folder.path().to_owned())
     };
     let mut reported = Vec::new();
-    let expected = asked.len();
-    asked.push(Action::Wake(20_000_000_000));
+    let expected = pending.len();
+    pending.push(Action::Wake(20_000_000_000));
     let mut step = |_: u64, input: Input, actions: &mut Vec<Action>| {
         match input {
-            Input::Started => actions.append(&mut asked),
+            Input::Started => actions.append(&mut pending),
             Input::Injected { id, .. } => reported.push(format!("injected {id}")),
             Input::Healed { id, .. } => reported.push(format!("healed {id}")),
             Input::Woke => actions.push(Action::Finish),
@@ -328,24 +335,21 @@ fn reports_on(mut asked: Vec<Action>) -> Result<Vec<String>, Failed> {
     Ok(reported)
 }
 
-fn tried(mistake: &str, written: (&str, &str)) -> Result<(Option<i32>, String), Failed> {
+fn run_try(mistake: &str, edit: (&str, &str)) -> Result<(Option<i32>, String), Failed> {
     let folder = tempfile::tempdir()?;
-    write(
-        folder.path(),
-        &described(mistake)?.replacen(written.0, written.1, 1),
-    )?;
+    write(folder.path(), &store_file(mistake)?.replacen(edit.0, edit.1, 1))?;
     perjury(folder.path(), &["try", "./mykv.toml"])
 }
 
-fn stands() -> Result<(), Failed> {
-    expect(tried("none", ("", ""))?, 0, &["no mistake found", "n1 leads"])
+fn passes_try() -> Result<(), Failed> {
+    expect(run_try("none", ("", ""))?, 0, &["no mistake found", "n1 leads"])
 }
 
-fn outlived() -> Result<(), Failed> {
+fn no_orphans() -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
     // Not a bug's name, but a unique argument that identifies the nodes' processes in `ps`.
     let word = format!("known-by-{}", std::process::id());
-    write(folder.path(), &described(&word)?)?;
+    write(folder.path(), &store_file(&word)?)?;
     let mut control = Command::new(env!("CARGO_BIN_EXE_perjury"))
         .args(["cluster", "--system", "./mykv.toml"])
         .current_dir(folder.path())
@@ -369,12 +373,12 @@ fn outlived() -> Result<(), Failed> {
     match (up, before, running()?) {
         (3, 3.., 0) => Ok(()),
         (up, before, after) => {
-            Err(format!("{up} nodes were up, of {before} processes, and {after} outlived them").into())
+            Err(format!("{up} nodes started {before} processes, and {after} are left").into())
         }
     }
 }
 
-fn named(mistake: &Mistake) -> Result<(), Failed> {
+fn try_reports(mistake: &Mistake) -> Result<(), Failed> {
     let words = [mistake.words];
-    expect(tried(mistake.store, mistake.written)?, 254, &words)
+    expect(run_try(mistake.store, mistake.edit)?, 254, &words)
 }

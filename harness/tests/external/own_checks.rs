@@ -3,7 +3,7 @@
 use libtest_mimic::{Failed, Trial};
 use serde_json::{Value as Json, json};
 
-use super::{described, expect, perjury, write};
+use super::{expect, perjury, store_file, write};
 
 const READS_BUFFERS: bool = cfg!(all(target_os = "linux", target_env = "gnu"));
 
@@ -38,7 +38,7 @@ pub fn trials() -> Vec<Trial> {
 fn run(before: &str, node: &str, tables: &str, exit_code: i32) -> Result<Json, Failed> {
     let folder = tempfile::tempdir()?;
     std::fs::write(folder.path().join("wrap.sh"), format!("{before}\nexec \"$@\""))?;
-    let file = described("none")?
+    let file = store_file("none")?
         .replace("start  = \"", "start  = \"sh wrap.sh ")
         .replace("[node]", &format!("[node]\nfailover = \"never\"\n{node}"));
     write(folder.path(), &format!("{file}\n{tables}"))?;

@@ -9,7 +9,8 @@ use libtest_mimic::{Failed, Trial};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::{described, expect, perjury, write};
+use super::kinds::expect_kinds;
+use super::{expect, perjury, store_file, write};
 
 pub fn trials() -> Vec<Trial> {
     vec![
@@ -36,7 +37,7 @@ pub fn trials() -> Vec<Trial> {
         ),
         Trial::test("own faults: an exit is a crash unless the fault allows it", exits),
         Trial::test(
-            "own faults: what the file lacks is rejected before the start",
+            "own faults: undefined names are rejected before the start",
             rejected,
         ),
         Trial::test(
@@ -63,7 +64,7 @@ const TEST: &[&str] = &[
 pub fn prepare(before: &str, node: &str, tables: &str) -> Result<tempfile::TempDir, Failed> {
     let folder = tempfile::tempdir()?;
     std::fs::write(folder.path().join("wrap.sh"), format!("{before}\nexec \"$@\""))?;
-    let file = described("none")?.replace("start  = \"", "start  = \"env DATA={{ data }} sh wrap.sh ");
+    let file = store_file("none")?.replace("start  = \"", "start  = \"env DATA={{ data }} sh wrap.sh ");
     write(
         folder.path(),
         &format!(
@@ -222,11 +223,7 @@ fn unreadable() -> Result<(), Failed> {
     let folder = prepare("", "", "")?;
     add_queue(folder.path(), "[json.value, 0]")?;
     let result = test(folder.path(), &["--workload", "queue", "--recovery-limit", "3s"])?;
-    expect(
-        result,
-        2,
-        &["although no fault was active: `dequeue` did not return one message"],
-    )
+    expect_kinds(folder.path(), result, 2, &["unreadable-responses"])
 }
 
 /// The test store with a shell script as its driver, which runs `body` for each `$request` with its `$id`.
@@ -286,10 +283,11 @@ fn exits() -> Result<(), Failed> {
         0,
         &["restarted n"],
     )?;
-    expect(
+    expect_kinds(
+        folder.path(),
         test(folder.path(), &["--nemesis", "other"])?,
         1,
-        &["crashed unexpectedly"],
+        &["crash"],
     )
 }
 

@@ -3,7 +3,7 @@
 use libtest_mimic::{Completion, Failed, Trial};
 use perjury_inject::host::allowed;
 
-use super::{described, expect, perjury, write};
+use super::{expect, perjury, store_file, write};
 
 pub fn trials() -> Vec<Trial> {
     let trial = |name: &str, first_start: &'static str, node: &'static str, code, words: &'static str| {
@@ -42,7 +42,7 @@ fn test(first_start: &str, node: &str) -> Result<(Option<i32>, String), Failed> 
     let folder = tempfile::tempdir()?;
     let script = format!("(cd \"$1\" && {{ [ -e id ] || {first_start}; }})\nshift\nexec \"$@\"\n");
     std::fs::write(folder.path().join("start"), script)?;
-    let text = described("none")?;
+    let text = store_file("none")?;
     let (before, command) = text.split_once("= \"").ok_or("no start command")?;
     let before = before.replace("[node]", &format!("[node]\nfailover = \"never\"\n{node}"));
     write(

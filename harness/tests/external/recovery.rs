@@ -4,8 +4,8 @@ use std::path::Path;
 
 use libtest_mimic::{Failed, Trial};
 use perjury_results::RunFolder;
-use serde_json::Value;
 
+use super::kinds::expect_kinds;
 use super::own_faults::{prepare, with_driver};
 use super::perjury;
 
@@ -43,37 +43,20 @@ const KILL: &str = r#"{"kind": "kill", "target": {"nodes": ["n2"]}, "crash": "ki
 const OWN: &str =
     r#"{"kind": "external", "target": {"nodes": ["n2"]}, "action": {"defined": {"name": "own"}}}"#;
 
-/// Runs a short test with one fault, and returns its exit code and the kinds of its system failures and gaps.
-fn run(folder: &Path, fault: &str, at_ms: u64, more: &[&str]) -> Result<(i32, Vec<String>), Failed> {
+/// Runs a short test with one fault.
+fn run(folder: &Path, fault: &str, at_ms: u64, more: &[&str]) -> Result<(Option<i32>, String), Failed> {
     let heal_ms = at_ms + 200;
     let plan = format!(
         r#"{{"steps": [{{"at_ms": {at_ms}, "id": 1, "inject": {fault}}}, {{"at_ms": {heal_ms}, "id": 1, "heal": true}}]}}"#
     );
     std::fs::write(folder.join("plan.json"), plan)?;
     let test = "test --system ./mykv.toml --plan plan.json --rate 100 --time-limit 1500ms --recovery-limit 3s --seed 7";
-    let (code, printed) = perjury(folder, &[&test.split(' ').collect::<Vec<_>>(), more].concat())?;
-    let text =
-        |name| std::fs::read_to_string(folder.join("results/runs/latest").join(name)).map_err(|_| &printed);
-    let verdict: Value = serde_json::from_str(&text("verdict.json")?)?;
-    let list = |value: &Value| value.as_array().cloned().unwrap_or_default().into_iter();
-    let failures = list(&verdict["system_failures"]).map(|failure| failure["kind"].clone());
-    let kinds = failures.chain(list(&verdict["coverage"]["gap_kinds"]));
-    let mut kinds: Vec<String> = kinds.filter_map(|kind| Some(kind.as_str()?.to_owned())).collect();
-    // An overloaded machine turns a missed deadline into an unknown verdict.
-    kinds.extend(
-        text("test.json")?
-            .contains("\"overload\"")
-            .then(|| "overload".to_owned()),
-    );
-    Ok((code.unwrap_or(-1), kinds))
+    perjury(folder, &[&test.split(' ').collect::<Vec<_>>(), more].concat())
 }
 
-fn expect((code, kinds): (i32, Vec<String>), expected: i32, kind: &str) -> Result<(), Failed> {
-    let has = |kind: &str| kinds.iter().any(|one| one == kind);
-    if code == expected && has(kind) || code == 2 && has("overload") {
-        return Ok(());
-    }
-    Err(format!("expected exit {expected} with {kind}; found exit {code} with {kinds:?}").into())
+/// Expects a result of [`run`] with a fault after 500 ms.
+fn expect(folder: &Path, fault: &str, code: i32, kind: &str) -> Result<(), Failed> {
+    expect_kinds(folder, run(folder, fault, 500, &[])?, code, &[kind])
 }
 
 fn edit(folder: &Path, change: impl FnOnce(String) -> String) -> Result<(), Failed> {
@@ -90,7 +73,7 @@ fn unready() -> Result<(), Failed> {
     edit(folder.path(), |file| {
         file.replace("GET /health", "test ! -e {{ data }}/broken")
     })?;
-    expect(run(folder.path(), KILL, 500, &[])?, 1, "not-recovered")
+    expect(folder.path(), KILL, 1, "not-recovered")
 }
 
 fn silent_role() -> Result<(), Failed> {
@@ -111,7 +94,7 @@ fn silent_role() -> Result<(), Failed> {
             "[node]\nfailover = 'never'\nstart_timeout = '4s'\n[role.gateway]\n{start}\n[role.storage]\n{storage}\n{client}"
         )
     })?;
-    expect(run(folder.path(), KILL, 500, &[])?, 1, "not-recovered")
+    expect(folder.path(), KILL, 1, "not-recovered")
 }
 
 fn order() -> Result<(), Failed> {
@@ -122,8 +105,8 @@ fn order() -> Result<(), Failed> {
         file.replace("[node]\nfailover = \"never\"", store)
             .replace("[client]", gateway)
     })?;
-    let (code, kinds) = run(folder.path(), &KILL.replace("n2", "n1"), 1_000, &[])?;
-    assert!([0, 2].contains(&code), "{code}: {kinds:?}");
+    let (code, output) = run(folder.path(), &KILL.replace("n2", "n1"), 1_000, &[])?;
+    assert!(matches!(code, Some(0 | 2)), "{output}");
     Ok(())
 }
 
@@ -138,7 +121,7 @@ fn failpoint() -> Result<(), Failed> {
         ),
     ] {
         let folder = prepare(before, "", &format!("[fault.own]\n{action}\ncrashes = true"))?;
-        expect(run(folder.path(), OWN, 500, &[])?, code, kind)?;
+        expect(folder.path(), OWN, code, kind)?;
     }
     Ok(())
 }
@@ -149,7 +132,7 @@ fn half_undone() -> Result<(), Failed> {
     edit(folder.path(), |file| {
         file.replace("GET /health", "test ! -e {{ data }}/broken")
     })?;
-    expect(run(folder.path(), OWN, 500, &[])?, 2, "fault-not-undone")
+    expect(folder.path(), OWN, 2, "fault-not-undone")
 }
 
 fn hung_driver() -> Result<(), Failed> {
@@ -166,15 +149,8 @@ fn hung_driver() -> Result<(), Failed> {
         "--recovery-limit",
         "2s",
     ];
-    let (code, printed) = perjury(folder.path(), &[&test[..], &load].concat())?;
-    let verdict = std::fs::read_to_string(folder.path().join("results/runs/latest/verdict.json"))?;
-    let verdict: Value = serde_json::from_str(&verdict)?;
-    assert_eq!(
-        (code, &verdict["coverage"]["gap_kinds"][0]),
-        (Some(2), &Value::from("driver-timeout")),
-        "{printed}"
-    );
-    Ok(())
+    let result = perjury(folder.path(), &[&test[..], &load].concat())?;
+    expect_kinds(folder.path(), result, 2, &["driver-timeout"])
 }
 
 fn log_wording() -> Result<(), Failed> {
@@ -184,7 +160,7 @@ fn log_wording() -> Result<(), Failed> {
         "",
         "[fault.own]\ndo = \"sh -c 'kill $(cat {{ data }}/pid)'\"",
     )?;
-    expect(run(folder.path(), OWN, 500, &[])?, 1, "crash")
+    expect(folder.path(), OWN, 1, "crash")
 }
 
 fn panics() -> Result<(), Failed> {
@@ -198,7 +174,7 @@ fn panics() -> Result<(), Failed> {
             "",
             "[fault.own]\ndo = \"sh -c 'kill $(cat {{ data }}/pid)'\"",
         )?;
-        expect(run(folder.path(), OWN, 100, &[])?, 1, "crash")?;
+        expect(folder.path(), OWN, 1, "crash")?;
         let verdict = RunFolder::at(folder.path().join("results/runs/latest")).verdict()?;
         Ok(verdict.ok_or("no verdict")?.failure_kinds())
     };
@@ -211,17 +187,20 @@ fn panics() -> Result<(), Failed> {
 fn cut_short() -> Result<(), Failed> {
     let tables = "[fault.own]\ndo = 'true'\nundo = 'false'\n[workload.register]\ncheck = \"sh -c 'echo Lost.; exit 1'\"";
     let folder = prepare("", "", tables)?;
-    expect(
+    expect_kinds(
+        folder.path(),
         run(folder.path(), OWN, 500, &["--workload", "register"])?,
         255,
-        "cut-short",
+        &["cut-short"],
     )
 }
 
 fn late_fault() -> Result<(), Failed> {
-    expect(
-        run(prepare("", "", "")?.path(), KILL, 9_000, &[])?,
+    let folder = prepare("", "", "")?;
+    expect_kinds(
+        folder.path(),
+        run(folder.path(), KILL, 9_000, &[])?,
         2,
-        "fault-not-injected",
+        &["fault-not-injected"],
     )
 }

@@ -2,7 +2,7 @@
 
 use libtest_mimic::{Failed, Trial};
 
-use super::{described, expect, perjury, tried, write};
+use super::{expect, perjury, run_try, store_file, write};
 
 pub fn trials() -> Vec<Trial> {
     vec![
@@ -32,7 +32,7 @@ const TEST: &[&str] = &[
 ];
 
 fn rejecting_followers() -> Result<(), Failed> {
-    let found = tried(
+    let found = run_try(
         "last-leads",
         ("[client]", "[client]\nfail = \"'not leader' in text\""),
     )?;
@@ -40,7 +40,7 @@ fn rejecting_followers() -> Result<(), Failed> {
 }
 
 fn several_leaders() -> Result<(), Failed> {
-    expect(tried("all-lead", ("", ""))?, 0, &["one leader per shard"])
+    expect(run_try("all-lead", ("", ""))?, 0, &["one leader per shard"])
 }
 
 fn leader_in_url() -> Result<(), Failed> {
@@ -48,7 +48,7 @@ fn leader_in_url() -> Result<(), Failed> {
     let client = "[client]\nurl = \"http://{{ leader.http }}\"\nsetup = \"PUT /kv/{{ leader.name }} 1\"";
     write(
         folder.path(),
-        &described("last-leads")?.replace("[client]", client),
+        &store_file("last-leads")?.replace("[client]", client),
     )?;
     expect(
         perjury(folder.path(), &["try", "./mykv.toml"])?,
@@ -60,7 +60,7 @@ fn leader_in_url() -> Result<(), Failed> {
 
 fn leader_is_checked() -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
-    let file = described("none")?.replace("leader =", "# leader =");
+    let file = store_file("none")?.replace("leader =", "# leader =");
     write(
         folder.path(),
         &format!("{file}url = \"http://{{{{ leader.http }}}}\""),
@@ -80,7 +80,11 @@ fn leader_is_checked() -> Result<(), Failed> {
 
 fn setup_moves_on() -> Result<(), Failed> {
     let both = "setup = \"PUT /kv/a 1\"\n[client]\nsetup = \"PUT /kv/b 1\"";
-    expect(tried("last-leads", ("[client]", both))?, 0, &["no mistake found"])
+    expect(
+        run_try("last-leads", ("[client]", both))?,
+        0,
+        &["no mistake found"],
+    )
 }
 
 fn one_client_port() -> Result<(), Failed> {
@@ -88,7 +92,7 @@ fn one_client_port() -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
     write(
         folder.path(),
-        &(described("none")?.replace("[node]", kinds) + "url = 'http://{{ http }}'"),
+        &(store_file("none")?.replace("[node]", kinds) + "url = 'http://{{ http }}'"),
     )?;
     expect(
         perjury(folder.path(), &["try", "./mykv.toml"])?,

@@ -9,7 +9,7 @@ use libtest_mimic::{Failed, Trial};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::{described, expect, perjury, write};
+use super::{expect, perjury, store_file, write};
 
 pub fn trials() -> Vec<Trial> {
     vec![
@@ -27,7 +27,7 @@ pub fn trials() -> Vec<Trial> {
 fn prepare(mistake: &str) -> Result<tempfile::TempDir, Failed> {
     let folder = tempfile::tempdir()?;
     let keys = "[node]\nfailover = 'never'\nversion = 'echo mykv *7* on {{ name }}'";
-    write(folder.path(), &described(mistake)?.replace("[node]", keys))?;
+    write(folder.path(), &store_file(mistake)?.replace("[node]", keys))?;
     Ok(folder)
 }
 
@@ -143,7 +143,7 @@ fn shards() -> Result<(), Failed> {
 }
 
 fn unlike_shards() -> Result<(), Failed> {
-    let file = described("none")?.replace("start  = \"", "start  = \"env S={{ sync }} T={{ api_token }} ");
+    let file = store_file("none")?.replace("start  = \"", "start  = \"env S={{ sync }} T={{ api_token }} ");
     let changed = file.replace("S=", "SYNC=");
     // No run fits into one second, so the verdict of a successful merge is unknown.
     let shard = "--nemesis none --for 1s --shard";
@@ -178,7 +178,7 @@ fn undecided() -> Result<(), Failed> {
     expect(hunt(folder, "--nemesis upgrade")?, 254, &["releases"])?;
     write(
         folder,
-        &described("none")?.replace("start  = \"", "start  = \"false "),
+        &store_file("none")?.replace("start  = \"", "start  = \"false "),
     )?;
     expect(
         hunt(folder, "--nemesis none")?,

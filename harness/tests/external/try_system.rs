@@ -5,7 +5,7 @@ use std::path::Path;
 use libtest_mimic::{Completion, Failed, Trial};
 use perjury_inject::net::{self, NetworkKind};
 
-use super::{described, expect, perjury, write};
+use super::{expect, perjury, store_file, write};
 
 pub fn trials() -> Vec<Trial> {
     vec![
@@ -41,7 +41,7 @@ const TEST: &[&str] = &[
 
 /// The `start` command of the test store.
 fn store(mistake: &str) -> Result<String, Failed> {
-    Ok(described(mistake)?
+    Ok(store_file(mistake)?
         .split('"')
         .nth(1)
         .ok_or("no start command")?

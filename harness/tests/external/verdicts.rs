@@ -9,7 +9,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use super::{described, expect, perjury, write};
+use super::kinds::expect_kinds;
+use super::{expect, perjury, store_file, write};
 
 pub fn trials() -> Vec<Trial> {
     let no_python = Command::new("python3").arg("--version").output().is_err();
@@ -36,7 +37,7 @@ const TEST: &[&str] = &["test", "--system", "./mykv.toml", "--rate", "100", "--s
 /// A folder with the store's file, and more lines under `[client]`.
 fn store(habit: &str, client: &str) -> Result<TempDir, Failed> {
     let folder = tempfile::tempdir()?;
-    write(folder.path(), &(described(habit)? + client))?;
+    write(folder.path(), &(store_file(habit)? + client))?;
     Ok(folder)
 }
 
@@ -56,18 +57,20 @@ fn scripted(ops: &str, function: &str, client: &str) -> Result<TempDir, Failed> 
     Ok(folder)
 }
 
-/// Runs a short test, and expects `check` to agree with it.
-fn test(folder: &TempDir, more: &[&str], code: i32, words: &[&str]) -> Result<String, Failed> {
+/// Runs a short test with these kinds in its verdict, expects `check` to agree with it, and returns its output.
+fn test(folder: &TempDir, more: &[&str], code: i32, kinds: &[&str]) -> Result<String, Failed> {
     let found = perjury(folder.path(), &[TEST, &["--time-limit", "2s"], more].concat())?;
-    expect(found.clone(), code, words)?;
-    if code != 254 {
-        expect(
-            perjury(folder.path(), &["check", "results/runs/latest"])?,
-            code,
-            &[],
-        )?;
-    }
+    expect_kinds(folder.path(), found.clone(), code, kinds)?;
+    expect(
+        perjury(folder.path(), &["check", "results/runs/latest"])?,
+        code,
+        &[],
+    )?;
     Ok(found.1)
+}
+
+fn expect_usage_error(folder: &TempDir, more: &[&str], words: &[&str]) -> Result<(), Failed> {
+    expect(perjury(folder.path(), &[TEST, more].concat())?, 254, words)
 }
 
 fn rejecting_followers() -> Result<(), Failed> {
@@ -77,9 +80,12 @@ fn rejecting_followers() -> Result<(), Failed> {
             // On a busy machine, too few compare-and-sets succeed in so short a test.
             &["--workload", "register"],
             0,
-            &["n3 leads\n", "every node responded within"],
+            &["valid linearizability"],
         )?;
-        assert!(!output.contains(" term"), "{output}");
+        assert!(
+            output.contains("n3 leads\n") && !output.contains(" term"),
+            "{output}"
+        );
     }
     Ok(())
 }
@@ -99,7 +105,7 @@ print(json.dumps({'antithesis_assert': fields}), file=open(path, 'w'), flush=Tru
         folder.path(),
         &file.replace("[node]", "[node]\nassertions = true"),
     )?;
-    test(&folder, &[], 1, &["An assertion failed on driver"]).map(drop)
+    test(&folder, &[], 1, &["failed-assertion"]).map(drop)
 }
 
 fn truncated() -> Result<(), Failed> {
@@ -121,12 +127,13 @@ fn stale_set() -> Result<(), Failed> {
         added.append((time.time() + 1, op['value']))
     return {'ok': True, 'value': [value for at, value in added if at < time.time()]}";
     let folder = scripted("['read', 'add']", delayed, "promises = \"eventual\"")?;
-    test(&folder, &["-w", "set"], 0, &["Stale reads missed"])?;
+    let output = test(&folder, &["-w", "set"], 0, &["valid set"])?;
+    assert!(output.contains("Stale reads"), "{output}");
     let output = test(
         &folder,
         &["-w", "set", "--expect", "linearizable"],
         1,
-        &["a stale read"],
+        &["stale-read"],
     )?;
     assert!(!output.contains("lost"), "{output}");
     let folder = scripted(
@@ -138,7 +145,7 @@ fn stale_set() -> Result<(), Failed> {
         &folder,
         &["-w", "set", "--recovery-limit", "2s"],
         1,
-        &["are lost"],
+        &["lost-write"],
     )
     .map(drop)
 }
@@ -158,25 +165,26 @@ fn isolation() -> Result<(), Failed> {
     let folder = scripted("['txn']", old_snapshots, "promises = \"snapshot-isolation\"")?;
     test(&folder, &[], 0, &["valid snapshot-isolation"])?;
     test(&folder, &["--expect", "serializable"], 0, &["valid serializable"])?;
-    test(
+    let output = test(
         &folder,
         &["--isolation", "strict-serializable"],
         1,
-        &["--isolation strict-serializable"],
+        &["invalid strict-serializable"],
     )?;
-    test(
+    assert!(
+        output.contains("--isolation strict-serializable"),
+        "the rerun command lacks the level:\n{output}"
+    );
+    expect_usage_error(
         &folder,
         &["-w", "bank", "--isolation", "read-committed"],
-        254,
         &["allows the anomaly"],
     )?;
-    test(
+    expect_usage_error(
         &folder,
         &["-w", "register", "--isolation", "serializable"],
-        254,
         &["does not check one"],
     )
-    .map(drop)
 }
 
 fn lost_commits() -> Result<(), Failed> {
@@ -197,23 +205,9 @@ fn failed_write() -> Result<(), Failed> {
         return {'fail': 'busy'} if op['value'] % 3 == 0 else {'ok': True}
     return {'ok': True, 'value': state.get(op['key'])}";
     let folder = scripted("['read', 'write']", applies_anyway, "")?;
-    test(
-        &folder,
-        &[],
-        1,
-        &[
-            "reported as failed",
-            "Either the system",
-            "`fail` rule of ./mykv.toml",
-        ],
-    )
-    .map(drop)
-}
-
-/// Whether the latest run has a gap for unreadable responses.
-fn has_unreadable_gap(folder: &TempDir) -> Result<bool, Failed> {
-    let verdict = std::fs::read_to_string(folder.path().join("results/runs/latest/verdict.json"))?;
-    Ok(verdict.contains("\"unreadable-responses\""))
+    let output = test(&folder, &[], 1, &["aborted-read"])?;
+    assert!(output.contains("`fail` rule of ./mykv.toml"), "{output}");
+    Ok(())
 }
 
 fn unreadable() -> Result<(), Failed> {
@@ -221,10 +215,14 @@ fn unreadable() -> Result<(), Failed> {
     // Only the response for a missing key can be interpreted.
     write(
         folder.path(),
-        &described("none")?.replace("json.value", "json.value|unb64|unb64|unb64"),
+        &store_file("none")?.replace("json.value", "json.value|unb64|unb64|unb64"),
     )?;
-    test(&folder, &["-w", "register", "--recovery-limit", "2s"], 2, &[])?;
-    assert!(has_unreadable_gap(&folder)?);
+    test(
+        &folder,
+        &["-w", "register", "--recovery-limit", "2s"],
+        2,
+        &["unreadable-responses"],
+    )?;
     Ok(())
 }
 
@@ -236,8 +234,7 @@ fn inferred_offsets() -> Result<(), Failed> {
     return {'ok': True, 'value': [message for key, message in rows[op['value']:] if key == op['key']]}";
     let options = ["-w", "kafka", "--recovery-limit", "2s"];
     let folder = scripted("['send', 'poll']", shared_sequence, "")?;
-    test(&folder, &options, 2, &[])?;
-    assert!(has_unreadable_gap(&folder)?);
+    test(&folder, &options, 2, &["unreadable-responses"])?;
     let skips = shared_sequence
         .replace("setdefault('rows'", "setdefault(op['key']")
         .replace("if key == op['key']", "if message % 10");
@@ -257,11 +254,7 @@ fn no_failover() -> Result<(), Failed> {
         "3s",
     ];
     let run = || perjury(folder.path(), &[TEST, &faults].concat());
-    expect(
-        run()?,
-        2,
-        &["the leader never changed", "--interval", "0 failovers observed"],
-    )?;
+    expect_kinds(folder.path(), run()?, 2, &["no-failover"])?;
     let file = std::fs::read_to_string(folder.path().join("mykv.toml"))?;
     write(
         folder.path(),
@@ -293,33 +286,31 @@ fn stalled() -> Result<(), Failed> {
         .take()
         .ok_or("no stdout")?
         .read_to_string(&mut output)?;
-    expect(
+    expect_kinds(
+        folder.path(),
         (control.wait()?.code(), output),
         2,
-        // If the stall catches a probe in flight, the deadline that is missed is that of the final reads.
-        &["control node was overloaded", "within 3000 ms"],
+        &["overload", "unknown liveness"],
     )?;
     expect(perjury(folder.path(), &["check", "results/runs/latest"])?, 2, &[])
 }
 
 fn validated() -> Result<(), Failed> {
-    test(
+    expect_usage_error(
         &store("none", "promises = \"snapshot\"")?,
         &[],
-        254,
         &["mykv.toml:9: unknown guarantee", "snapshot-isolation"],
     )?;
-    test(
+    expect_usage_error(
         &store("none", "promises = [\"regular\", \"eventual\"]")?,
         &[],
-        254,
         &["at most one"],
     )?;
     let folder = store("none", "promises = [\"regular\", \"serializable\"]")?;
-    test(&folder, &[], 0, &["registers are regular"])?;
+    test(&folder, &[], 0, &["valid regularity"])?;
     write(
         folder.path(),
-        &described("none")?.replace("[node]", "[node]\nfailover = \"soon\""),
+        &store_file("none")?.replace("[node]", "[node]\nfailover = \"soon\""),
     )?;
-    test(&folder, &[], 254, &["mykv.toml:2: `failover` must be a duration"]).map(drop)
+    expect_usage_error(&folder, &[], &["mykv.toml:2: `failover` must be a duration"])
 }

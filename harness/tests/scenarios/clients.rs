@@ -5,24 +5,23 @@ use std::fs;
 use libtest_mimic::{Failed, Trial};
 
 use crate::needs::Need::Python;
-use crate::row::{INVALID, Row, VALID};
+use crate::row::Expected::Invalid;
+use crate::row::{Row, VALID};
 use crate::sandbox::Sandbox;
 use crate::scenario;
-use crate::table::small_attempts;
 
 const USAGE: i32 = 254;
 
 #[rustfmt::skip]
-pub fn rows() -> Vec<Row> {
-    let row = |name: &str, exit, arguments: &str| {
-        let arguments = format!("--system objects.toml --rate 200 --keys 1 {arguments}");
-        Row::new(format!("objects::{name}"), arguments, exit, small_attempts(2)).needs(Python)
+pub fn rows() -> [Row; 4] {
+    let row = |name: &str, expected, arguments: &str| {
+        Row::new(&format!("objects::{name}"), expected, 3, &format!("--system objects.toml --rate 200 --keys 1 {arguments}")).needs(Python)
     };
-    vec![
-        row("correct", VALID, "--deletes 20% --value-size 100KiB --reconnects 2% --cold-keys 5").checks_copy().usually(2),
-        row("if-match", INVALID, "--set bug=if-match"),
-        row("if-none-match", INVALID, "--set bug=if-none-match --deletes 50%").checks_copy().usually(2),
-        row("truncates", INVALID, "--set bug=truncates -w register --value-size 1MiB").prints("damaged at byte 65535").usually(2),
+    [
+        row("correct", VALID, "--deletes 20% --value-size 100KiB --reconnects 2% --cold-keys 5").checks_copy(),
+        row("if-match", Invalid("^linearizability"), "--set bug=if-match"),
+        row("if-none-match", Invalid("^linearizability"), "--set bug=if-none-match --deletes 50%").checks_copy(),
+        row("truncates", Invalid("phantom value"), "--set bug=truncates -w register --value-size 1MiB").prints("damaged at byte 65535"),
     ]
 }
 
@@ -75,10 +74,10 @@ fn token_from_setup(sandbox: &Sandbox) -> Result<(), Failed> {
 fn embedded_template(sandbox: &Sandbox) -> Result<(), Failed> {
     let host = sandbox.path("host.py");
     fs::remove_file(&host)?;
-    sandbox.perjury("init embedded")?.expect(VALID, &[])?;
+    sandbox.perjury("init embedded")?.expect(0, &[])?;
     sandbox
         .perjury("try mykv.toml")?
-        .expect(VALID, &["padded values", "rolls `append` steps back"])?;
+        .expect(0, &["padded values", "rolls `append` steps back"])?;
     fs::write(
         &host,
         fs::read_to_string(&host)?.replace("if abort:", "if False:"),
@@ -91,7 +90,5 @@ fn embedded_template(sandbox: &Sandbox) -> Result<(), Failed> {
 fn partial_padding(sandbox: &Sandbox) -> Result<(), Failed> {
     let file = fs::read_to_string(sandbox.path("objects.toml"))?.replace("new|pad", "new");
     fs::write(sandbox.path("partial.toml"), file)?;
-    sandbox
-        .perjury("try partial.toml")?
-        .expect(VALID, &["padded values"])
+    sandbox.perjury("try partial.toml")?.expect(0, &["padded values"])
 }

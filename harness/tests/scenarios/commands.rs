@@ -1,4 +1,4 @@
-//! Scenarios that are never retried: usage, `perjury try`, signals, and the scripts in `examples/shards`.
+//! Scenarios for usage errors, `perjury try`, signals, and the scripts in `examples/shards`.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -11,7 +11,8 @@ use nix::unistd::Pid;
 
 use crate::needs::Need::{self, Parallel, Python};
 use crate::sandbox::{Outcome, Sandbox, eventually, example};
-use crate::{scenario, sized};
+use crate::scenario;
+use crate::size::size;
 
 const CAMPAIGN: &str = "3 hunt --nodes 1 --nemesis none --runs 4 --seed 1";
 const MERGED: &str = "no violation in 4 runs";
@@ -57,15 +58,15 @@ fn killed(sandbox: &Sandbox) -> Result<(), Failed> {
 
 /// Signals the control node once its run has a history and the fault is active.
 fn signal_during(sandbox: &Sandbox, fault: &str, signal: Signal) -> Result<Outcome, Failed> {
-    let size = sized("--nodes 3 --rate 25 --seed 1", "");
+    let cluster = size("--nodes 3 --rate 25 --seed 1", "");
     let arguments =
-        format!("test -n {fault} --interval 2s --time-limit 5m --store runs --name signal {size}");
+        format!("test -n {fault} --interval 2s --time-limit 5m --store runs --name signal {cluster}");
     let child = sandbox.spawn(sandbox.command("perjury", &arguments).process_group(0))?;
     let is_under_way = eventually(120, || {
         let history = history(sandbox).and_then(|path| fs::read_to_string(path).ok());
         let log = sandbox.log();
         let count = |prefix| log.matches(&format!("{prefix} {fault} ")).count();
-        history.is_some_and(|text| text.lines().count() >= sized(50, 2000)) && count("s ") > count("healed:")
+        history.is_some_and(|text| text.lines().count() >= size(50, 2000)) && count("s ") > count("healed:")
     });
     let processes = sandbox.processes();
     kill(Pid::from_raw(child.id().try_into()?), signal)?;

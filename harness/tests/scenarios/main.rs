@@ -1,43 +1,46 @@
 //! Runs the `perjury` program as its users do: correct systems must pass, and bugs must be detected.
 //!
-//! `table.rs` lists the runs. `PERJURY_FULL_TESTS=1` makes them longer and adds seeds, and `SCENARIO_PERJURY` selects
-//! another build of the program. `SCENARIO_EXAMPLES` names a copy of `examples/`.
+//! Each scenario runs once. `SCENARIO_SEEDS=N` measures rates instead, `SCENARIO_PERJURY` selects another build of the program,
+//! and `SCENARIO_EXAMPLES` names a copy of `examples/`.
 
+mod broker;
+mod bundled;
 mod clients;
 mod commands;
+mod failpoints;
 mod needs;
-mod retries;
+mod plans;
+mod rates;
 mod row;
 mod sandbox;
-mod table;
+#[path = "../../../checker/tests/suite/size.rs"]
+mod size;
 
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
 use needs::Need;
-use retries::Retries;
+use row::Row;
 use sandbox::Sandbox;
 
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
-    // The runs mostly wait, so the number of cores does not matter.
-    arguments.test_threads.get_or_insert(4);
-    libtest_mimic::run(&arguments, trials()).exit_code()
-}
-
-fn trials() -> Vec<Trial> {
-    let retries = Arc::new(Retries::default());
-    let mut trials = commands::trials();
-    trials.extend(clients::trials());
-    trials.extend(
-        table::rows()
-            .into_iter()
-            .chain(clients::rows())
-            .map(|row| row.into_trial(Arc::clone(&retries))),
-    );
-    trials
+    // The runs mostly wait, so there are more of them than cores.
+    arguments.test_threads.get_or_insert(size::size(8, 4));
+    let rows = bundled::rows()
+        .chain(broker::rows())
+        .chain(failpoints::rows())
+        .chain(clients::rows());
+    if let Ok(seeds) = std::env::var("SCENARIO_SEEDS") {
+        let seeds = seeds.parse().expect("SCENARIO_SEEDS is a number");
+        return ExitCode::from(u8::from(!rates::measure(&arguments, rows.collect(), seeds)));
+    }
+    let trials = clients::trials()
+        .into_iter()
+        .chain(rows.map(Row::into_trial))
+        .chain(commands::trials());
+    libtest_mimic::run(&arguments, trials.collect()).exit_code()
 }
 
 /// A test that is ignored unless its needs are met, and fails if it leaves a process behind.
@@ -56,13 +59,4 @@ fn scenario(
         sandbox.expect_no_processes()?;
         Ok(Completion::Completed)
     })
-}
-
-/// Selects the value for the default size or for the full one.
-fn sized<T>(small: T, full: T) -> T {
-    if std::env::var_os("PERJURY_FULL_TESTS").is_some_and(|value| value == "1") {
-        full
-    } else {
-        small
-    }
 }

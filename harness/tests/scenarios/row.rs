@@ -1,71 +1,88 @@
-//! One row of the table: a `perjury test`, its expected result, and when it is retried.
+//! One row of the table: a `perjury test` and its expected result.
 
 use std::fs::{self, File};
-use std::sync::Arc;
 
 use libtest_mimic::{Failed, Trial};
+use perjury_checker::Verdict;
+use perjury_results::RunFolder;
+use perjury_workloads::GapKind;
+use regex::Regex;
 
 use crate::needs::Need;
-use crate::retries::{Attempts, Retries};
-use crate::sandbox::Sandbox;
-use crate::{scenario, sized};
+use crate::sandbox::{Outcome, Sandbox};
+use crate::scenario;
 
-pub const VALID: i32 = 0;
-pub const INVALID: i32 = 1;
-pub const UNKNOWN: i32 = 2;
+#[derive(Clone, Copy, Debug)]
+pub enum Expected {
+    /// Valid, with a valid finding for each of these properties.
+    Valid(&'static [&'static str]),
+    /// Invalid, with a kind of failure that matches this regular expression.
+    Invalid(&'static str),
+    Unknown(GapKind),
+}
 
-#[derive(Clone, Default)]
+pub const VALID: Expected = Expected::Valid(&[]);
+
+impl Expected {
+    pub fn exit_code(self) -> i32 {
+        match self {
+            Expected::Valid(_) => 0,
+            Expected::Invalid(_) => 1,
+            Expected::Unknown(_) => 2,
+        }
+    }
+}
+
 pub struct Row {
     pub name: String,
-    pub arguments: String,
-    pub exit: i32,
-    /// The seed, if it is not random, and the time limit in seconds of each attempt.
-    pub attempts: Vec<(Option<u32>, u32)>,
-    patterns: Vec<&'static str>,
-    needs: Vec<Need>,
-    usual_attempts: usize,
+    pub expected: Expected,
+    pub seconds: u32,
+    /// The options that generate the faults, if there is no plan or a rate is measured.
+    pub nemesis: Option<String>,
+    pub needs: Vec<Need>,
+    arguments: String,
+    plan: Option<String>,
+    evidence: Option<&'static str>,
     checks_copy: bool,
-    edit: Option<(&'static str, &'static str)>,
-    files: Vec<(&'static str, &'static str)>,
+    edit: Option<[&'static str; 3]>,
+    file: Option<(&'static str, &'static str)>,
 }
 
 impl Row {
-    pub fn new(name: String, arguments: String, exit: i32, attempts: Vec<(Option<u32>, u32)>) -> Self {
+    pub fn new(name: &str, expected: Expected, seconds: u32, arguments: &str) -> Self {
         Row {
-            name,
-            arguments,
-            exit,
-            attempts,
-            usual_attempts: 1,
-            ..Row::default()
+            name: name.to_owned(),
+            expected,
+            seconds,
+            nemesis: None,
+            needs: Vec::new(),
+            arguments: arguments.to_owned(),
+            plan: None,
+            evidence: None,
+            checks_copy: false,
+            edit: None,
+            file: None,
         }
     }
 
-    /// The output must match this regular expression.
+    pub fn nemesis(mut self, options: &str) -> Self {
+        self.nemesis = Some(format!("--nemesis {options}"));
+        self
+    }
+
+    pub fn plan(mut self, plan: String) -> Self {
+        self.plan = Some(plan);
+        self
+    }
+
+    /// The output must match this regular expression. It is for evidence that has no kind, such as a damaged file's name.
     pub fn prints(mut self, pattern: &'static str) -> Self {
-        self.patterns.push(pattern);
+        self.evidence = Some(pattern);
         self
     }
 
     pub fn needs(mut self, need: Need) -> Self {
         self.needs.push(need);
-        self
-    }
-
-    /// Adds options at the default size, except those that the row already has.
-    pub fn small(mut self, options: &str) -> Self {
-        for option in sized(options, "").split("--").skip(1) {
-            let name = option.split(' ').next().unwrap_or(option);
-            if !self.arguments.contains(&format!("--{name} ")) {
-                self.arguments += &format!(" --{option}");
-            }
-        }
-        self
-    }
-
-    /// More attempts than these cause a warning. The default is 1.
-    pub fn usually(mut self, attempts: usize) -> Self {
-        self.usual_attempts = attempts;
         self
     }
 
@@ -75,67 +92,73 @@ impl Row {
         self
     }
 
-    /// Replaces a regular expression in the system file.
-    pub fn edits(mut self, pattern: &'static str, replacement: &'static str) -> Self {
-        self.edit = Some((pattern, replacement));
+    /// Replaces a regular expression in the sandbox's copy of a file.
+    pub fn edits(mut self, name: &'static str, pattern: &'static str, replacement: &'static str) -> Self {
+        self.edit = Some([name, pattern, replacement]);
         self
     }
 
     /// Writes a file before the run.
     pub fn with_file(mut self, name: &'static str, text: &'static str) -> Self {
-        self.files.push((name, text));
+        self.file = Some((name, text));
         self
     }
 
-    pub fn into_trial(self, retries: Arc<Retries>) -> Trial {
+    pub fn into_trial(self) -> Trial {
         let (name, needs) = (self.name.clone(), self.needs.clone());
         scenario(&name, &needs, move |sandbox| {
-            let mut misses = Vec::new();
-            let result = self.run(sandbox, &mut misses);
-            retries.record(Attempts {
-                row: self.name,
-                has_bug: self.exit == INVALID,
-                usual: self.usual_attempts,
-                misses,
-            });
-            result
+            let faults = match &self.plan {
+                Some(plan) => fs::write(sandbox.path("plan.json"), plan).map(|()| "--plan plan.json")?,
+                None => self.nemesis.as_deref().unwrap_or_default(),
+            };
+            self.check(sandbox, &self.run(sandbox, faults, 1, self.seconds)?)
         })
     }
 
-    fn run(&self, sandbox: &Sandbox, misses: &mut Vec<String>) -> Result<(), Failed> {
-        for (name, text) in &self.files {
+    pub fn run(&self, sandbox: &Sandbox, faults: &str, seed: u32, seconds: u32) -> Result<Outcome, Failed> {
+        if let Some((name, text)) = self.file {
             fs::write(sandbox.path(name), text)?;
         }
-        if let Some((pattern, replacement)) = self.edit {
-            let name = self.arguments.split(' ').find(|word| word.ends_with(".toml"));
-            let path = sandbox.path(name.ok_or("the row has no system file")?);
+        if let Some([name, pattern, replacement]) = self.edit {
+            let path = sandbox.path(name);
             let text = fs::read_to_string(&path)?;
-            let edited = regex::Regex::new(pattern)?.replace(&text, replacement);
-            assert_ne!(edited, text, "the system file does not match {pattern}");
+            let edited = Regex::new(pattern)?.replace(&text, replacement);
+            assert_ne!(edited, text, "{name} does not match {pattern}");
             fs::write(path, &*edited)?;
         }
-        let outcome = loop {
-            let (seed, seconds) = self.attempts[misses.len()];
-            let seed = seed.map(|seed| format!("--seed {seed}")).unwrap_or_default();
-            let outcome = sandbox.perjury(&format!(
-                "test {} {seed} --time-limit {seconds}s --store runs",
-                self.arguments
-            ))?;
-            // A run may cover too little or miss the bug. A false positive or a harness error is final.
-            let may_retry = outcome
-                .exit
-                .is_some_and(|exit| [VALID, UNKNOWN, self.exit].contains(&exit));
-            match outcome.mismatch(self.exit, &self.patterns) {
-                Some(miss) if may_retry && misses.len() + 1 < self.attempts.len() => misses.push(miss),
-                _ => break outcome,
+        let arguments = &self.arguments;
+        sandbox.perjury(&format!(
+            "test {arguments} {faults} --seed {seed} --time-limit {seconds}s --store runs"
+        ))
+    }
+
+    pub fn check(&self, sandbox: &Sandbox, outcome: &Outcome) -> Result<(), Failed> {
+        let exit = self.expected.exit_code();
+        outcome.expect(exit, self.evidence.as_slice())?;
+        let verdict = RunFolder::at(sandbox.path("runs/latest"))
+            .verdict()?
+            .ok_or("no verdict")?;
+        let (failures, gaps) = (verdict.failure_kinds(), &verdict.coverage.gap_kinds);
+        let is_met = match self.expected {
+            Expected::Valid(properties) => properties.iter().all(|property| {
+                let mut findings = verdict.findings.iter();
+                findings.any(|finding| finding.property == *property && finding.verdict == Verdict::Valid)
+            }),
+            Expected::Invalid(pattern) => {
+                let pattern = Regex::new(pattern)?;
+                failures.iter().any(|kind| pattern.is_match(kind))
             }
+            Expected::Unknown(gap) => gaps.contains(&gap),
         };
-        outcome.expect(self.exit, &self.patterns)?;
+        if !is_met {
+            let (expected, output) = (self.expected, &outcome.output);
+            return Err(format!("expected {expected:?}, found {failures:?} and {gaps:?}:\n{output}").into());
+        }
         if self.checks_copy {
             let history = File::open(sandbox.path("runs/latest/history.jsonl"))?;
             sandbox
                 .run(sandbox.command("perjury", "check -").stdin(history))?
-                .expect(self.exit, &[])?;
+                .expect(exit, &[])?;
         }
         Ok(())
     }

@@ -129,7 +129,7 @@ pub struct Outcome {
 
 impl Outcome {
     /// Describes the difference, unless the exit code is this one and the output matches every regular expression.
-    pub fn mismatch(&self, exit: i32, patterns: &[&str]) -> Option<String> {
+    fn mismatch(&self, exit: i32, patterns: &[&str]) -> Option<String> {
         match self.exit {
             None => Some("killed by a signal".to_owned()),
             Some(actual) if actual != exit => Some(format!("exit {actual} instead of {exit}")),

@@ -31,7 +31,7 @@ fn every_plan_is_valid_and_heals_all_faults_before_the_end() {
     for entry in without_system_file() {
         for nodes in entry.least_nodes()..=9 {
             for limit_ms in [500, 1_000, 3_000, 10_000, 30_000, 120_000] {
-                for seed in 0..20 {
+                for seed in 0..crate::size::size(3, 20) {
                     let plan = plan_for(entry.name, &Options::new(nodes, limit_ms), seed);
                     plan.validate(nodes)
                         .unwrap_or_else(|error| panic!("{} {nodes}: {error}", entry.name));

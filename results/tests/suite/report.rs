@@ -289,14 +289,10 @@ fn hostile_values_are_escaped() {
         .insert(hostile(0).to_owned(), hostile(1).to_owned());
     evidence.history_problem = Some(hostile(0).to_owned());
     let page = written("hostile", &evidence);
-    for (position, markup) in ["<img", "<svg onload", "<script>alert", "<!--<script>", "{{ 7"]
-        .into_iter()
-        .enumerate()
-    {
-        // Template braces are harmless here, but must be preserved.
-        let expected = usize::from(markup == "{{ 7") * page.matches("{{ 7").count();
-        assert_eq!(page.matches(markup).count(), expected, "{position}: {markup}");
+    for markup in ["<img", "<svg onload", "<script>alert", "<!--<script>"] {
+        assert!(!page.contains(markup), "{markup}");
     }
+    assert!(page.contains("{{ 7 * 7 }}"), "template syntax must stay text");
     // The data, the script, and nothing else.
     assert_eq!(page.matches("<script").count(), 2);
     assert_eq!(page.matches("</script").count(), 2);

@@ -1,4 +1,4 @@
-//! `RUNS` and `FIRST_SEED` change the hunts, as for the figures in `docs/reference/reproductions.md`.
+//! `RUNS` and `FIRST_SEED` change the hunts, as for the figures in `examples/libraries/README.md`.
 
 use perjury_sim::{Result, Simulation};
 use simulated_omnipaxos::Node;

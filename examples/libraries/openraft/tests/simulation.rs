@@ -1,4 +1,4 @@
-//! `RUNS` and `FIRST_SEED` change the hunts, as for the figures in `docs/reference/reproductions.md`. By default, a long hunt
+//! `RUNS` and `FIRST_SEED` change the hunts, as for the figures in `examples/libraries/README.md`. By default, a long hunt
 //! starts near its failing seed.
 
 use perjury_sim::{Report, Result, Simulation, Tokio};

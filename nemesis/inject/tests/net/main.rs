@@ -23,7 +23,9 @@ fn main() -> ExitCode {
     if arguments.first().is_some_and(|first| first == scenes::CONTROL) {
         return scenes::control();
     }
-    let arguments = libtest_mimic::Arguments::from_args();
+    let mut arguments = libtest_mimic::Arguments::from_args();
+    // The tests mostly wait, so there are more of them than cores.
+    arguments.test_threads.get_or_insert(4);
     #[cfg(target_os = "linux")]
     let trials = [scenes::trials(), holds::trials(), host_faults::trials()]
         .into_iter()

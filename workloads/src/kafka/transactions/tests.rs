@@ -120,7 +120,7 @@ fn findings(seed: u64, bug: Bug, tries: u32) -> Vec<Classified> {
 
 #[test]
 fn a_correct_broker_passes_and_each_bug_is_named() {
-    for seed in 0..30 {
+    for seed in 0..crate::size::size(4, 30) {
         for finding in findings(seed, Bug::None, 1) {
             assert_eq!(
                 finding.verdict,

@@ -1,0 +1,128 @@
+//! Runs of `examples/broker`. Each workload, check and fault of a system file has to detect its bug, and to pass the correct broker.
+
+use perjury_workloads::GapKind;
+use serde_json::json;
+
+use crate::needs::Need::{Fuse, Python};
+use crate::plans::{custom, external, fault, kill, once, plan};
+use crate::row::Expected::{self, Invalid, Unknown, Valid};
+use crate::row::{Row, VALID};
+
+/// Nodes that disagree about offsets cause either of these.
+const OFFSETS: &str = "inconsistent offset|duplicate";
+
+/// Each nemesis that corrupts a file, its name in a plan, and its evidence.
+const CORRUPTIONS: [(&str, &str, &str); 5] = [
+    ("disk-flipped-bit", "flip-bit", "flipped bit"),
+    ("disk-truncate", "truncate", "kept .* bytes"),
+    ("disk-copy-chunk", "copy-chunk", "copied .* from offset"),
+    ("disk-stale-chunk", "stale-chunk", "restored .* of old data"),
+    ("disk-delete-file", "delete", "deleted copy"),
+];
+
+pub fn rows() -> impl Iterator<Item = Row> {
+    bugs().into_iter().chain(correct()).chain(polls_without_offsets())
+}
+
+fn broker(name: &str, expected: Expected, seconds: u32, arguments: &str) -> Row {
+    let system = if arguments.contains("--system") {
+        ""
+    } else {
+        "--system broker.toml"
+    };
+    Row::new(
+        &format!("broker::{name}"),
+        expected,
+        seconds,
+        &format!("{system} {arguments} --rate 50"),
+    )
+    .needs(Python)
+}
+
+fn corrupt(damage: &str) -> String {
+    once(external("n1", json!({"corrupt": {"damage": damage, "seed": 1}})))
+}
+
+fn full_disk() -> serde_json::Value {
+    fault("disk", "n1", json!({"defect": "full"}))
+}
+
+/// Every run of `broker.toml` also checks its logs and assertions.
+#[rustfmt::skip]
+fn correct() -> Vec<Row> {
+    let passes = |name: &str, properties, arguments: &str, nemesis: &str| {
+        broker(&format!("correct::{name}"), Valid(properties), 4, &format!("{arguments} --concurrency 6")).nemesis(&format!("{nemesis} --interval 1500ms"))
+    };
+    let mut rows = vec![
+        passes("wipe", &["log"], "-w kafka", "wipe").plan(once(custom("wipe", true))),
+        passes("disk-full", &["log"], "-w kafka", "wipe,disk-full").plan(plan([(1000, 2500, full_disk())])).needs(Fuse),
+        passes("queue", &["fifo", "logs", "assertions"], "-w queue", "kill").plan(once(kill("n1"))).checks_copy(),
+        passes("kafka-txn", &["log", "atomicity"], "-w kafka-txn", "kill").plan(once(kill("n1"))).checks_copy(),
+        passes("lock", &["mutual exclusion", "fencing"], "-w lock", "pause").plan(once(fault("pause", "n1", json!({})))).checks_copy(),
+        passes("watch", &["watch"], "-w watch", "compact").checks_copy(),
+        passes("unique-ids", &["unique ids"], "-w unique-ids", "membership").plan(once(fault("leave", "n1", json!({})))).prints("added it again"),
+        broker("correct::checker", Valid(&["own checker"]), 5, "-w tickets").nemesis("upgrade"),
+        passes("roles", &["log"], "--system roles.toml -w kafka", "lost-response,kill --target gateway")
+            .plan(plan([(500, 2000, lose_responses()), (2500, 3000, kill("n4"))])),
+    ];
+    for (nemesis, damage, evidence) in CORRUPTIONS {
+        rows.push(broker(&format!("correct::{nemesis}"), VALID, 3, "-w kafka").nemesis(nemesis).plan(corrupt(damage)).prints(evidence));
+    }
+    rows
+}
+
+fn lose_responses() -> serde_json::Value {
+    external("n4,n5", json!({"lose-responses": {"percent": 50}}))
+}
+
+#[rustfmt::skip]
+fn bugs() -> Vec<Row> {
+    let lasting = |seconds, name: &str, setting: &str, kind, arguments: &str| {
+        broker(&format!("bug::{name}"), Invalid(kind), seconds, &format!("--set {setting} {arguments}"))
+    };
+    let bug = |name: &str, setting: &str, kind, arguments: &str| lasting(3, name, setting, kind, arguments);
+    let restart = |name, setting, kind| lasting(5, name, setting, kind, "-w unique-ids --nodes 1").nemesis("kill").plan(plan([(1000, 1100, kill("n1"))]));
+    let disk = |nemesis: &str, plan| lasting(5, nemesis, "bug=trusts-disk", OFFSETS, "-w kafka --keys 1 --recovery-limit 5s").nemesis(nemesis).plan(plan);
+    let every = |ms: u64, count: u64, fault: serde_json::Value| plan((1..=count).map(|index| (index * ms, index * ms + 100, fault.clone())));
+    let mut rows = vec![
+        // Waiting for a failpoint excuses no crash.
+        broker("bug::no-eio", Invalid("node crashed"), 16, "-w unique-ids --nodes 1 -n file-error --failpoints nothing --target all --recovery-limit 3s")
+            .edits("broker.toml", "python3 ", "timeout 15 python3 ").prints("exited with code 124").needs(Fuse),
+        bug("queue", "bug=acks-early", "lost write", "-w queue --recovery-limit 5s").nemesis("kill").plan(once(kill("n1,n2,n3"))).checks_copy(),
+        bug("roles", "gateway_bug=acks-early", "lost write", "--system roles.toml -w queue --recovery-limit 5s")
+            .nemesis("kill --target gateway").plan(once(kill("n4,n5"))),
+        lasting(6, "lock", "bug=expires", "two holders", "-w lock").nemesis("pause --interval 1500ms --target one")
+            .plan(plan([(500, 1700, "n1"), (2200, 3400, "n2"), (3900, 5100, "n3")].map(|(from, to, node)| (from, to, fault("pause", node, json!({})))))).checks_copy(),
+        bug("fencing", "bug=local-tokens", "^fencing", "-w lock").checks_copy(),
+        bug("compact", "bug=skips-compacted", "missed event", "-w watch").nemesis("compact").plan(every(500, 5, custom("compact", false))),
+        bug("watch", "bug=coalesces", "missed event", "-w watch").checks_copy(),
+        restart("unique-ids", "bug=forgets-ids", "unique ids: duplicate"),
+        restart("logs", "bug=panics", "^logs: .*panicked"),
+        restart("assertions", "bug=replays-twice", "^assertions"),
+        bug("checker", "bug=caches-tickets", "^own checker", "-w tickets"),
+        bug("membership", "bug=outlives-removal", "unique ids: duplicate", "-w unique-ids")
+            .nemesis("membership").plan(plan([(500, 2500, fault("leave", "n1", json!({})))])),
+        bug("kafka", "bug=stale-offsets", OFFSETS, "-w kafka"),
+        bug("kafka-txn", "bug=keeps-aborted", "aborted read", "-w kafka-txn").checks_copy(),
+        // The node hangs between two sends of a transaction, until it is killed.
+        bug("torn", "bug=tears", "torn transaction", "-w kafka-txn --nodes 1 --recovery-limit 10s")
+            .edits("broker.py", r"sleep\(0.02 if has_sent", "sleep(600 if has_sent and not os.path.exists('hung') and open('hung', 'w')")
+            .plan(once(kill("n1"))).checks_copy(),
+        lasting(4, "upgrade", "bug=renumbers", OFFSETS, "-w kafka").nemesis("upgrade").plan(once(external("n1", json!({"upgrade": {"release": 2}})))),
+        bug("lost-response", "bug=applies-retries", "duplicate", "--system roles.toml -w kafka").nemesis("lost-response").plan(plan([(500, 2500, lose_responses())])),
+        disk("wipe", once(custom("wipe", true))),
+        disk("disk-full", plan([(500, 2000, full_disk())])).needs(Fuse),
+    ];
+    rows.extend(CORRUPTIONS.map(|(nemesis, damage, _)| disk(nemesis, corrupt(damage))));
+    rows
+}
+
+/// `renumbers` makes offsets begin at 1, which is correct, but cannot be checked with such polls.
+#[rustfmt::skip]
+fn polls_without_offsets() -> [Row; 2] {
+    [
+        broker("bare::from-0", Valid(&["log"]), 2, "-w kafka --nodes 1"),
+        broker("bare::from-1", Unknown(GapKind::UnreadableResponses), 2, "-w kafka --nodes 1 --recovery-limit 3s --set bug=renumbers"),
+    ]
+    .map(|row| row.edits("broker.toml", "(?m)^poll += (.*)", r#"poll = [$1, "json|map(attribute=1)|list"]"#))
+}

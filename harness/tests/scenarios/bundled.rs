@@ -1,0 +1,60 @@
+//! Runs of the bundled protocols as processes.
+
+use serde_json::json;
+
+use crate::plans::{fault, once, partition, plan};
+use crate::row::Expected::Invalid;
+use crate::row::{Row, VALID};
+use crate::size::size;
+
+pub fn rows() -> impl Iterator<Item = Row> {
+    mutants().into_iter().chain(correct_protocols())
+}
+
+/// The full size has the default number of nodes and the default rate.
+fn cluster() -> &'static str {
+    size("--nodes 3 --rate 40", "")
+}
+
+#[rustfmt::skip]
+fn correct_protocols() -> Vec<Row> {
+    let short = |name: String, arguments: &str, nemesis: &str| {
+        Row::new(&name, VALID, 4, &format!("{arguments} {}", cluster())).nemesis(&format!("{nemesis} --interval 1s"))
+    };
+    let mut rows = vec![
+        Row::new("pbft::traitors", VALID, 7, "--system pbft --nodes 4 --traitor n1=equivocate --rate 40").nemesis("traitors,partition,kill"),
+        Row::new("raft::membership", VALID, 4, "--nodes 4 --rate 40").nemesis("membership --interval 1s"),
+    ];
+    for nemesis in ["none", "partition", "kill", "pause", "clock", "packets", "disk", "swarm"] {
+        rows.push(short(format!("raft::{nemesis}"), "", nemesis));
+    }
+    for workload in ["register", "append", "counter", "set"] {
+        rows.push(short(format!("raft::{workload}"), &format!("-w {workload}"), "partition"));
+    }
+    for system in ["basic-paxos", "paxos", "zab", "nwr", "2pc", "saga"] {
+        rows.push(short(format!("{system}::partition"), &format!("--system {system}"), "partition"));
+    }
+    // Every kind of fault has to take effect.
+    for system in ["raft", "basic-paxos", "paxos", "zab", "nwr"] {
+        rows.push(Row::new(&format!("{system}::all"), VALID, 10, &format!("--system {system} {}", cluster())).nemesis("all"));
+    }
+    rows
+}
+
+#[rustfmt::skip]
+fn mutants() -> [Row; 4] {
+    let mutant = |name: &str, kind, seconds, arguments: &str| {
+        Row::new(&format!("mutant::{name}"), Invalid(kind), seconds, &format!("--mutant {name} {arguments}"))
+    };
+    let isolated_leader = || plan([(1000, 4000, partition(json!({"alone": {"leader": {"otherwise": "n1"}}})))]);
+    [
+        mutant("raft/ack-before-commit", "lost write", 5, &format!("-w set {}", cluster()))
+            .nemesis("partition-leader,kill --interval 3s").plan(isolated_leader()),
+        mutant("raft/read-local-at-any-node", "stale read", 5, &format!("-w register --keys 1 {}", cluster()))
+            .nemesis("partition --interval 3s").plan(isolated_leader()),
+        mutant("raft/corruption-treated-as-end-of-log", "lost write|invariant", 4, &format!("-w set {}", cluster()))
+            .nemesis("disk-flipped-bit --target majority").plan(once(fault("disk", "n1,n2,n3", json!({"defect": "flipped-bit"})))),
+        mutant("nwr/sloppy-counts-hints", "stale read", 5, "--system nwr --nodes 5 --set n=3,w=2,r=2 --rate 50")
+            .nemesis("partition --interval 2s").plan(plan([(500, 4500, partition(json!({"groups": [["n1", "n2"], ["n3", "n4", "n5"]]})))])),
+    ]
+}
