@@ -24,3 +24,12 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
       - run: apt-get update && apt-get install -y --no-install-recommends python3-venv
       - run: .ci/run
+  minimum-rust:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      - run: |
+          version="$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)"
+          rustup toolchain install "$version" --profile minimal
+          cargo "+$version" check --locked --workspace --all-targets --features perjury-sim/tokio
