@@ -60,12 +60,12 @@ mod serial;
 mod unconfirmed;
 mod versions;
 
+#[doc(hidden)]
 pub use analysis::analyse_for;
 pub use analysis::{Analysis, Phenomenon, analyse, analyse_with, analyse_within};
 pub use bank::Bank;
 pub use evidence::{Evidence, Leg, Member};
 pub use graph::Order;
-#[doc(hidden)]
 pub(crate) use graph::strong_components;
 pub use isolation::IsolationLevel;
 pub use levels::{Anomaly, Isolation, Level, UnknownLevel};

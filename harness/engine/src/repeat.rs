@@ -129,7 +129,7 @@ mod tests {
     fn arguments_are_quoted_for_the_shell() {
         assert_eq!(shell_quote("partition,kill"), "partition,kill");
         assert_eq!(shell_quote("my plan.json"), "'my plan.json'");
-        assert_eq!(shell_quote("it's"), r"'it'\''s'");
+        assert_eq!(shell_quote("it's"), r#""it's""#);
         assert_eq!(shell_quote(""), "''");
     }
 }

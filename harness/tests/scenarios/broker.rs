@@ -25,16 +25,19 @@ pub fn rows() -> impl Iterator<Item = Row> {
 }
 
 fn broker(name: &str, expected: Expected, seconds: u32, arguments: &str) -> Row {
-    let system = if arguments.contains("--system") {
-        ""
-    } else {
-        "--system broker.toml"
+    let default = |option: &str, value: &str| {
+        if arguments.contains(option) {
+            String::new()
+        } else {
+            format!("{option} {value}")
+        }
     };
+    let (system, rate) = (default("--system", "broker.toml"), default("--rate", "50"));
     Row::new(
         &format!("broker::{name}"),
         expected,
         seconds,
-        &format!("{system} {arguments} --rate 50"),
+        &format!("{system} {arguments} {rate}"),
     )
     .needs(Python)
 }
@@ -91,8 +94,9 @@ fn bugs() -> Vec<Row> {
         bug("queue", "bug=acks-early", "lost write", "-w queue --recovery-limit 5s").nemesis("kill").plan(once(kill("n1,n2,n3"))).checks_copy(),
         bug("roles", "gateway_bug=acks-early", "lost write", "--system roles.toml -w queue --recovery-limit 5s")
             .nemesis("kill --target gateway").plan(once(kill("n4,n5"))),
-        lasting(6, "lock", "bug=expires", "two holders", "-w lock").nemesis("pause --interval 1500ms --target one")
-            .plan(plan([(500, 1700, "n1"), (2200, 3400, "n2"), (3900, 5100, "n3")].map(|(from, to, node)| (from, to, fault("pause", node, json!({})))))).checks_copy(),
+        // At this rate, several locks are held at the paused nodes.
+        lasting(5, "lock", "bug=expires", "two holders", "-w lock --keys 20 --concurrency 30 --rate 200").nemesis("pause --interval 1500ms --target one")
+            .plan(plan([500, 3000].map(|at| (at, at + 1800, fault("pause", "n1,n2", json!({})))))).checks_copy(),
         bug("fencing", "bug=local-tokens", "^fencing", "-w lock").checks_copy(),
         bug("compact", "bug=skips-compacted", "missed event", "-w watch").nemesis("compact").plan(every(500, 5, custom("compact", false))),
         bug("watch", "bug=coalesces", "missed event", "-w watch").checks_copy(),
@@ -105,9 +109,9 @@ fn bugs() -> Vec<Row> {
         bug("kafka", "bug=stale-offsets", OFFSETS, "-w kafka"),
         bug("kafka-txn", "bug=keeps-aborted", "aborted read", "-w kafka-txn").checks_copy(),
         // The node hangs between two sends of a transaction, until it is killed.
-        bug("torn", "bug=tears", "torn transaction", "-w kafka-txn --nodes 1 --recovery-limit 10s")
+        bug("torn", "bug=tears", "torn transaction", "-w kafka-txn --nodes 1 --recovery-limit 5s")
             .edits("broker.py", r"sleep\(0.02 if has_sent", "sleep(600 if has_sent and not os.path.exists('hung') and open('hung', 'w')")
-            .plan(once(kill("n1"))).checks_copy(),
+            .nemesis("kill").plan(once(kill("n1"))).checks_copy(),
         lasting(4, "upgrade", "bug=renumbers", OFFSETS, "-w kafka").nemesis("upgrade").plan(once(external("n1", json!({"upgrade": {"release": 2}})))),
         bug("lost-response", "bug=applies-retries", "duplicate", "--system roles.toml -w kafka").nemesis("lost-response").plan(plan([(500, 2500, lose_responses())])),
         disk("wipe", once(custom("wipe", true))),

@@ -54,7 +54,7 @@ fn mutants() -> [Row; 4] {
             .nemesis("partition --interval 3s").plan(isolated_leader()),
         mutant("raft/corruption-treated-as-end-of-log", "lost write|invariant", 4, &format!("-w set {}", cluster()))
             .nemesis("disk-flipped-bit --target majority").plan(once(fault("disk", "n1,n2,n3", json!({"defect": "flipped-bit"})))),
-        mutant("nwr/sloppy-counts-hints", "stale read", 5, "--system nwr --nodes 5 --set n=3,w=2,r=2 --rate 50")
-            .nemesis("partition --interval 2s").plan(plan([(500, 4500, partition(json!({"groups": [["n1", "n2"], ["n3", "n4", "n5"]]})))])),
+        mutant("nwr/sloppy-counts-hints", "^quorum evidence", 4, "--system nwr --nodes 5 --keys 10 --set hint-after-ms=20 --rate 50")
+            .nemesis("partition --interval 2s").plan(plan([(500, 3500, partition(json!({"alone": {"nodes": ["n1"]}})))])),
     ]
 }

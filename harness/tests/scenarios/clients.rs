@@ -4,7 +4,7 @@ use std::fs;
 
 use libtest_mimic::{Failed, Trial};
 
-use crate::needs::Need::Python;
+use crate::needs::Need::{OpenSsl, Python};
 use crate::row::Expected::Invalid;
 use crate::row::{Row, VALID};
 use crate::sandbox::Sandbox;
@@ -15,7 +15,7 @@ const USAGE: i32 = 254;
 #[rustfmt::skip]
 pub fn rows() -> [Row; 4] {
     let row = |name: &str, expected, arguments: &str| {
-        Row::new(&format!("objects::{name}"), expected, 3, &format!("--system objects.toml --rate 200 --keys 1 {arguments}")).needs(Python)
+        Row::new(&format!("objects::{name}"), expected, 3, &format!("--system objects.toml --rate 200 --keys 1 {arguments}")).nemesis("none").needs(Python)
     };
     [
         row("correct", VALID, "--deletes 20% --value-size 100KiB --reconnects 2% --cold-keys 5").checks_copy(),
@@ -29,6 +29,7 @@ pub fn trials() -> Vec<Trial> {
     vec![
         scenario("usage::load-options", &[Python], unsupported_options),
         scenario("client::token", &[Python], token_from_setup),
+        scenario("client::https", &[Python, OpenSsl], https),
         scenario("client::embedded", &[Python], embedded_template),
         scenario("client::partial-padding", &[Python], partial_padding),
     ]
@@ -68,6 +69,38 @@ fn token_from_setup(sandbox: &Sandbox) -> Result<(), Failed> {
     sandbox
         .run(&mut sandbox.command("grep", &format!("-r {TOKEN} runs")))?
         .expect(1, &[])
+}
+
+/// A server is trusted if its certificate is one of the machine's or the system file's, and not otherwise.
+fn https(sandbox: &Sandbox) -> Result<(), Failed> {
+    const CERTIFICATE: &str = "req -x509 -newkey ed25519 -nodes -keyout key.pem -out node.pem -subj /CN=node \
+        -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1";
+    const SERVE: &str = r#"import ssl
+context, server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), $1
+context.load_cert_chain("node.pem", "key.pem")
+server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
+server.serve_forever"#;
+    sandbox
+        .run(&mut sandbox.command("openssl", CERTIFICATE))?
+        .expect(0, &[])?;
+    sandbox.edit("objects.py", r"(.*)\.serve_forever", SERVE)?;
+    sandbox.edit("objects.toml", r"s3\+http", "s3+https")?;
+    sandbox.edit("objects.toml", "setup .*", "")?;
+    sandbox.edit("objects.toml", "count = 1", "count = 1\nstart_timeout = '10s'")?;
+    let test = || {
+        sandbox.command(
+            "perjury",
+            "test --system objects.toml -w register --concurrency 2 --rate 100 -t 3s --request-timeout 5s",
+        )
+    };
+    let rejected = sandbox.run(&mut test())?;
+    // On an overloaded machine, a start that times out is unknown.
+    rejected.expect(if rejected.exit == Some(2) { 2 } else { 255 }, &["UnknownIssuer"])?;
+    sandbox
+        .run(test().env("SSL_CERT_FILE", sandbox.path("node.pem")))?
+        .expect(0, &[])?;
+    sandbox.edit("objects.toml", r"\[client]", "[client]\ncertificate = 'node.pem'")?;
+    sandbox.run(&mut test())?.expect(0, &[])
 }
 
 /// `try` accepts the template, and notices a host that commits in spite of `abort`.

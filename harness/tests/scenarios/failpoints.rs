@@ -61,7 +61,8 @@ fn each_fault() -> impl Iterator<Item = Row> {
 #[rustfmt::skip]
 fn power_failure_before_any_write() -> Row {
     let fault = external("n1", json!({"failpoint": {"effect": "file-power-failure", "at": ["before fsync ."], "during": "rejoin"}}));
-    ledger("nothing-written", Unknown(GapKind::FaultWithoutEffect), 4, "--set bug=no-directory-sync").plan(once(fault)).prints("nothing could be lost")
+    ledger("nothing-written", Unknown(GapKind::FaultWithoutEffect), 4, "--set bug=no-directory-sync")
+        .nemesis("file-power-failure --failpoints fsync..$").plan(once(fault)).prints("nothing could be lost")
 }
 
 /// The plan is saved as some Windows editors do, with a byte order mark.
@@ -90,10 +91,11 @@ fn crash_in_a_custom_fault() -> Row {
         .prints("kill n1 (before|after) .* archive")
 }
 
+/// The custom fault ends a second after the kill, and the restart takes six.
 #[rustfmt::skip]
 fn undo_during_a_slow_restart() -> Row {
     const START: &str = r#"mkdir "$4/../started" || sleep 6; exec "$@""#;
-    ledger("undo", VALID, 4, "").with_file("start.sh", START)
+    ledger("undo", VALID, 4, "").nemesis("mode,file-kill --overlap").with_file("start.sh", START)
         .plan(plan([(1000, 3000, custom("mode", false)), (2000, 2500, failpoint("file-kill", 0, &["before write log"]))]))
         .edits("ledger.toml", r#"start = "(.*)"#, "start = \"sh start.sh $1\n[fault.mode]\ndo = 'GET /k0'\nundo = 'GET /k0'")
 }

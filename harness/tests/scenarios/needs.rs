@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 pub enum Need {
     Python,
     Fuse,
+    OpenSsl,
     Parallel,
     Ptrace,
 }
@@ -36,6 +37,7 @@ impl Need {
                     .then_some(())
                     .ok_or("needs ptrace on x86-64")
             }
+            Need::OpenSsl => output("openssl", &["version"]).map(drop).ok_or("needs OpenSSL"),
             Need::Parallel => output("parallel", &["--version"])
                 .filter(|version| version.contains("GNU parallel"))
                 .map(drop)

@@ -58,7 +58,10 @@ fn count_hits(row: &Row, nemesis: &str, seeds: u32) -> Result<u32, Failed> {
         let sandbox = Sandbox::new()?;
         let outcome = row.run(&sandbox, nemesis, seed, row.seconds + EXTRA_SECONDS)?;
         match (row.check(&sandbox, &outcome), outcome.exit) {
-            (Ok(()), _) => hits += 1,
+            (Ok(()), _) => {
+                row.check_copy(&sandbox)?;
+                hits += 1;
+            }
             (Err(_), Some(exit)) if tolerated.contains(&exit) => {
                 println!("miss: {}, seed {seed}, exit {exit}", row.name);
             }

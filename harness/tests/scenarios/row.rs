@@ -111,7 +111,8 @@ impl Row {
                 Some(plan) => fs::write(sandbox.path("plan.json"), plan).map(|()| "--plan plan.json")?,
                 None => self.nemesis.as_deref().unwrap_or_default(),
             };
-            self.check(sandbox, &self.run(sandbox, faults, 1, self.seconds)?)
+            self.check(sandbox, &self.run(sandbox, faults, 1, self.seconds)?)?;
+            self.check_copy(sandbox)
         })
     }
 
@@ -120,11 +121,7 @@ impl Row {
             fs::write(sandbox.path(name), text)?;
         }
         if let Some([name, pattern, replacement]) = self.edit {
-            let path = sandbox.path(name);
-            let text = fs::read_to_string(&path)?;
-            let edited = Regex::new(pattern)?.replace(&text, replacement);
-            assert_ne!(edited, text, "{name} does not match {pattern}");
-            fs::write(path, &*edited)?;
+            sandbox.edit(name, pattern, replacement)?;
         }
         let arguments = &self.arguments;
         sandbox.perjury(&format!(
@@ -133,8 +130,7 @@ impl Row {
     }
 
     pub fn check(&self, sandbox: &Sandbox, outcome: &Outcome) -> Result<(), Failed> {
-        let exit = self.expected.exit_code();
-        outcome.expect(exit, self.evidence.as_slice())?;
+        outcome.expect(self.expected.exit_code(), self.evidence.as_slice())?;
         let verdict = RunFolder::at(sandbox.path("runs/latest"))
             .verdict()?
             .ok_or("no verdict")?;
@@ -154,11 +150,15 @@ impl Row {
             let (expected, output) = (self.expected, &outcome.output);
             return Err(format!("expected {expected:?}, found {failures:?} and {gaps:?}:\n{output}").into());
         }
+        Ok(())
+    }
+
+    pub fn check_copy(&self, sandbox: &Sandbox) -> Result<(), Failed> {
         if self.checks_copy {
             let history = File::open(sandbox.path("runs/latest/history.jsonl"))?;
             sandbox
                 .run(sandbox.command("perjury", "check -").stdin(history))?
-                .expect(exit, &[])?;
+                .expect(self.expected.exit_code(), &[])?;
         }
         Ok(())
     }

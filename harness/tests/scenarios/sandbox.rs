@@ -47,6 +47,14 @@ impl Sandbox {
         self.folder.path().join(name)
     }
 
+    /// Replaces the first match of a regular expression in a file.
+    pub fn edit(&self, name: &str, pattern: &str, replacement: &str) -> Result<(), Failed> {
+        let text = fs::read_to_string(self.path(name))?;
+        let edited = Regex::new(pattern)?.replace(&text, replacement);
+        assert_ne!(edited, text, "{name} does not match {pattern}");
+        Ok(fs::write(self.path(name), &*edited)?)
+    }
+
     pub fn command(&self, program: impl AsRef<OsStr>, arguments: &str) -> Command {
         let mut command = Command::new(program);
         // The user's settings must not change a run, and an expected violation must not annotate a CI job.

@@ -123,8 +123,9 @@ mod tests {
             let mut record = record(&format!("perjury test {options}"), kind == "external");
             let spec = TestSpec::of_record(&record).expect("a spec");
             spec.store_in(&mut record);
+            let words = |line: &str| shlex::split(line).expect("a command");
             assert!(
-                record.command.ends_with(&format!(" test {options}")),
+                words(&record.command).ends_with(&words(&format!("test {options}"))),
                 "{}",
                 record.command
             );

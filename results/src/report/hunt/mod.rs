@@ -151,7 +151,10 @@ pub fn render(folder: &HuntFolder, record: &HuntRecord, location: Location) -> R
         not_seen_again,
         coverage: Coverage::of(&record.coverage),
         command: untruncated(&record.command),
-        continue_option: format!("--continue '{}'", untruncated(&path.replace('\'', r"'\''"))),
+        continue_option: format!(
+            "--continue {}",
+            untruncated(&shlex::try_quote(&path).unwrap_or_default())
+        ),
     })
 }
 
