@@ -108,10 +108,11 @@ fn bugs() -> Vec<Row> {
             .nemesis("membership").plan(plan([(500, 2500, fault("leave", "n1", json!({})))])),
         bug("kafka", "bug=stale-offsets", OFFSETS, "-w kafka"),
         bug("kafka-txn", "bug=keeps-aborted", "aborted read", "-w kafka-txn").checks_copy(),
-        // The node hangs between two sends of a transaction, until it is killed.
-        bug("torn", "bug=tears", "torn transaction", "-w kafka-txn --nodes 1 --recovery-limit 5s")
+        // The node hangs between two sends of a transaction, until it is killed. It has to be back before the final reads,
+        // because the wait for the second message begins when a poll returns the first.
+        lasting(7, "torn", "bug=tears", "torn transaction", "-w kafka-txn --nodes 1 --recovery-limit 5s")
             .edits("broker.py", r"sleep\(0.02 if has_sent", "sleep(600 if has_sent and not os.path.exists('hung') and open('hung', 'w')")
-            .nemesis("kill").plan(once(kill("n1"))).checks_copy(),
+            .nemesis("kill").plan(plan([(1500, 1600, kill("n1"))])).checks_copy(),
         lasting(4, "upgrade", "bug=renumbers", OFFSETS, "-w kafka").nemesis("upgrade").plan(once(external("n1", json!({"upgrade": {"release": 2}})))),
         bug("lost-response", "bug=applies-retries", "duplicate", "--system roles.toml -w kafka").nemesis("lost-response").plan(plan([(500, 2500, lose_responses())])),
         disk("wipe", once(custom("wipe", true))),

@@ -15,13 +15,15 @@ const USAGE: i32 = 254;
 #[rustfmt::skip]
 pub fn rows() -> [Row; 4] {
     let row = |name: &str, expected, arguments: &str| {
-        Row::new(&format!("objects::{name}"), expected, 3, &format!("--system objects.toml --rate 200 --keys 1 {arguments}")).nemesis("none").needs(Python)
+        Row::new(&format!("objects::{name}"), expected, 3, &format!("--system objects.toml --rate 200 {arguments}")).nemesis("none").needs(Python)
     };
     [
-        row("correct", VALID, "--deletes 20% --value-size 100KiB --reconnects 2% --cold-keys 5").checks_copy(),
-        row("if-match", Invalid("^linearizability"), "--set bug=if-match"),
-        row("if-none-match", Invalid("^linearizability"), "--set bug=if-none-match --deletes 50%").checks_copy(),
-        row("truncates", Invalid("phantom value"), "--set bug=truncates -w register --value-size 1MiB").prints("damaged at byte 65535"),
+        row("correct", VALID, "--keys 1 --deletes 20% --value-size 100KiB --reconnects 2% --cold-keys 5").checks_copy(),
+        row("if-match", Invalid("^linearizability"), "--set bug=if-match --keys 1"),
+        // Uploads are so slow that several clients find each key absent and create it.
+        row("if-none-match", Invalid("^linearizability"), "--set bug=if-none-match --keys 10 --concurrency 40 --request-timeout 5s")
+            .edits("objects.py", r"sleep\(0.02\)", "sleep(1)").checks_copy(),
+        row("truncates", Invalid("phantom value"), "--set bug=truncates --keys 1 -w register --value-size 1MiB").prints("damaged at byte 65535"),
     ]
 }
 
