@@ -7,6 +7,15 @@ permissions:
   contents: read
 jobs:
   long:
+    # Parts that share a build share a job. All builds together would not fit on a runner's disk.
+    strategy:
+      fail-fast: false
+      matrix:
+        parts:
+          - tests
+          - rates conformance systems hosts unprivileged overloaded
+          - manual builds
+          - libraries
     runs-on: ubuntu-24.04
     # The script installs Debian's packages as root, and its tests create namespaces and FUSE mounts.
     container:
@@ -20,7 +29,7 @@ jobs:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba
       - run: apt-get update && apt-get install -y --no-install-recommends python3-pip python3-venv
-      - run: .ci/long
+      - run: .ci/long ${{ matrix.parts }}
   # On a schedule, because a new advisory should not fail an unrelated pull request.
   advisories:
     runs-on: ubuntu-24.04

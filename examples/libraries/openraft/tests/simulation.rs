@@ -19,9 +19,8 @@ fn simulation(first_seed: u64, runs: u64) -> Simulation<Tokio<Node>> {
         .runs(number("RUNS", runs))
 }
 
-/// Shrinking takes long without optimization, so `SHRINK=0` turns it off.
 fn failure(simulation: Simulation<Tokio<Node>>) -> Result<Report> {
-    let report = simulation.shrink(number("SHRINK", 1) > 0).hunt()?;
+    let report = simulation.hunt()?;
     println!("{} runs\n{report}", report.runs());
     report.assert_invalid();
     Ok(report)

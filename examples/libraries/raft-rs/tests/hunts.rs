@@ -14,10 +14,7 @@ fn simulation(first_seed: u64, runs: u64) -> Simulation<Node> {
 
 #[test]
 fn a_duplicated_read_request_causes_a_stale_read() -> Result<()> {
-    // Without optimization, shrinking can take more than the default minute, so `SHRINK=0` turns it off.
-    let shrink = std::env::var("SHRINK").as_deref() != Ok("0");
     let report = simulation(11_000_000, 5_000)
-        .shrink(shrink)
         .time_limit(Duration::from_secs(3_600))
         .hunt()?;
     println!("{} runs\n{report}", report.runs());
