@@ -15,14 +15,14 @@ const EXIT_CODE: &str = r#"integrity = ["sh check.sh {{ name }}", "status == 0"]
 const CASES: &[(&str, &str, &str, i32, &str, &str)] = &[
     ("a replica may catch up", STATE, "hit && mkdir once && echo old || echo new", 0, "valid replica state", ""),
     ("a lasting difference", STATE, "echo a; hit || echo b", 1, "divergence", "not on n2; b"),
-    ("a replica that still changes", STATE, "hit && echo $$ || echo 0", 2, "unknown replica state", ""),
-    ("a state that cannot be read", STATE, "echo a; ! hit", 2, "unknown replica state", ""),
+    ("a replica that still changes", STATE, "hit && echo $$ || echo 0", 2, "unknown replica state", "had not settled"),
+    ("a state that cannot be read", STATE, "echo a; ! hit", 2, "unknown replica state", "failed on n2"),
     ("bytes that cannot be compared", STATE, r"hit && printf '\376' || printf '\377'", 2, "unknown replica state", "UTF-8"),
     ("one damage after another", INTEGRITY, "hit && echo bad page || { [ -e n2 ] && echo $1 bad index || echo ok; }", 1, "invalid integrity", "bad index"),
     ("a state with the node's name", STATE, "echo $1", 255, "start-failed", "replica_state"),
     ("intact data", INTEGRITY, "echo ok", 0, "valid integrity", ""),
     ("damage that is repaired later", INTEGRITY, "hit && mkdir once && echo bad page || echo ok", 1, "invalid integrity", "bad page"),
-    ("a check that cannot run", INTEGRITY, "! hit && echo ok", 2, "unknown integrity", ""),
+    ("a check that cannot run", INTEGRITY, "! hit && echo ok", 2, "unknown integrity", "could not run on n2"),
     ("damage by exit code", EXIT_CODE, "! hit", 1, "invalid integrity", ""),
     ("a check that never passes", INTEGRITY, "echo OK", 255, "start-failed", "integrity"),
 ];
@@ -73,9 +73,11 @@ fn a_crashed_node_recovers_first() -> Result<(), Failed> {
 fn run(key: &str, script: &str, code: i32, kind: &str, evidence: &str) -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
+    // A passing run does not wait for these limits.
+    let limit = if code == 0 { "30s" } else { "3s" };
     let file = store_file("none")?.replace(
         "[node]",
-        &format!("[node]\nfailover = 'never'\nstart_timeout = '3s'\n{key}"),
+        &format!("[node]\nfailover = 'never'\nstart_timeout = '{limit}'\n{key}"),
     );
     write(
         folder,
@@ -86,7 +88,9 @@ fn run(key: &str, script: &str, code: i32, kind: &str, evidence: &str) -> Result
         format!("node=$1; hit() {{ [ -e $node ]; }}\n{script}"),
     )?;
     std::fs::write(folder.join("plan.json"), PLAN)?;
-    let line = "test --system ./mykv.toml -w register --rate 100 --seed 7 -t 1500ms --recovery-limit 3s --plan plan.json";
+    let line = format!(
+        "test --system ./mykv.toml -w register --rate 100 --seed 7 -t 1500ms --recovery-limit {limit} --plan plan.json"
+    );
     let result = perjury(folder, &Vec::from_iter(line.split(' ')))?;
     // An excused divergence is printed without its counterexample.
     assert!(

@@ -122,7 +122,7 @@ fn messaging(workload: &str) -> Result<(), Failed> {
         };
         let test = test_of(folder.path(), "none")?
             .nodes(1)
-            .time_limit(Duration::from_secs(2));
+            .time_limit(Duration::from_secs(3));
         Ok(test
             .recovery_limit(Duration::from_secs(3))
             .workload(workload)

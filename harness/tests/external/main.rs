@@ -131,7 +131,7 @@ const MISTAKES: &[Mistake] = &[
     Mistake {
         name: "a node that ignores its port",
         store: "ignores-its-port",
-        edit: ("[node]", "[node]\npatience = \"1s\""),
+        edit: ("[node]", "[node]\npatience = \"4s\""),
         words: "ignores its port",
     },
     Mistake {

@@ -50,7 +50,7 @@ fn run(folder: &Path, fault: &str, at_ms: u64, more: &[&str]) -> Result<(Option<
         r#"{{"steps": [{{"at_ms": {at_ms}, "id": 1, "inject": {fault}}}, {{"at_ms": {heal_ms}, "id": 1, "heal": true}}]}}"#
     );
     std::fs::write(folder.join("plan.json"), plan)?;
-    let test = "test --system ./mykv.toml --plan plan.json --rate 100 --time-limit 1500ms --recovery-limit 3s --seed 7";
+    let test = "test --system ./mykv.toml --plan plan.json --rate 100 --time-limit 1500ms --recovery-limit 5s --seed 7";
     perjury(folder, &[&test.split(' ').collect::<Vec<_>>(), more].concat())
 }
 

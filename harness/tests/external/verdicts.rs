@@ -63,7 +63,7 @@ fn test(folder: &TempDir, more: &[&str], code: i32, kinds: &[&str]) -> Result<St
     expect_kinds(folder.path(), found.clone(), code, kinds)?;
     expect(
         perjury(folder.path(), &["check", "results/runs/latest"])?,
-        code,
+        found.0.ok_or("no exit code")?,
         &[],
     )?;
     Ok(found.1)
@@ -254,7 +254,9 @@ fn no_failover() -> Result<(), Failed> {
         "3s",
     ];
     let run = || perjury(folder.path(), &[TEST, &faults].concat());
-    expect_kinds(folder.path(), run()?, 2, &["no-failover"])?;
+    let found = run()?;
+    expect(found.clone(), 2, &["0 failovers observed"])?;
+    expect_kinds(folder.path(), found, 2, &["no-failover"])?;
     let file = std::fs::read_to_string(folder.path().join("mykv.toml"))?;
     write(
         folder.path(),

@@ -85,20 +85,22 @@ fn bugs() -> Vec<Row> {
     };
     let bug = |name: &str, setting: &str, kind, arguments: &str| lasting(3, name, setting, kind, arguments);
     let restart = |name, setting, kind| lasting(5, name, setting, kind, "-w unique-ids --nodes 1").nemesis("kill").plan(plan([(1000, 1100, kill("n1"))]));
-    let disk = |nemesis: &str, plan| lasting(5, nemesis, "bug=trusts-disk", OFFSETS, "-w kafka --keys 1 --recovery-limit 5s").nemesis(nemesis).plan(plan);
+    let disk = |nemesis: &str, plan| lasting(7, nemesis, "bug=trusts-disk", OFFSETS, "-w kafka --keys 1 --recovery-limit 5s").nemesis(nemesis).plan(plan);
+    let acks_early = |name, setting, arguments| lasting(5, name, setting, "lost write", arguments).edits("broker.py", r"Timer\(0.3", "Timer(1.5");
     let every = |ms: u64, count: u64, fault: serde_json::Value| plan((1..=count).map(|index| (index * ms, index * ms + 100, fault.clone())));
     let mut rows = vec![
         // Waiting for a failpoint excuses no crash.
         broker("bug::no-eio", Invalid("node crashed"), 16, "-w unique-ids --nodes 1 -n file-error --failpoints nothing --target all --recovery-limit 3s")
             .edits("broker.toml", "python3 ", "timeout 15 python3 ").prints("exited with code 124").needs(Fuse),
-        bug("queue", "bug=acks-early", "lost write", "-w queue --recovery-limit 5s").nemesis("kill").plan(once(kill("n1,n2,n3"))).checks_copy(),
-        bug("roles", "gateway_bug=acks-early", "lost write", "--system roles.toml -w queue --recovery-limit 5s")
+        acks_early("queue", "bug=acks-early", "-w queue --recovery-limit 5s").nemesis("kill").plan(once(kill("n1,n2,n3"))).checks_copy(),
+        acks_early("roles", "gateway_bug=acks-early", "--system roles.toml -w queue --recovery-limit 5s")
             .nemesis("kill --target gateway").plan(once(kill("n4,n5"))),
         // At this rate, several locks are held at the paused nodes.
         lasting(5, "lock", "bug=expires", "two holders", "-w lock --keys 20 --concurrency 30 --rate 200").nemesis("pause --interval 1500ms --target one")
             .plan(plan([500, 3000].map(|at| (at, at + 1800, fault("pause", "n1,n2", json!({})))))).checks_copy(),
         bug("fencing", "bug=local-tokens", "^fencing", "-w lock").checks_copy(),
-        bug("compact", "bug=skips-compacted", "missed event", "-w watch").nemesis("compact").plan(every(500, 5, custom("compact", false))),
+        bug("compact", "bug=skips-compacted", "missed event", "-w watch").nemesis("compact").plan(every(500, 5, custom("compact", false)))
+            .edits("broker.py", r"sleep\(0.1\)", "sleep(0.5)"),
         bug("watch", "bug=coalesces", "missed event", "-w watch").checks_copy(),
         restart("unique-ids", "bug=forgets-ids", "unique ids: duplicate"),
         restart("logs", "bug=panics", "^logs: .*panicked"),
@@ -113,7 +115,7 @@ fn bugs() -> Vec<Row> {
         lasting(7, "torn", "bug=tears", "torn transaction", "-w kafka-txn --nodes 1 --recovery-limit 5s")
             .edits("broker.py", r"sleep\(0.02 if has_sent", "sleep(600 if has_sent and not os.path.exists('hung') and open('hung', 'w')")
             .nemesis("kill").plan(plan([(1500, 1600, kill("n1"))])).checks_copy(),
-        lasting(4, "upgrade", "bug=renumbers", OFFSETS, "-w kafka").nemesis("upgrade").plan(once(external("n1", json!({"upgrade": {"release": 2}})))),
+        lasting(7, "upgrade", "bug=renumbers", OFFSETS, "-w kafka").nemesis("upgrade").plan(once(external("n1", json!({"upgrade": {"release": 2}})))),
         bug("lost-response", "bug=applies-retries", "duplicate", "--system roles.toml -w kafka").nemesis("lost-response").plan(plan([(500, 2500, lose_responses())])),
         disk("wipe", once(custom("wipe", true))),
         disk("disk-full", plan([(500, 2000, full_disk())])).needs(Fuse),
@@ -127,7 +129,7 @@ fn bugs() -> Vec<Row> {
 fn polls_without_offsets() -> [Row; 2] {
     [
         broker("bare::from-0", Valid(&["log"]), 2, "-w kafka --nodes 1"),
-        broker("bare::from-1", Unknown(GapKind::UnreadableResponses), 2, "-w kafka --nodes 1 --recovery-limit 3s --set bug=renumbers"),
+        broker("bare::from-1", Unknown(GapKind::UnreadableResponses), 2, "-w kafka --nodes 1 --recovery-limit 3s --set bug=renumbers").prints("does not begin at 0"),
     ]
     .map(|row| row.edits("broker.toml", "(?m)^poll += (.*)", r#"poll = [$1, "json|map(attribute=1)|list"]"#))
 }

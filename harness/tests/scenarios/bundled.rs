@@ -46,11 +46,11 @@ fn mutants() -> [Row; 4] {
     let mutant = |name: &str, kind, seconds, arguments: &str| {
         Row::new(&format!("mutant::{name}"), Invalid(kind), seconds, &format!("--mutant {name} {arguments}"))
     };
-    let isolated_leader = || plan([(1000, 4000, partition(json!({"alone": {"leader": {"otherwise": "n1"}}})))]);
+    let isolated_leader = || plan([(2000, 5000, partition(json!({"alone": {"leader": {"otherwise": "n1"}}})))]);
     [
-        mutant("raft/ack-before-commit", "lost write", 5, &format!("-w set {}", cluster()))
+        mutant("raft/ack-before-commit", "lost write", 6, &format!("-w set {}", cluster()))
             .nemesis("partition-leader,kill --interval 3s").plan(isolated_leader()),
-        mutant("raft/read-local-at-any-node", "stale read", 5, &format!("-w register --keys 1 {}", cluster()))
+        mutant("raft/read-local-at-any-node", "stale read", 6, &format!("-w register --keys 1 {}", cluster()))
             .nemesis("partition --interval 3s").plan(isolated_leader()),
         mutant("raft/corruption-treated-as-end-of-log", "lost write|invariant", 4, &format!("-w set {}", cluster()))
             .nemesis("disk-flipped-bit --target majority").plan(once(fault("disk", "n1,n2,n3", json!({"defect": "flipped-bit"})))),

@@ -79,11 +79,11 @@ fn clock_fault_in_a_held_write() -> Row {
     ledger("clock", VALID, 5, "").plan(plan([(100, 1500, failpoint("file-delay", 1500, &["before write log"])), (900, 4900, jump)])).needs(Ptrace)
 }
 
-/// Only the file's own `archive` makes the node write to that file. The second write comes when even a slow failpoint is armed.
+/// Only the file's own `archive` makes the node write to that file. The last write comes when even a slow failpoint is armed.
 #[rustfmt::skip]
 fn crash_in_a_custom_fault() -> Row {
     const START: &str = r#"data=$4; mkfifo "$data/../requests"
-        (while read line <&3; do echo >"$data/archive"; sleep 0.5; echo >"$data/archive"; done) 3<>"$data/../requests" &
+        (while read line <&3; do for _ in 1 2 3 4; do echo >"$data/archive"; sleep 0.4; done; done) 3<>"$data/../requests" &
         exec "$@""#;
     ledger("in-custom-fault", VALID, 6, "").nemesis("archive,file-kill --overlap --failpoints archive").with_file("start.sh", START)
         .plan(plan([(1000, 3000, custom("archive", false)), (1010, 3000, failpoint("file-kill", 0, &["before write archive"]))]))
@@ -91,18 +91,18 @@ fn crash_in_a_custom_fault() -> Row {
         .prints("kill n1 (before|after) .* archive")
 }
 
-/// The custom fault ends a second after the kill, and the restart takes six.
+/// The custom fault ends two seconds after the kill, and the restart takes six.
 #[rustfmt::skip]
 fn undo_during_a_slow_restart() -> Row {
     const START: &str = r#"mkdir "$4/../started" || sleep 6; exec "$@""#;
-    ledger("undo", VALID, 4, "").nemesis("mode,file-kill --overlap").with_file("start.sh", START)
-        .plan(plan([(1000, 3000, custom("mode", false)), (2000, 2500, failpoint("file-kill", 0, &["before write log"]))]))
+    ledger("undo", VALID, 5, "").nemesis("mode,file-kill --overlap").with_file("start.sh", START)
+        .plan(plan([(1000, 4000, custom("mode", false)), (2000, 3500, failpoint("file-kill", 0, &["before write log"]))]))
         .edits("ledger.toml", r#"start = "(.*)"#, "start = \"sh start.sh $1\n[fault.mode]\ndo = 'GET /k0'\nundo = 'GET /k0'")
 }
 
 /// Two SQLite processes on one disk. Checkpoints only at commits avoid the WAL-reset bug that many installed versions have.
 #[rustfmt::skip]
-fn shared_disk() -> [Row; 3] {
+fn shared_disk() -> [Row; 4] {
     let row = |name: &str, expected, options: &str| {
         let arguments = format!("--system sqlite.toml --nodes 2 --rate 50 --set checkpointers=0 {options}");
         Row::new(&format!("failpoints::shared-disk::{name}"), expected, 5, &arguments).needs(Python)
@@ -112,6 +112,7 @@ fn shared_disk() -> [Row; 3] {
         row("unsynced", Invalid("lost write|incompatible order"), "--recovery-limit 3s").nemesis("disk-lose-unsynced")
             .plan(once(power_failure("n1,n2"))).prints("unsynced bytes .* db-wal"),
         row("synced", VALID, "--set sync=FULL").nemesis("disk-lose-unsynced,file-power-failure --interval 2s").plan(plan([(3000, 3500, power_failure("n1,n2"))])),
+        row("synced-at-a-failpoint", VALID, "--set sync=FULL").plan(plan([(2500, 4500, failpoint("file-power-failure", 0, &["after write db-wal"]))])),
         ledger("shared-disk::unused", Unknown(GapKind::FaultWithoutEffect), 3, "").plan(once(power_failure("n1")))
             .edits("ledger.toml", "count = 1", "count = 1\nshared_disk = true").prints("`shared_disk`"),
     ]

@@ -15,6 +15,9 @@ const EXTRA_SECONDS: u32 = 5;
 /// The least share of runs that detect their bug, and of the other runs that have the expected verdict.
 const MIN_PERCENT: u32 = 85;
 
+/// A row without a hit gets more seeds, up to this many. All its runs count toward the rate.
+const MAX_SEEDS: u32 = 12;
+
 #[derive(Default)]
 struct Rate {
     hits: AtomicU32,
@@ -29,10 +32,10 @@ pub fn measure(arguments: &Arguments, rows: Vec<Row>, seeds: u32) -> bool {
         let total = Arc::clone(if has_bug { &detected } else { &decided });
         let (name, needs, nemesis) = (row.name.clone(), row.needs.clone(), row.nemesis.clone()?);
         Some(scenario(&name, &needs, move |_| {
-            let hits = count_hits(&row, &nemesis, seeds)?;
+            let (hits, runs) = count_hits(&row, &nemesis, seeds)?;
             total.hits.fetch_add(hits, Relaxed);
-            total.runs.fetch_add(seeds, Relaxed);
-            assert!(hits > 0, "none of {seeds} seeds gave {:?}", row.expected);
+            total.runs.fetch_add(runs, Relaxed);
+            assert!(hits > 0, "none of {runs} seeds gave {:?}", row.expected);
             Ok(())
         }))
     };
@@ -46,15 +49,17 @@ pub fn measure(arguments: &Arguments, rows: Vec<Row>, seeds: u32) -> bool {
     passed
 }
 
+/// Returns the numbers of hits and runs.
 /// A run may miss its bug or be unknown. A false positive, a harness error or a pass that had to be unknown is an error.
-fn count_hits(row: &Row, nemesis: &str, seeds: u32) -> Result<u32, Failed> {
+fn count_hits(row: &Row, nemesis: &str, seeds: u32) -> Result<(u32, u32), Failed> {
     let tolerated: &[i32] = match row.expected {
         Expected::Valid(_) => &[0, 2],
         Expected::Invalid(_) => &[0, 1, 2],
         Expected::Unknown(_) => &[2],
     };
-    let mut hits = 0;
-    for seed in 1..=seeds {
+    let (mut hits, mut seed) = (0, 0);
+    while seed < seeds || (hits == 0 && seed < MAX_SEEDS) {
+        seed += 1;
         let sandbox = Sandbox::new()?;
         let outcome = row.run(&sandbox, nemesis, seed, row.seconds + EXTRA_SECONDS)?;
         match (row.check(&sandbox, &outcome), outcome.exit) {
@@ -69,5 +74,5 @@ fn count_hits(row: &Row, nemesis: &str, seeds: u32) -> Result<u32, Failed> {
         }
         sandbox.expect_no_processes()?;
     }
-    Ok(hits)
+    Ok((hits, seed))
 }

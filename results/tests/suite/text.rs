@@ -40,6 +40,21 @@ fn a_violation_is_understood_without_colour() {
 }
 
 #[test]
+fn a_violation_names_the_sql_isolation_level() {
+    let mut evidence = run(&invalid_sample());
+    let text = "begin = 'begin isolation level repeatable read'";
+    let file = serde_json::json!({"file": "db.toml", "folder": ".", "text": text});
+    evidence.test.system_file = serde_json::from_value(file).unwrap();
+    evidence.test.workload = "txn-append".to_owned();
+    assert!(console::render_summary(&evidence, None, false).contains("REPEATABLE READ"));
+    evidence
+        .test
+        .settings
+        .insert("isolation".to_owned(), "read committed".to_owned());
+    assert!(console::render_summary(&evidence, None, false).contains("READ COMMITTED"));
+}
+
+#[test]
 fn output_of_the_system_cannot_control_the_terminal() {
     let mut evidence = run(&invalid_sample());
     edit(&mut evidence.verdict, |verdict| {
