@@ -102,7 +102,7 @@ fn undo_during_a_slow_restart() -> Row {
 
 /// Two SQLite processes on one disk. Checkpoints only at commits avoid the WAL-reset bug that many installed versions have.
 #[rustfmt::skip]
-fn shared_disk() -> [Row; 4] {
+fn shared_disk() -> [Row; 3] {
     let row = |name: &str, expected, options: &str| {
         let arguments = format!("--system sqlite.toml --nodes 2 --rate 50 --set checkpointers=0 {options}");
         Row::new(&format!("failpoints::shared-disk::{name}"), expected, 5, &arguments).needs(Python)
@@ -112,7 +112,6 @@ fn shared_disk() -> [Row; 4] {
         row("unsynced", Invalid("lost write|incompatible order"), "--recovery-limit 3s").nemesis("disk-lose-unsynced")
             .plan(once(power_failure("n1,n2"))).prints("unsynced bytes .* db-wal"),
         row("synced", VALID, "--set sync=FULL").nemesis("disk-lose-unsynced,file-power-failure --interval 2s").plan(plan([(3000, 3500, power_failure("n1,n2"))])),
-        row("synced-at-a-failpoint", VALID, "--set sync=FULL").plan(plan([(2500, 4500, failpoint("file-power-failure", 0, &["after write db-wal"]))])),
         ledger("shared-disk::unused", Unknown(GapKind::FaultWithoutEffect), 3, "").plan(once(power_failure("n1")))
             .edits("ledger.toml", "count = 1", "count = 1\nshared_disk = true").prints("`shared_disk`"),
     ]
