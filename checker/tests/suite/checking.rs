@@ -555,3 +555,33 @@ fn stale_read_report_names_the_overwrite_and_its_time() {
          before that read began: a stale read."
     );
 }
+
+#[test]
+fn more_than_65535_identical_indeterminate_writes_can_take_effect() {
+    let mut recorder = HistoryBuilder::default();
+    let mut process = 0;
+    let mut record = |f, argument: Value, outcome, result: Value| {
+        process += 1;
+        recorder.invoke(process, 2 * process, f, "x", argument).unwrap();
+        recorder
+            .complete(process, 2 * process + 1, outcome, result)
+            .unwrap();
+    };
+    for round in 0..65_540 {
+        record("write", 0.into(), Outcome::Ok, 0.into());
+        // The frontier counts the writes only after it has tried to use one twice, instead of this compare-and-set.
+        let (f, argument) = match round {
+            1 => ("cas", vec![Value::Int(0), Value::Int(1)].into()),
+            _ => ("write", 1.into()),
+        };
+        record(f, argument, Outcome::Info, Value::Nil);
+        record("read", Value::Nil, Outcome::Ok, 1.into());
+    }
+    let options = Options {
+        method: Method::Frontier,
+        witnesses: 0,
+        ..Options::default()
+    };
+    let finding = check(&recorder.finish(), &Cell::cas_register(), &options);
+    assert_eq!(finding.verdict, Verdict::Valid, "{}", finding.sentence);
+}

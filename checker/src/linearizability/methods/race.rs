@@ -208,7 +208,7 @@ impl<'a, const N: usize> Race<'a, N> {
         )
     }
 
-    fn finish_by_search<S: Spec + ?Sized>(mut self, spec: &mut S, answer: SearchResult) -> RaceResult {
+    fn finish_by_search<S: Spec + ?Sized>(&mut self, spec: &mut S, answer: SearchResult) -> RaceResult {
         let wanted = self.rules.order && answer == SearchResult::Legal;
         let order = wanted.then(|| self.search.build_order(spec)).flatten();
         self.finish_with(answer, true, Method::Search, order)
@@ -287,6 +287,11 @@ impl<'a, const N: usize> Race<'a, N> {
                     if !self.overuses_pending(&path) {
                         *walk = Some(current);
                     }
+                }
+                // A class had more indeterminate operations than a frontier can count, so only the search can decide.
+                TurnResult::Stuck(_) if current.frontier.was_cut() && self.counted.contains(&true) => {
+                    let answer = self.search.continue_search(spec, &mut self.meter, u64::MAX)?;
+                    return Some(self.finish_by_search(spec, answer));
                 }
                 TurnResult::Stuck(event) => {
                     let earliest = !self.counted.contains(&false) || self.search.furthest_event() >= event;
