@@ -272,6 +272,7 @@ pub(crate) fn describe_proof(finding: &Finding) -> String {
             let key = witness
                 .key
                 .as_deref()
+                .filter(|key| !key.is_empty())
                 .map(|key| format!(" on {}", words::sanitize(key, 60)))
                 .unwrap_or_default();
             let count = words::plural(witness.operations.len() as u64, "operation");

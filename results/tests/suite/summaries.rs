@@ -3,7 +3,7 @@
 use crate::stored::edit;
 use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::Node;
-use perjury_results::{Evidence, LIVENESS, RunOutcome, console, github, junit};
+use perjury_results::{Evidence, LIVENESS, RunOutcome, console, github, junit, report};
 use perjury_verdict::{Availability, MissedFailover, ObservedFailover, Outage};
 
 use crate::samples::{Sample, run};
@@ -113,5 +113,29 @@ fn sanitizer_report_appears_in_every_summary_of_a_valid_run() {
         perjury_results::report::render(&evidence).unwrap(),
     ] {
         assert!(text.contains("ThreadSanitizer") && !text.contains('\x1b'));
+    }
+}
+
+#[test]
+fn a_counterexample_names_its_key_unless_it_is_empty() {
+    for (key, expected) in [("k7", "with 1 operation on k7"), ("", "with 1 operation.")] {
+        let mut evidence = run(&Sample {
+            lie: true,
+            ..Sample::default()
+        });
+        edit(&mut evidence.verdict, |verdict| {
+            for witness in verdict
+                .findings
+                .iter_mut()
+                .flat_map(|finding| &mut finding.witnesses)
+            {
+                witness.key = Some(key.into());
+                witness.operations.truncate(1);
+            }
+        });
+        assert!(
+            report::render(&evidence).unwrap().contains(expected),
+            "{expected}"
+        );
     }
 }
