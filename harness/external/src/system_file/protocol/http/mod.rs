@@ -102,6 +102,8 @@ impl Connection for Http {
             Ok(parts) => parts,
             Err(why) => return Exchange::NotDone(why),
         };
+        // Loading the CA certificates must not use up the first request's timeout.
+        self.client_for(&url);
         let deadline = Instant::now() + limit;
         let mut last = url;
         let exchange = self.runtime.block_on(async {
