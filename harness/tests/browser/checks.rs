@@ -4,6 +4,7 @@ use serde_json::json;
 
 use crate::devtools::Page;
 use crate::runs::{KINDS, Runs};
+use crate::size::size;
 use crate::{Check, axe, hunt, million, picture, store};
 
 pub const ALL: &[(&str, Check)] = &[
@@ -102,8 +103,9 @@ const PAINTED: &str = "((canvas) => { const pixels = new Uint32Array(canvas.getC
 
 fn accessible(page: &mut Page<'_>) {
     let axe = axe().expect("axe-core");
-    for kind in KINDS {
-        for scheme in ["light", "dark"] {
+    for (index, kind) in KINDS.iter().enumerate() {
+        // At the small size, the reports alternate between the two schemes.
+        for scheme in ["light", "dark"].into_iter().cycle().skip(index).take(size(1, 2)) {
             page.media("screen", scheme);
             open(page, kind.name);
             // axe-core skips collapsed sections.

@@ -9,6 +9,8 @@ mod devtools;
 mod hunt;
 mod million;
 mod runs;
+#[path = "../../../checker/tests/suite/size.rs"]
+mod size;
 mod store;
 
 use std::path::PathBuf;
