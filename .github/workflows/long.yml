@@ -7,7 +7,7 @@ permissions:
   contents: read
 jobs:
   long:
-    # Parts that share a build share a job. All builds together would not fit on a runner's disk.
+    # Every part of .ci/long. Those that share a build share a job.
     strategy:
       fail-fast: false
       matrix:

@@ -86,7 +86,7 @@ fn bugs() -> Vec<Row> {
     let bug = |name: &str, setting: &str, kind, arguments: &str| lasting(3, name, setting, kind, arguments);
     let restart = |name, setting, kind| lasting(5, name, setting, kind, "-w unique-ids --nodes 1").nemesis("kill").plan(plan([(1000, 1100, kill("n1"))]));
     let disk = |nemesis: &str, plan| lasting(7, nemesis, "bug=trusts-disk", OFFSETS, "-w kafka --keys 1 --recovery-limit 5s").nemesis(nemesis).plan(plan);
-    let acks_early = |name, setting, arguments| lasting(5, name, setting, "lost write", arguments).edits("broker.py", r"Timer\(0.3", "Timer(1.5");
+    let acks_early = |name, setting, arguments| lasting(5, name, setting, "lost write", arguments).widens("broker.py", r"Timer\(0.3", "Timer(1.5");
     let every = |ms: u64, count: u64, fault: serde_json::Value| plan((1..=count).map(|index| (index * ms, index * ms + 100, fault.clone())));
     let mut rows = vec![
         // Waiting for a failpoint excuses no crash.
@@ -100,7 +100,7 @@ fn bugs() -> Vec<Row> {
             .plan(plan([500, 3000].map(|at| (at, at + 1800, fault("pause", "n1,n2", json!({})))))).checks_copy(),
         bug("fencing", "bug=local-tokens", "^fencing", "-w lock").checks_copy(),
         bug("compact", "bug=skips-compacted", "missed event", "-w watch").nemesis("compact").plan(every(500, 5, custom("compact", false)))
-            .edits("broker.py", r"sleep\(0.1\)", "sleep(0.5)"),
+            .widens("broker.py", r"sleep\(0.1\)", "sleep(0.5)"),
         bug("watch", "bug=coalesces", "missed event", "-w watch").checks_copy(),
         restart("unique-ids", "bug=forgets-ids", "unique ids: duplicate"),
         restart("logs", "bug=panics", "^logs: .*panicked"),
@@ -113,7 +113,7 @@ fn bugs() -> Vec<Row> {
         // The node hangs between two sends of a transaction, until it is killed. It has to be back before the final reads,
         // because the wait for the second message begins when a poll returns the first.
         lasting(7, "torn", "bug=tears", "torn transaction", "-w kafka-txn --nodes 1 --recovery-limit 5s")
-            .edits("broker.py", r"sleep\(0.02 if has_sent", "sleep(600 if has_sent and not os.path.exists('hung') and open('hung', 'w')")
+            .widens("broker.py", r"sleep\(0.02 if has_sent", "sleep(600 if has_sent and not os.path.exists('hung') and open('hung', 'w')")
             .nemesis("kill").plan(plan([(1500, 1600, kill("n1"))])).checks_copy(),
         lasting(7, "upgrade", "bug=renumbers", OFFSETS, "-w kafka").nemesis("upgrade").plan(once(external("n1", json!({"upgrade": {"release": 2}})))),
         bug("lost-response", "bug=applies-retries", "duplicate", "--system roles.toml -w kafka").nemesis("lost-response").plan(plan([(500, 2500, lose_responses())])),

@@ -22,7 +22,7 @@ pub fn rows() -> [Row; 5] {
         row("if-match", Invalid("^linearizability"), "--set bug=if-match --keys 1"),
         // Uploads are so slow that several clients find each key absent and create it.
         row("if-none-match", Invalid("^linearizability"), "--set bug=if-none-match --keys 10 --concurrency 40 --request-timeout 5s")
-            .edits("objects.py", r"sleep\(0.02\)", "sleep(1)").checks_copy(),
+            .widens("objects.py", r"sleep\(0.02\)", "sleep(1)").checks_copy(),
         row("ignores-deletes", Invalid("^linearizability"), "--keys 10 --deletes 50%").edits("objects.py", r"file\.unlink.*", ""),
         row("truncates", Invalid("phantom value"), "--set bug=truncates --keys 1 -w register --value-size 1MiB").prints("damaged at byte 65535"),
     ]

@@ -45,6 +45,7 @@ pub struct Row {
     evidence: Option<&'static str>,
     checks_copy: bool,
     edit: Option<[&'static str; 3]>,
+    widened_race: Option<[&'static str; 3]>,
     file: Option<(&'static str, &'static str)>,
 }
 
@@ -61,6 +62,7 @@ impl Row {
             evidence: None,
             checks_copy: false,
             edit: None,
+            widened_race: None,
             file: None,
         }
     }
@@ -98,6 +100,12 @@ impl Row {
         self
     }
 
+    /// Like `edits`, to make a bug show in every run. Rates are measured without it.
+    pub fn widens(mut self, name: &'static str, pattern: &'static str, replacement: &'static str) -> Self {
+        self.widened_race = Some([name, pattern, replacement]);
+        self
+    }
+
     /// Writes a file before the run.
     pub fn with_file(mut self, name: &'static str, text: &'static str) -> Self {
         self.file = Some((name, text));
@@ -107,6 +115,9 @@ impl Row {
     pub fn into_trial(self) -> Trial {
         let (name, needs) = (self.name.clone(), self.needs.clone());
         scenario(&name, &needs, move |sandbox| {
+            if let Some([name, pattern, replacement]) = self.widened_race {
+                sandbox.edit(name, pattern, replacement)?;
+            }
             let faults = match &self.plan {
                 Some(plan) => fs::write(sandbox.path("plan.json"), plan).map(|()| "--plan plan.json")?,
                 None => self.nemesis.as_deref().unwrap_or_default(),
