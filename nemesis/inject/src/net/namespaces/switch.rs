@@ -64,9 +64,9 @@ pub(super) struct Switch {
 impl Switch {
     pub fn new(poll: Poll, shared: Arc<SwitchState>, wires: Vec<File>, seed: u64) -> io::Result<Self> {
         for (number, wire) in wires.iter().enumerate() {
-            let source = &mut SourceFd(&wire.as_raw_fd());
+            let fd = wire.as_raw_fd();
             poll.registry()
-                .register(source, Token(number), Interest::READABLE)?;
+                .register(&mut SourceFd(&fd), Token(number), Interest::READABLE)?;
         }
         let way = |link: &Link| LinkDraws {
             rng: perjury_nemesis::stream(seed, &format!("network/{}-{}", link.from, link.to)),
