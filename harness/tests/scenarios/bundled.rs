@@ -46,6 +46,7 @@ fn mutants() -> [Row; 4] {
     let mutant = |name: &str, kind, seconds, arguments: &str| {
         Row::new(&format!("mutant::{name}"), Invalid(kind), seconds, &format!("--mutant {name} {arguments}"))
     };
+    let all_nodes = size("n1,n2,n3", "n1,n2,n3,n4,n5");
     let isolated_leader = || plan([(2000, 5000, partition(json!({"alone": {"leader": {"otherwise": "n1"}}})))]);
     [
         mutant("raft/ack-before-commit", "lost write", 6, &format!("-w set {}", cluster()))
@@ -53,7 +54,7 @@ fn mutants() -> [Row; 4] {
         mutant("raft/read-local-at-any-node", "stale read", 6, &format!("-w register --keys 1 {}", cluster()))
             .nemesis("partition --interval 3s").plan(isolated_leader()),
         mutant("raft/corruption-treated-as-end-of-log", "lost write|invariant", 4, &format!("-w set {}", cluster()))
-            .nemesis("disk-flipped-bit --target majority").plan(once(fault("disk", "n1,n2,n3", json!({"defect": "flipped-bit"})))),
+            .nemesis("disk-flipped-bit --target majority").plan(once(fault("disk", all_nodes, json!({"defect": "flipped-bit"})))),
         mutant("nwr/sloppy-counts-hints", "^quorum evidence", 4, "--system nwr --nodes 5 --keys 10 --set hint-after-ms=20 --rate 50")
             .nemesis("partition --interval 2s").plan(plan([(500, 3500, partition(json!({"alone": {"nodes": ["n1"]}})))])),
     ]
