@@ -5,7 +5,7 @@ inputs:
     description: The subcommand to run (test, hunt, matrix or merge).
     default: test
   arguments:
-    description: The subcommand's options, separated by spaces. Quoting is not supported.
+    description: The subcommand's options, separated by spaces or line breaks. Quote a value that has spaces. Nothing is expanded.
     default: --nemesis partition,kill --time-limit 30s
   store:
     description: The directory in which runs are stored.
@@ -31,8 +31,9 @@ runs:
           ! -path 'results/runs/*' -print0 | LC_ALL=C sort -z | xargs -0 cat | git hash-object --stdin)
         echo "folder=$RUNNER_TEMP/perjury-$sources" >> "$GITHUB_OUTPUT"
         echo "key=perjury-$RUNNER_OS-$RUNNER_ARCH-$sources" >> "$GITHUB_OUTPUT"
-    - name: Cache the binary
-      uses: actions/cache@v6
+    - name: Restore the binary
+      id: cache
+      uses: actions/cache/restore@v6
       with:
         path: ${{ steps.program.outputs.folder }}
         key: ${{ steps.program.outputs.key }}
@@ -42,6 +43,17 @@ runs:
         PERJURY_PROGRAM: ${{ steps.program.outputs.folder }}
         PERJURY_RELEASE: ${{ github.action_repository && format('{0}/{1}/releases/download/{2}', github.server_url, github.action_repository, github.action_ref) }}
       run: '"$GITHUB_ACTION_PATH/.ci/program" "$PERJURY_PROGRAM" "$PERJURY_RELEASE"'
+    # `actions/cache` would save only at the end of a job that succeeded.
+    - name: Save the binary
+      if: ${{ steps.cache.outputs.cache-hit != 'true' }}
+      uses: actions/cache/save@v6
+      with:
+        path: ${{ steps.program.outputs.folder }}
+        key: ${{ steps.program.outputs.key }}
+    - name: Allow user namespaces
+      if: ${{ inputs.command != 'merge' && inputs.command != 'matrix' }}
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/.ci/namespaces"'
     - name: Run perjury
       id: run
       shell: bash
@@ -51,9 +63,8 @@ runs:
         PERJURY_ARGUMENTS: ${{ inputs.arguments }}
         PERJURY_STORE: ${{ inputs.store }}
       run: |
-        set -f # split the options into words, but do not expand globs
         code=0
-        "$PERJURY_PROGRAM/perjury" "$PERJURY_COMMAND" $PERJURY_ARGUMENTS || code=$?
+        "$GITHUB_ACTION_PATH/.ci/with-arguments" "$PERJURY_ARGUMENTS" "$PERJURY_PROGRAM/perjury" "$PERJURY_COMMAND" || code=$?
         echo "exit-code=$code" >> "$GITHUB_OUTPUT"
         exit "$code"
     - name: Upload the runs

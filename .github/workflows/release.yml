@@ -7,7 +7,7 @@ on:
 permissions:
   contents: read
 jobs:
-  package:
+  linux:
     strategy:
       fail-fast: false
       matrix:
@@ -16,9 +16,6 @@ jobs:
             runner: ubuntu-24.04
           - target: aarch64-unknown-linux-gnu
             runner: ubuntu-24.04-arm
-          # Nobody has run the program on macOS yet.
-          - target: aarch64-apple-darwin
-            runner: macos-15
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     steps:
@@ -38,7 +35,7 @@ jobs:
           if-no-files-found: error
   release:
     if: github.ref_type == 'tag'
-    needs: package
+    needs: linux
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
@@ -46,9 +43,44 @@ jobs:
     steps:
       - uses: actions/download-artifact@v7
         with:
+          pattern: "*-linux-*"
           path: dist
           merge-multiple: true
       - name: Publish the release
         env:
           GH_TOKEN: ${{ github.token }}
         run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag --generate-notes dist/*
+  # Nobody has run the program on macOS yet, so the release does not wait for it.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - name: Make the archive and the wheel
+        run: .ci/package aarch64-apple-darwin
+      - name: Run a test with them
+        run: |
+          python3 -m venv "$RUNNER_TEMP/empty"
+          "$RUNNER_TEMP/empty/bin/pip" install --no-index --find-links dist perjury
+          cd "$RUNNER_TEMP"
+          empty/bin/perjury test --nemesis partition --time-limit 10s
+      - uses: actions/upload-artifact@v7
+        with:
+          name: aarch64-apple-darwin
+          path: dist
+          if-no-files-found: error
+  release-macos:
+    needs: [release, macos]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          name: aarch64-apple-darwin
+          path: dist
+      - name: Add to the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: gh release upload "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" dist/*
