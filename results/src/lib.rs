@@ -36,6 +36,7 @@ mod names;
 mod outputs;
 mod prune;
 mod record;
+pub mod regression;
 pub mod report;
 mod run;
 mod scratch;

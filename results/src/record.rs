@@ -84,6 +84,9 @@ pub struct TestRecord {
     /// instead.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits: Vec<Wait>,
+    /// Whether the user aimed faults at a leader that has to be inferred. Such faults wait for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_leader: bool,
     /// By fault, the nodes that it may hit if its own are taken. The stored plan has the nodes that were hit.
     #[serde(skip)]
     pub spare_targets: BTreeMap<u32, Vec<Node>>,

@@ -20,6 +20,7 @@ mod notice;
 mod observations;
 pub mod output;
 mod record;
+pub mod regression;
 pub mod requests;
 mod rules;
 mod suspect;

@@ -78,6 +78,9 @@ pub struct FaultRecord {
     pub description: String,
     /// The fault with its targets.
     pub fault: ResolvedFault,
+    /// The reported or inferred leader of an external system when the fault was due.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader: Option<Node>,
     /// When it was injected, in nanoseconds since the start.
     pub injected_at: Option<u64>,
     /// When it was healed.

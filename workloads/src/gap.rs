@@ -41,6 +41,8 @@ pub enum GapKind {
     IncompleteUpgrade,
     /// The faults did not make the cluster fail over.
     NoFailover,
+    /// Faults had to hit the leader, but none could be inferred.
+    NoLeader,
     /// The run does not show whether a node or the cluster recovers.
     RecoveryNotShown,
     /// An outage exceeded `max_outage`, but the clients may have caused that.

@@ -46,8 +46,13 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
     validate_external_options(spec, &nemesis, external)?;
     record.tried_failpoints.clone_from(&spec.tried_failpoints);
     let nodes = record.nodes;
+    let mut needs_leader = spec.fault_target == Some(TargetClass::Leader);
     let Timing { paced, time_limit_ms } = match &spec.plan {
-        Some(file) => Timing::of_file(read_plan(file, nodes)?, spec, external),
+        Some(file) => {
+            let plan;
+            (plan, needs_leader) = read_plan(file, nodes)?;
+            Timing::of_file(plan, spec, external)
+        }
         None => {
             let mut options = perjury_nemesis::Options::new(nodes, record.time_limit_ms);
             options.unsupported_parts = left_out(
@@ -86,6 +91,7 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
             .max(profile.least_recovery_limit_ms);
     record.concurrency = spec.concurrency.total(nodes);
     record.time_limit_ms = time_limit_ms;
+    record.awaits_leader = needs_leader && external && !profile.reports_leader;
     (record.plan, record.waits) = (paced.plan, paced.waits);
     resolve(spec, &record).store_in(&mut record);
     Ok(record)
@@ -152,8 +158,8 @@ pub fn never_planned(record: &TestRecord) -> Vec<&str> {
     never.into_iter().collect()
 }
 
-/// Reads a plan, or the plan in a run's `test.json`.
-fn read_plan(file: &Path, nodes: u16) -> Result<Plan> {
+/// Reads a plan, or the plan in a run's `test.json`. Also returns whether it needs to know the leader.
+fn read_plan(file: &Path, nodes: u16) -> Result<(Plan, bool)> {
     let usage = |problem: String| Error::Usage(format!("{}: {problem}", file.display()));
     let text = std::fs::read_to_string(file).map_err(|error| usage(error.to_string()))?;
     let text = text.trim_start_matches('\u{feff}');
@@ -162,7 +168,13 @@ fn read_plan(file: &Path, nodes: u16) -> Result<Plan> {
         Some(plan) => plan.to_string(),
         None => text.to_owned(),
     };
-    Plan::parse(&plan, nodes).map_err(|error| usage(error.to_string()))
+    let plan = Plan::parse(&plan, nodes).map_err(|error| usage(error.to_string()))?;
+    let needs_leader = match json.get("schema") {
+        // A generated plan names the leader even if the system has none.
+        Some(_) => json["awaits_leader"] == true,
+        None => plan.faults().any(|(_, fault)| fault.targets_leader()),
+    };
+    Ok((plan, needs_leader))
 }
 
 /// The spec with the defaults that planning chose, which could be different on another day or in another version.

@@ -20,6 +20,9 @@ use crate::step::Answer;
 /// A node is presumed to lead once it has accepted this many writes in a row.
 const STREAK: u32 = 20;
 
+/// Fewer suffice to aim a fault, which unlike a failover is no evidence for a verdict.
+const AIMING_STREAK: u32 = 5;
+
 /// How long a fault that isolates nobody lasts while the system's failover time is unknown.
 const UNAIMED_MS: u64 = 10_000;
 
@@ -50,6 +53,8 @@ struct Streak {
     writes: u32,
     /// Whether a node that no fault hit rejected one meanwhile.
     contested: bool,
+    /// Whether another node redirected one of them to it.
+    redirected: bool,
 }
 
 /// What survivable faults have shown so far.
@@ -72,6 +77,7 @@ struct Experience {
 pub(crate) struct FailoverWatch {
     nodes: u16,
     reports_leader: bool,
+    has_roles: bool,
     failover: Failover,
     always_available: bool,
     max_outage_ms: Option<u64>,
@@ -103,6 +109,7 @@ impl FailoverWatch {
         FailoverWatch {
             nodes,
             reports_leader: external.reports_leader,
+            has_roles: !external.roles.is_empty(),
             failover: external.failover,
             always_available: external.always_available,
             max_outage_ms: external.max_outage_ms,
@@ -125,6 +132,24 @@ impl FailoverWatch {
 
     pub(crate) fn leader(&self) -> Option<Node> {
         self.leader
+    }
+
+    /// The node at which a fault for the leader is aimed.
+    pub(crate) fn presumed_leader(&self) -> Option<Node> {
+        if self.reports_leader {
+            return self.leader;
+        }
+        if self.nodes == 1 {
+            return Some(Node(1));
+        }
+        let streak = self.streak.filter(|_| !self.experience.is_leaderless)?;
+        let is_alone = streak.contested || streak.redirected;
+        (is_alone && streak.writes >= AIMING_STREAK).then_some(streak.node)
+    }
+
+    /// Whether further writes may show which node leads since the last heal.
+    pub(crate) fn is_inferring_leader(&self) -> bool {
+        !self.experience.is_leaderless && (self.presumed_leader().is_none() || self.fresh_writes == 0)
     }
 
     pub(crate) fn excuse(&mut self, node: Node) {
@@ -228,7 +253,8 @@ impl FailoverWatch {
             return;
         }
         if !self.reports_leader {
-            self.extend_streak(now_ns, node);
+            // With roles, requests for the other nodes go to those that serve clients.
+            self.extend_streak(now_ns, node, asked != node && !self.has_roles);
             self.writers.insert(node);
             self.experience.is_leaderless |= self.writers.len() == usize::from(self.nodes);
         }
@@ -244,7 +270,7 @@ impl FailoverWatch {
         }
     }
 
-    fn extend_streak(&mut self, now_ns: u64, node: Node) {
+    fn extend_streak(&mut self, now_ns: u64, node: Node, redirected: bool) {
         let mut streak = self
             .streak
             .filter(|streak| streak.node == node)
@@ -252,7 +278,9 @@ impl FailoverWatch {
                 node,
                 writes: 0,
                 contested: false,
+                redirected: false,
             });
+        streak.redirected |= redirected;
         streak.writes = streak.writes.saturating_add(1);
         self.streak = Some(streak);
         self.set_leader(

@@ -114,6 +114,19 @@ impl FaultSchedule {
                 .any(|(id, fault)| fault.failpoint().is_some() && is_healing(id))
     }
 
+    /// Whether the next step injects a fault at the leader.
+    pub(crate) fn next_targets_leader(&self) -> bool {
+        self.next_step()
+            .is_some_and(|step| matches!(&step.what, StepKind::Inject(fault) if fault.targets_leader()))
+    }
+
+    /// Whether a fault still awaits its heal step.
+    pub(crate) fn has_active(&self) -> bool {
+        self.progress
+            .values()
+            .any(|entry| entry.state == FaultState::Active)
+    }
+
     /// The fault with this id, once it was due.
     pub(crate) fn resolved(&self, id: u32) -> Option<&ResolvedFault> {
         Some(&self.records[self.progress.get(&id)?.record].fault)
@@ -223,14 +236,14 @@ impl FaultSchedule {
             .is_some_and(|spares| self.situation.retarget(fault, spares))
     }
 
-    /// Executes the next step.
-    pub(crate) fn step(&mut self, out: &mut FaultContext<'_>) {
+    /// Executes the next step. `leader` is recorded with a fault.
+    pub(crate) fn step(&mut self, leader: Option<Node>, out: &mut FaultContext<'_>) {
         let Some(step) = self.plan.steps.get(self.next).cloned() else {
             return;
         };
         self.next += 1;
         match step.what {
-            StepKind::Inject(fault) => self.inject(step.id, &fault, out),
+            StepKind::Inject(fault) => self.inject(step.id, &fault, leader, out),
             StepKind::Heal => {
                 if self
                     .progress
@@ -243,7 +256,7 @@ impl FaultSchedule {
         }
     }
 
-    fn inject(&mut self, id: u32, fault: &Fault, out: &mut FaultContext<'_>) {
+    fn inject(&mut self, id: u32, fault: &Fault, leader: Option<Node>, out: &mut FaultContext<'_>) {
         let resolved = self.situation.resolve(fault);
         let description = describe(&resolved, self.situation.leader(), self.nodes);
         let skipped = resolved.is_empty();
@@ -256,6 +269,7 @@ impl FaultSchedule {
                 description
             },
             fault: resolved.clone(),
+            leader,
             injected_at: None,
             healed_at: None,
             effect: FaultEffect::default(),

@@ -77,6 +77,9 @@ pub struct Lull {
 pub struct External {
     /// Whether the environment reports the leader.
     pub reports_leader: bool,
+    /// Whether a fault at the leader waits until one is inferred. Without one, the run has a coverage gap.
+    #[serde(default)]
+    pub awaits_leader: bool,
     /// The system's failover time.
     pub failover: Failover,
     /// Whether it may serve every request on both sides of a partition.

@@ -114,6 +114,14 @@ impl Fault {
         }
     }
 
+    /// Whether its target names the leader.
+    pub fn targets_leader(&self) -> bool {
+        matches!(
+            self.clone().target_mut(),
+            Some(Target::Leader { .. } | Target::LeaderAnd { .. })
+        )
+    }
+
     /// Whether it acts on the simulated disk.
     pub fn uses_disk(&self) -> bool {
         match self {

@@ -17,7 +17,7 @@ use perjury_inject::net::NetworkKind;
 use perjury_inject::remote::LEASE;
 use perjury_nemesis::faults::{lost_response, upgrade};
 use perjury_nemesis::paced::Until;
-use perjury_nemesis::{Nemesis, TargetClass, kinds, list_nodes};
+use perjury_nemesis::{Nemesis, kinds, list_nodes};
 use perjury_results::{SystemFileRecord, TestRecord, failpoints};
 use perjury_runner::{External, Failover, Runner};
 use perjury_workloads::defined::DefinedWorkload;
@@ -345,11 +345,6 @@ fn reject_impossible(spec: &TestSpec, system_file: &SystemFile, names_network: b
         format!(
             "--network does not apply to {system}: its nodes are on other hosts, whose links get proxies when faults need them"
         )
-    } else if spec.fault_target == Some(TargetClass::Leader) && !system_file.reports_leader() {
-        format!(
-            "--target leader does not apply to {system}: its file does not say how to find the leader\n\
-             hint: add under [node]: leader = [\"GET /status\", \"json.leader == json.id\"]"
-        )
     } else {
         return Ok(());
     };
@@ -364,6 +359,7 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
         .filter(|_| guarantees_of(&record.workload).transactional);
     External {
         reports_leader: system_file.reports_leader(),
+        awaits_leader: record.awaits_leader,
         // A probe has a partition of its own length, and measures what happens in that time.
         failover: if record.workload.starts_with("probe") {
             Failover::Never

@@ -4,13 +4,15 @@ use std::collections::VecDeque;
 
 use perjury_nemesis::paced::{Until, Wait};
 use perjury_nemesis::{Plan, PlanStep};
+use perjury_workloads::GapKind;
 
+use crate::failover::FailoverWatch;
 use crate::options::{External, MS};
 use crate::runner::Runner;
 use crate::step::Action;
 
-/// How long a fault at a failpoint is postponed at a time.
-const FAILPOINT_POLL_MS: u64 = 100;
+/// How long a fault at a failpoint or at the leader is postponed at a time.
+const POLL_MS: u64 = 100;
 
 /// The plan's clock. Times are milliseconds since the main phase began.
 #[derive(Debug)]
@@ -26,6 +28,17 @@ pub(crate) struct Pacing {
     realized: Plan,
     /// Whether those may differ from the plan.
     differs: bool,
+    /// Only if faults wait for an inferred leader.
+    leader_wait: Option<LeaderWait>,
+}
+
+#[derive(Debug, Default)]
+struct LeaderWait {
+    /// The time waited since a fault last found the leader.
+    current_ms: u64,
+    total_ms: u64,
+    /// Whether any fault found the leader; `None` until one was due.
+    was_found: Option<bool>,
 }
 
 impl Pacing {
@@ -41,7 +54,15 @@ impl Pacing {
             wait_limit_ms: 0,
             waited_ms: 0,
             waiting: false,
+            leader_wait: external
+                .filter(|external| external.awaits_leader)
+                .map(|_| LeaderWait::default()),
         }
+    }
+
+    /// The time that faults have waited for the leader. It extends the main phase, so that the plan still fits.
+    pub(crate) fn extension_ms(&self) -> u64 {
+        self.leader_wait.as_ref().map_or(0, |wait| wait.total_ms)
     }
 
     /// The wait that precedes the step planned for `step_ms`.
@@ -77,9 +98,13 @@ impl Runner {
                 .is_some_and(|at_ms| at_ms <= elapsed_ms);
             match self.pacing.wait_before(step_ms) {
                 None if is_due && self.faults.awaits_failpoint() => {
-                    self.pacing.waited_ms = elapsed_ms + FAILPOINT_POLL_MS - step_ms.unwrap_or_default();
+                    self.pacing.waited_ms = elapsed_ms + POLL_MS - step_ms.unwrap_or_default();
                 }
-                None if is_due => self.take_step(elapsed_ms, out),
+                None if is_due => {
+                    if !self.postpone_for_leader() {
+                        self.take_step(elapsed_ms, out);
+                    }
+                }
                 Some(wait) if is_due && !self.pacing.waiting => {
                     self.pacing.waiting = true;
                     self.pacing.wait_limit_ms = self
@@ -100,8 +125,55 @@ impl Runner {
         }
     }
 
+    /// Stops the plan's clock if the next fault needs a leader that is not known yet, and returns whether it did.
+    fn postpone_for_leader(&mut self) -> bool {
+        let (Some(wait), Some(watch)) = (&mut self.pacing.leader_wait, &self.watch) else {
+            return false;
+        };
+        // Waiting would prolong an active fault.
+        let may_wait = !self.faults.has_active() && wait.current_ms < watch.wait_limit_ms(Until::Recovery);
+        let is_unsettled = !self.faults.is_quiet() || watch.is_inferring_leader();
+        if !(may_wait && is_unsettled && self.faults.next_targets_leader()) {
+            return false;
+        }
+        wait.current_ms += POLL_MS;
+        wait.total_ms += POLL_MS;
+        self.pacing.waited_ms += POLL_MS;
+        self.pacing.differs = true;
+        true
+    }
+
+    /// Adds a gap if faults had to hit the leader, and none did.
+    pub(crate) fn report_missing_leader(&mut self) {
+        if self
+            .pacing
+            .leader_wait
+            .as_ref()
+            .is_some_and(|wait| wait.was_found == Some(false))
+        {
+            self.add_gap(
+                GapKind::NoLeader,
+                "no leader could be inferred, so faults at the leader hit their fallback nodes. That takes one node that \
+                 accepts writes while the others reject or redirect them; otherwise set `leader` under [node]",
+            );
+        }
+    }
+
     fn take_step(&mut self, at_ms: u64, out: &mut Vec<Action>) {
-        if let Some(watch) = &self.watch {
+        let leader = self.watch.as_ref().and_then(FailoverWatch::presumed_leader);
+        if let Some(wait) = &mut self.pacing.leader_wait {
+            self.faults.see_leader(leader);
+            if self.faults.next_targets_leader() {
+                wait.was_found = wait.was_found.max(Some(leader.is_some()));
+                if self
+                    .watch
+                    .as_ref()
+                    .is_some_and(|watch| !watch.is_inferring_leader())
+                {
+                    wait.current_ms = 0;
+                }
+            }
+        } else if let Some(watch) = &self.watch {
             self.faults.see_leader(watch.leader());
         }
         if let Some(external) = &self.options.external {
@@ -112,7 +184,7 @@ impl Runner {
                 .steps
                 .extend(step.map(|step| PlanStep { at_ms, ..step }));
         }
-        self.with_faults(out, |faults, out| faults.step(out));
+        self.with_faults(out, |faults, out| faults.step(leader, out));
     }
 
     fn has_happened(&self, until: Until) -> bool {

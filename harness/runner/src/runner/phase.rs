@@ -70,7 +70,7 @@ impl Runner {
         }
         let lasts_ms = match self.phase {
             Phase::Start => options.start_limit_ms,
-            Phase::Main => options.time_limit_ms,
+            Phase::Main => options.time_limit_ms.saturating_add(self.pacing.extension_ms()),
             Phase::Heal => self.heal_limit_ms(),
             // An external system fails only if its final reads stop succeeding.
             Phase::Final if options.external.is_some() => {
@@ -197,6 +197,7 @@ impl Runner {
         self.stopping |= self.recorder.proves_a_violation();
         let plan_is_over = !self.stopping && self.follow_plan(out);
         if self.stopping || plan_is_over || self.is_due() {
+            self.report_missing_leader();
             self.enter_phase(Phase::Heal, out);
         } else {
             self.start_due_operations(out);

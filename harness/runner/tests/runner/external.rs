@@ -25,6 +25,7 @@ struct System {
     /// Whether an isolated primary acknowledges writes, which a failover then loses.
     asynchronous: bool,
     reports_leader: bool,
+    awaits_leader: bool,
     /// Whether standbys pass requests on to the primary instead of rejecting them.
     forwards: bool,
     /// Whether a forwarded request is attributed to the primary.
@@ -46,6 +47,7 @@ const SYNCHRONOUS: System = System {
     timeout_ms: 10_000,
     asynchronous: false,
     reports_leader: true,
+    awaits_leader: false,
     forwards: false,
     redirects: false,
     lag_ms: None,
@@ -158,6 +160,7 @@ fn run(
         once: true,
         external: Some(External {
             reports_leader: system.reports_leader,
+            awaits_leader: system.awaits_leader,
             failover: system.failover,
             convergence_ms: CONVERGENCE_MS,
             waits: paced.waits,
@@ -505,4 +508,40 @@ fn a_replica_that_is_still_catching_up_has_not_diverged() {
         [None, Some(50_000)].map(exit_code),
         [exit::VALID, exit::INTERRUPTED]
     );
+}
+
+#[test]
+fn a_fault_at_the_leader_waits_until_one_is_inferred() {
+    let plan = r#"{"steps": [
+        {"at_ms": 0, "id": 1, "inject": {"kind": "partition", "shape": {"alone": {"leader": {"otherwise": "n1"}}}}},
+        {"at_ms": 3000, "id": 1, "heal": true}]}"#;
+    for (forwards, redirects, is_inferred) in [(false, false, true), (true, true, true), (true, false, false)]
+    {
+        let system = System {
+            timeout_ms: 1_000,
+            asynchronous: true,
+            reports_leader: false,
+            awaits_leader: true,
+            forwards,
+            redirects,
+            ..SYNCHRONOUS
+        };
+        let paced = PacedPlan {
+            plan: perjury_nemesis::Plan::parse(plan, NODES).expect("a plan"),
+            waits: Vec::new(),
+        };
+        let (summary, realized) = run(system, paced, 3_001, 1);
+        let has_gap = summary
+            .coverage
+            .gap_kinds
+            .contains(&perjury_workloads::GapKind::NoLeader);
+        let code = if is_inferred {
+            exit::VIOLATION
+        } else {
+            exit::UNKNOWN
+        };
+        assert_eq!((summary.exit_code, has_gap), (code, !is_inferred), "{system:?}");
+        let steps = realized.expect("it waited").0.plan.steps;
+        assert_eq!(steps[1].at_ms - steps[0].at_ms, 3_000);
+    }
 }

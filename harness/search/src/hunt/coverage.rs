@@ -101,6 +101,7 @@ mod tests {
             ("kill", 10..12, true),
         ];
         let faults = faults.map(|(kind, span, took_effect)| FaultRecord {
+            leader: None,
             id: 0,
             kind: kind.to_owned(),
             description: String::new(),

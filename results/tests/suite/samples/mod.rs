@@ -90,6 +90,7 @@ pub fn test(sample: &Sample) -> TestRecord {
         request_timeout_ms: 1_000,
         recovery_limit_ms: 10_000,
         stop_on_violation: false,
+        awaits_leader: false,
         seed: sample.seed,
         mutant: sample.lie.then(|| "raft/read-local-at-leader".to_owned()),
         settings: BTreeMap::new(),
@@ -353,6 +354,7 @@ fn faults(sample: &Sample) -> Vec<FaultRecord> {
                     .flat_map(move |&one| [Link { from: one, to: other }, Link { from: other, to: one }])
             });
         FaultRecord {
+            leader: None,
             id: round as u32,
             kind: "partition".to_owned(),
             description: format!(

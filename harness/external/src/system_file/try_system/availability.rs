@@ -92,7 +92,7 @@ impl<'a> Trial<'a, '_> {
     pub(super) fn try_leader(&mut self) -> Result<()> {
         if !self.system_file.reports_leader() {
             return Ok(self.report.note(
-                "the system file has no `leader`: faults cannot target the leader, and --target leader is rejected",
+                "the system file has no `leader`: faults can target the leader only if the other nodes reject or redirect writes",
             )?);
         }
         let deadline = Instant::now() + self.start_timeout();
