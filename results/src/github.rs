@@ -103,6 +103,11 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
             escape_markdown(&words::sanitize(&detail, MAX_MESSAGE_CHARS))
         )?;
     }
+    out.extend(
+        test.system_file
+            .iter()
+            .map(|file| file.machine_limits.to_markdown()),
+    );
     if let Some(verdict) = &evidence.verdict {
         writeln!(out, "| check | result | details |\n|---|---|---|")?;
         for row in crate::report::verdict_rows(evidence) {

@@ -70,6 +70,9 @@ pub struct HuntRecord {
     pub coverage: HuntCoverage,
     /// The faults that it could not use, each with the reason.
     pub unavailable: BTreeMap<String, String>,
+    /// The faults that only the machine kept it from using.
+    #[serde(skip_serializing_if = "crate::MachineLimits::is_empty")]
+    pub machine_limits: crate::MachineLimits,
     /// The kinds of failure that the previous hunt of this system found, if there was such a hunt.
     pub previous_findings: Option<Vec<String>>,
 }

@@ -31,6 +31,7 @@ mod layout;
 mod likelihood;
 mod loss;
 mod lost_writes;
+mod machine_limits;
 mod messages;
 mod names;
 mod outputs;
@@ -56,6 +57,7 @@ pub use invariant_violation::invariant_finding;
 pub use jiff::Timestamp;
 pub use layout::NODE_DATA;
 pub use likelihood::{DecisiveRecord, LikelihoodRecord, MomentRecord};
+pub use machine_limits::MachineLimits;
 pub use messages::StoredMessages;
 pub use perjury_verdict::{
     Election, INVARIANTS, LIVENESS, MutantSeen, PROTOCOL, RecoveryRecord, RunOutcome, SystemFailure,

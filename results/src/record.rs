@@ -139,6 +139,9 @@ pub struct SystemFileRecord {
     /// Whether a Rust test supplied the client or the workload, so that only that test can repeat the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub embedded: bool,
+    /// The requested faults that the plan lacks, because the machine could not inject them.
+    #[serde(default, skip_serializing_if = "crate::MachineLimits::is_empty")]
+    pub machine_limits: crate::MachineLimits,
 }
 
 impl TestRecord {

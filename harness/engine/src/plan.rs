@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use perjury_nemesis::{FaultSort, Nemesis, Plan, TargetClass};
-use perjury_results::TestRecord;
+use perjury_results::{MachineLimits, TestRecord};
 
 use crate::environment::{Environment, UnsupportedFaults};
 use crate::error::{Error, Result};
@@ -55,11 +55,16 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
         }
         None => {
             let mut options = perjury_nemesis::Options::new(nodes, record.time_limit_ms);
-            options.unsupported_parts = left_out(
-                &nemesis,
-                environment.unsupported_faults(&record, &nemesis)?,
-                external,
-            )?;
+            let unsupported = environment.unsupported_faults(&record, &nemesis)?;
+            if let Some(file) = &mut record.system_file {
+                // `disk` and `all` leave out a full disk on any machine.
+                file.machine_limits = MachineLimits::of(
+                    unsupported
+                        .iter()
+                        .filter(|(sort, _)| **sort != FaultSort::DiskFull),
+                );
+            }
+            options.unsupported_parts = left_out(&nemesis, unsupported, external)?;
             options.drift_limit_ppm = profile.drift_limit_ppm.unwrap_or(options.drift_limit_ppm);
             options.file.clone_from(&profile.file);
             options.interval_ms = spec.interval.map(|interval| interval.as_millis() as u64);

@@ -68,6 +68,13 @@ pub fn execute(
     if let Some(warning) = stop_warning(environment, planned) {
         events.note(warning);
     }
+    for warning in record
+        .system_file
+        .iter()
+        .flat_map(|file| file.machine_limits.warnings())
+    {
+        events.note(format_args!("warning: {warning}"));
+    }
     let began = Instant::now();
     let never = never_planned(planned);
     if !never.is_empty() {

@@ -81,9 +81,14 @@ impl Test {
             given.seed,
             given.command()
         ));
+        for warning in choices.machine_limits.warnings() {
+            print_line(&format!("warning: {warning}"));
+        }
         let hunt = Hunt {
             choices: &choices,
             seed_at: &|index| given.seed.wrapping_add(index),
+            // The command that repeats one run sets the variable.
+            has_opening: !matches!(cargo_test::seed(), Ok(Some(_))),
             adjust: &adjust,
             covered: Default::default(),
             baseline: Default::default(),
@@ -108,6 +113,7 @@ impl Test {
             system: given.target.name().to_owned(),
             command: given.command(),
             unavailable: choices.unavailable.clone(),
+            machine_limits: choices.machine_limits.clone(),
             kinds_version: KINDS_VERSION,
             ..HuntRecord::default()
         };

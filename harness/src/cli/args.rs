@@ -322,6 +322,8 @@ pub struct HuntArgs {
     #[arg(long, env = "PERJURY_KEEP_GOING")]
     pub keep_going: bool,
     #[command(flatten)]
+    pub shared: super::shared_args::SharedArgs<TestArgs>,
+    #[command(flatten)]
     pub part: ShardArg,
     /// Where failed runs are stored.
     #[command(flatten)]

@@ -88,6 +88,9 @@ impl Serialize for ListRow {
 
 /// Prints a list.
 pub fn list_command(args: &ListArgs) -> Outcome {
+    if args.what != ListSubject::Runs {
+        super::ignored::warn(&["store"], "only for `list runs`");
+    }
     let rows = match args.what {
         ListSubject::Systems => list_systems(),
         ListSubject::Settings => settings(),

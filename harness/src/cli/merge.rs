@@ -10,6 +10,9 @@ pub fn merge(args: &MergeArgs) -> Outcome {
     let store = std::slice::from_ref(&args.store.dir);
     let shards = ShardSet::open(if args.paths.is_empty() { store } else { &args.paths })?;
     let gaps = shards.describe_gaps();
+    if !args.paths.is_empty() && matches!(shards.kind(), ShardKind::Matrix | ShardKind::ProcessMatrix) {
+        super::ignored::warn(&["store"], "a merged matrix stores no runs");
+    }
     let code = match shards.kind() {
         ShardKind::Hunt | ShardKind::ClusterHunt if args.page.is_some() => {
             return Err(CommandError::Usage(

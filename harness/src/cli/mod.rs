@@ -23,6 +23,7 @@ mod generals;
 mod generate;
 mod help;
 mod hunt;
+mod ignored;
 mod init;
 mod interrupt;
 mod list;
@@ -44,6 +45,7 @@ mod run_file;
 mod runs;
 mod serve;
 mod shards;
+mod shared_args;
 mod shrink;
 mod spec;
 mod stdout;
@@ -97,8 +99,8 @@ fn dispatch() -> Outcome {
         return child::main(store.into());
     }
     let asks_for_short_help = std::env::args_os().any(|word| word == "-h");
-    let command = options::configure(help::arrange(Cli::command(), asks_for_short_help))?;
-    let matches = match command.try_get_matches() {
+    let mut command = options::configure(help::arrange(Cli::command(), asks_for_short_help))?;
+    let matches = match command.try_get_matches_from_mut(std::env::args_os()) {
         Ok(matches) => matches,
         // Help and version are what was asked for; everything else is wrong usage.
         Err(text) if !text.use_stderr() => {
@@ -131,7 +133,10 @@ fn dispatch() -> Outcome {
         }
     };
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| CommandError::Usage(error.to_string()))?;
-    if let Some((_, matches)) = matches.subcommand() {
+    if let Some((name, matches)) = matches.subcommand()
+        && let Some(definition) = command.find_subcommand(name)
+    {
+        ignored::record(definition, matches);
         complete(&mut cli.command, matches);
     }
     if let Some(("matrix" | "explore" | "likelihood" | "proof-of-work", _)) = matches.subcommand() {
@@ -185,7 +190,12 @@ fn complete(command: &mut Command, matches: &ArgMatches) {
             args.expected_by = options::expectation_source(matches);
             &mut args.settings
         }
-        Command::Hunt(args) => &mut args.drawn.settings,
+        Command::Hunt(args) => {
+            options::split_settings(&mut args.drawn.settings);
+            ignored::warn_for_settings(&args.drawn.settings);
+            args.drawn.settings.splice(..0, args.shared.take_settings());
+            return;
+        }
         Command::Replay(args) => &mut args.drawn.settings,
         Command::Shrink(args) => &mut args.settings,
         Command::Explore(args) => &mut args.settings,

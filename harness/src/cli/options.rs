@@ -47,6 +47,11 @@ pub fn expectation_source(matches: &ArgMatches) -> Option<String> {
 
 /// The options that `perjury test` takes from `perjury.toml` and the environment. The runs of a search start from them.
 pub fn test_defaults() -> Result<TestArgs, CommandError> {
+    test_defaults_with(std::iter::empty())
+}
+
+/// The same, overridden by these arguments.
+pub fn test_defaults_with(words: impl Iterator<Item = String>) -> Result<TestArgs, CommandError> {
     let test = TestArgs::augment_args(Command::new("test"));
     let command = accept_numeric_flags(Command::new("perjury").subcommand(test));
     let command =
@@ -58,7 +63,12 @@ pub fn test_defaults() -> Result<TestArgs, CommandError> {
     };
     // PERJURY_RUNS may be meant for the search.
     let matches = command
-        .try_get_matches_from(["perjury", "test", "--runs", "1"])
+        .try_get_matches_from(
+            ["perjury", "test", "--runs", "1"]
+                .map(str::to_owned)
+                .into_iter()
+                .chain(words),
+        )
         .map_err(invalid)?;
     let matches = matches.subcommand_matches("test").unwrap_or(&matches);
     let mut args = TestArgs::from_arg_matches(matches).map_err(invalid)?;
@@ -66,4 +76,40 @@ pub fn test_defaults() -> Result<TestArgs, CommandError> {
     args.settings = args.quorums.settings().chain(args.settings).collect();
     args.expected_by = expectation_source(matches);
     Ok(args)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::cli::args::HuntArgs;
+    use crate::cli::maelstrom_args::MaelstromArgs;
+
+    /// The options of `test` that do not apply to a hunt, besides Maelstrom's.
+    const INAPPLICABLE: &[(&str, &str)] = &[
+        ("maelstrom", "a hunt on processes needs a system file"),
+        ("env", "the system decides it"),
+        ("plan", "a hunt generates its faults"),
+        ("traitor", "the simulator chooses Byzantine nodes"),
+        ("unsafe", "it stays within what the protocol tolerates"),
+        ("verbose", "a hunt prints no verdict in full"),
+    ];
+
+    fn names<T: Args>() -> BTreeSet<String> {
+        let command = T::augment_args(Command::new("any"));
+        command
+            .get_arguments()
+            .filter_map(|option| option.get_long().map(str::to_owned))
+            .collect()
+    }
+
+    #[test]
+    fn hunt_accepts_every_option_of_test_that_applies() {
+        assert_eq!(
+            &(&names::<TestArgs>() - &names::<HuntArgs>()) - &names::<MaelstromArgs>(),
+            INAPPLICABLE.iter().map(|(name, _)| (*name).to_owned()).collect(),
+            "list a new option in shared_args.rs, or here"
+        );
+    }
 }

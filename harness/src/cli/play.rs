@@ -23,6 +23,7 @@ pub struct PlayArgs {
 pub fn play_command(args: &PlayArgs) -> Outcome {
     let mut out = super::stdout::lock();
     let Some(name) = &args.schedule else {
+        super::ignored::warn(&["mutant"], "no schedule was named");
         for (name, text) in SCHEDULES {
             let schedule = parse(name, text)?;
             let convicts = match schedule.convicts.join(", ") {

@@ -139,24 +139,3 @@ pub fn record_of(args: &TestArgs, case: &ReplayCase) -> Result<TestRecord, Comma
         line,
     ))
 }
-
-/// The options that differ from their defaults, of those that a whole run given to `--plan` sets itself.
-pub fn overruled_options(args: &TestArgs) -> Vec<&'static str> {
-    let default = TestSpec::new(Target::Bundled(Bundled::default()), 0);
-    [
-        ("--system", args.system != super::args::DEFAULT_SYSTEM),
-        ("--workload", args.workload.is_some()),
-        ("--nemesis", args.nemesis.join(",") != default.nemesis),
-        ("--traitor", !args.traitors.is_empty()),
-        ("--nodes", args.nodes.is_some()),
-        ("--concurrency", args.concurrency != default.concurrency),
-        ("--rate", args.rate != default.rate),
-        ("--time-limit", args.time_limit.is_some()),
-        ("--seed", args.seed.is_some()),
-        ("--mutant", args.mutant.is_some()),
-        ("--set", !args.settings.is_empty()),
-    ]
-    .into_iter()
-    .filter_map(|(option, differs)| differs.then_some(option))
-    .collect()
-}

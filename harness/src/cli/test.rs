@@ -8,12 +8,13 @@ use perjury_runner::exit;
 use super::args::{ALL_SYSTEMS, TestArgs};
 use super::listener::{Detail, run_options};
 use super::runs::{OutputArgs, print_verdict};
-use super::{CommandError, Outcome, environments, generals, maelstrom, spec};
+use super::{CommandError, Outcome, environments, generals, ignored, maelstrom, spec};
 
 /// Runs a test as often as it was asked for, of one system or of each.
 pub fn test_command(args: &TestArgs) -> Outcome {
     let mut args = args.clone();
     maelstrom::translate_options(&mut args)?;
+    ignored::warn_for_settings(&args.settings);
     args.settings = args.quorums.settings().chain(args.settings).collect();
     reject_load_options(&args)?;
     if let Some(protocol) = generals::find_protocol(&args.system) {
@@ -92,18 +93,27 @@ fn test_one(args: &TestArgs) -> Outcome {
         let stored = match spec::read_planned_case(args)? {
             Some(case) => {
                 let record = spec::record_of(args, &case)?;
-                let overruled = spec::overruled_options(args);
-                if run == 0 && !overruled.is_empty() {
-                    say!(
-                        "ignored, since the file given to --plan sets them: {}",
-                        overruled.join(", ")
-                    );
-                }
+                ignored::warn_except(
+                    &[
+                        "plan",
+                        "env",
+                        "name",
+                        "runs",
+                        "check-limit",
+                        "store",
+                        "json",
+                        "verbose",
+                    ],
+                    "the file given to --plan describes the whole run",
+                );
                 perjury_engine::execute(&mut BundledSystem::repeating(case), &record, &options)?
             }
             None => {
                 let spec = spec::of_args(args, first.wrapping_add(u64::from(run)))?;
-                perjury_engine::run(&mut *environments::of_target(&spec.target), &spec, &options)?
+                let mut environment = environments::of_target(&spec.target);
+                let record = perjury_engine::plan(&*environment, &spec)?;
+                ignored::warn_for_test(&spec, &record);
+                perjury_engine::execute(&mut *environment, &record, &options)?
             }
         };
         let code = conclude(&stored, args.output)?;

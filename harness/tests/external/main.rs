@@ -10,6 +10,7 @@ mod own_checks;
 mod own_faults;
 mod power;
 mod recovery;
+mod restarts;
 mod routing;
 mod search;
 mod store;
@@ -63,6 +64,7 @@ fn main() -> ExitCode {
     trials.extend(try_system::trials());
     trials.extend(files::trials());
     trials.extend(recovery::trials());
+    trials.extend(restarts::trials());
     trials.extend(routing::trials());
     trials.extend(verdicts::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {

@@ -17,6 +17,11 @@ pub fn trials() -> Vec<Trial> {
             "search: a hunt keeps one run of a kind, which shrinks",
             found_and_shrunk,
         ),
+        Trial::test(
+            "search: every run of a hunt has the options of `test`",
+            shared_options,
+        ),
+        Trial::test("search: faults that cannot be injected are named", machine_limits),
         Trial::test("search: shards of a correct system pass and keep nothing", shards),
         Trial::test("search: shards of different tests do not merge", unlike_shards),
         Trial::test("search: a hunt without a verdict is not a pass", undecided),
@@ -122,6 +127,67 @@ fn found_and_shrunk() -> Result<(), Failed> {
     Ok(())
 }
 
+fn shared_options() -> Result<(), Failed> {
+    let folder = prepare("loses-writes")?;
+    let folder = folder.path();
+    let options = [
+        "--rate 77",
+        "--concurrency 4",
+        "--keys 2",
+        "--interval 1s500ms",
+        "--target one",
+        "--request-timeout 2s",
+        "--cold-keys 3",
+        "--restart-crashed",
+    ];
+    let found = hunt(
+        folder,
+        &format!("-n pause --runs 1 --reads 10% {}", options.join(" ")),
+    )?;
+    expect(found.clone(), 1, &options)?;
+    expect(
+        found,
+        1,
+        &["ignoring --reads", "0 of 1 done, 0 failed | register under pause"],
+    )?;
+    let stored = perjury_search::hunt::earlier_hunts(&folder.join("results/runs"), "mykv.toml")
+        .next()
+        .ok_or("no hunt")?;
+    assert!(stored.command.contains("--rate=77"), "{}", stored.command);
+    expect(
+        hunt(folder, "-n pause --isolation serializable")?,
+        254,
+        &["isolation"],
+    )
+}
+
+fn machine_limits() -> Result<(), Failed> {
+    let folder = prepare("none")?;
+    let system = "--system ./mykv.toml --network proxies --seed 1";
+    for line in [
+        format!("hunt {system} --for 1s --shard 1/1"),
+        "merge".to_owned(),
+        format!("test {system} -n packets -t 1s"),
+    ] {
+        let summary = tempfile::NamedTempFile::new()?;
+        let output = Command::new(env!("CARGO_BIN_EXE_perjury"))
+            .args(line.split(' '))
+            .env("GITHUB_STEP_SUMMARY", summary.path())
+            .current_dir(&folder)
+            .output()?;
+        for text in [
+            String::from_utf8(output.stderr)?,
+            std::fs::read_to_string(summary.path())?,
+        ] {
+            assert!(
+                text.contains("cannot inject packets-loss") && !text.contains("clock-drift"),
+                "{line}: {text}"
+            );
+        }
+    }
+    Ok(())
+}
+
 fn shards() -> Result<(), Failed> {
     let folder = prepare("none")?;
     let folder = folder.path();
@@ -151,6 +217,7 @@ fn unlike_shards() -> Result<(), Failed> {
         (&file, "sync=always,api_token=hunter-2 --jobs 1", 2),
         (&file, "sync=never,api_token=hunter-1", 254),
         (&file, "sync=always,api_token=hunter-1 --nodes 1", 254),
+        (&file, "sync=always,api_token=hunter-1 --rate 200", 254),
         (&changed, "sync=always,api_token=hunter-1", 254),
     ] {
         let folder = tempfile::tempdir()?;

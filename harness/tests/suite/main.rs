@@ -1,5 +1,6 @@
 //! Tests of the command line and of bundled nodes as processes. They are one program, so that it is linked once.
 
+mod action;
 mod causality;
 mod check;
 mod cli;

@@ -12,6 +12,7 @@ pub(crate) mod enums;
 pub mod failpoint;
 pub mod file_options;
 pub(crate) mod generator;
+pub mod graceful_restart;
 pub mod lost_entries;
 pub mod lost_response;
 pub(crate) mod membership;
@@ -287,4 +288,5 @@ external_faults! {
     custom::Defined(custom::FaultName),
     failpoint::Failpoint(failpoint::Effect),
     lost_entries::LoseEntries(()),
+    graceful_restart::GracefulRestart(()),
 }

@@ -135,6 +135,8 @@ struct ProbeCache {
     /// Whether the nodes are on other hosts.
     remote: bool,
     net: Option<Box<dyn Net>>,
+    /// Why `net` is not the best kind.
+    fallback: Option<String>,
     clocks: Option<Result<(), String>>,
     holds: Option<Result<(), String>>,
     disks: Option<Result<(), String>>,
@@ -166,14 +168,22 @@ impl ProbeCache {
         if self.net.is_none() {
             let started = match network {
                 Some(kind) => net::start(kind, 1, 0),
-                None => net::best_available(1, 0).map(|(net, _)| net),
+                None => net::best_available(1, 0).map(|(net, reason)| {
+                    self.fallback = reason;
+                    net
+                }),
             };
             match started {
                 Ok(net) => self.net = Some(net),
                 Err(why) => return Some(why.to_string()),
             }
         }
-        self.net.as_ref()?.unsupported_reason(how)
+        let reason = self.net.as_ref()?.unsupported_reason(how)?;
+        Some(match (&self.fallback, network) {
+            (Some(fallback), _) => format!("{reason}\n{fallback}"),
+            (None, Some(kind)) => format!("{reason}\nthis test's network is `{}`", kind.name()),
+            (None, None) => reason,
+        })
     }
 
     /// Why a sort of faults cannot be had; none if it can.

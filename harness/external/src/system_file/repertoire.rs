@@ -1,6 +1,6 @@
 //! The workloads and faults that a test or a hunt can choose from for an external system on this machine.
 
-use perjury_engine::{Error, Events, Expectation, Result};
+use perjury_engine::{Error, Events, Expectation, Result, UnsupportedFaults};
 use perjury_nemesis::{FaultSort, NamedNemesis, Nemesis};
 use perjury_results::TestRecord;
 
@@ -134,16 +134,11 @@ pub fn workloads(
 }
 
 /// The nemeses that were named, each with the reason if none of its faults can be injected.
-///
-/// # Errors
-/// If the hosts cannot be reached.
 pub fn nemeses(
-    system_file: &SystemFile,
+    unsupported: &UnsupportedFaults,
     test: &TestRecord,
     nemesis: &Nemesis,
-) -> Result<Vec<(NamedNemesis, Option<String>)>> {
-    let unsupported =
-        feasible::unsupported_faults(nemesis, feasible::chosen_network(test), system_file, test.nodes)?;
+) -> Vec<(NamedNemesis, Option<String>)> {
     let obstacle = |part: &FaultSort| match unsupported.get(part) {
         Some(reason) => reason.lines().next().map(str::to_owned),
         None => (test.nodes < part.least_nodes() && *part != FaultSort::Membership)
@@ -153,5 +148,5 @@ pub fn nemeses(
         let reasons: Option<Vec<String>> = entry.parts.iter().map(obstacle).collect();
         (*entry, reasons.and_then(|reasons| reasons.into_iter().next()))
     };
-    Ok(nemesis.entries().iter().map(with_reason).collect())
+    nemesis.entries().iter().map(with_reason).collect()
 }

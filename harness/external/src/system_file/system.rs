@@ -15,7 +15,7 @@ use perjury_engine::{
 };
 use perjury_inject::net::NetworkKind;
 use perjury_inject::remote::LEASE;
-use perjury_nemesis::faults::{lost_response, upgrade};
+use perjury_nemesis::faults::{graceful_restart, lost_response, upgrade};
 use perjury_nemesis::paced::Until;
 use perjury_nemesis::{Nemesis, kinds, list_nodes};
 use perjury_results::{SystemFileRecord, TestRecord, failpoints};
@@ -144,6 +144,7 @@ impl Environment for ExternalSystem {
                 None => system_file.properties.clone(),
             },
             version: None,
+            machine_limits: Default::default(),
             network: network.map(str::to_owned),
             embedded: self.client.is_some() || self.workload.is_some(),
         });
@@ -297,7 +298,7 @@ fn start_timeout_ms(system_file: &SystemFile) -> u64 {
 }
 
 /// How long the last faults may take to heal. It outlasts a restart, so that a node that never listens again fails to recover.
-fn healing_ms(system_file: &SystemFile) -> u64 {
+fn healing_ms(record: &TestRecord, system_file: &SystemFile) -> u64 {
     let faults = system_file
         .faults
         .iter()
@@ -307,7 +308,9 @@ fn healing_ms(system_file: &SystemFile) -> u64 {
         .groups
         .iter()
         .filter(|group| !group.corrupt.is_empty() || !group.releases.is_empty());
+    let shuts_down = record.plan.kinds().contains(graceful_restart::KIND);
     let longest = faults
+        .chain(shuts_down.then_some(graceful_restart::SHUTDOWN_LIMIT))
         .chain(membership)
         .chain(restarts.map(|_| DEFAULT_SCRIPT_TIMEOUT))
         .max();
@@ -371,7 +374,7 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
             level.order() == Order::Session
         }),
         convergence_ms: timing::convergence(record).unwrap_or_default().as_millis() as u64,
-        healing_ms: healing_ms(system_file),
+        healing_ms: healing_ms(record, system_file),
         waits: record.waits.clone(),
         spare_targets: record.spare_targets.clone(),
         has_ready_check: system_file.groups.iter().any(|group| group.ready.is_some()),

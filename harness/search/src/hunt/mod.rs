@@ -9,6 +9,7 @@ mod line;
 mod load;
 mod page;
 mod repeat;
+mod schedule;
 mod selection;
 mod tally;
 #[cfg(test)]
@@ -20,7 +21,7 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use perjury_engine::{Error, Result, TestSpec};
+use perjury_engine::{Environment, Error, Result, TestSpec};
 use perjury_external::system_file::credentials;
 use perjury_results::hunt::{HuntCoverage, describe_finding};
 use perjury_results::{Evidence, RunOutcome, plural};
@@ -61,6 +62,16 @@ pub enum Event<'a> {
     Finished(&'a RunLine),
     /// It was counted.
     Progress(&'a Tally),
+    /// The tests in progress, oldest first. It is sent when they change, and every second.
+    Running(&'a [RunningTest], &'a Tally),
+}
+
+/// A test in progress.
+pub struct RunningTest {
+    /// Its options, with any credentials.
+    pub spec: TestSpec,
+    /// When it was launched.
+    pub began: Instant,
 }
 
 /// The options of a hunt.
@@ -69,6 +80,8 @@ pub struct Hunt<'a> {
     pub choices: &'a Choices,
     /// The seeds that it selects from, by index.
     pub seed_at: &'a dyn Fn(u64) -> u64,
+    /// Whether it begins with partitions and kills, and not with the test of its first seed.
+    pub has_opening: bool,
     /// Overrides options of a selected test.
     pub adjust: &'a dyn Fn(&mut TestSpec),
     /// What earlier hunts have covered.
@@ -163,6 +176,15 @@ impl Hunt<'_> {
         tally
     }
 
+    /// Plans one test, so that an invalid option is one usage error and not a harness error in every run.
+    ///
+    /// # Errors
+    /// If that test is invalid.
+    pub fn validate(&self, environment: &dyn Environment) -> Result<()> {
+        let (_, spec) = self.choices.test_for((self.seed_at)(0));
+        perjury_engine::plan(environment, &self.complete(spec, &self.covered)).map(drop)
+    }
+
     /// Runs the tests, until there are no more or the time is up.
     ///
     /// # Errors
@@ -173,6 +195,9 @@ impl Hunt<'_> {
             self.initial_jobs(),
             self.store,
         );
+        if self.has_opening {
+            selection.plan_opening(&self.covered);
+        }
         let (began, mut tally, mut error) = (Instant::now(), self.initial_tally(), None);
         let (baseline, table) = (&self.baseline, &self.choices.system_file.hunt);
         let is_known = &|failure: &NamedFailure| baseline.contains(failure) || table.is_known(failure);
@@ -184,14 +209,14 @@ impl Hunt<'_> {
         };
         std::thread::scope(|scope| {
             let (sender, finished) = mpsc::channel();
-            let (mut started, mut running, mut calm_runs) = (0, 0, 0);
+            let (mut started, mut running, mut calm_runs) = (0, Vec::new(), 0);
             // The least that a run took besides its main phase. One that fails may wait for minutes.
             let mut overhead: Option<Duration> = None;
             // The first stays here while it runs, which keeps other runs from starting.
             let mut repeats: VecDeque<TestSpec> = VecDeque::new();
             loop {
-                while running < jobs && !launcher.is_interrupted() && started < self.runs {
-                    if running > 0 && !repeats.is_empty() {
+                while running.len() < usize::from(jobs) && !launcher.is_interrupted() && started < self.runs {
+                    if !running.is_empty() && !repeats.is_empty() {
                         break;
                     }
                     let left = time_left(overhead);
@@ -212,7 +237,10 @@ impl Hunt<'_> {
                         break;
                     };
                     started += 1;
-                    running += 1;
+                    running.push(RunningTest {
+                        spec: spec.clone(),
+                        began: Instant::now(),
+                    });
                     let sender = sender.clone();
                     scope.spawn(move || {
                         let began = Instant::now();
@@ -227,10 +255,16 @@ impl Hunt<'_> {
                         }));
                     });
                 }
-                let Some(Ok(mut run)) = (running > 0).then(|| finished.recv()) else {
+                if running.is_empty() {
                     break;
+                }
+                let mut run = loop {
+                    listener(Event::Running(&running, &tally));
+                    if let Ok(run) = finished.recv_timeout(Duration::from_secs(1)) {
+                        break run;
+                    }
                 };
-                running -= 1;
+                running.retain(|other| other.spec.seed != run.spec.seed);
                 if run.is_repeat {
                     repeats.pop_front();
                 }

@@ -6,12 +6,20 @@ use std::collections::BTreeMap;
 
 use perjury_engine::TestSpec;
 use perjury_nemesis::faults::failpoint::{Effect, is_file_point};
+use perjury_nemesis::faults::graceful_restart;
 use perjury_nemesis::{ExternalSort, FaultSort, NamedNemesis};
 use perjury_results::hunt::HuntCoverage;
 
-use super::choices::{Choices, MAIN_FAULTS, Schedule, effect_of};
+use super::choices::{Choices, MAIN_FAULTS, effect_of};
+use super::schedule::Schedule;
 
 const CANDIDATES: u64 = 512;
+
+/// The faults of the first runs. They find most bugs of a system that has not been tested before.
+const OPENING: [&str; 3] = ["partition", "kill", graceful_restart::KIND];
+
+/// Graceful restarts take runs away from kills, so they get about one in this many at most.
+const RUNS_PER_GRACEFUL: u64 = 12;
 
 /// How much more a choice is worth while it is not covered.
 const UNCOVERED: f64 = 4.0;
@@ -76,10 +84,24 @@ fn is_operation(fault: &NamedNemesis) -> bool {
     )
 }
 
+/// Lowest for a test that has this fault and none outside [`OPENING`]. Partitions should last until a failover.
+fn rank_in_opening(fault: &str, schedule: Schedule, test: &TestSpec) -> [bool; 3] {
+    let names = || test.nemesis.split(',');
+    let is_basic = matches!(schedule, Schedule::Plain | Schedule::Restarts)
+        && names().all(|name| OPENING.contains(&name));
+    [
+        !names().any(|name| name == fault),
+        !is_basic,
+        fault == "partition" && test.interval.is_some(),
+    ]
+}
+
 pub(super) struct Selection<'a> {
     choices: &'a Choices,
     seed_at: &'a dyn Fn(u64) -> u64,
     next: u64,
+    /// The faults of [`OPENING`] that have not had their run yet.
+    opening: Vec<&'static str>,
     runs: BTreeMap<Schedule, u64>,
     attempts: BTreeMap<Choice, u64>,
     runs_with_holds: u64,
@@ -91,15 +113,32 @@ impl<'a> Selection<'a> {
             choices,
             seed_at,
             next: 0,
+            opening: Vec::new(),
             runs: BTreeMap::new(),
             attempts: BTreeMap::new(),
             runs_with_holds: 0,
         }
     }
 
-    /// The first test is that of the first seed.
+    /// Begins with the faults of [`OPENING`] that no earlier hunt has covered, unless the user chose the faults.
+    pub fn plan_opening(&mut self, covered: &HuntCoverage) {
+        let choices = self.choices;
+        let is_due = |name: &&'static str| {
+            choices.is_free
+                && choices.all_faults().any(|fault| fault.name == *name)
+                && !Choice::Fault(name).is_covered(covered)
+        };
+        self.opening = OPENING.into_iter().filter(is_due).collect();
+    }
+
+    /// Without an opening, the first test is that of the first seed.
     pub fn select(&mut self, coverage: &HuntCoverage) -> TestSpec {
-        let count = if self.next == 0 { 1 } else { CANDIDATES };
+        let opening = (!self.opening.is_empty()).then(|| self.opening.remove(0));
+        let count = if self.next == 0 && opening.is_none() {
+            1
+        } else {
+            CANDIDATES
+        };
         let candidates =
             (self.next..self.next + count).map(|index| (index, self.choices.test_for((self.seed_at)(index))));
         // One run shows that a node, such as an interpreter, has no function that can be held.
@@ -112,7 +151,8 @@ impl<'a> Selection<'a> {
             let (is_futile, value) = self.rate(*schedule, test, coverage);
             // Positive numbers sort as their bits do.
             (
-                is_futile || holds_are_futile && self.has_holds(test),
+                opening.map(|fault| rank_in_opening(fault, *schedule, test)),
+                is_futile || holds_are_futile && self.has_holds(test) || self.is_graceful_too_soon(test),
                 due,
                 std::cmp::Reverse(value.to_bits()),
             )
@@ -120,7 +160,8 @@ impl<'a> Selection<'a> {
         let (index, (schedule, test)) = best.expect("there is a candidate");
         self.next = index + 1;
         self.runs_with_holds += u64::from(self.has_holds(&test));
-        *self.runs.entry(schedule).or_default() += 1;
+        // The opening does not postpone later runs of its schedules.
+        *self.runs.entry(schedule).or_default() += u64::from(opening.is_none());
         for (choice, _) in self.choices_of(schedule, &test) {
             *self.attempts.entry(choice).or_default() += 1;
         }
@@ -134,6 +175,14 @@ impl<'a> Selection<'a> {
             .into_iter()
             .map(|fault| Choice::Fault(fault.name));
         faults.any(|fault| !self.attempts.contains_key(&fault) && !fault.is_covered(coverage))
+    }
+
+    fn is_graceful_too_soon(&self, test: &TestSpec) -> bool {
+        self.choices.instead_of_kill.is_some_and(|fault| {
+            let attempts = self.attempts.get(&Choice::Fault(fault.name)).unwrap_or(&0);
+            self.choices.faults_of(test).contains(&fault)
+                && self.runs.values().sum::<u64>() < attempts * RUNS_PER_GRACEFUL
+        })
     }
 
     fn has_holds(&self, test: &TestSpec) -> bool {
@@ -239,6 +288,28 @@ mod tests {
             test
         };
         (0..runs).map(run).collect()
+    }
+
+    #[test]
+    fn a_hunt_opens_with_partitions_kills_and_graceful_restarts() {
+        let choices = choices();
+        for first in (0..20).map(|hunt| hunt * 10_000) {
+            let (seed_at, mut coverage) = (|index| first + index, choices.scope());
+            let mut selection = Selection::new(&choices, &seed_at);
+            selection.plan_opening(&coverage);
+            for fault in OPENING {
+                let test = selection.select(&coverage);
+                let names = Vec::from_iter(test.nemesis.split(','));
+                assert!(
+                    names.contains(&fault) && names.iter().all(|name| OPENING.contains(name)),
+                    "{test:?}"
+                );
+                assert_eq!(test, choices.test_for(test.seed).1);
+            }
+            coverage.faults.insert("partition".to_owned(), 1);
+            selection.plan_opening(&coverage);
+            assert_eq!(selection.opening, OPENING[1..]);
+        }
     }
 
     #[test]

@@ -114,6 +114,7 @@ fn hunt(known: &[&str], jobs: u16, verdicts: &[Value]) -> (HuntRecord, String, V
     let hunt = Hunt {
         choices: &choices,
         seed_at: &|index| index,
+        has_opening: false,
         adjust: &|spec| spec.load.value_size = Some(1 << 20),
         covered: HuntCoverage::default(),
         baseline: Baseline::default(),

@@ -10,11 +10,11 @@ use perjury_results::plural;
 use perjury_runner::exit;
 use perjury_search::hunt::Totals;
 
-use super::{AGREEMENTS, Protocol, run_once};
+use super::{AGREEMENTS, ONLY_ROUNDS, OPTIONS, Protocol, run_once};
 use crate::cli::args::{HuntArgs, MatrixArgs};
 use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::table::{self, write_page};
-use crate::cli::{CommandError, Outcome, repeat};
+use crate::cli::{CommandError, Outcome, ignored, repeat};
 use perjury_engine::{Bundled, Target, TestSpec};
 
 /// Agreements of a hunt, where no limit is given.
@@ -22,6 +22,8 @@ const DEFAULT_AGREEMENTS: u64 = 100_000;
 
 /// Tries many agreements. What breaks a promise is kept as a run.
 pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
+    ignored::warn(&["jobs", "keep-going"], "all agreements are one run");
+    ignored::warn_except(OPTIONS, ONLY_ROUNDS);
     let drawn = &args.drawn;
     let nemesis = match drawn.nemesis.join(",").as_str() {
         // What is drawn where machines fail.
@@ -31,7 +33,9 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
     let otherwise = args.limit.map_or(DEFAULT_AGREEMENTS, |_| 1_000_000_000);
     let agreements = args.runs.unwrap_or(otherwise);
     let mut settings = drawn.settings.clone();
-    if !settings.iter().any(|(name, _)| name == "agreements") {
+    if settings.iter().any(|(name, _)| name == "agreements") {
+        ignored::warn(&["runs"], "--set agreements takes precedence");
+    } else {
         settings.push(("agreements".to_owned(), agreements.to_string()));
     }
     let target = Bundled {
@@ -83,6 +87,23 @@ const HEADS: [&str; 7] = [
 
 /// Tries the correct protocol and each of its planted bugs, and prints a table.
 pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome {
+    ignored::warn(
+        &["jobs", "store"],
+        "this matrix uses one thread and stores no runs",
+    );
+    ignored::warn_except(
+        &[
+            "system",
+            "only",
+            "core",
+            "campaigns",
+            "runs",
+            "seed",
+            "page",
+            "json",
+        ],
+        ONLY_ROUNDS,
+    );
     let wanted = |mutant: &&Mutant| {
         let name = mutant.info.name;
         mutant.messages == protocol.messages

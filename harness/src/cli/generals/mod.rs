@@ -26,7 +26,7 @@ use super::args::TestArgs;
 use super::interrupt::InterruptGuard;
 use super::runs::{OutputArgs, print_verdict};
 use super::store::StoreArg;
-use super::{CommandError, Outcome, repeat, spec};
+use super::{CommandError, Outcome, ignored, repeat, spec};
 
 /// A protocol for generals.
 #[derive(Debug)]
@@ -86,6 +86,14 @@ pub const SETTINGS: [Setting; 4] = [
 
 const AGREEMENTS: u64 = 2_000;
 
+/// The options of `test` and `hunt` that apply to generals, or are rejected.
+const OPTIONS: &[&str] = &[
+    "system", "nemesis", "nodes", "mutant", "set", "traitor", "unsafe", "seed", "runs", "for", "name",
+    "store", "json", "verbose",
+];
+
+const ONLY_ROUNDS: &str = "the generals only exchange messages in rounds, without clients, processes or time";
+
 /// The protocol of this name.
 pub fn find_protocol(name: &str) -> Option<&'static Protocol> {
     PROTOCOLS.iter().find(|protocol| protocol.name == name)
@@ -101,17 +109,7 @@ struct GeneralsTest<'a> {
 
 /// Runs the test that these options ask for.
 pub fn test_command(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
-    let of_clients = ["--workload", "--concurrency", "--rate", "--time-limit"];
-    let ignored: Vec<&str> = spec::overruled_options(args)
-        .into_iter()
-        .filter(|option| of_clients.contains(option))
-        .collect();
-    if !ignored.is_empty() {
-        say!(
-            "ignored, because the generals have no clients: {}",
-            ignored.join(", ")
-        );
-    }
+    ignored::warn_except(OPTIONS, ONLY_ROUNDS);
     let first = args.seed.unwrap_or_else(repeat::draw_seed);
     for run in 0..args.runs {
         let seed = first.wrapping_add(u64::from(run));
@@ -186,6 +184,9 @@ fn campaign(
             )));
         }
     };
+    if traitors == 0 && (given.is_some() || settings.contains_key("strategy")) {
+        say!("warning: ignoring --set traitors and --set strategy: they need --nemesis {TRAITORS}");
+    }
     let strategies = match settings.remove("strategy") {
         Some(name) => vec![parse_strategy(name, protocol)?],
         None => Vec::new(),

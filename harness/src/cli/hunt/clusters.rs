@@ -1,6 +1,6 @@
 //! `perjury hunt` for an external system: its options, shards and output.
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -9,23 +9,29 @@ use perjury_engine::{Bundled, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::{credentials, systems};
 use perjury_results::hunt::{HuntCoverage, HuntRecord, KINDS_VERSION};
-use perjury_results::{LATEST, plural};
+use perjury_results::{LATEST, MachineLimits, plural};
 use perjury_runner::exit;
 use perjury_search::Launcher;
 use perjury_search::hunt::{Baseline, Choices, Event, Hunt, Page, Tally, earlier_hunts};
 use perjury_simulator::Shard;
 
-use super::{end_progress, exit_code, print_progress};
+use super::{exit_code, progress};
 use crate::cli::args::{HuntArgs, TestArgs};
 use crate::cli::child::Children;
 use crate::cli::interrupt::InterruptGuard;
 use crate::cli::listener::{self, Detail};
 use crate::cli::shards::{self, MergeArgs, ShardKind, ShardSet, ShardWriter};
 use crate::cli::store::StoreArg;
-use crate::cli::{CommandError, Outcome, ci, environments, options, repeat, spec, stdout};
+use crate::cli::{CommandError, Outcome, ci, environments, ignored, options, repeat, spec, stdout};
 
 /// How long a hunt takes if no limit is given.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(15 * 60);
+
+/// How often a log gets a line of progress, besides the result of each run.
+const LOG_EVERY: Duration = Duration::from_secs(60);
+
+/// The options that a run's seed chooses, unless the hunt is given them.
+const CHOSEN_BY_SEED: [&str; 6] = ["rate", "concurrency", "keys", "interval", "target", "overlap"];
 
 /// Runs a hunt, or a shard of it, and prints what it found.
 pub fn hunt(args: &HuntArgs) -> Outcome {
@@ -41,7 +47,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         )));
     }
     let first_seed = args.part.choose_seed(args.seed)?;
-    let defaults = options::test_defaults()?;
+    let defaults = options::test_defaults_with(args.shared.words())?;
     let (mut base, system_file) = base_spec(args, &defaults)?;
     if !args.failpoints.is_empty() {
         base.failpoints.clone_from(&args.failpoints);
@@ -66,7 +72,9 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     let hunt = Hunt {
         choices: &choices,
         seed_at: &|index| first_seed.wrapping_add(shard.global_index(index)),
-        adjust: &|_| {},
+        // The other shards would only repeat it.
+        has_opening: shard.number() == 1,
+        adjust: &|test| fix_options(test, args, &base),
         covered,
         baseline,
         runs: args.runs.map_or(u64::MAX, |runs| shard.share_of(runs)),
@@ -74,6 +82,9 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         limit,
         jobs: args.jobs,
     };
+    if args.shared.names().next().is_some() {
+        hunt.validate(&*environment)?;
+    }
     let limits = args
         .runs
         .map(|runs| plural(runs, "run"))
@@ -85,21 +96,34 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         plural(hunt.initial_jobs().into(), "cluster"),
         choices.describe()
     );
+    warn_of(&choices.machine_limits);
+    ignored::warn_for_workloads(&choices.workloads);
+    if base.nemesis == "none" {
+        ignored::warn_without_faults();
+    }
+    if !choices.has_failpoints() {
+        ignored::warn(&["failpoints"], "the hunt has no faults at failpoints");
+    }
     let settings: Vec<&String> = args.drawn.settings.iter().map(|(name, _)| name).collect();
     let redacted = credentials::redact_spec(&base, &system_file);
     let header = HuntRecord {
         system: args.drawn.system.clone(),
         command: command(args, &redacted, first_seed),
         unavailable: choices.unavailable.clone(),
+        machine_limits: choices.machine_limits.clone(),
         kinds_version: KINDS_VERSION,
         ..HuntRecord::default()
     };
-    let options = serde_json::json!({
+    let mut options = serde_json::json!({
         "system": args.drawn.system, "seed": first_seed, "runs": args.runs, "choices": choices.describe(), "settings": settings,
         "test": shards::describe_test(&redacted), "baseline": hunt.baseline.kinds(),
         shards::PAGE: hunt.initial_tally().to_record(header.clone(), &|_, _| None),
         "system_file": credentials::redact_file(&system_file),
     });
+    let fixed = Vec::from_iter(CHOSEN_BY_SEED.into_iter().filter(|name| args.shared.has(name)));
+    if !fixed.is_empty() {
+        options["fixed"] = fixed.into();
+    }
     let create = |shard| ShardWriter::create(&args.store, ShardKind::ClusterHunt, shard, options);
     let mut writer = args.part.shard.map(create).transpose()?;
 
@@ -107,6 +131,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     let _armed = InterruptGuard::new({
         let children = children.clone();
         move || {
+            progress::clear();
             say!("interrupted: checking the runs in progress; press Ctrl-C again to quit at once");
             children.interrupt();
         }
@@ -117,9 +142,10 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         .is_none()
         .then(|| Page::new(&args.store.dir, header, &shrink));
     let began = Instant::now();
+    let mut progress = progress::Progress::new(LOG_EVERY);
     let tally = hunt.run(&children, &mut |event| match event {
         Event::Note(line) => {
-            end_progress();
+            progress::clear();
             say!("{line}");
         }
         Event::Found(evidence) => ci::publish_run(evidence),
@@ -127,12 +153,15 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         Event::Progress(tally) => {
             // The last write reports an error that lasts.
             let _ = page.as_mut().map(|page| page.write(tally, began.elapsed(), true));
-            if std::io::stderr().is_terminal() || tally.runs().is_multiple_of(10) {
-                print_progress(&tally.summary(began.elapsed()));
-            }
         }
+        Event::Running(runs, tally) => progress.show(|| {
+            let left = limit.map(|limit| limit.saturating_sub(began.elapsed()));
+            let mut line = progress::describe(&tally.totals(), hunt.runs, left);
+            line.extend(runs.iter().map(progress::describe_run));
+            line
+        }),
     });
-    end_progress();
+    progress::clear();
     let tally = tally?;
     let path = page.and_then(|page| write_page(page, &tally, began.elapsed(), false));
     shards::finish(writer, &|| {
@@ -140,7 +169,14 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
             say!("shard {shard} has nothing to do: there are more shards than runs");
             return Ok(exit::VALID);
         }
-        report(&tally, began.elapsed(), path.as_deref(), &args.store, args.json)
+        report(
+            &tally,
+            &choices.machine_limits,
+            began.elapsed(),
+            path.as_deref(),
+            &args.store,
+            args.json,
+        )
     })
 }
 
@@ -159,9 +195,30 @@ fn base_spec(args: &HuntArgs, defaults: &TestArgs) -> Result<(TestSpec, SystemFi
     base.nemesis = args.drawn.nemesis.join(",");
     base.time_limit = args.time_limit;
     base.keep_data_mb = args.keep_data.or(base.keep_data_mb);
-    base.name = Some("hunt".to_owned());
+    if !args.shared.has("name") {
+        base.name = Some("hunt".to_owned());
+    }
     let system_file = systems::open(&args.drawn.system, &base.settings.iter().cloned().collect(), true)?;
     Ok((base, system_file))
+}
+
+/// Restores those of [`CHOSEN_BY_SEED`] that the hunt was given.
+fn fix_options(test: &mut TestSpec, args: &HuntArgs, base: &TestSpec) {
+    for name in args.shared.names() {
+        match name {
+            "rate" => test.rate = base.rate,
+            "concurrency" => test.concurrency = base.concurrency,
+            "keys" => test.keys = base.keys,
+            "interval" => test.interval = base.interval,
+            "target" => (test.fault_target, test.fault_role) = (base.fault_target, base.fault_role.clone()),
+            "overlap" => (test.overlap, test.interval) = (true, base.interval),
+            _ => {}
+        }
+    }
+}
+
+fn warn_of(limits: &MachineLimits) {
+    limits.warnings().for_each(|warning| say!("warning: {warning}"));
 }
 
 fn read_hunt(path: &Path) -> Result<HuntRecord, CommandError> {
@@ -225,7 +282,7 @@ fn command(args: &HuntArgs, base: &TestSpec, seed: u64) -> String {
             .iter()
             .map(|(name, value)| format!(" {}", repeat::setting_arg(name, value))),
     );
-    line + &args.store.as_given()
+    line + &args.shared.as_given() + &args.store.as_given()
 }
 
 fn shrink_command(store: &StoreArg) -> impl Fn(&str, Option<&str>) -> Option<String> {
@@ -260,6 +317,7 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
         // Shards of earlier versions have no header for the page.
         ..serde_json::from_value(options[shards::PAGE].clone()).unwrap_or_default()
     };
+    let limits = header.machine_limits.clone();
     tally.cover(header.coverage.clone());
     for record in shards.into_records() {
         tally.add(record?.1);
@@ -271,15 +329,26 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
         elapsed,
         is_partial,
     );
-    report(&tally, elapsed, path.as_deref(), &args.store, args.json)
+    report(&tally, &limits, elapsed, path.as_deref(), &args.store, args.json)
 }
 
 /// Prints the result, and returns the exit code.
-fn report(tally: &Tally, elapsed: Duration, page: Option<&Path>, store: &StoreArg, as_json: bool) -> Outcome {
+fn report(
+    tally: &Tally,
+    limits: &MachineLimits,
+    elapsed: Duration,
+    page: Option<&Path>,
+    store: &StoreArg,
+    as_json: bool,
+) -> Outcome {
     let totals = tally.totals();
     let (summary, conclusion) = (tally.summary(elapsed), totals.conclusion());
+    warn_of(limits);
     say!("{summary}");
-    ci::add(&format!("### hunt: {conclusion}\n\n{summary}\n"));
+    ci::add(&format!(
+        "### hunt: {conclusion}\n\n{}{summary}\n",
+        limits.to_markdown()
+    ));
     let mut out = stdout::lock();
     if as_json {
         let mut json = tally.to_json();

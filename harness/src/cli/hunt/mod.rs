@@ -1,10 +1,11 @@
 //! `perjury hunt`: runs many seeds, of a bundled system in deterministic simulation.
 
 pub mod clusters;
+mod progress;
 mod shard;
 
 use std::collections::BTreeSet;
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -31,8 +32,8 @@ const EFFORT: ShrinkBudget = ShrinkBudget {
     noises: 1,
 };
 
-/// How often a line of progress is printed.
-const TELL_EVERY: Duration = Duration::from_secs(2);
+/// How often a log gets a line of progress.
+const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// Runs at most, where no limit is given.
 const DEFAULT_RUNS: u64 = 1_000;
@@ -84,6 +85,12 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
             "{option} is for external systems only"
         )));
     }
+    if let Some(option) = args.shared.names().next() {
+        return Err(CommandError::Usage(format!(
+            "--{option} is for external systems only; each simulated run chooses its own options\n\
+             hint: `perjury test --env sim --runs N` runs many seeds with the same options"
+        )));
+    }
     super::warn_of_slow_build();
     if args.time_limit.is_some() {
         return Err(CommandError::Usage(
@@ -110,28 +117,28 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     let create = |shard| ShardWriter::create(&args.store, ShardKind::Hunt, shard, serde_json::json!(options));
     let mut writer = args.part.shard.map(create).transpose()?;
     let mut names = shard::MarkNames::default();
-    let _armed = InterruptGuard::new(|| say!("interrupted: waiting for the runs in progress"))?;
+    let _armed = InterruptGuard::new(|| {
+        progress::clear();
+        say!("interrupted: waiting for the runs in progress");
+    })?;
     let began = Instant::now();
     let all: Vec<&str> = all_marks(&args.drawn.system).map(|mark| mark.name).collect();
     let over = || args.limit.is_some_and(|limit| began.elapsed() >= limit);
     let stop = move || is_interrupted() || over();
-    let mut told = Instant::now();
-    let every = if std::io::stderr().is_terminal() {
-        Duration::from_millis(500)
-    } else {
-        TELL_EVERY
-    };
+    let mut progress = progress::Progress::new(LOG_EVERY);
     let tally = perjury_simulator::hunt_shard(&campaign, shard, &stop, &mut |tally, run| {
         if let Some(writer) = &mut writer {
             writer.append(&names.encode(run));
         }
-        if told.elapsed() >= every {
-            told = Instant::now();
-            print_progress(&format_line(tally, &all, began.elapsed()));
-        }
+        progress.show(|| {
+            let left = args.limit.map(|limit| limit.saturating_sub(began.elapsed()));
+            let max_runs = options.runs.map_or(u64::MAX, |runs| shard.share_of(runs));
+            let head = progress::describe(&totals(tally), max_runs, left);
+            format!("{head} | {}", describe_work(tally, &all, began.elapsed()))
+        });
     })
     .map_err(|error| CommandError::Usage(error.to_string()))?;
-    end_progress();
+    progress::clear();
     shards::finish(writer, &|| {
         if shard.share_of(campaign.runs) == 0 {
             say!("shard {shard} has nothing to do: there are more shards than runs");
@@ -282,22 +289,11 @@ pub fn build_swarm(args: &DrawArgs) -> Result<Swarm, CommandError> {
     Ok(swarm)
 }
 
-/// On a terminal, progress stays on one line.
-fn print_progress(line: &str) {
-    if std::io::stderr().is_terminal() {
-        let _ = write!(std::io::stderr().lock(), "\r\x1b[K{line}");
-    } else {
-        say!("{line}");
-    }
-}
-
-fn end_progress() {
-    if std::io::stderr().is_terminal() {
-        let _ = write!(std::io::stderr().lock(), "\r\x1b[K");
-    }
-}
-
 fn format_line(tally: &Tally, all: &[&str], took: Duration) -> String {
+    totals(tally).summary(took, &describe_work(tally, all, took))
+}
+
+fn describe_work(tally: &Tally, all: &[&str], took: Duration) -> String {
     let reached = all.len() - tally.unreached_marks(all.iter().copied()).len();
     let seconds = took.as_secs_f64();
     // Shards that did not finish have not recorded their time.
@@ -311,13 +307,12 @@ fn format_line(tally: &Tally, all: &[&str], took: Duration) -> String {
         )
     };
     let faults: u64 = tally.faults.values().sum::<u64>() + tally.struck;
-    let work = format!(
+    format!(
         "{speed}{}, {}; {reached} of {} coverage marks reached",
         plural(tally.operations, "operation"),
         plural(faults, "fault"),
         all.len()
-    );
-    totals(tally).summary(took, &work)
+    )
 }
 
 fn print_failure(out: &mut impl Write, found: &FailedRun) -> std::io::Result<()> {

@@ -8,7 +8,7 @@ use perjury_systems::replica::MutantInfo;
 
 use super::args::{EnvironmentArg, MatrixArgs};
 use super::shards::{self, ShardKind, ShardWriter};
-use super::{CommandError, Outcome, generals};
+use super::{CommandError, Outcome, generals, ignored};
 
 /// Hunts every planted bug that was asked for. Exits 0 if each was found at least once, 2 if not.
 pub fn matrix_command(args: &MatrixArgs) -> Outcome {
@@ -45,8 +45,17 @@ pub fn matrix_command(args: &MatrixArgs) -> Outcome {
         args.campaigns
     );
     match args.env {
-        EnvironmentArg::Process => processes::hunt(args, &mutants, first),
-        EnvironmentArg::Sim => simulation::hunt(args, &systems, &mutants, first),
+        EnvironmentArg::Process => {
+            ignored::warn(&["budget", "runs", "scheduler"], "only for --env sim");
+            processes::hunt(args, &mutants, first)
+        }
+        EnvironmentArg::Sim => {
+            ignored::warn(&["time-limit", "interval"], "only for --env process");
+            if args.part.shard.is_none() {
+                ignored::warn(&["store"], "a simulated matrix stores only shards");
+            }
+            simulation::hunt(args, &systems, &mutants, first)
+        }
     }
 }
 

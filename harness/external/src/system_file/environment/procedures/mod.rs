@@ -7,6 +7,7 @@ mod disk;
 mod failpoint;
 mod lost_response;
 mod membership;
+mod shutdown;
 mod steps;
 mod upgrade;
 
@@ -83,6 +84,7 @@ impl ExternalCluster {
                 ResolvedFault::External { action, ref nodes } => match action {
                     ExternalFault::Failpoint(fault) => failpoint::procedure(node, nodes, fault)?,
                     ExternalFault::LoseEntries(_) => Box::new(disk::LoseEntries(node)),
+                    ExternalFault::GracefulRestart(_) => Box::new(shutdown::GracefulRestart::new(node)),
                     ExternalFault::Defined(fault) => {
                         let table = self
                             .system_file
@@ -123,7 +125,9 @@ impl ExternalCluster {
                 restarts: matches!(
                     fault,
                     ResolvedFault::External {
-                        action: ExternalFault::Failpoint(_) | ExternalFault::LoseEntries(_),
+                        action: ExternalFault::Failpoint(_)
+                            | ExternalFault::LoseEntries(_)
+                            | ExternalFault::GracefulRestart(_),
                         ..
                     }
                 ),

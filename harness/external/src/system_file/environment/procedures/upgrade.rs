@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use perjury_inject::host::supervisor::SupervisorCommand;
 use perjury_nemesis::Node;
 use perjury_runner::FaultEffect;
 
+use super::shutdown::Shutdown;
 use super::steps::Steps;
 use super::{Outcome, Procedure};
-
-/// How long a node gets to shut down before it is killed.
-const SHUTDOWN_LIMIT: Duration = Duration::from_secs(10);
 
 pub(super) struct Upgrade {
     node: Node,
@@ -35,7 +32,7 @@ impl Procedure for Upgrade {
         steps.wait_until(Duration::MAX, move |cluster| {
             cluster.procedures.upgrading.is_none() && cluster.procedures.upgrading.replace(node).is_none()
         })?;
-        let (release, running) = steps.call(move |cluster| {
+        let (release, shutdown) = steps.call(move |cluster| {
             let (indexes, mut release) = (cluster.programs.indexes_of_node(node), None);
             for index in &indexes {
                 release = cluster
@@ -44,25 +41,11 @@ impl Procedure for Upgrade {
                     .or(release);
             }
             // A node that another fault has stopped gets the release when that fault restarts it.
-            let running = Some(indexes)
-                .filter(|indexes| indexes.iter().all(|index| cluster.programs.is_running(*index)));
-            for &index in running.iter().flatten() {
-                cluster.programs.get_mut(index).begin_excuse();
-                if cluster.programs.is_active(index) {
-                    cluster
-                        .programs
-                        .command_supervisor(index, SupervisorCommand::Terminate);
-                }
-            }
-            Ok::<_, String>((release, running))
+            Ok::<_, String>((release, Shutdown::begin(cluster, node)))
         })??;
-        if let Some(indexes) = running {
+        if let Some(shutdown) = shutdown {
             self.is_stopped = true;
-            steps.wait_until(SHUTDOWN_LIMIT, move |cluster| {
-                indexes.iter().all(|index| !cluster.programs.is_active(*index))
-            })?;
-            steps.kill(node)?;
-            steps.end_excuse(node)?;
+            shutdown.finish(steps)?;
         }
         let release = release.ok_or_else(|| format!("{node} has no release {}", self.release))?;
         Ok(FaultEffect::new(true, format!("{node} now runs {release}")))

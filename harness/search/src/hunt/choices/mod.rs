@@ -7,13 +7,17 @@ use perjury_engine::{Environment, Error, Events, Result, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::{feasible, load, repertoire, targets};
 use perjury_nemesis::faults::failpoint::Effect;
+use perjury_nemesis::faults::graceful_restart;
 use perjury_nemesis::paced::MIN_PACED_LIMIT_MS;
-use perjury_nemesis::{NamedNemesis, Nemesis, TargetClass, catalogue, faults, stream};
+use perjury_nemesis::{FaultSort, NamedNemesis, Nemesis, TargetClass, catalogue, faults, stream};
+use perjury_results::MachineLimits;
 use perjury_results::hunt::HuntCoverage;
 use perjury_runner::Failover;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
+
+use super::schedule::Schedule;
 
 /// The faults that expose most known bugs. Every run has one of them, unless it has only failpoints.
 pub(super) const MAIN_FAULTS: [&str; 3] = ["kill", "partition", "pause"];
@@ -35,51 +39,11 @@ const RUN_SECONDS: u64 = 30;
 const SATURATED_RATE: f64 = 1_500.0;
 const SATURATED_SECONDS: u64 = 12;
 
+/// The share of the seeds with kills that get graceful restarts instead.
+const GRACEFUL_SHARE: f64 = 0.1;
+
 /// The name of the number of nodes in the coverage. No setting can have it.
 const NODES: &str = "--nodes";
-
-/// How a run schedules its faults.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Schedule {
-    /// At random times, or until each failover.
-    Plain,
-    /// Kills every second or two. Bugs in crash recovery often need several restarts in a row.
-    Restarts,
-    /// A short run at a rate at which requests race with each other, and with one of the file's own faults.
-    Saturated,
-    /// One inside another.
-    Overlap,
-    /// Kills at one function after another. They have runs of their own, because each tries only one of hundreds.
-    FunctionKills,
-    /// Holds at one function after another, which expose races between threads.
-    Holds,
-    /// Crashes at one file operation after another.
-    FileCrashes,
-    /// Errors and delays at one file operation after another.
-    FileErrors,
-    /// Crashes or I/O errors at the failpoints inside one of the file's own faults, such as a compaction.
-    Interruptions,
-}
-
-impl Schedule {
-    /// Its share of the runs.
-    pub(super) fn weight(self) -> u64 {
-        match self {
-            Schedule::FunctionKills => 4,
-            Schedule::Plain | Schedule::FileErrors | Schedule::Interruptions => 1,
-            _ => 2,
-        }
-    }
-
-    fn of(effect: Effect) -> Self {
-        match effect {
-            Effect::HoldKill => Schedule::FunctionKills,
-            Effect::Hold => Schedule::Holds,
-            Effect::FileKill | Effect::FilePowerFailure => Schedule::FileCrashes,
-            Effect::FileDelay | Effect::FileError | Effect::DiskFsyncError => Schedule::FileErrors,
-        }
-    }
-}
 
 /// What the runs of a hunt are chosen from.
 #[derive(Debug)]
@@ -88,11 +52,17 @@ pub struct Choices {
     base: TestSpec,
     pub(super) system_file: SystemFile,
     /// Empty if every run has the default workload.
-    workloads: Vec<String>,
+    pub workloads: Vec<String>,
     settings: BTreeMap<String, Vec<String>>,
     faults: Vec<NamedNemesis>,
     main_faults: Vec<NamedNemesis>,
     fails_over: bool,
+    /// Whether the user left the choice of faults to the hunt.
+    pub(super) is_free: bool,
+    /// Graceful restarts, unless the user named them. They are not in `faults`, so that all other seeds keep their tests.
+    pub(super) instead_of_kill: Option<NamedNemesis>,
+    /// The faults that it would use on another machine.
+    pub machine_limits: MachineLimits,
     /// If the number of nodes varies: the choices for each number below that of `base`. They have no other faults.
     smaller: Vec<Choices>,
     /// The faults that it cannot use, each with the reason.
@@ -110,6 +80,31 @@ pub(super) fn has_kind(nemesis: &NamedNemesis, kind: &str) -> bool {
 /// Whether two nemeses can be in one run. Its faults are attributed to them by kind.
 fn are_distinct(one: &NamedNemesis, other: &NamedNemesis) -> bool {
     one != other && !one.parts.iter().any(|part| has_kind(other, part.kind()))
+}
+
+/// The workloads that can check the guarantee that `base` expects, or else the one that `perjury test` would use.
+fn with_expectation(
+    environment: &dyn Environment,
+    base: &TestSpec,
+    names: Vec<String>,
+) -> Result<Vec<String>> {
+    let plan = |workload| {
+        let spec = TestSpec {
+            workload,
+            settings: base.settings.clone(),
+            nodes: base.nodes,
+            expect: base.expect,
+            isolation: base.isolation,
+            ..TestSpec::new(base.target.clone(), 0)
+        };
+        perjury_engine::plan(environment, &spec).map(|record| record.workload)
+    };
+    let names: Vec<String> = names.into_iter().flat_map(|name| plan(Some(name))).collect();
+    Ok(if names.is_empty() {
+        vec![plan(None)?]
+    } else {
+        names
+    })
 }
 
 impl Choices {
@@ -204,9 +199,15 @@ impl Choices {
             .flat_map(|nemesis| nemesis.parts())
             .collect();
         let (mut faults, mut unavailable) = (Vec::new(), BTreeMap::new());
-        for (nemesis, obstacle) in repertoire::nemeses(system_file, &planned, &parse(&names.join(","))?)? {
+        let wanted = parse(&names.join(","))?;
+        let mut unsupported = environment.unsupported_faults(&planned, &wanted)?;
+        for (nemesis, obstacle) in repertoire::nemeses(&unsupported, &planned, &wanted) {
             let is_skipped =
                 !named.contains(&nemesis.name) && nemesis.parts.iter().any(|part| skipped.contains(part));
+            // `disk` has no full disk on any machine.
+            let is_unwanted =
+                |part: &FaultSort| is_skipped || *part == FaultSort::DiskFull && nemesis.parts.len() > 1;
+            unsupported.retain(|part, _| !(nemesis.parts.contains(part) && is_unwanted(part)));
             match is_skipped
                 .then(|| "`skip` under [hunt] lists it, or a part of it".to_owned())
                 .or(obstacle)
@@ -214,6 +215,14 @@ impl Choices {
                 Some(reason) => drop(unavailable.insert(nemesis.name.to_owned(), reason)),
                 None => faults.push(nemesis),
             }
+        }
+        let graceful = faults
+            .iter()
+            .position(|fault| fault.parts == [graceful_restart::SORT] && !named.contains(&fault.name));
+        let mut instead_of_kill = graceful.map(|position| faults.remove(position));
+        // For a node without a handler, SIGTERM is a kill.
+        if let Some(fault) = instead_of_kill.take_if(|_| unavailable.contains_key("kill")) {
+            unavailable.insert(fault.name.to_owned(), "`skip` under [hunt] lists kill".to_owned());
         }
         if faults.is_empty() {
             return Err(nothing_left("fault"));
@@ -234,6 +243,9 @@ impl Choices {
             None => {
                 let network = feasible::chosen_network(&planned).map(|kind| kind.name());
                 let mut names = repertoire::workloads(system_file, nodes, network, events)?;
+                if base.expect.is_some() || base.isolation.is_some() {
+                    names = with_expectation(environment, &base, names)?;
+                }
                 names.retain(|name| !skip.contains(name));
                 // If none supports the load options that the user set, planning says why.
                 let supports_load = |name: &String| load::validate(&base, system_file, name).is_ok();
@@ -257,7 +269,19 @@ impl Choices {
             fails_over: system_file.failover != Failover::Never && nodes > 1,
             smaller: Vec::new(),
             unavailable,
+            is_free,
+            instead_of_kill,
+            machine_limits: MachineLimits::of(&unsupported),
         })
+    }
+
+    pub(super) fn all_faults(&self) -> impl Iterator<Item = &NamedNemesis> {
+        self.faults.iter().chain(&self.instead_of_kill)
+    }
+
+    /// Whether any of its faults is at a failpoint.
+    pub fn has_failpoints(&self) -> bool {
+        self.faults.iter().any(|fault| effect_of(fault).is_some())
     }
 
     /// The settings that vary, with the number of nodes if that does.
@@ -273,7 +297,7 @@ impl Choices {
 
     /// Lines that name the workloads, the faults and the settings.
     pub fn describe(&self) -> String {
-        let faults: Vec<&str> = self.faults.iter().map(|fault| fault.name).collect();
+        let faults: Vec<&str> = self.all_faults().map(|fault| fault.name).collect();
         let mut text = format!(
             "workloads: {}\nfaults: {}",
             self.workloads.join(", "),
@@ -291,9 +315,11 @@ impl Choices {
         let settings = alternatives
             .iter()
             .flat_map(|(name, values)| values.iter().map(move |value| (format!("{name}={value}"), 0)));
-        let faults = || self.faults.iter().filter(|fault| !fault.parts.is_empty());
+        let faults = || self.all_faults().filter(|fault| !fault.parts.is_empty());
         let partners = |one: &NamedNemesis| {
-            let others = faults().filter(|other| one.name < other.name && are_distinct(one, other));
+            let others = faults()
+                .filter(|other| one.name < other.name && are_distinct(one, other))
+                .filter(|other| Some(*one) != self.instead_of_kill || other.name != "kill");
             (
                 one.name.to_owned(),
                 others.map(|other| (other.name.to_owned(), 0)).collect(),
@@ -311,8 +337,7 @@ impl Choices {
     /// The nemeses of one of its tests.
     pub(super) fn faults_of(&self, test: &TestSpec) -> Vec<NamedNemesis> {
         let find = |name| {
-            self.faults
-                .iter()
+            self.all_faults()
                 .copied()
                 .find(|fault| fault.name == name && !fault.parts.is_empty())
         };
@@ -495,55 +520,15 @@ impl Choices {
                 .is_some_and(|name| name.starts_with("txn-"));
             test.keys = Some(if has_transactions { 3 } else { 1 });
         }
+        if let Some(graceful) = self.instead_of_kill
+            && stream(seed, "hunt/graceful").random_bool(GRACEFUL_SHARE)
+        {
+            let replace = |name| if name == "kill" { graceful.name } else { name };
+            test.nemesis = Vec::from_iter(names.into_iter().map(replace)).join(",");
+        }
         (schedule, test)
     }
 }
 
 #[cfg(test)]
-pub(super) mod tests {
-    use perjury_engine::{Bundled, Target};
-
-    use super::*;
-
-    /// All faults, a custom one, four workloads and a setting.
-    pub fn choices() -> Choices {
-        let text = "[node]\nstart = 'kv {{ a|default(1) }}'\n[fault.wipe]\ndo = 'true'\n[hunt.settings]\na = ['1', '2', '3']";
-        let system_file = SystemFile::parse_cluster("kv.toml", ".".as_ref(), text, &BTreeMap::new()).unwrap();
-        let base = TestSpec::new(Target::Bundled(Bundled::default()), 0);
-        let names = MAIN_FAULTS
-            .into_iter()
-            .chain(OTHER_FAULTS)
-            .chain(faults::external_nemeses_in_hunts())
-            .chain(["wipe"]);
-        let file = targets::for_planning(&system_file, &base, 3).unwrap();
-        let faults = Nemesis::parse(&Vec::from_iter(names).join(","), Some(&file))
-            .unwrap()
-            .entries()
-            .to_vec();
-        Choices {
-            base,
-            workloads: ["cas", "set", "watch", "lock"].map(str::to_owned).into(),
-            settings: system_file.hunt.settings.clone(),
-            system_file,
-            main_faults: faults[..3].to_vec(),
-            faults,
-            fails_over: true,
-            smaller: Vec::new(),
-            unavailable: BTreeMap::new(),
-        }
-    }
-
-    #[test]
-    fn a_target_is_never_forced_on_the_files_own_faults_or_an_unknown_leader() {
-        let choices = choices();
-        let tests = (0..2_000).map(|seed| choices.test_for(seed).1);
-        let aimed: Vec<_> = tests.filter(|test| test.fault_target.is_some()).collect();
-        assert!(aimed.len() > 20);
-        for test in aimed {
-            assert!(
-                !test.nemesis.contains("wipe") && test.fault_target != Some(TargetClass::Leader),
-                "{test:?}"
-            );
-        }
-    }
-}
+pub(super) mod tests;

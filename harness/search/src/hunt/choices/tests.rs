@@ -1,0 +1,72 @@
+//! Tests of the choices, and a sample of them for other tests.
+
+use perjury_engine::{Bundled, Target};
+
+use super::*;
+
+/// All faults, a custom one, four workloads and a setting.
+pub fn choices() -> Choices {
+    let text = "[node]\nstart = 'kv {{ a|default(1) }}'\n[fault.wipe]\ndo = 'true'\n[hunt.settings]\na = ['1', '2', '3']";
+    let system_file = SystemFile::parse_cluster("kv.toml", ".".as_ref(), text, &BTreeMap::new()).unwrap();
+    let base = TestSpec::new(Target::Bundled(Bundled::default()), 0);
+    let names = MAIN_FAULTS
+        .into_iter()
+        .chain(OTHER_FAULTS)
+        .chain(faults::external_nemeses_in_hunts())
+        .chain(["wipe"]);
+    let file = targets::for_planning(&system_file, &base, 3).unwrap();
+    let mut faults = Nemesis::parse(&Vec::from_iter(names).join(","), Some(&file))
+        .unwrap()
+        .entries()
+        .to_vec();
+    let graceful = faults
+        .iter()
+        .position(|fault| fault.name == graceful_restart::KIND);
+    Choices {
+        instead_of_kill: graceful.map(|position| faults.remove(position)),
+        is_free: true,
+        machine_limits: MachineLimits::default(),
+        base,
+        workloads: ["cas", "set", "watch", "lock"].map(str::to_owned).into(),
+        settings: system_file.hunt.settings.clone(),
+        system_file,
+        main_faults: faults[..3].to_vec(),
+        faults,
+        fails_over: true,
+        smaller: Vec::new(),
+        unavailable: BTreeMap::new(),
+    }
+}
+
+#[test]
+fn a_target_is_never_forced_on_the_files_own_faults_or_an_unknown_leader() {
+    let choices = choices();
+    let tests = (0..2_000).map(|seed| choices.test_for(seed).1);
+    let aimed: Vec<_> = tests.filter(|test| test.fault_target.is_some()).collect();
+    assert!(aimed.len() > 20);
+    for test in aimed {
+        assert!(
+            !test.nemesis.contains("wipe") && test.fault_target != Some(TargetClass::Leader),
+            "{test:?}"
+        );
+    }
+}
+
+#[test]
+fn graceful_restarts_change_nothing_but_the_kills_of_a_few_seeds() {
+    let (with, without) = (
+        choices(),
+        Choices {
+            instead_of_kill: None,
+            ..choices()
+        },
+    );
+    let mut changed = 0;
+    for seed in 0..1_000 {
+        let mut test = with.test_for(seed).1;
+        changed += u32::from(test.nemesis.contains(graceful_restart::KIND));
+        test.nemesis = test.nemesis.replace(graceful_restart::KIND, "kill");
+        assert_eq!(test, without.test_for(seed).1);
+    }
+    assert!((10..50).contains(&changed), "{changed}");
+}

@@ -1,0 +1,46 @@
+//! The kinds of run in a hunt.
+
+use perjury_nemesis::faults::failpoint::Effect;
+
+/// How a run schedules its faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Schedule {
+    /// At random times, or until each failover.
+    Plain,
+    /// Kills every second or two. Bugs in crash recovery often need several restarts in a row.
+    Restarts,
+    /// A short run at a rate at which requests race with each other, and with one of the file's own faults.
+    Saturated,
+    /// One inside another.
+    Overlap,
+    /// Kills at one function after another. They have runs of their own, because each tries only one of hundreds.
+    FunctionKills,
+    /// Holds at one function after another, which expose races between threads.
+    Holds,
+    /// Crashes at one file operation after another.
+    FileCrashes,
+    /// Errors and delays at one file operation after another.
+    FileErrors,
+    /// Crashes or I/O errors at the failpoints inside one of the file's own faults, such as a compaction.
+    Interruptions,
+}
+
+impl Schedule {
+    /// Its share of the runs.
+    pub(super) fn weight(self) -> u64 {
+        match self {
+            Schedule::FunctionKills => 4,
+            Schedule::Plain | Schedule::FileErrors | Schedule::Interruptions => 1,
+            _ => 2,
+        }
+    }
+
+    pub(super) fn of(effect: Effect) -> Self {
+        match effect {
+            Effect::HoldKill => Schedule::FunctionKills,
+            Effect::Hold => Schedule::Holds,
+            Effect::FileKill | Effect::FilePowerFailure => Schedule::FileCrashes,
+            Effect::FileDelay | Effect::FileError | Effect::DiskFsyncError => Schedule::FileErrors,
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! The progress of a hunt: one live line on a terminal, and a line now and then in a log.
+
+use std::io::{IsTerminal, Write, stderr};
+use std::time::{Duration, Instant};
+
+use perjury_checker::words::sanitize;
+use perjury_search::hunt::{RunningTest, Totals};
+
+use crate::cli::repeat::duration_arg;
+
+const DRAW_EVERY: Duration = Duration::from_millis(500);
+
+/// For a terminal that does not report its size.
+const DEFAULT_WIDTH: usize = 80;
+
+pub struct Progress {
+    every: Duration,
+    shown: Option<Instant>,
+}
+
+impl Progress {
+    /// A log gets the first line, and then at most one per `log_every`.
+    pub fn new(log_every: Duration) -> Self {
+        Progress {
+            every: if stderr().is_terminal() {
+                DRAW_EVERY
+            } else {
+                log_every
+            },
+            shown: None,
+        }
+    }
+
+    /// Shows the line if one is due. A narrow terminal gets only its beginning.
+    pub fn show(&mut self, line: impl FnOnce() -> String) {
+        if self.shown.is_some_and(|shown| shown.elapsed() < self.every) {
+            return;
+        }
+        self.shown = Some(Instant::now());
+        if stderr().is_terminal() {
+            let size = terminal_size::terminal_size_of(stderr());
+            draw(&fit(
+                &line(),
+                size.map_or(DEFAULT_WIDTH, |(width, _)| width.0.into()),
+            ));
+        } else {
+            say!("{}", line());
+        }
+    }
+}
+
+/// Removes the live line, before anything else is printed.
+pub fn clear() {
+    if stderr().is_terminal() {
+        draw("");
+    }
+}
+
+/// The cursor returns to the line's beginning, so that all of it is erased even if a resized terminal has wrapped it.
+fn draw(line: &str) {
+    let _ = stderr().write_all(format!("\r\x1b[J{line}\r").as_bytes());
+}
+
+/// Shortens a line so that it does not wrap. Characters outside ASCII may take two columns.
+fn fit(line: &str, width: usize) -> String {
+    let (mut fitted, mut columns) = (String::new(), 0);
+    for character in sanitize(line, usize::MAX).chars() {
+        columns += if character.is_ascii() { 1 } else { 2 };
+        if columns >= width {
+            fitted.pop();
+            return fitted + "…";
+        }
+        fitted.push(character);
+    }
+    fitted
+}
+
+/// The time left and the totals. `max_runs` is `u64::MAX` if only time limits the hunt.
+pub fn describe(totals: &Totals, max_runs: u64, left: Option<Duration>) -> String {
+    let time = match left.map(|left| left.as_secs_f64().round() as u64) {
+        None => String::new(),
+        Some(0) => "finishing, ".to_owned(),
+        Some(seconds) => format!("{} left, ", duration_arg(Duration::from_secs(seconds))),
+    };
+    match max_runs {
+        u64::MAX => format!("{time}{} done, {} failed", totals.runs, totals.failed),
+        _ => format!(
+            "{time}{} of {max_runs} done, {} failed",
+            totals.runs, totals.failed
+        ),
+    }
+}
+
+/// What a running test adds to that line.
+pub fn describe_run(run: &RunningTest) -> String {
+    format!(
+        " | {} under {}, {}s",
+        run.spec.workload.as_deref().unwrap_or_default(),
+        run.spec.nemesis,
+        run.began.elapsed().as_secs()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_live_line_never_reaches_the_last_column() {
+        assert_eq!(fit("1m left", 8), "1m left");
+        assert_eq!(fit("1m left", 7), "1m le…");
+        assert_eq!(fit("日本語日本語", 7), "日本…");
+        assert!(!fit("a\nb\x1b[2J", 80).contains(char::is_control));
+    }
+}
