@@ -18,6 +18,7 @@ use nix::sys::wait::{WaitStatus, wait};
 use nix::unistd::{AccessFlags, Pid, access};
 use serde::{Deserialize, Serialize};
 
+use super::launch::Launch;
 use super::{spawn, supervisor};
 use crate::subprocess;
 
@@ -84,14 +85,18 @@ impl Commands {
         spawn: &mut dyn FnMut(Command) -> io::Result<Child>,
         on_exit: OnExit,
     ) -> io::Result<Running> {
-        check_executable(&words[0], folder)?;
+        let mut command = spawn::this_program(self.program.as_deref())?;
+        let (count, words) = (words.len(), Launch::hand_over(words, &mut command));
+        // A launch may change where the program is looked up.
+        if words.len() == count {
+            check_executable(&words[0], folder)?;
+        }
         self.supervisors
             .retain_mut(|(process, _)| matches!(process.try_wait(), Ok(None)));
         // Not pipes: a daemon that it leaves behind would hold them open.
         let (stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
         let (socket, other_end) = UnixStream::pair()?;
         socket.set_read_timeout(Some(limit.max(Duration::from_millis(1))))?;
-        let mut command = spawn::this_program(self.program.as_deref())?;
         command
             .arg(subprocess::COMMAND)
             .current_dir(folder)
@@ -160,14 +165,16 @@ fn supervise() -> io::Result<()> {
     let mut socket = File::from(io::stdin().as_fd().try_clone_to_owned()?);
     let words: Vec<String> =
         serde_json::from_str(&io::stdin().lines().next().transpose()?.unwrap_or_default())?;
-    let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
-    let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null()).env_remove(MOUNTS_OF);
+    let program = words.first().ok_or(io::ErrorKind::InvalidInput)?;
     #[cfg(target_os = "linux")]
     if let Some(process) = std::env::var(MOUNTS_OF).ok().and_then(|id| id.parse().ok()) {
         super::namespaces::join_mounts(process)?;
     }
-    let child = match spawn::spawn(command) {
+    let child = Launch::command(words.iter().map(Into::into).collect()).and_then(|mut command| {
+        command.stdin(Stdio::null()).env_remove(MOUNTS_OF);
+        spawn::spawn(command)
+    });
+    let child = match child {
         Ok(child) => Pid::from_raw(child.id().cast_signed()),
         Err(error) => {
             writeln!(io::stderr(), "cannot run {program}: {error}")?;

@@ -47,6 +47,24 @@ pub fn bring_up(name: &str) -> io::Result<()> {
     ask(any_socket()?, libc::SIOCSIFFLAGS, &mut request)
 }
 
+/// Gives a socket's packets a firewall mark, by which a routing rule can select them.
+pub fn mark_packets(socket: &std::os::fd::OwnedFd) -> io::Result<()> {
+    let mark = 1_u32;
+    // SAFETY: the pointer and the length are those of `mark`, which the kernel only reads during the call.
+    match unsafe {
+        libc::setsockopt(
+            socket.as_raw_fd(),
+            libc::SOL_SOCKET,
+            libc::SO_MARK,
+            (&raw const mark).cast(),
+            4,
+        )
+    } {
+        -1 => Err(io::Error::last_os_error()),
+        _ => Ok(()),
+    }
+}
+
 /// Interface ioctls work on any socket in the same namespace.
 fn any_socket() -> io::Result<std::os::fd::OwnedFd> {
     let kind = SocketType::DGRAM;

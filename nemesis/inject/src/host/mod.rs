@@ -17,6 +17,7 @@ mod faults;
 pub mod guard;
 #[cfg(target_os = "linux")]
 pub mod interfaces;
+pub mod launch;
 mod listeners;
 #[cfg(target_os = "linux")]
 pub mod namespaces;

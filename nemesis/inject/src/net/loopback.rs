@@ -23,6 +23,17 @@ impl Net for LoopbackNet {
         "loopback"
     }
 
+    fn fix_port(&mut self, node: Node, name: &str, number: u16) -> io::Result<()> {
+        let address = SocketAddrV4::new(Ipv4Addr::LOCALHOST, number);
+        let reserved = self
+            .reserved
+            .reserve_exactly(number)
+            .and_then(|()| TcpListener::bind(address));
+        reserved.map_err(|error| io::Error::other(format!("the fixed port {number} of {node}: {error}")))?;
+        self.ports.insert((node, name.to_owned()), address);
+        Ok(())
+    }
+
     fn address(&mut self, node: Node, port: &str) -> io::Result<Address> {
         let key = (node, port.to_owned());
         let address = match self.ports.get(&key) {

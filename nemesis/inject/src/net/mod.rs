@@ -21,6 +21,8 @@ pub(crate) mod ports;
 #[cfg(target_os = "linux")]
 mod proxies;
 pub mod relay;
+#[cfg(target_os = "linux")]
+mod sockets;
 
 pub use faults::Hits;
 pub use loopback::LoopbackNet;
@@ -68,6 +70,17 @@ impl LinkFault {
 pub trait Net: Send {
     /// The name in messages: `loopback`, `proxies`, `namespaces`.
     fn name(&self) -> &'static str;
+
+    /// Gives a port this number instead of a free one. No other node may use its name.
+    ///
+    /// # Errors
+    /// If the number is taken, or this network has to choose all numbers.
+    fn fix_port(&mut self, _node: Node, _name: &str, _number: u16) -> io::Result<()> {
+        Err(io::Error::other(format!(
+            "{} do not support fixed ports",
+            self.name()
+        )))
+    }
 
     /// The addresses of a node's named port. Repeated calls return the same ones.
     ///
@@ -159,6 +172,18 @@ pub fn start(kind: NetworkKind, nodes: u16, seed: u64) -> io::Result<Box<dyn Net
             Err(io::Error::other("network faults require Linux"))
         }
     }
+}
+
+/// Starts namespaces that share one localhost.
+///
+/// # Errors
+///
+/// If this machine or user does not support it.
+pub fn start_on_localhost(nodes: u16, seed: u64) -> io::Result<Box<dyn Net>> {
+    #[cfg(target_os = "linux")]
+    return Ok(Box::new(Namespaces::start_with(nodes, seed, true)?));
+    #[cfg(not(target_os = "linux"))]
+    start(NetworkKind::Namespaces, nodes, seed)
 }
 
 /// Starts the best available network. If that is a fallback, also returns the reason.

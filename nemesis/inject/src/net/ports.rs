@@ -23,6 +23,15 @@ pub(crate) fn free_port(mut is_free: impl FnMut(u16) -> bool) -> io::Result<u16>
 pub(crate) struct Reservations(Vec<UnixDatagram>);
 
 impl Reservations {
+    /// Holds this port, unless another cluster does.
+    pub fn reserve_exactly(&mut self, port: u16) -> io::Result<()> {
+        match claim(port) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
+            claimed => self.0.extend(claimed.ok()),
+        }
+        Ok(())
+    }
+
     /// Finds a port that `is_free` accepts and that no other cluster on this machine has, and holds it until `self` is dropped.
     pub fn reserve(&mut self, is_free: impl Fn(u16) -> bool) -> io::Result<u16> {
         free_port(|port| match claim(port) {

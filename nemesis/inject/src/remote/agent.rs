@@ -220,6 +220,7 @@ impl Agent {
     fn start(&mut self, id: u64, words: &[String], disk: Option<&Path>) -> io::Result<()> {
         let file = tempfile::tempfile_in(&self.folder)?;
         let mut command = supervisor::command(None, disk)?;
+        let words = crate::host::launch::Launch::hand_over(words, &mut command);
         command.args(words).stderr(file.try_clone()?);
         let mut kept = SupervisorHandle::new(spawn_on_node(&mut self.proxies, command)?);
         let inputs = self.inputs.clone();

@@ -207,6 +207,11 @@ impl Net for Hosts {
         "hosts"
     }
 
+    fn fix_port(&mut self, _: Node, name: &str, number: u16) -> io::Result<()> {
+        self.ports.insert(name.to_owned(), number);
+        Ok(())
+    }
+
     fn address(&mut self, node: Node, name: &str) -> io::Result<Address> {
         if !self.ports.contains_key(name) {
             // A host that is lost fails the next request, with the reason.

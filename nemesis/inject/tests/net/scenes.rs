@@ -493,12 +493,14 @@ pub fn trials() -> Vec<Trial> {
     ];
     let proxies = || Ok(proxies());
     let namespaces = || Ok(Box::new(Namespaces::start(NODES, 1)?) as Box<dyn Net>);
+    let localhost = || perjury_inject::net::start_on_localhost(NODES, 1);
     let mut trials: Vec<Trial> = both
         .into_iter()
         .flat_map(|(name, scene)| {
             [
                 trial(&format!("proxies::{name}"), proxies, scene),
                 trial(&format!("namespaces::{name}"), namespaces, scene),
+                trial(&format!("localhost::{name}"), localhost, scene),
             ]
         })
         .collect();
@@ -516,6 +518,11 @@ pub fn trials() -> Vec<Trial> {
         trial(
             "namespaces::packets_are_lost_duplicated_and_cut",
             namespaces,
+            packets_are_lost_duplicated_and_cut,
+        ),
+        trial(
+            "localhost::packets_are_lost_duplicated_and_cut",
+            localhost,
             packets_are_lost_duplicated_and_cut,
         ),
     ]);

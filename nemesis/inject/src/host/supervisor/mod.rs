@@ -23,6 +23,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use super::failpoints::Instrumentation;
 #[cfg(target_os = "linux")]
 use super::faults::Faults;
+use super::launch::Launch;
 use super::{Supervised, listeners, processes, spawn, sys};
 use crate::subprocess;
 pub use messages::{LostWrites, Report, SupervisorCommand, Tail};
@@ -177,12 +178,12 @@ fn run_supervisor(arguments: impl Iterator<Item = OsString>) -> io::Result<()> {
         Some(json) => serde_json::from_slice(json.as_encoded_bytes())?,
         None => Instrumentation::default(),
     };
+    let is_clock_steady = arguments.next_if(|word| word == STEADY_CLOCK).is_some();
+    let mut command = Launch::command(arguments.collect())?;
     let mut faults = Faults::new(disk.as_deref().map(Path::new), instrumentation)?;
-    faults.intercept_system_calls(arguments.next_if(|word| word == STEADY_CLOCK).is_none());
-    let program = arguments.next().unwrap_or_default();
+    faults.intercept_system_calls(!is_clock_steady);
     let output = io::stderr().as_fd().try_clone_to_owned()?;
-    let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null()).stdout(output);
+    command.stdin(Stdio::null()).stdout(output);
     let mut commands = Commands::new()?;
     let program = start_program(command, &commands)?;
     let result = program.map_or(Ok(()), |program| supervise(program, &mut commands, &mut faults));

@@ -16,7 +16,7 @@ use rustix::net::{
     SendFlags, recvmsg, sendmsg,
 };
 
-use super::address;
+use super::{address, localhost};
 use crate::host::{interfaces, namespaces, spawn};
 use crate::subprocess;
 
@@ -25,6 +25,9 @@ const MAX_PASSED: usize = 253;
 
 const NAME: &str = "eth0";
 
+/// The argument that asks for a shared localhost.
+const LOCALHOST: &str = "localhost";
+
 /// The parts of a node's namespace.
 #[derive(Debug)]
 pub(super) struct Namespace {
@@ -32,6 +35,8 @@ pub(super) struct Namespace {
     pub space: OwnedFd,
     /// The TUN device that carries the node's packets in both directions.
     pub wire: File,
+    /// The sockets for a shared localhost, if there is one.
+    pub localhost: Vec<OwnedFd>,
 }
 
 /// The namespaces of the clients and of all nodes, and the user namespace that owns them, if one was needed.
@@ -42,10 +47,11 @@ pub(super) struct NamespaceSet {
 }
 
 /// Runs a helper process that creates one namespace for the clients and one for each node.
-pub(super) fn create_namespaces(nodes: u16) -> io::Result<NamespaceSet> {
+pub(super) fn create_namespaces(nodes: u16, shares_localhost: bool) -> io::Result<NamespaceSet> {
     let (ours, theirs) = UnixStream::pair()?;
     let mut command = spawn::this_program(None)?;
     command.arg(subprocess::NAMESPACES).arg(nodes.to_string());
+    command.args(shares_localhost.then_some(LOCALHOST));
     command.stdin(Stdio::from(OwnedFd::from(theirs)));
     let mut helper = spawn::spawn(command)?;
     let mut text = [0; 1024];
@@ -66,8 +72,9 @@ pub(super) fn create_namespaces(nodes: u16) -> io::Result<NamespaceSet> {
             fds.extend(more);
         }
     }
-    let wanted = 2 * (usize::from(nodes) + 1);
-    if fds.len() < wanted {
+    let count = usize::from(nodes) + 1;
+    let each = fds.len() / count;
+    if each < 2 {
         let why = String::from_utf8_lossy(&text[..length]).into_owned();
         return Err(io::Error::other(if why.is_empty() {
             "the namespace helper process died".to_owned()
@@ -75,32 +82,34 @@ pub(super) fn create_namespaces(nodes: u16) -> io::Result<NamespaceSet> {
             why
         }));
     }
-    let user = if fds.len() > wanted { fds.pop() } else { None };
+    let user = if fds.len() > each * count { fds.pop() } else { None };
     let mut places = Vec::new();
     let mut fds = fds.into_iter();
     while let (Some(space), Some(wire)) = (fds.next(), fds.next()) {
         places.push(Namespace {
             space,
             wire: wire.into(),
+            localhost: fds.by_ref().take(each - 2).collect(),
         });
     }
     Ok(NamespaceSet { user, places })
 }
 
-/// Runs a helper: `namespaces NODES`, whose standard input is a socket to the control node.
+/// Runs a helper: `namespaces NODES [localhost]`, whose standard input is a socket to the control node.
 pub fn main(mut arguments: impl Iterator<Item = std::ffi::OsString>) -> ExitCode {
     let nodes = arguments.next().and_then(|nodes| nodes.to_str()?.parse().ok());
     let control = io::stdin().as_fd().try_clone_to_owned();
     let (Some(nodes), Ok(control)) = (nodes, control) else {
         return ExitCode::FAILURE;
     };
-    let made = make(nodes);
+    let made = make(nodes, arguments.any(|word| word == LOCALHOST));
     let (text, fds) = match &made {
         Ok(places) => {
-            let each = places
-                .places
-                .iter()
-                .flat_map(|place| [place.space.as_fd(), place.wire.as_fd()]);
+            let each = places.places.iter().flat_map(|place| {
+                [place.space.as_fd(), place.wire.as_fd()]
+                    .into_iter()
+                    .chain(place.localhost.iter().map(OwnedFd::as_fd))
+            });
             let user = places.user.as_ref().map(OwnedFd::as_fd);
             (String::from("made"), each.chain(user).collect())
         }
@@ -128,7 +137,7 @@ fn send_descriptors(control: &OwnedFd, text: &str, fds: &[BorrowedFd<'_>]) -> io
 }
 
 /// Creates all namespaces. The error suggests a fix.
-fn make(nodes: u16) -> Result<NamespaceSet, String> {
+fn make(nodes: u16, shares_localhost: bool) -> Result<NamespaceSet, String> {
     let own = namespaces::enter(CloneFlags::CLONE_NEWNET).map_err(|error| error.to_string())?;
     let user = if own {
         let open = File::open("/proc/self/ns/user");
@@ -141,7 +150,13 @@ fn make(nodes: u16) -> Result<NamespaceSet, String> {
     };
     let mut places = Vec::new();
     for node in (0..=nodes).map(Node) {
-        places.push(create_namespace(node)?);
+        let mut namespace = create_namespace(node)?;
+        if shares_localhost {
+            namespace.localhost = localhost::share(NAME, node, nodes).map_err(|error| {
+                format!("cannot share localhost between namespaces ({error}); that needs policy routing and a writable /proc/sys/net")
+            })?;
+        }
+        places.push(namespace);
     }
     Ok(NamespaceSet { user, places })
 }
@@ -159,5 +174,9 @@ fn create_namespace(node: Node) -> Result<Namespace, String> {
         .and_then(|()| interfaces::bring_up(NAME))
         .and_then(|()| interfaces::bring_up("lo"));
     up.map_err(|error| format!("cannot set up a network in a namespace: {error}"))?;
-    Ok(Namespace { space, wire })
+    Ok(Namespace {
+        space,
+        wire,
+        localhost: Vec::new(),
+    })
 }

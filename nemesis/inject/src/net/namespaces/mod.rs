@@ -4,6 +4,8 @@
 //! reordering and one-way partitions all work. Nodes can reach only each other and the clients.
 
 pub mod helper;
+mod localhost;
+mod routes;
 mod switch;
 
 use std::collections::BTreeMap;
@@ -21,6 +23,7 @@ use perjury_nemesis::{Link, Node};
 use super::faults::Links;
 use super::{Address, CLIENTS, LinkFault, Net, ports};
 use crate::host::{spawn, sys};
+use localhost::Localhost;
 use switch::{Switch, SwitchState};
 
 /// A network of namespaces. It ends when it is dropped and no process is left in it.
@@ -32,13 +35,15 @@ pub struct Namespaces {
     user: Option<OwnedFd>,
     /// Indexed by node number; 0 is the clients'.
     spaces: Vec<OwnedFd>,
-    /// The number that a port has on every node.
+    /// The number that a port has on every node that uses its name.
     ports: BTreeMap<String, u16>,
+    shares_localhost: bool,
 }
 
 /// The host part of the clients' address, which no node has.
 const CLIENTS_AT: u16 = 0xfffe;
 
+/// A node's address.
 fn address(node: Node) -> Ipv4Addr {
     let number = if node == CLIENTS { CLIENTS_AT } else { node.0 };
     let [high, low] = number.to_be_bytes();
@@ -63,15 +68,22 @@ impl Namespaces {
     ///
     /// If this machine or user does not support it. The error suggests a fix.
     pub fn start(nodes: u16, seed: u64) -> io::Result<Self> {
-        let helper::NamespaceSet { user, places } = helper::create_namespaces(nodes)?;
-        let (spaces, wires) = places.into_iter().map(|place| (place.space, place.wire)).unzip();
+        Self::start_with(nodes, seed, false)
+    }
+
+    pub(super) fn start_with(nodes: u16, seed: u64, shares_localhost: bool) -> io::Result<Self> {
+        let helper::NamespaceSet { user, places } = helper::create_namespaces(nodes, shares_localhost)?;
+        let (spaces, wires, localhost) = places
+            .into_iter()
+            .map(|place| (place.space, place.wire, place.localhost))
+            .collect();
         let shared = Arc::new(SwitchState {
             links: Links::new(nodes),
             stop: AtomicBool::new(false),
         });
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), switch::WAKER)?;
-        let switch = Switch::new(poll, Arc::clone(&shared), wires, seed)?;
+        let switch = Switch::new(poll, Arc::clone(&shared), wires, Localhost::new(localhost), seed)?;
         let thread = std::thread::Builder::new()
             .name("switch".into())
             .spawn(move || switch.serve())?;
@@ -82,7 +94,16 @@ impl Namespaces {
             user,
             spaces,
             ports: BTreeMap::new(),
+            shares_localhost,
         })
+    }
+
+    /// A node's address, and the key of one of its ports in `ports`.
+    fn host_and_name(&self, node: Node, port: &str) -> (Ipv4Addr, String) {
+        match self.shares_localhost {
+            true => (Ipv4Addr::LOCALHOST, format!("{node} {port}")),
+            false => (address(node), port.to_owned()),
+        }
     }
 }
 
@@ -91,16 +112,22 @@ impl Net for Namespaces {
         "namespaces"
     }
 
+    fn fix_port(&mut self, node: Node, name: &str, number: u16) -> io::Result<()> {
+        self.ports.insert(self.host_and_name(node, name).1, number);
+        Ok(())
+    }
+
     fn address(&mut self, node: Node, port: &str) -> io::Result<Address> {
-        let port = match self.ports.get(port) {
+        let (host, name) = self.host_and_name(node, port);
+        let port = match self.ports.get(&name) {
             Some(port) => *port,
             None => {
                 let free = ports::free_port(|port| self.ports.values().all(|taken| *taken != port))?;
-                self.ports.insert(port.to_owned(), free);
+                self.ports.insert(name, free);
                 free
             }
         };
-        let address = SocketAddrV4::new(address(node), port);
+        let address = SocketAddrV4::new(host, port);
         Ok(Address {
             listen: address,
             announced: address,

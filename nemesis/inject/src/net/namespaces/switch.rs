@@ -14,6 +14,7 @@ use mio::{Events, Interest, Poll, Token};
 use perjury_nemesis::{Link, Node};
 use rand_chacha::ChaCha8Rng;
 
+use super::localhost::Localhost;
 use super::node_at;
 use crate::net::fate::draw_fate;
 use crate::net::faults::Links;
@@ -56,13 +57,20 @@ pub(super) struct Switch {
     shared: Arc<SwitchState>,
     /// The TUN devices, indexed by node number; 0 is the clients'.
     wires: Vec<File>,
+    localhost: Option<Localhost>,
     ways: BTreeMap<Link, LinkDraws>,
     held: BinaryHeap<Reverse<DelayedPacket>>,
     serial: u64,
 }
 
 impl Switch {
-    pub fn new(poll: Poll, shared: Arc<SwitchState>, wires: Vec<File>, seed: u64) -> io::Result<Self> {
+    pub fn new(
+        poll: Poll,
+        shared: Arc<SwitchState>,
+        wires: Vec<File>,
+        localhost: Option<Localhost>,
+        seed: u64,
+    ) -> io::Result<Self> {
         for (number, wire) in wires.iter().enumerate() {
             let fd = wire.as_raw_fd();
             poll.registry()
@@ -77,6 +85,7 @@ impl Switch {
             poll,
             shared,
             wires,
+            localhost,
             held: BinaryHeap::new(),
             serial: 0,
         })
@@ -133,11 +142,18 @@ impl Switch {
 
     /// A full device drops packets, like a real link.
     fn deliver(&self, to: usize, packet: &[u8]) {
-        let _ = (&self.wires[to]).write(packet);
+        if !self
+            .localhost
+            .as_ref()
+            .is_some_and(|localhost| localhost.deliver(to, packet))
+        {
+            let _ = (&self.wires[to]).write(packet);
+        }
     }
 
     fn forward_packet(&mut self, from: usize, packet: &[u8]) {
-        let Some(to) = destination(packet).filter(|to| usize::from(to.0) < self.wires.len()) else {
+        let to = destination(packet).or_else(|| self.localhost.as_mut()?.destination(from, packet));
+        let Some(to) = to.filter(|to| usize::from(to.0) < self.wires.len()) else {
             return;
         };
         let link = Link {

@@ -9,7 +9,6 @@
 mod connection;
 mod owner;
 mod server;
-mod sockets;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,11 +22,11 @@ use mio::{Poll, Waker};
 use perjury_nemesis::{Link, Node};
 
 use super::faults::Links;
+use super::sockets::Sockets;
 use super::{Address, LinkFault, Net, ports};
 use crate::host::spawn;
 use owner::{Callers, Roots};
 use server::{ProxiedPort, ProxyServer, ProxyState};
-use sockets::Sockets;
 
 /// A network of proxies. Dropping it stops them.
 #[derive(Debug)]

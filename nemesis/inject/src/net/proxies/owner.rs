@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use perjury_nemesis::Node;
 
-use super::sockets::{Inode, Sockets};
 use crate::host::processes;
+use crate::net::sockets::{Inode, Sockets};
 
 /// How long the process list is cached. PIDs are reused, so it has to expire.
 const CACHE_TTL: Duration = Duration::from_secs(1);

@@ -3,7 +3,7 @@
 //! `/proc/net/tcp` has the same data, but reading it takes milliseconds even with few sockets.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 
 use rustix::net::{
@@ -27,8 +27,8 @@ const ANSWER: usize = 72;
 
 const IPV4: u8 = 2;
 const IPV6: u8 = 10;
-const TCP: u8 = 6;
-const UDP: u8 = 17;
+pub const TCP: u8 = 6;
+pub const UDP: u8 = 17;
 
 /// The states of a socket as bits, by the kernel's numbers.
 const ANY_STATE: u32 = u32::MAX;
@@ -46,7 +46,7 @@ pub struct Socket {
 
 /// A netlink connection to the kernel.
 #[derive(Debug)]
-pub struct Sockets(OwnedFd);
+pub struct Sockets(pub OwnedFd);
 
 impl Sockets {
     pub fn open() -> io::Result<Self> {
@@ -62,7 +62,14 @@ impl Sockets {
 
     /// The socket at `near` that is connected to `far`; `None` if there is none, or if its program has closed it.
     pub fn find_connected(&self, near: SocketAddrV4, far: SocketAddrV4) -> io::Result<Option<Inode>> {
-        self.send_request(build_request(IPV4, TCP, ANY_STATE, REQUEST, near, far))?;
+        self.send_request(build_request(
+            IPV4,
+            TCP,
+            ANY_STATE,
+            REQUEST,
+            near.into(),
+            far.into(),
+        ))?;
         let mut answer = [0; 1024];
         let (length, _) = recv(&self.0, &mut answer[..], RecvFlags::empty())?;
         let (kind, body) = parse_message(&answer[..length]).ok_or(io::ErrorKind::InvalidData)?;
@@ -75,6 +82,21 @@ impl Sockets {
     pub fn is_listening(&self, at: SocketAddrV4) -> io::Result<bool> {
         let nobody = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
         self.find_connected(at, nobody).map(|inode| inode.is_some())
+    }
+
+    /// Whether a socket would receive a datagram or a new connection.
+    pub fn receives(&self, protocol: u8, source: SocketAddr, target: SocketAddr) -> bool {
+        let family = if target.is_ipv4() { IPV4 } else { IPV6 };
+        // The kernel takes the addresses of UDP in the opposite order. Without a source port, only a listener matches.
+        let (near, far) = match protocol {
+            UDP => (source, target),
+            _ => (target, SocketAddr::new(source.ip(), 0)),
+        };
+        let mut answer = [0; 1024];
+        self.send_request(build_request(family, protocol, ANY_STATE, REQUEST, near, far))
+            .is_ok()
+            && recv(&self.0, &mut answer[..], RecvFlags::empty()).is_ok()
+            && matches!(parse_message(&answer), Some((BY_FAMILY, _)))
     }
 
     /// All established TCP connections.
@@ -97,8 +119,8 @@ impl Sockets {
                 protocol,
                 states,
                 REQUEST | DUMP,
-                nobody,
-                nobody,
+                nobody.into(),
+                nobody.into(),
             ))?;
             'answers: loop {
                 let (length, _) = recv(&self.0, &mut answer[..], RecvFlags::empty())?;
@@ -138,8 +160,8 @@ fn build_request(
     protocol: u8,
     states: u32,
     flags: u16,
-    near: SocketAddrV4,
-    far: SocketAddrV4,
+    near: SocketAddr,
+    far: SocketAddr,
 ) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(QUESTION);
     bytes.extend((QUESTION as u32).to_ne_bytes());
@@ -152,8 +174,10 @@ fn build_request(
     bytes.extend(near.port().to_be_bytes());
     bytes.extend(far.port().to_be_bytes());
     for address in [near, far] {
-        bytes.extend(address.ip().octets());
-        bytes.extend([0; 12]);
+        match address.ip() {
+            IpAddr::V4(ip) => bytes.extend(ip.octets().into_iter().chain([0; 12])),
+            IpAddr::V6(ip) => bytes.extend(ip.octets()),
+        }
     }
     // Any interface, and no cookie.
     bytes.extend([0; 4]);
