@@ -45,6 +45,11 @@
     const beyond = lie.getBoundingClientRect().right - frame.getBoundingClientRect().right;
     if (beyond > 0) frame.scrollLeft = beyond + 12;
   }
+  // The logs beside a counterexample begin near the first line that its sequence of events quotes.
+  for (const frame of document.querySelectorAll(".log-window .log")) {
+    const row = frame.querySelector("tr[id]") ?? frame.querySelector("tr.op");
+    if (row) frame.scrollTop = row.offsetTop - frame.clientHeight / 2;
+  }
 
   // The merged logs, by node.
   const filter = document.getElementById("logs-filter");

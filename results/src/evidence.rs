@@ -9,6 +9,7 @@ use perjury_verdict::{ClusterView, FaultRecord, Notice, Phase, VerdictRecord};
 use crate::agreement::AgreementRecord;
 use crate::gossip::GossipRecord;
 use crate::likelihood::LikelihoodRecord;
+use crate::logs::NodeLog;
 use crate::messages::StoredMessages;
 use crate::record::TestRecord;
 use crate::times::operation_times;
@@ -39,17 +40,6 @@ pub struct Evidence {
     pub gossip: Option<GossipRecord>,
     /// The agreement, for a Byzantine generals test.
     pub agreement: Option<AgreementRecord>,
-}
-
-/// The tail of a node's log.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeLog {
-    /// The node: `n1`.
-    pub node: String,
-    /// The last lines.
-    pub lines: Vec<String>,
-    /// The number of bytes in the log before these lines.
-    pub bytes_before: u64,
 }
 
 impl Evidence {

@@ -1,7 +1,7 @@
 //! Reading a run's folder.
 
-use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
+use std::fs::File;
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use perjury_nemesis::Node;
@@ -9,7 +9,7 @@ use perjury_verdict::{FaultRecord, Notice, Observations, RunOutcome, VerdictReco
 
 use crate::agreement::AgreementRecord;
 use crate::error::StoreError;
-use crate::evidence::{Evidence, NodeLog};
+use crate::evidence::Evidence;
 use crate::files::{read_json, read_versioned, write_json};
 use crate::gossip::GossipRecord;
 use crate::history::read_history;
@@ -18,10 +18,8 @@ use crate::layout::{
     RunLock, TEST, VERDICT,
 };
 use crate::likelihood::LikelihoodRecord;
+use crate::logs::{self, NodeLog};
 use crate::record::{SCHEMA, TestRecord};
-
-/// How many bytes at the end of each node's log a report reads.
-const LOG_TAIL_BYTES: u64 = 256 * 1024;
 
 /// The state of a stored run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -268,46 +266,10 @@ impl RunFolder {
     /// The tails of the nodes' logs, sorted by name. Invalid UTF-8 becomes U+FFFD.
     fn read_logs(&self) -> Result<Vec<NodeLog>, StoreError> {
         let dir = self.path.join(NODES);
-        let mut paths = match fs::read_dir(&dir).map_err(StoreError::io(&dir, "list it")) {
-            Ok(entries) => entries
-                .filter_map(|entry| Some(entry.ok()?.path()))
-                .filter(|path| path.extension().is_some_and(|extension| extension == "log"))
-                .collect::<Vec<_>>(),
-            Err(error) if error.is_not_found() => Vec::new(),
-            Err(error) => return Err(error),
-        };
-        // n2 before n10.
-        paths.sort_by_key(|path| (path.as_os_str().len(), path.clone()));
-        paths.iter().map(|path| read_tail(path)).collect()
+        let paths = logs::list(&dir).map_err(StoreError::io(&dir, "list it"))?;
+        paths
+            .iter()
+            .map(|path| NodeLog::read(path).map_err(StoreError::io(path, "read it")))
+            .collect()
     }
-}
-
-fn read_tail(path: &Path) -> Result<NodeLog, StoreError> {
-    let read = || {
-        let mut file = File::open(path)?;
-        let bytes = file.metadata()?.len();
-        let skipped = bytes.saturating_sub(LOG_TAIL_BYTES);
-        file.seek(SeekFrom::Start(skipped))?;
-        let mut tail = Vec::new();
-        file.take(LOG_TAIL_BYTES).read_to_end(&mut tail)?;
-        Ok((tail, skipped))
-    };
-    let (mut tail, skipped) = read().map_err(StoreError::io(path, "read it"))?;
-    if skipped > 0
-        && let Some(end) = tail.iter().position(|&byte| byte == b'\n')
-    {
-        tail.drain(..=end);
-    }
-    Ok(NodeLog {
-        node: path
-            .file_stem()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned(),
-        lines: String::from_utf8_lossy(&tail)
-            .lines()
-            .map(str::to_owned)
-            .collect(),
-        bytes_before: skipped,
-    })
 }

@@ -105,7 +105,13 @@ impl Headline {
             .filter(|finding| seen_by_clients(finding))
             .and_then(|_| evidence.test.claim())
             .map(|claim| format!("Expected: {}.", words::sanitize(&claim, MAX_HEADLINE_CHARS)));
-        let details = [rest, claim, describe_circumstances(evidence)];
+        let panic = verdict.and_then(|verdict| verdict.first_panic.as_ref());
+        let details = [
+            rest,
+            claim,
+            describe_circumstances(evidence),
+            panic.map(ToString::to_string),
+        ];
         Headline {
             line,
             details: details.into_iter().flatten().collect(),
@@ -461,13 +467,18 @@ pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
     problems
 }
 
-/// The panics and sanitizer reports in the logs, a line each.
+/// The panics and sanitizer reports in the logs, a line each, except the one below the headline.
 pub(crate) fn log_reports(verdict: &VerdictRecord) -> Vec<String> {
     const SHOWN: usize = 10;
-    let reports = verdict.log_reports.iter().take(SHOWN);
-    let more = verdict.log_reports.len().saturating_sub(SHOWN) as u64;
+    let first = verdict.first_panic.as_ref().map(|panic| panic.source() + ": ");
+    let reports = verdict
+        .log_reports
+        .iter()
+        .filter(|report| first.as_ref().is_none_or(|first| !report.starts_with(first)));
+    let more = reports.clone().skip(SHOWN).count() as u64;
     let more = (more > 0).then(|| format!("{} in verdict.json", words::plural(more, "more report")));
     reports
+        .take(SHOWN)
         .map(|report| words::sanitize(report, 400))
         .chain(more)
         .collect()

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use perjury_checker::Finding;
+use perjury_verdict::output::FirstPanic;
 use serde::{Deserialize, Serialize};
 
 use crate::counterexample::counterexample_lines;
@@ -94,6 +95,9 @@ pub struct RunGroup {
     /// Its counterexample, if a known anomaly keeps that out of the run's own report.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub counterexample: Vec<String>,
+    /// The first panic or traceback in its logs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_panic: Option<FirstPanic>,
     /// The command that repeats it.
     pub rerun: String,
     /// The command that shrinks it.

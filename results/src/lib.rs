@@ -29,6 +29,7 @@ mod invariant_violation;
 pub mod junit;
 mod layout;
 mod likelihood;
+pub mod logs;
 mod loss;
 mod lost_writes;
 mod machine_limits;
@@ -49,7 +50,7 @@ mod words;
 
 pub use agreement::{AgreementRecord, TriedRecord};
 pub use error::StoreError;
-pub use evidence::{Evidence, NodeLog};
+pub use evidence::Evidence;
 pub use folder::{RunFolder, RunState};
 pub use gossip::{BeliefRecord, GossipRecord, SpreadRecord};
 pub use history::{ReadHistory, read_history};
@@ -57,6 +58,7 @@ pub use invariant_violation::invariant_finding;
 pub use jiff::Timestamp;
 pub use layout::NODE_DATA;
 pub use likelihood::{DecisiveRecord, LikelihoodRecord, MomentRecord};
+pub use logs::NodeLog;
 pub use machine_limits::MachineLimits;
 pub use messages::StoredMessages;
 pub use perjury_verdict::{

@@ -148,6 +148,11 @@ impl TestRecord {
     /// The environment of a history that another tool recorded.
     pub const RECORDED: &str = "recorded";
 
+    /// Whether a system file describes the system, or its nodes speak Maelstrom's protocol.
+    pub fn is_external(&self) -> bool {
+        self.system_file.is_some() || self.maelstrom
+    }
+
     /// Whether another tool recorded the history, so that nothing is known of the system or the test.
     pub fn is_recorded(&self) -> bool {
         self.environment == Self::RECORDED

@@ -10,6 +10,8 @@ pub use perjury_verdict::words::plural;
 pub(crate) use perjury_verdict::words::{count, first_line};
 use perjury_workloads::operations::{self, Kind};
 
+use crate::logs::without_escapes;
+
 /// The most lines of a quoted log that are shown.
 const MAX_QUOTED_LINES: usize = 200;
 
@@ -20,9 +22,9 @@ pub(crate) fn format_moment(nanoseconds: u64) -> String {
 
 /// A message that may quote a log, on one line and sanitised. A long one loses its middle: a traceback ends with the cause.
 pub(crate) fn join_lines(text: &str, limit: usize) -> String {
-    let lines: Vec<&str> = text
+    let lines: Vec<_> = text
         .lines()
-        .map(str::trim)
+        .map(|line| without_escapes(line.trim()))
         .filter(|line| !line.is_empty())
         .collect();
     let joined = lines.join("\n").replace(":\n", ": ").replace('\n', "; ");
@@ -37,7 +39,7 @@ pub(crate) fn join_lines(text: &str, limit: usize) -> String {
 /// The lines after the first of a message that quotes a log, sanitised and with their indentation.
 pub(crate) fn quoted_lines(text: &str) -> impl Iterator<Item = String> {
     let lines = text.lines().skip(1).take(MAX_QUOTED_LINES);
-    lines.map(|line| sanitize(&line.replace('\t', "    "), 1_000))
+    lines.map(|line| sanitize(&without_escapes(line).replace('\t', "    "), 1_000))
 }
 
 /// A short description of a fault with its kind: `partition {n1} | {n2,n3}`, `kill n3`. A long one is truncated between

@@ -15,6 +15,7 @@ use crate::failure::Failure;
 use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::observations::Observations;
 use crate::output::CrashName;
+use crate::output::FirstPanic;
 use crate::record::{
     Excused, LIVENESS, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure, SystemFailureKind, VerdictFields,
     VerdictRecord,
@@ -282,6 +283,7 @@ impl Summary {
             accepted_write: run.accepted_write,
         });
         let is_violated = |property: &str| self.anomalies.iter().any(|one| one.property == property);
+        let is_valid = self.outcome == RunOutcome::Valid;
         VerdictRecord(withdraw_unfounded_passes(VerdictFields {
             schema: SCHEMA,
             id: id.to_owned(),
@@ -300,7 +302,8 @@ impl Summary {
             details: self.details.clone(),
             excused: self.excused.clone(),
             assertions: run.output.assertions(),
-            log_reports: run.output.reports(),
+            log_reports: run.output.reports(!is_valid),
+            first_panic: FirstPanic::among(&run.output.reports).filter(|_| !is_valid),
             mutant: run.mutant,
             predicted_visibility: run.predicted_visibility.clone(),
             invariant_violation: run

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::availability::{Availability, RecoveryEvidence};
 use crate::checked::Detail;
 use crate::harness_error::{HarnessError, HarnessErrorKind};
+use crate::output::FirstPanic;
 use crate::traces::{Election, MutantSeen, ViolationRecord};
 
 /// The schema version that this program writes, and the newest that it reads. Adding a field with a default does not need a
@@ -110,9 +111,12 @@ pub struct VerdictFields {
     /// For each assertion that has to be reached or to hold at least once: whether it did.
     #[serde(default, skip_serializing_if = "is_default")]
     pub assertions: BTreeMap<String, bool>,
-    /// The panics and sanitizer reports in the logs, whether or not they fail the run.
+    /// The panics and sanitizer reports in the logs, whether or not they fail the run. Also exceptions, unless it is valid.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub log_reports: Vec<String>,
+    /// The first panic or traceback in the logs of a run that is not valid. It does not affect the verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_panic: Option<FirstPanic>,
     /// How often the mutant was exercised, if there was one.
     pub mutant: Option<MutantSeen>,
     /// For a simulated quorum store: how soon writes become visible according to the WARS model, given the network's delays.

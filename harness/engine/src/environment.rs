@@ -17,6 +17,7 @@ use crate::events::{Event, Events};
 use crate::executed::ExecutedTest;
 use crate::expect::Expectation;
 use crate::full_disk;
+use crate::log_watcher::LogWatcher;
 use crate::notices::NoticeWriter;
 use crate::profile::Profile;
 use crate::record;
@@ -104,6 +105,8 @@ pub struct RunContext<'a> {
     pub(crate) writer: NoticeWriter<'a>,
     /// The instant from which the runner's times count.
     pub(crate) time_zero: Instant,
+    /// Set for external systems.
+    pub(crate) log_watcher: Option<LogWatcher>,
     /// A folder whose file system was full when something failed.
     pub(crate) full_disk: Option<PathBuf>,
 }
@@ -146,8 +149,15 @@ impl RunContext<'_> {
         run: impl FnOnce(Step<'_>, &mut dyn FnMut(&Notice)) -> T,
     ) -> (FinishedTest, T) {
         self.events.send(Event::Running(&interrupter));
+        let mut time_zero = self.log_watcher.as_ref().map(LogWatcher::time_zero);
         let observed = run(
-            &mut |now, input, actions| runner.step(now, input, actions),
+            &mut |now, input, actions| {
+                if let Some(watcher) = time_zero.take() {
+                    // A watcher that has failed reports that when the run ends.
+                    let _ = watcher.send(Instant::now() - Duration::from_nanos(now));
+                }
+                runner.step(now, input, actions);
+            },
             &mut |notice| self.notice(notice),
         );
         (runner.finish(), observed)

@@ -19,6 +19,7 @@ mod full_disk;
 mod guarantee;
 mod header;
 mod load;
+mod log_watcher;
 mod notices;
 mod plan;
 mod profile;

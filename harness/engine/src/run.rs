@@ -16,6 +16,7 @@ use crate::events::{Event, Events};
 use crate::executed::ExecutedTest;
 use crate::header::Header;
 use crate::load::LoadMonitor;
+use crate::log_watcher::LogWatcher;
 use crate::notices::NoticeWriter;
 use crate::plan::{never_planned, plan, stop_warning};
 use crate::spec::TestSpec;
@@ -152,8 +153,10 @@ fn run_cluster(
 ) -> Result<ExecutedTest> {
     let events = &options.events;
     let monitor = (record.environment != "sim").then(LoadMonitor::start);
+    let logs = writer.folder().path().join("nodes");
     let mut context = RunContext {
-        logs: writer.folder().path().join("nodes"),
+        log_watcher: record.is_external().then(|| LogWatcher::start(logs.clone())),
+        logs,
         events,
         check_limit: options.check_limit,
         writer: NoticeWriter::new(writer),
@@ -163,6 +166,13 @@ fn run_cluster(
     let ran = environment.run(planned, &mut context);
     events.send(Event::Stopped);
     let mut ran = ran?;
+    if let Some(watcher) = context.log_watcher.take()
+        && let Err(error) = watcher.finish(&mut ran.finished.output.reports)
+    {
+        events.note(format_args!(
+            "warning: the times of some log lines were not recorded: {error}"
+        ));
+    }
     ran.finished.measure_outage();
     if let Some(monitor) = monitor {
         ran.finished.load = monitor.finish(context.time_zero);

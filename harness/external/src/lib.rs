@@ -3,5 +3,6 @@
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 
+mod log_reports;
 pub mod maelstrom;
 pub mod system_file;

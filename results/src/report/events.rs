@@ -8,12 +8,15 @@ use perjury_checker::{Function, Operation, Outcome, Value, Witness};
 use perjury_nemesis::Node;
 use perjury_verdict::TracedStep;
 
+use super::log_window::LogWindow;
 use super::logs::Logs;
 use crate::evidence::Evidence;
 use crate::times::{TimeFormat, operation_times};
 use crate::witness::{distance_from_cause, time_span, violation_of};
 use crate::{names, words};
 
+/// How much of a log line is quoted.
+const MAX_QUOTED_CHARS: usize = 160;
 /// The most faults and leader changes that are listed; the rest are counted.
 const MAX_CONTEXT_SENTENCES: usize = 12;
 
@@ -25,7 +28,7 @@ const PRELUDE_NS: u64 = 300_000_000;
 pub(crate) struct Sentence {
     /// The formatted time.
     pub when: String,
-    /// The kind of sentence: `op`, `lie` (the offending operation), `fault`, `heal`, `leader`, `died`; and from the
+    /// The kind of sentence: `op`, `lie` (the offending operation), `fault`, `heal`, `leader`, `died`, `logged`; and from the
     /// nodes' traces, `trace` and `breach` (the invariant violation).
     pub kind: &'static str,
     /// The text in pieces, some of which are links.
@@ -62,6 +65,7 @@ pub(crate) fn build_chronicle(
     logs: &Logs,
     witness: &Witness,
     members: &[Member],
+    window: Option<&LogWindow>,
 ) -> (Vec<Sentence>, usize) {
     let (mut from, to) = time_span(witness, evidence.verdict.as_ref());
     if witness.operations.is_empty() {
@@ -92,6 +96,16 @@ pub(crate) fn build_chronicle(
         told.push((operation.invoked.time, 1, sentence));
     }
     told.extend(trace_sentences(steps, times));
+    told.extend(window.iter().flat_map(|window| &window.rows).filter_map(|row| {
+        let at = u64::try_from(row.at?).ok()?;
+        let line = Piece::link(words::sanitize(&row.text, MAX_QUOTED_CHARS), row.id.clone()?);
+        let sentence = Sentence {
+            when: times.time(at),
+            kind: "logged",
+            pieces: vec![Piece::plain(format!("{}: ", row.source)), line],
+        };
+        Some((at, 1, sentence))
+    }));
     told.sort_by_key(|(at, rank, _)| (*at, *rank));
     (
         told.into_iter().map(|(_, _, sentence)| sentence).collect(),

@@ -1,15 +1,19 @@
-//! The nodes' logs, merged into one table on the control node's clock.
+//! The ends of the nodes' logs, merged into one table, and the lines of the first panic.
 
 use perjury_nemesis::{ClockFault, ResolvedFault};
 use perjury_verdict::Notice;
 
 use crate::evidence::Evidence;
+use crate::logs::{decode, read_at};
 use crate::words;
 
 /// The most lines on the page, over all nodes.
 const MAX_LINES: usize = 2_000;
 /// The maximum length of a line.
 const MAX_LINE_CHARS: usize = 600;
+/// How much of a log is shown from its first panic on.
+const PANIC_LINES: usize = 40;
+const PANIC_BYTES: u64 = 16 << 10;
 /// A day in nanoseconds. Timestamps without a date wrap around after it.
 const DAY: i128 = 86_400_000_000_000;
 
@@ -20,6 +24,8 @@ pub(crate) struct Logs {
     pub rows: Vec<LogRow>,
     /// Notes for the reader, such as what was omitted; one sentence each.
     pub notes: Vec<String>,
+    /// What the order of the lines is based on.
+    pub order: &'static str,
 }
 
 /// A line.
@@ -37,7 +43,15 @@ pub(crate) struct LogRow {
 impl Logs {
     pub(crate) fn of(evidence: &Evidence) -> Self {
         let started = evidence.test.started_at.as_nanosecond();
-        let each = MAX_LINES / evidence.logs.len().max(1);
+        let each = MAX_LINES
+            / evidence
+                .logs
+                .iter()
+                .filter(|log| !log.lines.is_empty())
+                .count()
+                .max(1);
+        let has_arrivals = evidence.logs.iter().any(|log| !log.arrivals.is_empty());
+        let mut rows = Vec::new();
         let mut logs = Logs::default();
         for log in &evidence.logs {
             let node = words::sanitize(&log.node, 40);
@@ -60,18 +74,35 @@ impl Logs {
                 )),
             }
             let lines = &log.lines[skipped..];
-            for (line, at) in lines.iter().zip(line_times(lines, started)) {
-                logs.rows.push(LogRow {
+            let times: Vec<Option<i64>> = match has_arrivals {
+                true => (skipped..log.lines.len())
+                    .map(|index| log.arrivals.get(index).copied())
+                    .collect(),
+                false => line_times(lines, started)
+                    .into_iter()
+                    .map(|at| at?.try_into().ok())
+                    .collect(),
+            };
+            for (line, time) in lines.iter().zip(times) {
+                let at = time.map(|time| u64::try_from(time).unwrap_or(0));
+                let row = LogRow {
                     at: at.map(|at| at / 1_000),
-                    when: at.map_or_else(|| "–".to_owned(), words::format_moment),
+                    when: format_arrival(time),
                     node: node.clone(),
                     skew: at.map(|at| skew_at(evidence, &log.node, at)).unwrap_or_default(),
-                    line: words::sanitize(line, MAX_LINE_CHARS),
-                });
+                    line: printable(line),
+                };
+                rows.push((time, row));
             }
         }
         // Stable: the lines of one node keep their order.
-        logs.rows.sort_by_key(|row| (row.at.is_none(), row.at));
+        rows.sort_by_cached_key(|(time, _)| (time.is_none(), *time));
+        logs.order = match rows.first() {
+            _ if has_arrivals => "merged by time of arrival, on the history's clock",
+            Some((Some(_), _)) => "merged by their own timestamps, which may differ from the history's clock",
+            _ => "one node after another, because the run has no times for them",
+        };
+        logs.rows = rows.into_iter().map(|(_, row)| row).collect();
         logs
     }
 
@@ -99,6 +130,27 @@ impl Logs {
         let wrote = |row: &LogRow| row.node == node && row.at.is_some_and(|then| then <= until);
         self.rows.iter().rposition(wrote)
     }
+}
+
+/// A time in nanoseconds, which is negative during the startup.
+pub(super) fn format_arrival(at: Option<i64>) -> String {
+    at.map_or_else(|| "–".to_owned(), |at| format!("{:.3} s", at as f64 / 1e9))
+}
+
+pub(super) fn printable(line: &str) -> String {
+    words::sanitize(&line.replace('\t', "    "), MAX_LINE_CHARS)
+}
+
+/// The position of the first panic, and the log from there on.
+pub(super) fn panic_lines(evidence: &Evidence) -> Option<(String, String)> {
+    let panic = evidence.verdict.as_ref()?.first_panic.as_ref()?;
+    let log = evidence.logs.iter().find(|log| log.node == panic.program)?;
+    let bytes = read_at(log.path.as_ref()?, panic.offset, PANIC_BYTES).ok()?;
+    let lines = bytes.split_inclusive(|byte| *byte == b'\n').take(PANIC_LINES);
+    Some((
+        panic.source(),
+        Vec::from_iter(lines.map(|line| printable(&decode(line)))).join("\n"),
+    ))
 }
 
 /// A node's injected clock skew at a time: `+1500 ms`, `+12.5 ms, 5.0 % fast`.

@@ -11,6 +11,7 @@ mod events;
 mod gossip;
 pub mod hunt;
 mod likelihood;
+mod log_window;
 mod logs;
 mod lost_writes;
 mod messages;

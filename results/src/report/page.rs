@@ -15,7 +15,8 @@ use super::availability::Availability;
 use super::charts::Charts;
 use super::cycle::{self, CycleDrawing, Proof, Proofs};
 use super::events::{self, Piece, Sentence};
-use super::logs::Logs;
+use super::log_window::LogWindow;
+use super::logs::{Logs, panic_lines};
 use super::messages;
 use super::picture::Picture;
 use super::quorum::QuorumSection;
@@ -83,6 +84,7 @@ struct Page<'e> {
     facts: Vec<(&'static str, String)>,
     methods: Vec<(String, String)>,
     logs: Logs,
+    panic_lines: Option<(String, String)>,
     left: f64,
     right: f64,
 }
@@ -100,6 +102,7 @@ struct WitnessSection {
     pictures: Vec<DrawnOrder>,
     rows: Vec<OperationRow>,
     more_rows: usize,
+    log_window: Option<LogWindow>,
 }
 
 /// An order that was tried, drawn and in words.
@@ -222,6 +225,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
         facts: tables::setup_rows(evidence),
         methods: tables::method_rows(evidence),
         logs,
+        panic_lines: panic_lines(evidence),
         left: super::charts::LEFT,
         right: super::charts::RIGHT,
     };
@@ -321,7 +325,8 @@ fn build_case(
     );
     let witness = &crate::names::with_clients(witness, &evidence.test);
     let members = proof.map_or(&[][..], |proof| &proof.members);
-    let (story, untold) = events::build_chronicle(evidence, logs, witness, members);
+    let log_window = LogWindow::of(evidence, witness, number);
+    let (story, untold) = events::build_chronicle(evidence, logs, witness, members, log_window.as_ref());
     let small = witness.operations.len() <= MAX_DRAWN_OPERATIONS;
     let mut pictures: Vec<DrawnOrder> = witness
         .orders
@@ -375,6 +380,7 @@ fn build_case(
         argument,
         story,
         untold,
+        log_window,
         ring: proof.filter(|proof| !proof.legs.is_empty()).map(cycle::draw),
         pictures,
         rows: witness

@@ -250,10 +250,14 @@ fn page_lists_excused_unchecked_and_hidden_results() {
         log_reports: [("open 4".to_owned(), 1)].into(),
         ..failed(vec![RunGroup {
             counterexample: vec!["open 5".to_owned()],
+            first_panic: Some(perjury_verdict::output::FirstPanic {
+                message: "open 6".to_owned(),
+                ..Default::default()
+            }),
             ..group("hidden", None)
         }])
     };
     let root = tempfile::tempdir().unwrap();
     let page = std::fs::read_to_string(write(&RunStore::at(root.path()), &record).page_path()).unwrap();
-    assert!((1..=5).all(|number| page.contains(&format!("open {number}"))));
+    assert!((1..=6).all(|number| page.contains(&format!("open {number}"))));
 }

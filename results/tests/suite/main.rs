@@ -2,6 +2,7 @@
 
 mod failure_kinds;
 mod hunts;
+mod logs;
 mod lost_writes;
 mod report;
 mod samples;

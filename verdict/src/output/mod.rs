@@ -5,7 +5,9 @@
 mod assertions;
 mod crash;
 mod finding;
+mod first_panic;
 mod logs;
+mod panics;
 mod reports;
 #[cfg(test)]
 mod tests;
@@ -20,8 +22,11 @@ use crate::checked::Checked;
 pub use assertions::{ASSERTIONS_VARIABLE, AssertionState, Assertions, FailedAssertion};
 pub use crash::{CrashName, Ending};
 pub use finding::{Allowed, MAX_LINE_CHARS, MAX_SIGNATURES, Origin, Unreadable, Written};
+pub use first_panic::FirstPanic;
 pub use logs::{LogMatch, Logs, ScannedLog};
-pub use reports::{REPORT_WORDS, summarize_report};
+pub use panics::{FRAME_STARTS, MAX_MESSAGE_LINES, ParsedReport, REPORT_WORDS, ReportKind, parse_report};
+
+const ALLOWED_NOTE: &str = " (a fault allowed the node to fail)";
 
 /// What the nodes wrote, and how they exited. It contains no credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +38,7 @@ pub struct NodeOutput {
     pub assertions: Option<Assertions>,
     /// The exits that no fault allowed, in order.
     pub exits: Vec<Exit>,
-    /// The different panics and sanitizer reports of each log.
+    /// The different panics, tracebacks and sanitizer reports of each log.
     pub reports: Vec<LogReport>,
 }
 
@@ -50,7 +55,7 @@ pub struct Exit {
     pub name: CrashName,
 }
 
-/// A panic or a sanitizer's report in a log.
+/// A panic, a traceback or a sanitizer's report in a log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogReport {
     /// Who wrote it, and when.
@@ -61,6 +66,19 @@ pub struct LogReport {
     pub summary: String,
     /// What separates it from other reports.
     pub signature: String,
+    /// Whether it is a panic or an exception.
+    #[serde(default)]
+    pub kind: ReportKind,
+    /// Its source file and line.
+    pub location: Option<String>,
+    /// The offset of its line in the log.
+    #[serde(default)]
+    pub offset: u64,
+    /// When it arrived, in nanoseconds on the history's clock.
+    pub at_ns: Option<i64>,
+    /// How often the log has it; 0 if an earlier version stored the run.
+    #[serde(default)]
+    pub count: u64,
 }
 
 impl NodeOutput {
@@ -77,14 +95,25 @@ impl NodeOutput {
     }
 
     /// The different panics and sanitizer reports in the logs, a line each. Those that a fault allowed are last.
-    pub fn reports(&self) -> Vec<String> {
-        let mut reports: Vec<&LogReport> = self.reports.iter().collect();
-        reports.sort_by_key(|report| report.origin.allowed);
+    ///
+    /// Correct servers log many exceptions, so those are listed only for a failed run.
+    pub fn reports(&self, has_failed: bool) -> Vec<String> {
+        let is_listed = |report: &&LogReport| {
+            report.kind == ReportKind::Panic || has_failed && report.kind == ReportKind::Exception
+        };
+        let mut reports: Vec<&LogReport> = self.reports.iter().filter(is_listed).collect();
+        reports.sort_by_key(|report| {
+            (
+                report.origin.allowed,
+                report.kind != ReportKind::Panic,
+                report.at_ns.unwrap_or(i64::MAX),
+            )
+        });
         let mut seen = BTreeSet::new();
         reports.retain(|report| seen.insert(report.signature.clone()));
         let describe = |report: &LogReport| {
             let note = match report.origin.allowed {
-                Allowed::Yes => " (a fault allowed the node to fail)",
+                Allowed::Yes => ALLOWED_NOTE,
                 Allowed::No | Allowed::Unknown => "",
             };
             let summary = sanitize(&report.summary, MAX_LINE_CHARS);

@@ -2,18 +2,8 @@
 
 use std::ops::Range;
 
-/// The first line of each report that [`summarize_report`] accepts contains one of these.
-pub const REPORT_WORDS: [&str; 6] = [
-    "panic",
-    "PANIC:",
-    "Sanitizer: ",
-    ": runtime error: ",
-    "DATA RACE",
-    "fatal error: ",
-];
-
 /// How far a sanitizer's summary may be from its first line.
-const MAX_SANITIZER_LINES: usize = 400;
+pub(super) const MAX_SANITIZER_LINES: usize = 400;
 
 /// How far the first frame of a stack may be from the message.
 const MAX_LINES_BEFORE_FRAME: usize = 6;
@@ -51,7 +41,7 @@ fn starts_with_any(line: &str, parts: &[&str]) -> bool {
     parts.iter().any(|part| line.starts_with(part))
 }
 
-fn is_indented(line: &str) -> bool {
+pub(super) fn is_indented(line: &str) -> bool {
     line.starts_with([' ', '\t'])
 }
 
@@ -62,7 +52,7 @@ fn follows_number(line: &str, part: &str) -> bool {
 }
 
 /// The format of the report that begins with `line`.
-fn format_of(line: &str, next: &str) -> Option<Format> {
+pub(super) fn format_of(line: &str, next: &str) -> Option<Format> {
     let is_located = |(before, after): (&str, &str)| before.contains("thread '") || after.contains(".rs:");
     if line.split_once("panicked at ").is_some_and(is_located) {
         Some(Format::RustPanic)
@@ -152,25 +142,23 @@ pub(super) fn reports_in(lines: &[&str]) -> Vec<Report> {
     reports
 }
 
-/// If a panic or a sanitizer's report begins with the first line: its message and location, in one line.
-pub fn summarize_report(lines: impl Iterator<Item = impl AsRef<str>>) -> Option<String> {
+/// If the report of a sanitizer or of Go's race detector begins with the first line: its message and location, in one line.
+pub(super) fn summarize_report(lines: impl Iterator<Item = impl AsRef<str>>) -> Option<String> {
     let mut lines = lines.map(|line| line.as_ref().trim_end().to_owned());
     let first = lines.next()?;
     let is_same_report = |line: &String| format_of(line, "").is_none();
     let summary = match format_of(&first, "")? {
-        Format::RustPanic if first.ends_with(':') => lines.next().map(|message| format!("{first} {message}")),
-        Format::RustPanic | Format::UndefinedBehaviour => None,
         Format::Sanitizer => {
             let mut rest = lines.take(MAX_SANITIZER_LINES).take_while(is_same_report);
             rest.find_map(|line| Some(line.split_once(SUMMARY)?.1.to_owned()))
         }
-        Format::Panic | Format::GoRace => {
+        Format::GoRace => {
             let mut rest = lines.take(MAX_LINES_BEFORE_FRAME).take_while(is_same_report);
             let frame =
                 rest.find(|line| is_indented(line) && line.contains(".go:") && !line.contains("/runtime/"));
             frame.and_then(|frame| Some(format!("{first} at {}", frame.split_whitespace().next()?)))
         }
-        Format::Traceback | Format::Exception | Format::Assertion => return None,
+        _ => return None,
     };
     Some(summary.unwrap_or(first))
 }

@@ -244,7 +244,10 @@ fn panics_and_sanitizers_are_reports_and_banners_are_not() {
     ];
     for (report, end) in reports {
         assert!(
-            summarize_report(report.lines()).unwrap().ends_with(end),
+            parse_report(&mut report.lines().map(str::to_owned))
+                .unwrap()
+                .summary
+                .ends_with(end),
             "{report}"
         );
         assert!(reports::contains_any(
@@ -252,7 +255,8 @@ fn panics_and_sanitizers_are_reports_and_banners_are_not() {
             &REPORT_WORDS
         ));
     }
-    let summaries = BANNERS.map(|banner| summarize_report(banner.lines()));
+    let summaries = BANNERS
+        .map(|banner| parse_report(&mut banner.lines().map(str::to_owned)).map(|report| report.summary));
     assert_eq!(BTreeSet::from(summaries), BTreeSet::from([None]));
 }
 
@@ -292,5 +296,31 @@ fn an_assertion_that_failed_is_not_also_a_gap() {
     assert_eq!(
         (checked.findings[0].verdict, checked.gaps),
         (Verdict::Invalid, vec![])
+    );
+}
+
+#[test]
+fn first_panic_is_the_earliest_that_no_fault_explains() {
+    let reports = [
+        ("n1", "panic", "no", 9, "a.rs:1"),
+        ("n2", "panic", "no", 5, "a.rs:1"),
+        ("n3", "panic", "yes", 2, "b.rs:1"),
+        ("n4", "connection-error", "no", 1, "c.py:1"),
+        ("n5", "exception", "no", 7, "d.py:1"),
+    ];
+    let reports = reports.map(|(program, kind, allowed, seconds, location)| {
+        serde_json::json!({
+            "origin": {"program": program, "allowed": allowed}, "number": 3, "summary": "gap", "signature": location,
+            "kind": kind, "location": location, "at_ns": seconds * 1_000_000_000_i64, "count": 736,
+        })
+    });
+    let output: NodeOutput = serde_json::from_value(serde_json::json!({"reports": reports})).unwrap();
+    assert_eq!(
+        FirstPanic::among(&output.reports).unwrap().to_string(),
+        "First panic or traceback: gap at a.rs:1 (n2.log:3 at 5.000 s; 1,472 times in all logs)"
+    );
+    assert_eq!(
+        [false, true].map(|has_failed| output.reports(has_failed).len()),
+        [2, 3]
     );
 }

@@ -80,7 +80,11 @@ impl Environment for MaelstromNodes {
         }
         let cluster = match MaelstromCluster::start(config) {
             Ok(cluster) => cluster,
-            Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
+            Err(error) => {
+                let mut ran = ExecutedTest::not_started(runner, &error);
+                ran.finished.output.reports = crate::log_reports::read_folder(&context.logs);
+                return Ok(ran);
+            }
         };
         let (mut finished, observed) = context.drive(runner, cluster.interrupter(), |step, listener| {
             cluster.run(step, listener)
@@ -96,6 +100,7 @@ impl Environment for MaelstromNodes {
             );
             findings.push(efficiency::check(history, &observed.messages, &settings.goals));
         }
+        finished.output.reports = crate::log_reports::read_folder(&context.logs);
         finished.checked = findings.into();
         Ok(ExecutedTest {
             messages: Some(observed.messages),

@@ -198,7 +198,11 @@ impl Environment for ExternalSystem {
         let (version, cluster) = match started.and_then(|mut cluster| Ok((cluster.query_version()?, cluster)))
         {
             Ok(started) => started,
-            Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
+            Err(error) => {
+                let mut ran = ExecutedTest::not_started(runner, &error);
+                ran.finished.output.reports = crate::log_reports::read_folder(&context.logs);
+                return Ok(ran);
+            }
         };
         let system_version = version.unwrap_or_else(|problem| {
             context.events.note(format_args!("warning: {problem}"));

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use perjury_results::hunt::HuntCoverage;
 use perjury_results::{RunOutcome, VerdictRecord};
 use perjury_verdict::failure_kinds::{CountedFailure, CountedRun, RunClass};
+use perjury_verdict::output::FirstPanic;
 use serde::{Deserialize, Serialize};
 
 /// The kind of a run that had a harness error.
@@ -48,6 +49,7 @@ pub struct RunLine {
     pub(super) assertions: BTreeMap<String, bool>,
     #[serde(default)]
     pub(super) log_reports: Vec<String>,
+    pub(super) first_panic: Option<FirstPanic>,
     /// Why it is unknown, or would be without its failures.
     pub(super) doubt: Option<String>,
     /// Set at least for the first run of each kind.
@@ -74,6 +76,7 @@ impl RunLine {
             is_repeat: false,
             assertions: BTreeMap::new(),
             log_reports: Vec::new(),
+            first_panic: None,
             doubt: None,
             kept: None,
         }
@@ -98,6 +101,7 @@ impl RunLine {
             doubt: run.doubt.clone(),
             assertions: verdict.assertions.clone(),
             log_reports: verdict.log_reports.clone(),
+            first_panic: verdict.first_panic.clone(),
             faults: counts.faults.values().map(|counts| counts.took_effect).sum(),
             failovers: counts
                 .failovers

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use perjury_results::hunt::{HuntCoverage, HuntRecord, RunGroup};
 use perjury_results::{RunFolder, RunOutcome, failpoints, plural};
+use perjury_verdict::output::FirstPanic;
 
 use super::line::{HARNESS_ERROR, KeptRun, RunLine};
 use super::{Totals, coverage};
@@ -26,6 +27,7 @@ struct Group {
     is_secondary: bool,
     first: KeptRun,
     counterexample: Vec<String>,
+    first_panic: Option<FirstPanic>,
 }
 
 impl Group {
@@ -43,6 +45,7 @@ impl Group {
             self.first.headline
         );
         text.extend(self.counterexample.iter().map(|line| format!("    {line}\n")));
+        text.extend(self.first_panic.iter().map(|panic| format!("  {panic}\n")));
         text
     }
 
@@ -71,6 +74,7 @@ impl Group {
             seed: self.seed,
             headline: self.first.headline.clone(),
             counterexample: self.counterexample.clone(),
+            first_panic: self.first_panic.clone(),
             rerun: self.first.again.clone(),
             shrink: stored
                 .filter(|_| self.kind != HARNESS_ERROR)
@@ -148,6 +152,7 @@ impl Tally {
             is_secondary: false,
             first: first.clone(),
             counterexample: Vec::new(),
+            first_panic: line.first_panic.clone(),
         };
         for failure in line.excused {
             let mut open = group(failure.kind);
@@ -384,12 +389,14 @@ impl Tally {
                             seed,
                             first,
                             counterexample,
+                            first_panic,
                             ..
                         }: &Group| {
             let (id, folder) = first.stored.clone().unzip();
             serde_json::json!({
                 "seed": seed, "runs": runs, "property": kind, "violations": [first.headline],
                 "run": id, "folder": folder, "again": first.again, "counterexample": counterexample,
+                "first_panic": first_panic,
             })
         };
         let totals = self.totals();
@@ -471,6 +478,24 @@ mod tests {
         let record = tally.to_record(HuntRecord::default(), &|_, _| None);
         assert_eq!((record.failed, record.findings[0].runs), (2, 2));
         assert_eq!(record.findings[0].folder, Some("hunt/id".into()));
+    }
+
+    #[test]
+    fn a_failure_shows_the_first_panic_of_its_run() {
+        let panic = FirstPanic {
+            message: "gap in the log".to_owned(),
+            ..FirstPanic::default()
+        };
+        let line = serde_json::json!({
+            "seed": 1, "outcome": "invalid", "operations": 5, "faults": 1, "failovers": 0, "kind": "k",
+            "kept": {"headline": "h", "again": "a"}, "first_panic": panic,
+        });
+        let mut tally = Tally::default();
+        tally.add(serde_json::from_str(&line.to_string()).unwrap());
+        assert!(tally.describe_failures(&|_, _| None).contains(&panic.message));
+        assert_eq!(tally.to_json()["found"][0]["first_panic"], line["first_panic"]);
+        let record = tally.to_record(HuntRecord::default(), &|_, _| None);
+        assert_eq!(record.findings[0].first_panic, Some(panic));
     }
 
     #[test]

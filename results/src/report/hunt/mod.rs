@@ -65,6 +65,7 @@ struct Group {
     is_new: bool,
     headline: String,
     counterexample: Vec<String>,
+    first_panic: Option<String>,
     seed: u64,
     report: Option<String>,
     /// Each with its label.
@@ -86,6 +87,7 @@ pub fn render(folder: &HuntFolder, record: &HuntRecord, location: Location) -> R
             .iter()
             .map(|line| untruncated(line))
             .collect(),
+        first_panic: group.first_panic.as_ref().map(ToString::to_string),
         seed: group.seed,
         report: report_link(folder.store(), group, location),
         commands: [("Shrink", group.shrink.as_ref()), ("Rerun", Some(&group.rerun))]

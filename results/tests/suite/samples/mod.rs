@@ -490,6 +490,7 @@ pub fn run(sample: &Sample) -> Evidence {
         excused: Vec::new(),
         assertions: Default::default(),
         log_reports: Vec::new(),
+        first_panic: None,
         elections: Vec::new(),
         schema: SCHEMA,
         id: test.id.clone(),
@@ -545,7 +546,7 @@ pub fn run(sample: &Sample) -> Evidence {
                         )
                     })
                     .collect(),
-                bytes_before: 0,
+                ..NodeLog::default()
             })
             .collect(),
         messages: None,

@@ -1,13 +1,15 @@
 //! The log files of nodes and drivers, without the run's credentials.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+
+use perjury_results::logs::without_escapes;
 
 use crate::system_file::protocol::secrets::Secrets;
 
@@ -17,6 +19,10 @@ const DRAIN_LIMIT: Duration = Duration::from_millis(500);
 /// How much of a log's end is shown.
 const LAST_BYTES: u64 = 600;
 const LAST_LINES: usize = 6;
+
+/// A longer line is redacted in pieces. They overlap, so that no credential is split.
+const PIECE_BYTES: u64 = 1 << 20;
+const OVERLAP_BYTES: usize = 64 << 10;
 
 /// One log file.
 #[derive(Debug)]
@@ -53,11 +59,11 @@ impl Log {
                     let _ = overwrite_credentials(&path, &secrets);
                 }
             };
-            for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
+            redact_lines(BufReader::new(reader), &secrets, &mut |bytes| {
                 // A full disk must not block the program.
-                let _ = file.write_all((secrets.redact(&String::from_utf8_lossy(&line)) + "\n").as_bytes());
+                let _ = file.write_all(bytes);
                 catch_up();
-            }
+            });
             catch_up();
         }));
         Ok(OwnedFd::from(writer).into())
@@ -88,7 +94,7 @@ impl Log {
     /// The end of the log of a program that has ended: at most `bytes`, and nothing before the offset `from`.
     /// Returns the offset at which it begins, too.
     pub fn tail(&self, bytes: u64, from: u64) -> (u64, Vec<u8>) {
-        use std::io::{Read, Seek, SeekFrom};
+        use std::io::{Seek, SeekFrom};
 
         self.drain();
         let read = || -> io::Result<(u64, Vec<u8>)> {
@@ -121,6 +127,36 @@ impl Log {
             .map(|line| format!("    {line}"))
             .collect::<Vec<_>>()
             .join("\n")
+    }
+}
+
+/// Passes on each line without its credentials.
+fn redact_lines(mut output: impl BufRead, secrets: &Secrets, write: &mut dyn FnMut(&[u8])) {
+    let mut line = Vec::new();
+    while let Ok(read) = output.by_ref().take(PIECE_BYTES).read_until(b'\n', &mut line)
+        && !line.is_empty()
+    {
+        if line.pop_if(|last| *last == b'\n').is_some() || (read as u64) < PIECE_BYTES {
+            write((redact(&line, secrets) + "\n").as_bytes());
+            line.clear();
+            continue;
+        }
+        let cut_character = line.utf8_chunks().last().map_or(0, |chunk| chunk.invalid().len());
+        let (whole, rest) = line.split_at(line.len() - cut_character);
+        let text = redact(whole, secrets);
+        let done = (0..text.len().saturating_sub(OVERLAP_BYTES)).rfind(|at| text.is_char_boundary(*at));
+        let (done, overlap) = text.as_bytes().split_at(done.unwrap_or(0));
+        write(done);
+        line = [overlap, rest].concat();
+    }
+}
+
+/// Reports show a line without its colour codes, so it loses them here if they hide a credential.
+fn redact(line: &[u8], secrets: &Secrets) -> String {
+    let text = secrets.redact(&String::from_utf8_lossy(line));
+    match without_escapes(&text) {
+        plain if plain.len() < text.len() && secrets.occur_in(&plain) => secrets.redact(&plain),
+        _ => text,
     }
 }
 

@@ -3,7 +3,6 @@
 mod assertions;
 mod evidence;
 mod logs;
-mod reports;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -13,9 +12,11 @@ use std::process::Command;
 use std::time::Instant;
 
 use perjury_engine::event_loop::Inbox;
-use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, Exit, MAX_SIGNATURES, NodeOutput};
+use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, Exit, LogReport, MAX_SIGNATURES, NodeOutput};
 
 use super::ExternalCluster;
+use crate::log_reports;
+use crate::system_file::protocol::secrets::Secrets;
 use crate::system_file::protocol::without_colours;
 use crate::system_file::schema::SystemFile;
 use assertions::AssertionReader;
@@ -83,6 +84,13 @@ struct Output<'a> {
     evidence: &'a Evidence,
 }
 
+impl Output<'_> {
+    fn reports(&self, secrets: &Secrets) -> Vec<LogReport> {
+        let origin_at = |offset| self.evidence.log_origin(self.name, offset);
+        log_reports::read(self.log, &origin_at, &|text| secrets.redact(text))
+    }
+}
+
 struct Line {
     /// Counted from 1.
     number: usize,
@@ -138,7 +146,7 @@ impl ExternalCluster {
             evidence: &self.output.driver,
         };
         assertions.read(&driver);
-        let mut reports = reports::read(&driver, &self.secrets);
+        let mut reports = driver.reports(&self.secrets);
         // Nodes log errors when their peers disappear or they shut down, so all are paused and then killed.
         for index in 0..self.layout.processes.len() {
             let _ = self.programs.pause(index);
@@ -158,11 +166,7 @@ impl ExternalCluster {
             if outputs.is_empty() {
                 continue;
             }
-            reports.extend(
-                outputs
-                    .iter()
-                    .flat_map(|output| reports::read(output, &self.secrets)),
-            );
+            reports.extend(outputs.iter().flat_map(|output| output.reports(&self.secrets)));
             if !group.fail_on_log.is_empty() {
                 checks_logs = true;
                 logs.read_role(&group.fail_on_log, &outputs);
