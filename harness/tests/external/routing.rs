@@ -11,6 +11,10 @@ pub fn trials() -> Vec<Trial> {
             rejecting_followers,
         ),
         Trial::test("routing: try accepts one leader per shard", several_leaders),
+        Trial::test(
+            "routing: a driver or the client protocol reports the leader",
+            leader_queries,
+        ),
         Trial::test("routing: url can name the leader", leader_in_url),
         Trial::test(
             "routing: leader is checked, and may be a setting",
@@ -56,6 +60,43 @@ fn leader_in_url() -> Result<(), Failed> {
         &["no mistake found"],
     )?;
     expect(perjury(folder.path(), TEST)?, 0, &["linearizable"])
+}
+
+/// n1 never responds, n2 knows no leader, and n3 leads.
+const LEADER_DRIVER: &str = r#"read hello; echo '{"hello":1,"ops":["leader"]}'
+while read -r line; do
+  case "$line" in
+    *'"node":"n2"'*) echo "${line%%,*}"',"ok":true}' ;;
+    *'"node":"n3"'*) echo "${line%%,*}"',"ok":true,"value":true}' ;;
+  esac
+done"#;
+
+fn leader_queries() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let shows = |words: &str| match perjury(folder.path(), &["try", "./mykv.toml"])? {
+        (_, output) if output.contains(words) => Ok(()),
+        (_, output) => Err(Failed::from(output)),
+    };
+    let file = store_file("last-leads")?;
+    let (nodes, clients) = file.split_once("[client]").ok_or("no clients")?;
+    let through_client = nodes.replace("GET /", "client: GET /");
+    write(
+        folder.path(),
+        &format!("{through_client}[client]\nurl = 'http://{{{{ leader.http }}}}'{clients}"),
+    )?;
+    shows("n3 leads")?;
+    let nodes = nodes.replace("leader =", "leader = 'driver: leader' #");
+    write(
+        folder.path(),
+        &format!("{nodes}[client]\ndriver = 'sh driver.sh'"),
+    )?;
+    std::fs::write(folder.path().join("driver.sh"), LEADER_DRIVER)?;
+    shows("n3 leads")?;
+    std::fs::write(
+        folder.path().join("driver.sh"),
+        LEADER_DRIVER.replace("leader", "read"),
+    )?;
+    shows("does not list \"leader\"")
 }
 
 fn leader_is_checked() -> Result<(), Failed> {

@@ -19,14 +19,21 @@ fn init(folder: &Path, arguments: &[&str]) -> (Option<i32>, String) {
     )
 }
 
+/// The service that the gRPC template assumes.
+const PROTO: &str = "syntax = 'proto3';
+service KV { rpc Get(M) returns (M); rpc Put(M) returns (M); rpc Status(M) returns (M); }
+message M { string key = 1; string value = 2; bool success = 3; string error = 4; bool is_leader = 5; }";
+
 #[test]
 fn each_template_is_a_valid_system_file_also_with_its_optional_keys() {
-    for protocol in ["http", "redis", "sql", "driver", "embedded"] {
+    for protocol in ["http", "grpc", "text", "redis", "sql", "driver", "embedded"] {
         let folder = tempfile::tempdir().expect("a folder");
         let (code, printed) = init(folder.path(), &[protocol, "--name", "store"]);
         assert_eq!(code, Some(0));
         assert!(printed.contains("try ./store.toml"), "{printed}");
         assert_eq!(folder.path().join("driver.py").exists(), protocol == "driver");
+        std::fs::write(folder.path().join("store.proto"), PROTO).expect("written");
+        std::fs::create_dir(folder.path().join("third_party")).expect("created");
         let path = folder.path().join("store.toml");
         let text = std::fs::read_to_string(&path).expect("the file");
         let is_optional_key = |line: &&str| {

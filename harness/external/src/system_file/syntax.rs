@@ -6,7 +6,8 @@ pub const ACCEPTS: &str = "accepts";
 /// A request to the built-in driver: send the HTTP request in `key` to the address in `node`.
 pub const ASK: &str = "ask";
 
-/// A request to the built-in driver: send `key` through the clients' protocol, and return all that it reads.
+/// A request to the built-in driver: send `key` through the clients' protocol, and return all that it reads. A URL in `value`
+/// replaces that of the node.
 pub const READ_ALL: &str = "read all";
 
 /// The methods that make a line a request.

@@ -28,6 +28,10 @@ pub struct InitArgs {
 pub enum Protocol {
     /// HTTP requests.
     Http,
+    /// Unary gRPC calls, from your .proto files.
+    Grpc,
+    /// Lines of text over TCP.
+    Text,
     /// The Redis protocol.
     Redis,
     /// The PostgreSQL or MySQL protocol.
@@ -59,6 +63,8 @@ pub fn init_command(args: &InitArgs) -> Outcome {
     }
     let template = match args.protocol {
         Protocol::Http => include_str!("http.toml"),
+        Protocol::Grpc => include_str!("grpc.toml"),
+        Protocol::Text => include_str!("text.toml"),
         Protocol::Redis => include_str!("redis.toml"),
         Protocol::Sql => include_str!("sql.toml"),
         Protocol::Driver => include_str!("driver.toml"),
@@ -91,6 +97,7 @@ pub fn init_command(args: &InitArgs) -> Outcome {
     let edit = match args.protocol {
         Protocol::Driver => "`start` and `perform`",
         Protocol::Embedded => "`Database` in host.py",
+        Protocol::Grpc => "`start`, `proto` and the requests",
         _ => "`start` and the requests",
     };
     writeln!(

@@ -81,6 +81,8 @@ fn prepare(config: &DriverConfig) -> Result<DriverState, String> {
             .as_ref()
             .map(|file| config.folder.join(file).display().to_string()),
         secrets: Secrets::of(&system_file, config.layout.password.as_deref()),
+        services: protocol::grpc::Services::load(&system_file)?,
+        framing: clients.protocol.framing.clone(),
         ..Settings::default()
     };
     for (index, value) in clients.from_setup.iter().enumerate() {
@@ -157,7 +159,13 @@ fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>) {
                     return set_up(&shared.system_file, &request, to, connection);
                 }
                 if request.f == READ_ALL {
-                    return read_all(&shared.layout, &request, to, connection);
+                    let url = request.value.as_str().unwrap_or(&to.url).to_owned();
+                    return read_all(
+                        &shared.layout,
+                        &request,
+                        &Destination { url, ..to.clone() },
+                        connection,
+                    );
                 }
                 let asker = TemplateClient {
                     system_file: &shared.system_file,

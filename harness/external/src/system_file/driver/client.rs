@@ -15,6 +15,7 @@ use super::meaning::{
 };
 use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response};
 use crate::system_file::padding;
+use crate::system_file::protocol::text::recognize;
 use crate::system_file::protocol::{Connection, Destination, Exchange, Reply, json, zookeeper};
 use crate::system_file::schema::{ABORT, PAUSE_MS, RequestTemplate, SystemFile};
 use crate::system_file::syntax::is_http;
@@ -95,6 +96,7 @@ impl TemplateClient<'_> {
                 Some(listen_ms) => connection.listen(&to, sent, Duration::from_millis(listen_ms), left),
                 None => connection.exchange(&to, sent, left),
             };
+            let got = recognize(action.response.as_ref(), got);
             outcome = match &got {
                 _ if !is_last => rules.for_earlier_request().classify(&got),
                 Exchange::Answered(reply) if request.f == WATCH => classify_stream(&rules, reply),
@@ -251,7 +253,7 @@ impl TemplateClient<'_> {
             Err(why) => return (Outcome::Failed(why), None),
         };
         let left = deadline.saturating_duration_since(Instant::now());
-        let exchange = connection.exchange(&to, &text, left);
+        let exchange = recognize(action.response.as_ref(), connection.exchange(&to, &text, left));
         raws.push(RawExchange {
             sent: with_headers(text, action, &to),
             got: exchange.clone(),

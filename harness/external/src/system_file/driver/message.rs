@@ -64,6 +64,9 @@ pub struct Welcome {
 /// A request to the built-in driver: run the line of the client `setup` in `key`.
 pub const SETUP: &str = "setup";
 
+/// A request to the user's driver: whether `node` is the leader, or which node is.
+pub const LEADER: &str = "leader";
+
 /// An operation of one client. A client has at most one operation in flight.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Request {

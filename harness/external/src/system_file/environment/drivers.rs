@@ -6,8 +6,9 @@ use perjury_engine::StartError;
 use perjury_inject::net::Net;
 
 use super::logs::Log;
-use crate::system_file::driver::message::Hello;
+use crate::system_file::driver::message::{Hello, LEADER};
 use crate::system_file::driver::{Driver, DriverOutput};
+use crate::system_file::schema::SystemFile;
 
 /// Starts a driver. If it does not come up, the error has the end of its log.
 pub(super) fn start_driver(
@@ -25,4 +26,36 @@ pub(super) fn start_driver(
         last if last.is_empty() => error,
         last => error.reword(|why| format!("{why}\nits last output:\n{last}")),
     })
+}
+
+/// If the file sends `leader` to the driver, removes it from the driver's operations.
+///
+/// # Errors
+/// If the driver does not list it. It might take an unknown request for a write.
+pub(super) fn take_leader_query(
+    system_file: &SystemFile,
+    driver: Option<&mut Driver>,
+) -> Result<(), StartError> {
+    let mut queries = system_file
+        .groups
+        .iter()
+        .filter_map(|group| group.leader.as_ref());
+    let Some(query) = queries.find(|query| query.is_for_driver()) else {
+        return Ok(());
+    };
+    let what = match driver {
+        Some(driver) if driver.operations.iter().any(|f| f == LEADER) => {
+            driver.operations.retain(|f| f != LEADER);
+            return Ok(());
+        }
+        Some(_) => "`leader` goes to the driver, whose hello does not list \"leader\" in `ops`",
+        None => {
+            "`leader` goes to the driver, which a client in Rust replaces\nhint: use a command or a request"
+        }
+    };
+    Err(StartError::new(
+        system_file
+            .problem_at(Some(query.text.line), what.to_owned())
+            .to_string(),
+    ))
 }

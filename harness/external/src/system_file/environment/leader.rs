@@ -12,11 +12,14 @@ use super::queries::{Querier, QueryPurpose, run_exchange};
 use crate::system_file::driver::meaning::answer_context;
 use crate::system_file::driver::message::Response;
 use crate::system_file::layout::Layout;
-use crate::system_file::protocol::Exchange;
+use crate::system_file::protocol::{Exchange, Reply};
 use crate::system_file::schema::{SystemFile, is_true, text_of};
 
 /// How often each node is queried.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// When a query is given up, since a user's driver may never respond to it.
+pub(super) const DRIVER_LIMIT: Duration = Duration::from_secs(3);
 
 /// The leaders that the nodes report.
 #[derive(Debug, Default)]
@@ -27,6 +30,8 @@ pub(super) struct Leaders {
     /// that resumes after a pause does not look like a new one.
     seniority: Vec<Node>,
     next: Option<Instant>,
+    /// When each program was last queried.
+    queried: BTreeMap<usize, Instant>,
 }
 
 impl Leaders {
@@ -73,9 +78,18 @@ impl Leaders {
             let Some(leader) = &kind.leader else { continue };
             for index in programs.indexes_of_group(group) {
                 let purpose = QueryPurpose::Leader { index };
+                let is_overdue = self
+                    .queried
+                    .get(&index)
+                    .is_some_and(|since| now > *since + DRIVER_LIMIT);
+                if leader.is_for_driver() && is_overdue && querier.queries.is_open(purpose) {
+                    querier.queries.close_all(|open| open == purpose);
+                    self.votes.remove(&index);
+                }
                 if !programs.is_active(index) {
                     self.votes.remove(&index);
                 } else if !querier.queries.is_open(purpose) {
+                    self.queried.insert(index, now);
                     // The query was validated at startup, so an error only skips this poll.
                     let _ = querier.send_check(index, leader, POLL_INTERVAL * 5, purpose);
                 }
@@ -93,19 +107,25 @@ impl Leaders {
     ) {
         let process = &layout.processes[index];
         let (node, group) = (process.node, process.group);
-        let Exchange::Answered(reply) = run_exchange(response) else {
-            self.votes.remove(&index);
+        let Some(query) = &system_file.groups[group].leader else {
             return;
         };
-        let meaning = system_file.groups[group]
-            .leader
-            .as_ref()
-            .and_then(|leader| leader.meaning.as_ref());
-        let value = match meaning {
+        let reply = match run_exchange(response) {
+            _ if query.is_for_driver() && response.ok => {
+                &Reply::of_values(std::slice::from_ref(&response.value))
+            }
+            // An expression such as `not json.leader_hint` would hold for a gRPC error.
+            Exchange::Answered(reply) if !reply.is_grpc || reply.error.is_none() => reply,
+            _ => {
+                self.votes.remove(&index);
+                return;
+            }
+        };
+        let value = match &query.meaning {
             Some(meaning) => meaning.evaluate(&answer_context(reply)).unwrap_or_default(),
             // Without an expression, the exit code or the output is the result.
             None if reply.error.is_some() => Value::from(false),
-            None if reply.text.trim().is_empty() => Value::from(true),
+            None if reply.text.trim().is_empty() => Value::from(!query.is_for_driver()),
             None => Value::from(reply.text.trim()),
         };
         let leads_itself = is_true(&value) && matches!(&*text_of(&value), "true" | "True" | "yes" | "1");

@@ -275,7 +275,12 @@ impl ExternalCluster {
                     .querier()
                     .send_check(index, leader, Duration::from_secs(2), QueryPurpose::Waited)
                     .map_err(StartError::new)?;
-                let response = self.wait_for(id)?;
+                let limit = if leader.is_for_driver() {
+                    super::leader::DRIVER_LIMIT
+                } else {
+                    Duration::MAX
+                };
+                let response = self.wait_at_most(id, limit)?.unwrap_or_default();
                 self.leaders
                     .record_response(&self.system_file, &self.layout, index, &response);
             }

@@ -307,7 +307,7 @@ impl ExternalCluster {
         .map_err(|error| error.reword(|why| secrets.redact(&format!("the built-in driver: {why}"))))?;
         let embedded = client.map(|client| client.start(&hello, Arc::new(on_output("the client"))));
         let mut output = inspection::OutputState::default();
-        let clients = match system_file.clients.driver.as_ref().filter(|_| embedded.is_none()) {
+        let mut clients = match system_file.clients.driver.as_ref().filter(|_| embedded.is_none()) {
             Some(text) => {
                 let context = client_layout.client_context(
                     &system_file,
@@ -329,6 +329,7 @@ impl ExternalCluster {
             }
             None => None,
         };
+        drivers::take_leader_query(&system_file, clients.as_mut())?;
         Ok(ExternalCluster {
             system_file: Arc::new(system_file),
             layout,
@@ -410,6 +411,7 @@ impl ExternalCluster {
         let querier = Querier {
             queries: &mut self.queries,
             driver: &mut self.built_in_driver,
+            user_driver: self.clients.as_mut(),
             net: &mut *self.net,
             event_sender: &self.event_sender,
             system_file: &self.system_file,

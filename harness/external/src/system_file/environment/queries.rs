@@ -12,12 +12,14 @@ use super::LoopEvent;
 use super::programs::Programs;
 use crate::system_file::driver::Driver;
 use crate::system_file::driver::meaning::answer_context;
-use crate::system_file::driver::message::{RawExchange, Request, Response};
+use crate::system_file::driver::message::{LEADER, RawExchange, Request, Response};
 use crate::system_file::layout::Layout;
 use crate::system_file::protocol::secrets::Secrets;
 use crate::system_file::protocol::{Exchange, Reply};
-use crate::system_file::schema::{RequestTemplate, SystemFile, is_true, split_command, text_of, unprotect};
-use crate::system_file::syntax::{ACCEPTS, ASK, is_http};
+use crate::system_file::schema::{
+    CLIENT_PREFIX, RequestTemplate, SystemFile, is_true, split_command, text_of, unprotect,
+};
+use crate::system_file::syntax::{ACCEPTS, ASK, READ_ALL, is_http};
 
 /// Query ids are above those of client attempts.
 pub(super) const FIRST_QUERY_ID: u64 = 1 << 63;
@@ -142,6 +144,7 @@ impl Queries {
 pub(super) struct Querier<'a> {
     pub queries: &'a mut Queries,
     pub driver: &'a mut Driver,
+    pub user_driver: Option<&'a mut Driver>,
     pub net: &'a mut dyn Net,
     pub event_sender: &'a Sender<LoopEvent>,
     pub system_file: &'a SystemFile,
@@ -165,7 +168,11 @@ impl Querier<'_> {
             setup: self.layout.from_setup.clone(),
             ..request
         };
-        if let Err(error) = self.driver.send(&request) {
+        let sent = match &mut self.user_driver {
+            Some(driver) if request.f == LEADER => driver.send(&request),
+            _ => self.driver.send(&request),
+        };
+        if let Err(error) = sent {
             self.answered_here(id, Exchange::NotDone(error.to_string()));
         }
         id
@@ -295,7 +302,28 @@ impl Querier<'_> {
     ) -> Result<u64, String> {
         let context = self.programs.get(index).context.clone();
         let line = action.text.template.fill(&context)?;
-        self.send_line(index, line.trim(), limit, purpose)
+        let node = self.programs.get(index).process.node;
+        let mut request = Request {
+            node: node.to_string(),
+            timeout_ms: limit.as_millis() as u64,
+            ..Request::default()
+        };
+        match line
+            .trim()
+            .strip_prefix(CLIENT_PREFIX)
+            .zip(self.system_file.clients.url.as_ref())
+        {
+            _ if action.is_for_driver() => request.f = LEADER.to_owned(),
+            Some((statement, url)) => {
+                // It goes to the node itself, even if clients go to the leader or through the relay.
+                let context = self.layout.client_context(self.system_file, node, Some(node));
+                request.value = self.system_file.render(url, &context)?.trim().into();
+                request.leader = Some(node.to_string());
+                (request.f, request.key) = (READ_ALL.to_owned(), unprotect(statement.trim()));
+            }
+            None => return self.send_line(index, line.trim(), limit, purpose),
+        }
+        Ok(self.send_query(index, purpose, request))
     }
 }
 
@@ -312,6 +340,14 @@ fn to_response(id: u64, sent: String, got: Exchange) -> Response {
 pub(super) fn is_affirmative(action: Option<&RequestTemplate>, response: &Response) -> Result<(), String> {
     match run_exchange(response) {
         Exchange::Answered(reply) => match action.and_then(|action| action.meaning.as_ref()) {
+            // A gRPC error has no message, so `json.leader != 0` would hold.
+            Some(meaning)
+                if reply.is_grpc
+                    && reply.error.is_some()
+                    && meaning.names().iter().all(|name| name == "json") =>
+            {
+                is_affirmative(None, response)
+            }
             Some(meaning) => match meaning.evaluate(&answer_context(reply)) {
                 Ok(value) if is_true(&value) => Ok(()),
                 Ok(value) => Err(format!("{} is {value}", meaning.source())),
@@ -323,7 +359,7 @@ pub(super) fn is_affirmative(action: Option<&RequestTemplate>, response: &Respon
                 Some(error) => Err(format!("{error} {}", reply.text.trim()).trim_end().to_owned()),
             },
         },
-        Exchange::NotDone(why) | Exchange::Unknown(why) => Err(why.clone()),
+        Exchange::NotDone(why) | Exchange::Unknown(why) => Err(response.fail.as_ref().unwrap_or(why).clone()),
     }
 }
 

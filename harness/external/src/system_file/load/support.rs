@@ -60,6 +60,9 @@ pub fn obstacle(
         LoadOption::Aborts => transactions.any(|txn| !system_file.takes_argument(txn, ABORT)).then(|| {
             format!("`txn` in {file} does not use `abort`\nhint: end it with {{{{ 'ROLLBACK' if abort else 'COMMIT' }}}}")
         }),
+        LoadOption::Reconnects if system_file.client_scheme().as_deref() == Some("text") => {
+            Some("text:// already opens a connection for each request".to_owned())
+        }
         LoadOption::Reconnects => checks_sessions(spec, system_file).then(|| {
             "the guarantee under test holds within a session, which a new connection may end".to_owned()
         }),

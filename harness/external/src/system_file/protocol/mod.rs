@@ -3,11 +3,15 @@
 //! The system file classifies responses as successful, definitely failed or indeterminate, in the same way for all protocols. A
 //! protocol only identifies the requests that definitely had no effect.
 
+pub mod grpc;
 pub mod http;
 pub mod json;
 pub mod redis;
 pub mod secrets;
 mod sql;
+mod tcp;
+pub mod text;
+mod validate;
 pub mod zookeeper;
 
 use std::borrow::Cow;
@@ -19,7 +23,9 @@ use perjury_verdict::requests::Contact;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
+use crate::system_file::schema::Framing;
 use secrets::Secrets;
+pub use validate::validate;
 
 /// Header names and their values.
 pub type Headers = BTreeMap<String, String>;
@@ -111,7 +117,10 @@ pub struct Reply {
     pub code: serde_json::Value,
     /// The protocol-level error, if any.
     pub error: Option<String>,
-    /// Whether the HTTP body ended only because the connection closed, so that a crash may have cut it short.
+    /// Whether it is from gRPC, which has the name of its status in `code`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_grpc: bool,
+    /// Whether the response ended only because the connection closed, so that a crash may have cut it short.
     #[serde(skip)]
     pub unframed: bool,
     /// What the SQL statements returned.
@@ -228,7 +237,7 @@ pub(crate) fn without_colours(text: &str) -> Cow<'_, str> {
 }
 
 /// The settings of connections.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Settings {
     /// The addresses that nodes announce, and where clients really reach them: to follow redirects.
     pub announced: BTreeMap<String, String>,
@@ -238,6 +247,10 @@ pub struct Settings {
     pub ports: BTreeMap<String, (String, String)>,
     /// The credentials, which must not be sent outside the cluster.
     pub secrets: Secrets,
+    /// The methods of gRPC.
+    pub services: grpc::Services,
+    /// The framing of text lines.
+    pub framing: Framing,
 }
 
 impl Settings {
@@ -283,6 +296,8 @@ pub type Open = fn(&Settings) -> Result<Box<dyn Connection>, String>;
 
 /// The protocols by URL scheme.
 pub const PROTOCOLS: &[(&str, Open)] = &[
+    ("grpc", grpc::open),
+    ("grpcs", grpc::open_tls),
     ("http", http::open),
     ("https", http::open),
     ("mysql", sql::mysql::open),
@@ -291,6 +306,7 @@ pub const PROTOCOLS: &[(&str, Open)] = &[
     ("redis+sentinel", redis::open),
     ("s3+http", http::open),
     ("s3+https", http::open),
+    ("text", text::open),
     ("zookeeper", zookeeper::open),
 ];
 

@@ -163,7 +163,7 @@ impl Validator<'_> {
                 .into_iter()
                 .flatten()
             {
-                self.check_meaning(&action.text.key, action.meaning.as_ref(), action.text.line);
+                self.check_query(action);
             }
             self.check_data_checks(group);
             if group.start.template.source().trim().is_empty() {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use reqwest::header::HeaderName;
 
 use super::check::{CLIENT_NAMES, NODE_NAMES, Validator, has_default};
-use super::{OPERATIONS, RequestTemplate, SystemFile};
+use super::{CLIENT_PREFIX, OPERATIONS, RequestTemplate, SystemFile};
 
 /// The variable of `txn` that asks for a rollback.
 pub const ABORT: &str = "abort";
@@ -76,11 +76,33 @@ impl Validator<'_> {
         }
     }
 
+    /// Checks `ready`, `leader` or `version` under `[node]`.
+    pub(super) fn check_query(&mut self, query: &RequestTemplate) {
+        let (text, clients) = (&query.text, &self.system_file.clients);
+        self.check_meaning(&text.key, query.meaning.as_ref(), text.line);
+        let source = text.template.source().trim();
+        let is_for_client = source.starts_with(CLIENT_PREFIX);
+        let problem = if query.is_for_driver()
+            && (text.key != "leader" || source.replace(' ', "") != "driver:leader")
+        {
+            "is not a query for a driver; the only one is leader = \"driver: leader\""
+        } else if query.is_for_driver() && clients.driver.is_none() {
+            "needs `driver` under [client]"
+        } else if is_for_client && clients.url.is_none() {
+            "begins with `client:`, so it needs `url` under [client]"
+        } else if is_for_client && self.system_file.client_scheme().as_deref() == Some("redis+sentinel") {
+            "would go to the master, because of `url`\nhint: use a command with the node's own address"
+        } else {
+            return;
+        };
+        self.add_problem(Some(text.line), format!("`{}` {problem}", text.key));
+    }
+
     fn check_headers(&mut self, key: &str, action: &RequestTemplate) {
         let other_protocol = self
             .system_file
             .client_scheme()
-            .filter(|scheme| !scheme.contains("http"));
+            .filter(|scheme| !scheme.contains("http") && !scheme.starts_with("grpc"));
         for (name, text) in &action.headers {
             let what = match &other_protocol {
                 Some(scheme) => format!("`{key}` has headers, but {scheme}:// has none"),

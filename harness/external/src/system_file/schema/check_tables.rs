@@ -17,7 +17,7 @@ const MEMBERSHIP_NAMES: &[&str] = &["via", "member"];
 
 impl SystemFile {
     /// The lines of all faults and of `[membership]`.
-    pub(super) fn script_lines(&self) -> impl Iterator<Item = &LocatedTemplate> {
+    pub(crate) fn script_lines(&self) -> impl Iterator<Item = &LocatedTemplate> {
         let faults = self.faults.iter().flat_map(FaultTable::lines);
         faults.chain(self.membership.iter().flat_map(MembershipTable::lines))
     }

@@ -5,17 +5,18 @@ use perjury_workloads::Property;
 use serde_json::{Map, Value, json};
 
 use super::OPERATIONS;
+use super::protocol_keys::PROTOCOL_KEYS;
 
 /// A key, with the text that an editor shows for it.
 pub(super) struct Key {
     pub name: &'static str,
-    kind: Kind,
-    about: &'static str,
+    pub kind: Kind,
+    pub about: &'static str,
     pub example: &'static str,
 }
 
 #[derive(Clone, Copy)]
-enum Kind {
+pub(super) enum Kind {
     String,
     Strings,
     /// A string, or a list of them.
@@ -115,13 +116,13 @@ pub(super) const NODE: &[Key] = &[
     Key {
         name: "ready",
         kind: Kind::Request,
-        about: "A command or HTTP request that succeeds when the node is usable. Default: it listens on a port.",
+        about: "A command, HTTP request or `client: REQUEST` that succeeds when the node is usable. Default: it listens on a port.",
         example: r#""GET /health""#,
     },
     Key {
         name: "leader",
         kind: Kind::Request,
-        about: "A command or HTTP request, with an expression for whether this node is the leader, or which node is.",
+        about: "A command, HTTP request or `client: REQUEST`, with an expression for whether this node is the leader, or which node is. Or `driver: leader`.",
         example: r#"["GET /status", "json.leader == json.id"]"#,
     },
     Key {
@@ -317,7 +318,7 @@ pub(super) const CLIENT: &[Key] = &[
     Key {
         name: "headers",
         kind: Kind::Table,
-        about: "HTTP headers for every request.",
+        about: "HTTP headers or gRPC metadata for every request.",
         example: r#"{ Authorization = "Bearer {{ password }}" }"#,
     },
     Key {
@@ -329,7 +330,7 @@ pub(super) const CLIENT: &[Key] = &[
     Key {
         name: "certificate",
         kind: Kind::String,
-        about: "A file with the certificates to trust for `https://`.",
+        about: "A file with the certificates to trust for `https://` and `grpcs://`.",
         example: r#""ca.pem""#,
     },
     Key {
@@ -418,6 +419,12 @@ pub(super) const OPERATION: &[Key] = &[
         example: r#""PUT /kv/{{ key }} {{ new }}""#,
     },
     Key {
+        name: "response",
+        kind: Kind::String,
+        about: "For `text://`: a regular expression for the responses that are not errors. Its group captures the value.",
+        example: r"'VALUE (\d+)|NOT_FOUND'",
+    },
+    Key {
         name: "result",
         kind: Kind::String,
         about: "The expression that interprets the response.",
@@ -483,6 +490,7 @@ fn properties(keys: &[Key]) -> Map<String, Value> {
 /// The JSON Schema of a system file.
 pub fn schema() -> Value {
     let mut client = properties(CLIENT);
+    client.extend(properties(PROTOCOL_KEYS));
     for operation in OPERATIONS {
         client.insert(
             operation.key.to_owned(),
@@ -556,7 +564,7 @@ mod tests {
             lines(FAULT),
             lines(MEMBERSHIP),
             lines(WORKLOAD),
-            lines(CLIENT)
+            lines(CLIENT) + &lines(PROTOCOL_KEYS)
         );
         if let Err(problems) = crate::system_file::schema::read::read("all.toml", Path::new("."), &text, true)
         {

@@ -19,6 +19,7 @@ mod hunt;
 mod keys;
 mod operations;
 mod placement;
+mod protocol_keys;
 mod read;
 mod read_client;
 mod read_tables;
@@ -46,6 +47,8 @@ pub use operations::required_keys;
 pub use perjury_engine::Guarantee;
 pub use perjury_workloads::operations::OPERATIONS;
 pub use placement::Placement;
+pub use protocol_keys::{Framing, ProtocolOptions, ResponseEnd};
+pub(crate) use read::find_nearest;
 pub use tables::{
     CLIENT_PREFIX, DEFAULT_SCRIPT_TIMEOUT, FaultTable, LogPattern, MembershipTable, Script, WorkloadTable,
 };
@@ -106,6 +109,8 @@ pub struct RequestTemplate {
     pub meaning: Option<Expression>,
     /// For an operation: its own HTTP headers.
     pub headers: Vec<(String, LocatedTemplate)>,
+    /// For an operation in text lines: the pattern of its normal responses.
+    pub response: Option<regex::Regex>,
     /// For an operation: further requests that are equivalent to this one.
     pub alternatives: Vec<RequestTemplate>,
 }
@@ -116,6 +121,7 @@ impl RequestTemplate {
             text,
             meaning,
             headers: Vec::new(),
+            response: None,
             alternatives: Vec::new(),
         }
     }
@@ -133,6 +139,11 @@ impl RequestTemplate {
     /// Whether the request or one of its headers uses this variable.
     pub(crate) fn uses(&self, name: &str) -> bool {
         self.templates().any(|text| text.template.uses(name))
+    }
+
+    /// Whether it is a query that the user's driver responds to.
+    pub(crate) fn is_for_driver(&self) -> bool {
+        self.text.template.source().trim_start().starts_with("driver:")
     }
 
     /// Whether it is an HTTP request, and not a command or a statement.
@@ -232,6 +243,8 @@ pub struct ClientTable {
     pub role_line: usize,
     /// A file with certificates to trust.
     pub certificate: Option<String>,
+    /// The keys of gRPC and text lines.
+    pub protocol: ProtocolOptions,
     /// The operations by their names.
     pub operations: BTreeMap<String, RequestTemplate>,
     /// Whether `{{ leader }}` in a client template means the current leader, and not a setting or a port.

@@ -1,8 +1,12 @@
 //! Parses `[client]`.
 
 use super::keys::{self, CLIENT, OPERATION};
+use super::operations::has_condition;
+use super::protocol_keys::PROTOCOL_KEYS;
 use super::read::{Item, Key, Promises, SystemFileReader};
-use super::{ClientTable, LocatedTemplate, OPERATIONS, RequestTemplate, SetupValue, WorkloadTable};
+use super::{
+    ClientTable, Expression, LocatedTemplate, OPERATIONS, RequestTemplate, SetupValue, WorkloadTable,
+};
 
 impl SystemFileReader<'_> {
     pub(super) fn clients(
@@ -50,8 +54,9 @@ impl SystemFileReader<'_> {
                         .operations
                         .extend(action.map(|action| (name.to_owned(), action)));
                 }
+                _ if self.read_protocol_key(key, item, &mut clients.protocol) => {}
                 _ => {
-                    let known = [&keys::names(CLIENT)[..], &operations].concat();
+                    let known = [&keys::names(CLIENT)[..], &keys::names(PROTOCOL_KEYS), &operations].concat();
                     self.report_unknown_key(key, "[client]", &known);
                 }
             }
@@ -102,10 +107,11 @@ impl SystemFileReader<'_> {
             return self.read_action(operation, item);
         };
         let title = format!("[client.{}]", operation.get_ref());
-        let (mut text, mut result, mut headers) = (None, None, Vec::new());
+        let (mut text, mut result, mut response, mut headers) = (None, None, None, Vec::new());
         for (key, item) in table {
             match &**key.get_ref() {
                 "request" => text = self.read_template(operation, item),
+                "response" => response = self.read_pattern(key, item),
                 "result" => result = self.read_expression(operation, item),
                 "headers" => headers = self.read_headers(key, item),
                 _ => self.report_unknown_key(key, &title, &keys::names(OPERATION)),
@@ -117,7 +123,14 @@ impl SystemFileReader<'_> {
                 format!("missing key `request` in {title}"),
             );
         }
+        let captures_value = response.as_ref().is_some_and(|pattern| {
+            pattern.captures_len() > 1 && pattern.capture_names().all(|name| name.is_none())
+        });
+        if result.is_none() && captures_value && !has_condition(operation.get_ref()) {
+            result = Expression::parse("json", false).ok();
+        }
         Some(RequestTemplate {
+            response,
             headers,
             ..RequestTemplate::new(text?, result)
         })

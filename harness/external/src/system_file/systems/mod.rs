@@ -73,7 +73,9 @@ pub fn open(name: &str, settings: &BTreeMap<String, String>, needs_client: bool)
     let text = std::fs::read_to_string(name).map_err(unreadable)?;
     let folder = Path::new(name).parent().unwrap_or(Path::new(""));
     let folder = std::path::absolute(folder.join(".")).map_err(unreadable)?;
-    parse(name, &folder, &text, settings).map_err(Error::usage)
+    let system_file = parse(name, &folder, &text, settings).map_err(Error::usage)?;
+    super::protocol::validate(&system_file).map_err(Error::usage)?;
+    Ok(system_file)
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use perjury_workloads::operations::{self, Kind};
 use serde_json::Value as Json;
 
 use super::message::{PRECONDITION, Response, SETUP};
+use crate::system_file::protocol::grpc::outcome_fields;
 use crate::system_file::protocol::{Exchange, Reply, json};
 use crate::system_file::schema::{Expression, RequestTemplate, SystemFile, is_true};
 
@@ -139,7 +140,10 @@ impl<'a> Rules<'a> {
         let summary = || reply.summary_line(MAX_QUOTED_CHARS);
         let indeterminate = || Ok(Outcome::Indeterminate(summary()));
         let context = answer_context(reply);
-        let is_not_found = kind.reads() && status == 404;
+        // Some services also use NOT_FOUND when they have no leader.
+        let is_grpc_not_found =
+            reply.is_grpc && reply.code == "NOT_FOUND" && !reply.text.to_lowercase().contains("leader");
+        let is_not_found = kind.reads() && (status == 404 || is_grpc_not_found);
         let has_error_field = reports_error(&reply.json);
         let holds = |key: &str, rule: Option<&Expression>| match rule.map(|rule| rule.evaluate(&context)) {
             Some(Ok(value)) => Ok(Some(is_true(&value))),
@@ -149,7 +153,15 @@ impl<'a> Rules<'a> {
             None => Ok(None),
         };
 
-        if holds("fail", self.fail)? == Some(true) {
+        // A gRPC error has no message, so `not json.success` would hold for every one of them, even for a timeout.
+        let is_grpc_error = reply.is_grpc && reply.error.is_some();
+        let unforeseen = || Reply::of_error("?".to_owned(), "?".to_owned());
+        let is_about_message =
+            |rule: &Expression| is_grpc_error && rule.names().iter().all(|name| name == "json");
+        let fail = self
+            .fail
+            .filter(|fail| !(is_about_message(fail) || is_grpc_error && accepts(fail, &unforeseen())));
+        if holds("fail", fail)? == Some(true) {
             return Ok(Outcome::Failed(format!("{CLAIMED}{}", summary())));
         }
         match (kind, status) {
@@ -161,7 +173,7 @@ impl<'a> Rules<'a> {
             (Kind::Watch, 410) => return Ok(Outcome::Failed(COMPACTED.to_owned())),
             _ => {}
         }
-        if holds("ok", self.ok)? == Some(false) {
+        if holds("ok", self.ok.filter(|ok| !is_about_message(ok)))? == Some(false) {
             return indeterminate();
         }
         if is_not_found {
@@ -177,6 +189,7 @@ impl<'a> Rules<'a> {
                 (Kind::Read | Kind::Watch | Kind::Setup, _) | (Kind::Delete, 404 | 410) => {
                     Ok(Outcome::Ok(Json::Null))
                 }
+                (Kind::Delete, _) if is_grpc_not_found => Ok(Outcome::Ok(Json::Null)),
                 (Kind::Cas, ..500) if self.result_of(reply, &context) == Ok(precondition()) => {
                     Ok(precondition())
                 }
@@ -186,7 +199,35 @@ impl<'a> Rules<'a> {
         if has_error_field && !self.ok.is_some_and(|ok| names_error_field(ok, reply)) {
             return indeterminate();
         }
+        if reply.is_grpc {
+            return self.result_of_grpc(reply, &context);
+        }
         self.result_of(reply, &context)
+    }
+
+    /// The outcome of a gRPC response with the status OK, whose fields may still report an error.
+    fn result_of_grpc(&self, reply: &Reply, context: &Value) -> Result<Outcome, String> {
+        let is_interpreted = |field: &str| {
+            self.ok
+                .into_iter()
+                .chain(self.result)
+                .any(|rule| outcome_fields::is_used(field, rule))
+        };
+        if let Some(field) = outcome_fields::rejection(&reply.json, &is_interpreted) {
+            let summary = reply.summary_line(MAX_QUOTED_CHARS);
+            return Ok(Outcome::Indeterminate(format!(
+                "`{field}` suggests an error, and `ok` does not use it: {summary}"
+            )));
+        }
+        Ok(match self.result_of(reply, context)? {
+            // 0 is the default of an integer field.
+            Outcome::Ok(value)
+                if self.kind.reads() && value == 0 && outcome_fields::is_missing(&reply.json) =>
+            {
+                Outcome::Ok(Json::Null)
+            }
+            outcome => outcome,
+        })
     }
 
     /// The outcome of a response that reports no error.

@@ -361,3 +361,94 @@ fn a_query_after_commit_is_not_a_read_of_the_transaction() {
         serde_json::json!([["r", "k", [5]]])
     );
 }
+
+#[test]
+fn a_grpc_rejection_is_no_success_and_no_status_is_a_definite_failure() {
+    let (by_field, by_code) = ("fail = 'not json.success'", "fail = \"code == 'ABORTED'\"");
+    for (rule, f, code, body, expected) in [
+        (
+            "",
+            "write",
+            "OK",
+            r#"{"success":true,"leader_hint":"n1","error":""}"#,
+            "null",
+        ),
+        ("", "write", "OK", r#"{"success":false,"leader_hint":""}"#, "info"),
+        ("", "write", "OK", r#"{"WrongLeader":true,"Err":""}"#, "info"),
+        ("", "write", "OK", r#"{"status":"STATUS_OK"}"#, "null"),
+        ("", "write", "OK", r#"{"status":"NOT_OK"}"#, "info"),
+        ("", "write", "OK", r#"{"header":{"code":0}}"#, "info"),
+        (
+            "",
+            "read",
+            "OK",
+            r#"{"value":0,"found":false,"leader_hint":""}"#,
+            "null",
+        ),
+        (
+            "",
+            "read",
+            "OK",
+            r#"{"value":0,"found":false,"leader_hint":"n2"}"#,
+            "info",
+        ),
+        (
+            "",
+            "read",
+            "OK",
+            r#"{"value":7,"found":true,"leader_hint":"n2"}"#,
+            "7",
+        ),
+        (
+            "",
+            "read",
+            "OK",
+            r#"{"value":"","message":"Not the leader"}"#,
+            "info",
+        ),
+        ("", "read", "OK", r#"{"value":"","err":"ErrNoKey"}"#, "info"),
+        (
+            "ok = \"json.err in ['OK', 'ErrNoKey']\"",
+            "read",
+            "OK",
+            r#"{"value":"","err":"ErrNoKey"}"#,
+            "null",
+        ),
+        ("ok = 'json.success'", "read", "NOT_FOUND", "", "null"),
+        ("", "read", "NOT_FOUND", "leader not found", "info"),
+        ("", "write", "NOT_FOUND", "", "info"),
+        ("", "write", "FAILED_PRECONDITION", "", "info"),
+        (by_field, "write", "OK", r#"{"success":false}"#, "fail"),
+        (by_field, "write", "UNAVAILABLE", "", "info"),
+        (
+            "fail = \"not json.success or code == 'ABORTED'\"",
+            "write",
+            "DEADLINE_EXCEEDED",
+            "",
+            "info",
+        ),
+        (by_code, "write", "ABORTED", "", "fail"),
+    ] {
+        let reply = Reply {
+            is_grpc: true,
+            code: code.into(),
+            error: (code != "OK").then(|| code.to_owned()),
+            json: serde_json::from_str(body).unwrap_or_default(),
+            text: body.to_owned(),
+            ..Reply::default()
+        };
+        let client = format!("read = ['Get', 'json.value']\nwrite = 'Put {{{{ value }}}}'\n{rule}");
+        let request = Request {
+            f: f.to_owned(),
+            value: 1.into(),
+            ..Request::default()
+        };
+        let found = match Outcome::of_response(run(&client, request, vec![reply])) {
+            Outcome::Ok(value) => value.to_string(),
+            Outcome::Failed(_) => "fail".to_owned(),
+            Outcome::Indeterminate(_) => "info".to_owned(),
+            Outcome::Unreadable(why) => why,
+        };
+        assert_eq!(found, expected, "{rule} {f} {code} {body}");
+    }
+}

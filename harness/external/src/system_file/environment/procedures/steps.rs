@@ -463,7 +463,7 @@ impl Steps {
                     false => reply.summary_line(MAX_QUOTED_CHARS),
                 };
                 Err(LineError {
-                    may_still_act: !is_command && reply.status >= 500,
+                    may_still_act: !is_command && reply.status >= 500 || reply.is_grpc,
                     may_have_acted: is_command,
                     ..why.into()
                 })

@@ -40,7 +40,7 @@ struct Http {
 
 /// The `ring` provider, which is the simplest to build. Test traffic needs no post-quantum key exchange.
 #[expect(deprecated, reason = "it lacks post-quantum key exchange")]
-fn crypto_provider() -> rustls::crypto::CryptoProvider {
+pub(super) fn crypto_provider() -> rustls::crypto::CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 

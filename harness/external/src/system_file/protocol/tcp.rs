@@ -1,0 +1,42 @@
+//! TCP connections with a deadline, for gRPC and text lines.
+
+use std::io::{self, ErrorKind};
+
+use tokio::net::TcpStream;
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::{Instant, timeout_at};
+
+pub(super) fn runtime() -> Result<Runtime, String> {
+    Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| error.to_string())
+}
+
+pub(super) async fn connect(address: &str) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Runs a step until the deadline. The error is as the history has it.
+pub(super) async fn before<T>(
+    deadline: Instant,
+    step: impl Future<Output = io::Result<T>>,
+) -> Result<T, String> {
+    let result = timeout_at(deadline, step).await;
+    result
+        .unwrap_or_else(|elapsed| Err(elapsed.into()))
+        .map_err(|error| describe(&error))
+}
+
+pub(super) fn describe(error: &io::Error) -> String {
+    match error.kind() {
+        ErrorKind::TimedOut => "timeout".to_owned(),
+        ErrorKind::ConnectionRefused => "connection-refused".to_owned(),
+        ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof => {
+            "connection-reset".to_owned()
+        }
+        _ => error.to_string(),
+    }
+}
