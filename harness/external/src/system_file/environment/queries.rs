@@ -21,8 +21,8 @@ use crate::system_file::schema::{
 };
 use crate::system_file::syntax::{ACCEPTS, ASK, READ_ALL, is_http};
 
-/// Query ids are above those of client attempts.
-pub(super) const FIRST_QUERY_ID: u64 = 1 << 63;
+/// Query ids are above those of client attempts. Drivers see them too, and may parse them as floats.
+pub(super) const FIRST_QUERY_ID: u64 = 1 << 52;
 
 /// Each program is queried by its own client, with a number above those of the runner's clients.
 const FIRST_QUERY_CLIENT: usize = 1 << 20;
