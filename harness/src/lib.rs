@@ -54,6 +54,7 @@ pub use api::client::{Client, ClientError, Node};
 pub use api::error::{Error, ErrorKind, Result};
 pub use api::operation::{Operation, Response, Step};
 pub use api::recorder::{Invocation, Recorder};
+pub use api::regression::RegressionReport;
 pub use api::report::Report;
 pub use api::search::HuntReport;
 pub use api::test::Test;

@@ -4,6 +4,7 @@ use std::io::Write;
 use std::path::Path;
 
 use perjury_engine::{Error, Result};
+use perjury_nemesis::Plan;
 
 /// Writes a file. An existing one keeps its contents if that fails.
 ///
@@ -20,4 +21,14 @@ pub fn replace_file(path: &Path, content: &[u8]) -> Result<()> {
         _ => std::fs::write(path, content),
     };
     write().map_err(|error| Error::Harness(format!("{}: {error}", path.display())))
+}
+
+/// The plan with one step on each line.
+pub(crate) fn plan_json(plan: &Plan) -> Result<String> {
+    let lines = plan
+        .steps
+        .iter()
+        .map(|step| Ok(format!("\n  {}", serde_json::to_string(step)?)));
+    let lines = lines.collect::<std::io::Result<Vec<_>>>()?;
+    Ok(format!("{{\"steps\": [{}\n]}}\n", lines.join(",")))
 }

@@ -5,6 +5,7 @@ mod client_threads;
 pub mod error;
 pub mod operation;
 pub mod recorder;
+pub mod regression;
 pub mod report;
 pub mod search;
 pub mod test;

@@ -14,7 +14,7 @@ use perjury_nemesis::catalogue::SWARM;
 use perjury_results::hunt::{HuntRecord, KINDS_VERSION};
 use perjury_runner::exit;
 use perjury_search::hunt::{Choices, Event, Hunt, Page};
-use perjury_search::{FinishedRun, Launcher, default_jobs, shrink};
+use perjury_search::{FinishedRun, Launcher, default_jobs, regression, shrink};
 use perjury_verdict::NamedFailure;
 
 use super::error::{Error, Result};
@@ -139,8 +139,9 @@ impl Test {
     /// Looks for fewer faults, less time and less load with which a failure recurs, for up to about `limit`, as `perjury shrink`
     /// does. This test supplies the settings and the client; the other options are those of `failure`.
     ///
-    /// Returns a failing run of the smallest case, or `None` if the failure did not recur in a final measurement. The plan and a
-    /// bug report are written to `shrunk.json` and `shrunk.md`, beside the HTML report of `failure`.
+    /// Returns a failing run of the smallest case, or `None` if the failure did not recur in a final measurement. The plan, a
+    /// bug report and a file for [`Test::regress`] are written to `shrunk.json`, `shrunk.md` and `regression.json`, beside the HTML
+    /// report of `failure`.
     ///
     /// # Errors
     /// If `failure` is not a run of the same system with a violation, the test has a custom workload, or the harness fails.
@@ -176,12 +177,16 @@ impl Test {
             credentials: Vec::new(),
             store: setup.store.clone(),
             output: failure.folder.path().join(shrink::PLAN_FILE),
+            regression: failure.folder.path().join(regression::DEFAULT_FILE),
             jobs: default_jobs(system_file.is_some_and(|file| file.is_remote())),
             limit,
         };
         let shrunk = shrink::shrink(&failure.evidence, &options, &launcher, &Events::new(print_event))
             .map_err(Error::of_engine)?;
         print_line(&format!("reproduced: {}", shrunk.rate()));
+        if shrunk.required_passes.is_some() {
+            print_line(&format!("regression file: {}", options.regression.display()));
+        }
         shrunk.kept.map(Report::read).transpose()
     }
 }
@@ -209,13 +214,13 @@ fn open_system_file(setup: &Setup) -> Result<Option<SystemFile>> {
 }
 
 /// Runs each test on the calling thread, because a client cannot move to another process.
-struct Threads<'a> {
+pub(super) struct Threads<'a> {
     setup: &'a Setup,
     is_interrupted: AtomicBool,
 }
 
 impl<'a> Threads<'a> {
-    fn new(setup: &'a Setup) -> Self {
+    pub(super) fn new(setup: &'a Setup) -> Self {
         Threads {
             setup,
             is_interrupted: AtomicBool::new(false),

@@ -13,6 +13,7 @@ use super::list::ListArgs;
 use super::play::PlayArgs;
 use super::probe::ProbeArgs;
 use super::proof_of_work::ProofOfWorkArgs;
+use super::regress::RegressArgs;
 use super::replay::ReplayArgs;
 use super::runs::{PruneArgs, ReportArgs, RunArg};
 use super::serve::ServeArgs;
@@ -78,6 +79,11 @@ pub enum Command {
     /// Reduce a failing run to a small counterexample.
     #[command(after_help = "Example: perjury shrink latest --output small.json")]
     Shrink(ShrinkArgs),
+    /// Test the current build for failures that were shrunk.
+    ///
+    /// Runs each regression file as often as its failure rate requires, or until its first violation.
+    #[command(after_help = "Example: perjury regress regressions/")]
+    Regress(RegressArgs),
     /// Estimate when a simulated run's failure became likely.
     #[command(after_help = "Example: perjury likelihood latest")]
     Likelihood(LikelihoodArgs),

@@ -13,7 +13,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
         "Stored runs",
         &["show", "report", "serve", "replay", "export", "prune"],
     ),
-    ("Search", &["hunt", "shrink", "merge"]),
+    ("Search", &["hunt", "shrink", "regress", "merge"]),
     ("Simulation", &["likelihood", "explore", "play", "matrix"]),
     ("Experiments", &["probe", "cluster", "generate", "proof-of-work"]),
     ("Information", &["list", "doctor", "completions", "man"]),
@@ -134,6 +134,7 @@ const COMMON: &[&str] = &[
     "isolation",
     "format",
     "report",
+    "regression",
     "json",
 ];
 

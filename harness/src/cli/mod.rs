@@ -40,6 +40,7 @@ mod probe;
 mod progress;
 mod proof_of_work;
 mod quorums;
+mod regress;
 mod replay;
 mod run_file;
 mod runs;
@@ -155,6 +156,7 @@ fn dispatch() -> Outcome {
         Command::Probe(args) => probe::probe_command(&args),
         Command::Replay(args) => replay::replay(&args),
         Command::Shrink(args) => shrink::shrink(&args),
+        Command::Regress(args) => regress::regress(&args),
         Command::Likelihood(args) => shrink::likelihood_command(&args),
         Command::Matrix(args) => matrix::matrix_command(&args),
         Command::Hunt(args) => hunt::hunt(&args),
@@ -197,6 +199,7 @@ fn complete(command: &mut Command, matches: &ArgMatches) {
             return;
         }
         Command::Replay(args) => &mut args.drawn.settings,
+        Command::Regress(args) => &mut args.settings,
         Command::Shrink(args) => &mut args.settings,
         Command::Explore(args) => &mut args.settings,
         Command::Cluster(args) => &mut args.settings,

@@ -15,12 +15,13 @@ use super::run_file::{self, RunSource};
 use super::runs::OutputArgs;
 use super::store::StoreArg;
 use super::test::conclude;
-use super::{CommandError, Outcome, environments, hunt};
+use super::{CommandError, Outcome, environments, hunt, ignored};
 
 /// The options of `replay`.
 #[derive(Debug, clap::Args)]
 pub struct ReplayArgs {
     /// Run or seed to replay. A run ID or ID prefix, a run directory, a file from `shrink`, `latest`, or a seed from `hunt`.
+    /// A run on real processes uses its stored system file, with any settings that --set changes.
     #[arg(default_value = "latest")]
     pub run: String,
     /// For a seed: the options that were given to `hunt`.
@@ -51,11 +52,27 @@ fn hash(text: &str) -> Result<String, String> {
 /// Runs a stored run, a file or a seed again; in simulation, says whether it is the same bit for bit.
 pub fn replay(args: &ReplayArgs) -> Outcome {
     let options = run_options(&args.store, args.check_limit, Detail::of_test(args.output.json));
-    match run_file::find(&args.store, &args.run)? {
+    let source = run_file::find(&args.store, &args.run)?;
+    if !matches!(source, RunSource::Seed(_)) {
+        ignored::warn_except(
+            &["set", "store", "check-limit", "json", "verbose"],
+            "a stored run has its own system and options\nhint: to change them, edit the rerun command that `perjury show` prints",
+        );
+    }
+    match source {
         RunSource::Run(folder) => {
             let mut record = folder.read_test()?;
             credentials::restore(&mut record, &args.drawn.settings)?;
-            if let Some(spec) = TestSpec::of_record(&record).filter(|_| record.spec.is_none()) {
+            let given = &args.drawn.settings;
+            for (name, value) in given {
+                if record.settings.insert(name.clone(), value.clone()).as_ref() != Some(value) {
+                    say!("the setting {name} differs from that of the stored run");
+                }
+            }
+            if let Some(mut spec) =
+                TestSpec::of_record(&record).filter(|_| record.spec.is_none() || !given.is_empty())
+            {
+                run_file::override_settings(&mut spec.settings, given);
                 spec.store_in(&mut record);
             }
             version_warning(&record.version);
@@ -73,6 +90,19 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
             )
         }
         RunSource::Case(case, path) => {
+            let stored =
+                perjury_node::testing::setup::from_setup(&case.setup, "replay", "sim", String::new())
+                    .settings;
+            if let Some((name, _)) = args
+                .drawn
+                .settings
+                .iter()
+                .find(|(name, value)| stored.get(name) != Some(value))
+            {
+                return Err(CommandError::Usage(format!(
+                    "--set cannot change {name}, because a simulated run is replayed exactly\nhint: use `perjury test --env sim --set …`"
+                )));
+            }
             let command = run_file::replay_command(&path);
             replay_case(*case, command, &options, args.output)
         }

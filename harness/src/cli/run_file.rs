@@ -27,6 +27,18 @@ pub fn find(store: &StoreArg, name: &str) -> Result<RunSource, CommandError> {
         if is_case(&text) {
             return Ok(RunSource::Case(Box::new(parse(path, &text)?), path.to_owned()));
         }
+        if perjury_search::regression::is_regression_file(path) {
+            return Err(CommandError::Usage(format!(
+                "{name} is a regression file, not a run\nhint: {} {}",
+                repeat::program_invocation("regress"),
+                repeat::shell_quote(name)
+            )));
+        }
+        if text.starts_with("{\"steps\"") {
+            say!(
+                "warning: ignoring the faults in {name}, which is a plan and not a run\nhint: give it to `perjury test --plan`"
+            );
+        }
     }
     if let Ok(seed) = name.parse() {
         let folders = RunStore::at(&store.dir).list_folders()?;
@@ -87,6 +99,12 @@ fn parse(path: &Path, text: &str) -> Result<ReplayCase, CommandError> {
     perjury_simulator::validate(&case.setup)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", path.display())))?;
     Ok(case)
+}
+
+/// Replaces the settings of a stored run by those of `--set`.
+pub fn override_settings(settings: &mut Vec<(String, String)>, given: &[(String, String)]) {
+    settings.retain(|(name, _)| given.iter().all(|(other, _)| other != name));
+    settings.extend_from_slice(given);
 }
 
 /// Writes a run to a file.

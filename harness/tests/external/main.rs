@@ -10,6 +10,7 @@ mod own_checks;
 mod own_faults;
 mod power;
 mod recovery;
+mod regressions;
 mod restarts;
 mod routing;
 mod search;
@@ -65,6 +66,7 @@ fn main() -> ExitCode {
     trials.extend(files::trials());
     trials.extend(recovery::trials());
     trials.extend(restarts::trials());
+    trials.extend(regressions::trials());
     trials.extend(routing::trials());
     trials.extend(verdicts::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {

@@ -4,15 +4,20 @@ use std::collections::BTreeSet;
 
 use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::faults::failpoint::{During, Effect};
-use perjury_nemesis::{Fault, Node, Plan, PlanStep, Shape, StepKind, Target};
+use perjury_nemesis::{Node, Plan, PlanStep, StepKind};
 use perjury_results::Evidence;
 use perjury_runner::Phase;
+
+use super::aim::{Cluster, aim_at_leader, pin_if_missed, rotate};
 
 /// Clients need some time to show anything.
 const MIN_TIME_LIMIT_MS: u64 = 3_000;
 
 /// A shorter gap between two steps is not worth the runs that halving it takes.
 const MIN_GAP_MS: u64 = 2_000;
+
+/// The most faults of a plan that visits every node.
+const MAX_ROTATED_FAULTS: usize = 12;
 
 /// A test's faults, length and load.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,10 +38,20 @@ impl Case {
         let test = &evidence.test;
         let mut plan = test.plan.clone();
         plan.steps.retain(|step| step.at_ms <= test.time_limit_ms);
+        let infers_leader = test.system_file.is_some() && !evidence.was_led();
         for step in &mut plan.steps {
             let record = evidence.faults.iter().find(|record| record.id == step.id);
-            let leader = record.and_then(|record| evidence.leader_at(record.injected_at?.saturating_sub(1)));
-            if let (StepKind::Inject(fault), Some((leader, _))) = (&mut step.what, leader) {
+            let StepKind::Inject(fault) = &mut step.what else {
+                continue;
+            };
+            let leader = record.and_then(|record| match infers_leader {
+                true => record.leader,
+                false => Some(evidence.leader_at(record.injected_at?.saturating_sub(1))?.0),
+            });
+            if let Some(record) = record.filter(|_| infers_leader) {
+                pin_if_missed(fault, &record.fault, leader, test.nodes);
+            }
+            if let Some(leader) = leader {
                 aim_at_leader(fault, leader, test.nodes);
             }
         }
@@ -146,6 +161,36 @@ impl Case {
             time_limit_ms: self.time_limit_ms + u64::from(times - 1) * period_ms,
             ..self.clone()
         })
+    }
+
+    /// With its first fault aimed at the leader, for a run that did not know the leader at that time.
+    pub(super) fn aimed(&self, cluster: Cluster) -> Option<Self> {
+        (1..=cluster.nodes)
+            .filter(|_| cluster.has_leader && cluster.is_uniform)
+            .find_map(|node| {
+                let mut case = self.clone();
+                if let StepKind::Inject(fault) = &mut case.plan.steps.first_mut()?.what {
+                    aim_at_leader(fault, Node(node), cluster.nodes);
+                }
+                (case != *self).then_some(case)
+            })
+    }
+
+    /// The whole plan once for each node, so that one round hits a leader that cannot be found.
+    pub(super) fn rotated(&self, cluster: Cluster) -> Option<Self> {
+        let fits = self.fault_ids().len() * usize::from(cluster.nodes) <= MAX_ROTATED_FAULTS;
+        let repeated = self
+            .repeated(cluster.nodes.into())
+            .filter(|_| fits && cluster.is_uniform)?;
+        let mut case = repeated.clone();
+        for (index, step) in case.plan.steps.iter_mut().enumerate() {
+            if let StepKind::Inject(fault) = &mut step.what
+                && !rotate(fault, (index / self.plan.steps.len()) as u16, cluster.nodes)
+            {
+                return None;
+            }
+        }
+        (case != repeated).then_some(case)
     }
 
     /// The ids of its faults, nearest to a moment first.
@@ -327,45 +372,6 @@ fn skip_surveys(plan: &mut Plan, evidence: &Evidence) {
     plan.steps.sort_by_key(|step| step.at_ms);
 }
 
-/// Makes a fault that included the leader follow it. Faults that destroy data keep their nodes, which are a safe minority.
-fn aim_at_leader(fault: &mut Fault, leader: Node, nodes: u16) {
-    let aimed = |hit: &BTreeSet<Node>| {
-        let mut others = hit.clone();
-        (hit.len() < usize::from(nodes) && others.remove(&leader)).then_some(match others.is_empty() {
-            true => Target::Leader { otherwise: leader },
-            false => Target::LeaderAnd {
-                otherwise: leader,
-                others,
-            },
-        })
-    };
-    match fault {
-        Fault::Kill { target, .. }
-        | Fault::Pause { target }
-        | Fault::Clock { target, .. }
-        | Fault::Packets { target, .. }
-        | Fault::Partition {
-            shape: Shape::Alone(target) | Shape::Minority(target) | Shape::OneWay { target, .. },
-        } => {
-            if let Target::Nodes(hit) = target
-                && let Some(aimed) = aimed(hit)
-            {
-                *target = aimed;
-            }
-        }
-        Fault::Partition { shape } => {
-            if let Shape::Groups(groups) = shape
-                && let [one, other] = groups.as_slice()
-                && one.len() + other.len() == usize::from(nodes)
-                && let Some(aimed) = aimed(if one.len() < other.len() { one } else { other })
-            {
-                *shape = Shape::Minority(aimed);
-            }
-        }
-        Fault::Disk { .. } | Fault::Leave { .. } | Fault::External { .. } => {}
-    }
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use perjury_nemesis::{Nemesis, Options, stream};
@@ -461,24 +467,5 @@ pub(super) mod tests {
         let cut = case.cut_after(step.at_ms);
         assert_eq!(cut.fault_ids().last(), Some(&step.id));
         assert_eq!(duration_ms(&cut, step.id), duration_ms(&case, step.id));
-    }
-
-    #[test]
-    fn a_fault_follows_the_leader_only_if_it_hit_the_leader() {
-        let aimed = |json: &str| {
-            let mut fault = serde_json::from_str(json).expect("a fault");
-            aim_at_leader(&mut fault, Node(2), 3);
-            serde_json::to_string(&fault).expect("JSON").contains("leader")
-        };
-        assert!(aimed(r#"{"kind": "pause", "target": {"nodes": ["n2"]}}"#));
-        assert!(aimed(
-            r#"{"kind": "partition", "shape": {"groups": [["n1", "n3"], ["n2"]]}}"#
-        ));
-        assert!(!aimed(
-            r#"{"kind": "partition", "shape": {"groups": [["n1", "n2"], ["n3"]]}}"#
-        ));
-        assert!(!aimed(
-            r#"{"kind": "pause", "target": {"nodes": ["n1", "n2", "n3"]}}"#
-        ));
     }
 }

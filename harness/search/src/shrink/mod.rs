@@ -1,5 +1,6 @@
 //! Shrinks a failed run on real processes: reruns smaller cases, and measures how often the result fails.
 
+mod aim;
 mod case;
 mod reduce;
 
@@ -11,16 +12,23 @@ use perjury_nemesis::faults::failpoint::describe_points;
 use perjury_results::{
     Evidence, RunFolder, RunOutcome, RunStore, TestRecord, VerdictRecord, bug_report, plural,
 };
+use perjury_verdict::regression::{Rate, RequiredCoverage, loses_coverage};
 
-use crate::files::replace_file;
+use crate::files::{plan_json, replace_file};
 use crate::hidden;
 use crate::launcher::{Launcher, ScratchRun};
+use crate::regression::{RegressionFile, effective_faults};
+use aim::Cluster;
 pub use case::Case;
 use case::Moment;
 use reduce::{FEW_FAULTS, Trials, search};
 
 /// The rate comes from fresh runs, since those that selected the case were the lucky ones.
 const MEASURED_RUNS: usize = 10;
+
+/// A rare failure is measured until it has recurred this often, because a vague rate makes every regression test long.
+const MEASURED_HITS: usize = 7;
+const MAX_MEASURED_RUNS: usize = 40;
 
 const MIN_RECOVERY_LIMIT: Duration = Duration::from_secs(8);
 
@@ -39,6 +47,8 @@ pub struct Options {
     pub store: PathBuf,
     /// The file for the plan. The bug report is written beside it, as `.md`.
     pub output: PathBuf,
+    /// The path of the regression file.
+    pub regression: PathBuf,
     /// How many clusters run at once.
     pub jobs: u16,
     /// How long shrinking may take.
@@ -65,6 +75,8 @@ pub struct Shrunk {
     pub kept: Option<RunFolder>,
     /// The bug report. `None` if the failure did not recur and an earlier result was left in place.
     pub bug_report: Option<PathBuf>,
+    /// How many runs its regression file needs. `None` if no measured run failed, so that none was written.
+    pub required_passes: Option<u32>,
     /// The command that runs the result.
     pub command: String,
 }
@@ -98,7 +110,7 @@ pub fn base_spec(test: &TestRecord) -> Option<TestSpec> {
     Some(spec)
 }
 
-/// Shrinks a run, and writes the plan and the bug report. Progress goes to `events` as notes.
+/// Shrinks a run, and writes the plan, the bug report and the regression file. Progress goes to `events` as notes.
 ///
 /// # Errors
 /// If the run has no violation, or if a test or a file failed before the failure had recurred.
@@ -144,6 +156,8 @@ pub fn shrink(
         best: original.clone(),
         example: None,
         candidates: Vec::new(),
+        verdict,
+        coverage: None,
         error: None,
     };
     shrinker.overhead = shrinker.overhead.saturating_sub(shrinker.time_saved());
@@ -155,7 +169,13 @@ pub fn shrink(
         plural(options.jobs.into(), "cluster"),
         describe(&original)
     ));
-    let is_complete = search(&original, &Moment::all(evidence), &mut shrinker).is_some();
+    let is_complete = search(
+        &original,
+        &Moment::all(evidence),
+        Cluster::of(evidence),
+        &mut shrinker,
+    )
+    .is_some();
     if !is_complete && shrinker.error.is_none() && !launcher.is_interrupted() {
         events.note("out of time; a longer limit may give a smaller case");
     }
@@ -174,7 +194,9 @@ pub fn shrink(
     let seed = shrinker.example.as_ref().unwrap_or(evidence).test.seed;
     let [command, portable_command] = [&options.output, Path::new("plan.json")]
         .map(|plan| shrinker.spec(&shrinker.best, plan, seed).command());
-    let shrunk = Shrunk {
+    let required_passes = shrinker.write_regression(hits, tries);
+    let mut shrunk = Shrunk {
+        required_passes: None,
         bug_report: shrinker.save()?.then(|| options.output.with_extension("md")),
         kind: shrinker.kind,
         original,
@@ -191,7 +213,7 @@ pub fn shrink(
         let text = bug_report::render(
             example,
             &shrunk.kind,
-            &plan_json(&shrunk.best)?,
+            &plan_json(&shrunk.best.plan)?,
             &portable_command,
             &shrunk.rate(),
         );
@@ -202,6 +224,7 @@ pub fn shrink(
             plural(shrunk.runs, "run")
         ));
     }
+    shrunk.required_passes = required_passes?;
     Ok(shrunk)
 }
 
@@ -254,6 +277,10 @@ struct Shrinker<'a> {
     example: Option<Evidence>,
     /// A failing run of each candidate that had one.
     candidates: Vec<(Case, ScratchRun)>,
+    /// The verdict of the original run.
+    verdict: &'a VerdictRecord,
+    /// The least coverage of the measured runs that failed.
+    coverage: Option<RequiredCoverage>,
     error: Option<Error>,
 }
 
@@ -279,6 +306,34 @@ impl Shrinker<'_> {
             write_plan(&self.options.output, &self.best)?;
         }
         Ok(may_write)
+    }
+
+    /// Writes the regression file if a measured run failed, and returns how many passes it needs.
+    fn write_regression(&self, hits: usize, tries: usize) -> Result<Option<u32>> {
+        // The stored spec of a run has no credentials.
+        let spec = self
+            .example
+            .as_ref()
+            .and_then(|run| TestSpec::of_record(&run.test));
+        let Some((spec, coverage)) = spec.zip(self.coverage.clone()) else {
+            self.events
+                .note("no regression file was written, because no measured run failed");
+            return Ok(None);
+        };
+        let rate = Rate {
+            failures: hits as u16,
+            runs: tries as u16,
+        };
+        let file = RegressionFile::new(
+            &spec,
+            self.best.plan.clone(),
+            &self.kind,
+            rate,
+            coverage,
+            self.events,
+        )?;
+        replace_file(&self.options.regression, file.to_text()?.as_bytes())?;
+        Ok(Some(rate.required_passes()))
     }
 
     /// Runs cases at once from plan files that are not kept.
@@ -353,7 +408,11 @@ impl Shrinker<'_> {
                     && scratch
                         .evidence()
                         .is_ok_and(|run| hidden_kinds(&run, self.launcher).contains(&self.kind));
+            // A fixed build could never pass such a case.
+            let is_too_small = **case != self.best
+                && loses_coverage(verdict, self.verdict, self.options.base.stop_on_violation);
             let result = match (kinds.first(), verdict.harness_errors.first()) {
+                _ if recurred && is_too_small => "failed, but with too little coverage".to_owned(),
                 _ if recurred => "reproduced".to_owned(),
                 (Some(other), _) => format!("another failure, \"{other}\""),
                 (None, Some(harness_error)) if verdict.outcome == RunOutcome::HarnessFailed => {
@@ -366,7 +425,7 @@ impl Shrinker<'_> {
                 self.began.elapsed().as_secs(),
                 describe(case)
             ));
-            recurrences.push(recurred.then_some(scratch));
+            recurrences.push((recurred && !is_too_small).then_some(scratch));
         }
         Some(recurrences)
     }
@@ -374,13 +433,17 @@ impl Shrinker<'_> {
     /// Runs the best case as often as time allows. Returns the failures, the runs, and the stored run of the first failure.
     fn measure(&mut self) -> (usize, usize, Option<RunFolder>) {
         let (best, mut hits, mut tries, mut kept) = (self.best.clone(), 0, 0, None);
-        while tries < MEASURED_RUNS && self.error.is_none() && !self.launcher.is_interrupted() {
+        let wanted = |hits| match (1..MEASURED_HITS).contains(&hits) {
+            true => MAX_MEASURED_RUNS,
+            false => MEASURED_RUNS,
+        };
+        while tries < wanted(hits) && self.error.is_none() && !self.launcher.is_interrupted() {
             if tries == 0 {
                 self.events.note(format_args!("measuring how often it fails"));
             } else if self.began.elapsed() + self.expected_time(&best) > self.options.limit {
                 break;
             }
-            let cases = vec![&best; self.jobs.min(MEASURED_RUNS - tries)];
+            let cases = vec![&best; self.jobs.min(wanted(hits) - tries)];
             let Ok(is_saved) = self.save().map_err(|error| self.error = Some(error)) else {
                 break;
             };
@@ -397,8 +460,15 @@ impl Shrinker<'_> {
             tries += runs.len();
             for scratch in runs.into_iter().flatten() {
                 hits += 1;
+                let evidence = scratch.evidence().ok();
+                if let Some(run) = &evidence {
+                    let covered = RequiredCoverage::of(&scratch.run.verdict, effective_faults(run));
+                    self.coverage
+                        .get_or_insert_with(|| covered.clone())
+                        .include(covered);
+                }
                 if kept.is_none() {
-                    self.example = scratch.evidence().ok().or(self.example.take());
+                    self.example = evidence.or(self.example.take());
                     // The rerun command of a kept run names its plan file, which has to stay.
                     let keep = is_saved.then(|| scratch.keep(&self.options.store));
                     kept = keep.and_then(|kept| kept.map_err(|error| self.error = Some(error)).ok());
@@ -467,19 +537,8 @@ fn describe(case: &Case) -> String {
     )
 }
 
-/// The plan with one step on each line.
-fn plan_json(case: &Case) -> Result<String> {
-    let lines = case
-        .plan
-        .steps
-        .iter()
-        .map(|step| Ok(format!("\n  {}", serde_json::to_string(step)?)));
-    let lines = lines.collect::<std::io::Result<Vec<_>>>()?;
-    Ok(format!("{{\"steps\": [{}\n]}}\n", lines.join(",")))
-}
-
 fn write_plan(path: &Path, case: &Case) -> Result<()> {
-    replace_file(path, plan_json(case)?.as_bytes())
+    replace_file(path, plan_json(&case.plan)?.as_bytes())
 }
 
 #[cfg(test)]

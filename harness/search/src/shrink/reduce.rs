@@ -1,5 +1,6 @@
 //! Searches for a small case that still fails, when any single run may pass by chance.
 
+use super::aim::Cluster;
 use super::case::{Case, Moment};
 
 /// Runs cases.
@@ -31,7 +32,7 @@ const RELIABLE: Rule = Rule { hits: 6, misses: 1 };
 pub const FEW_FAULTS: usize = 4;
 
 /// Reduces a case, and reports each improvement to [`Trials::accept`]. Returns `None` if the trials ended it early.
-pub fn search(original: &Case, moments: &[Moment], trials: &mut dyn Trials) -> Option<()> {
+pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mut dyn Trials) -> Option<()> {
     let (moment, later) = moments.split_first()?;
     let cut = match moment.is_complete {
         true => original.cut_after(moment.at_ms),
@@ -50,9 +51,9 @@ pub fn search(original: &Case, moments: &[Moment], trials: &mut dyn Trials) -> O
     // A fault that only sometimes has its effect is more reliable when it is repeated.
     let repeated = starts
         .first()
-        .and_then(|single| single.repeated(FEW_FAULTS as u32));
+        .map(|single| [single.rotated(cluster), single.repeated(FEW_FAULTS as u32)]);
     let position = starts.len().min(3);
-    starts.splice(position..position, repeated);
+    starts.splice(position..position, repeated.into_iter().flatten().flatten());
     // Each counterexample may have a failpoint of its own as its cause, and a later one may be more reliable than the first.
     let mut others: Vec<u32> = later
         .iter()
@@ -90,7 +91,7 @@ pub fn search(original: &Case, moments: &[Moment], trials: &mut dyn Trials) -> O
                     )?;
                 }
             }
-            return finish(best, rule, trials);
+            return finish(best, cluster, trials);
         }
         starts.push(original.clone());
         starts.dedup();
@@ -99,21 +100,41 @@ pub fn search(original: &Case, moments: &[Moment], trials: &mut dyn Trials) -> O
 }
 
 /// Tidies a case that fails reliably. Any other case is repeated instead, since tidying would make its failure rarer still.
-fn finish(mut best: Case, rule: Rule, trials: &mut dyn Trials) -> Option<()> {
-    if race(std::slice::from_ref(&best), RELIABLE, trials)?.is_none() {
-        let times = FEW_FAULTS
-            .checked_div(best.fault_ids().len())
-            .filter(|times| *times > 1);
-        race(
-            times.and_then(|times| best.repeated(times as u32)).as_slice(),
-            rule,
-            trials,
-        )?;
-        return Some(());
-    }
+fn finish(best: Case, cluster: Cluster, trials: &mut dyn Trials) -> Option<()> {
+    let candidates: Vec<Case> = [best.clone()].into_iter().chain(best.aimed(cluster)).collect();
+    let Some(mut best) = race(&candidates, RELIABLE, trials)? else {
+        return repeat(&best, cluster, trials);
+    };
     for variants in [Case::shorter, Case::lighter] {
         while let Some(better) = race(&variants(&best), STRICT, trials)? {
             best = better;
+        }
+    }
+    Some(())
+}
+
+/// Repeats the faults at each node in turn, or at the same nodes, whichever fails more often.
+fn repeat(case: &Case, cluster: Cluster, trials: &mut dyn Trials) -> Option<()> {
+    let times = FEW_FAULTS
+        .checked_div(case.fault_ids().len())
+        .filter(|times| *times > 1);
+    let repeated = times.and_then(|times| case.repeated(times as u32));
+    let mut most_hits = 1;
+    for candidate in case.rotated(cluster).into_iter().chain(repeated) {
+        let mut hits = 0;
+        for batch in [&candidate; RELIABLE.hits].chunks(trials.width()) {
+            hits += trials
+                .run(batch)?
+                .into_iter()
+                .filter(|recurred| *recurred)
+                .count();
+            if hits > most_hits {
+                most_hits = hits;
+                trials.accept(&candidate);
+            }
+        }
+        if hits == RELIABLE.hits {
+            break;
         }
     }
     Some(())
@@ -165,6 +186,7 @@ fn race(candidates: &[Case], rule: Rule, trials: &mut dyn Trials) -> Option<Opti
 
 #[cfg(test)]
 mod tests {
+    use perjury_nemesis::{Node, Plan, Situation};
     use rand::RngExt;
     use rand_chacha::ChaCha8Rng;
 
@@ -223,7 +245,12 @@ mod tests {
             runs: 0,
             best: None,
         };
-        assert_eq!(search(&case, &[moment], &mut system), Some(()));
+        let cluster = Cluster {
+            nodes: 5,
+            has_leader: false,
+            is_uniform: false,
+        };
+        assert_eq!(search(&case, &[moment], cluster, &mut system), Some(()));
         system
     }
 
@@ -250,6 +277,66 @@ mod tests {
             small += usize::from(ids.len() <= 4);
         }
         assert!(small >= 90, "{small} of 100");
+    }
+
+    /// A system that fails if a fault isolates its leader, which is another node in each run.
+    #[derive(Default)]
+    struct Elected {
+        runs: u16,
+        best: Option<Case>,
+    }
+
+    impl Trials for Elected {
+        fn width(&self) -> usize {
+            1
+        }
+
+        fn run(&mut self, cases: &[&Case]) -> Option<Vec<bool>> {
+            self.runs += 1;
+            let (leader, mut situation) = (Node(self.runs % 3 + 1), Situation::new(3));
+            situation.see_leader(Some(leader));
+            let mut faults = cases[0].plan.faults();
+            Some(vec![faults.any(|(_, fault)| {
+                situation.resolve(fault).isolated_nodes(3).contains(&leader)
+            })])
+        }
+
+        fn accept(&mut self, case: &Case) {
+            self.best = Some(case.clone());
+        }
+    }
+
+    #[test]
+    fn a_plan_that_is_tied_to_one_node_becomes_reliable() {
+        let plan = r#"{"steps": [
+            {"at_ms": 900, "id": 1, "inject": {"kind": "partition", "shape": {"groups": [["n1", "n2"], ["n3"]]}}},
+            {"at_ms": 2000, "id": 1, "heal": true}]}"#;
+        let case = Case {
+            plan: Plan::parse(plan, 3).unwrap(),
+            time_limit_ms: 3_000,
+            concurrency: 1,
+            keys: 1,
+        };
+        let moment = Moment {
+            at_ms: 1_500,
+            is_complete: true,
+        };
+        for (has_leader, faults) in [(true, 1), (false, 3)] {
+            let mut system = Elected::default();
+            search(
+                &case,
+                &[moment],
+                Cluster {
+                    nodes: 3,
+                    has_leader,
+                    is_uniform: true,
+                },
+                &mut system,
+            );
+            let best = system.best.take().expect("it recurs");
+            assert_eq!(best.fault_ids().len(), faults);
+            assert!((0..3).all(|_| system.run(&[&best]) == Some(vec![true])));
+        }
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::interrupt::{InterruptGuard, is_interrupted};
 use super::parse::{duration, setting};
 use super::run_file::RunSource;
 use super::store::StoreArg;
-use super::{CommandError, Outcome, run_file};
+use super::{CommandError, Outcome, ignored, run_file};
 
 /// The options of `shrink`.
 #[derive(Debug, clap::Args)]
@@ -25,6 +25,10 @@ pub struct ShrinkArgs {
     /// Output file. Default: shrunk.json next to the run. For real processes, a bug report is written beside it, as .md.
     #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE")]
     pub output: Option<PathBuf>,
+    /// File to write for `regress`. Only for real processes. Default: regression.json next to the run, or NAME.regression.json with
+    /// --output NAME.json.
+    #[arg(long, value_name = "FILE")]
+    pub regression: Option<PathBuf>,
     /// The kind of failure to preserve, if the run has several (real processes only). Default: that of its headline.
     #[arg(long)]
     pub kind: Option<String>,
@@ -34,7 +38,7 @@ pub struct ShrinkArgs {
     /// Number of clusters at a time (real processes only). Default: one for every two cores, from 2 to 8.
     #[arg(long, short, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
-    /// A setting with a credential, which is not stored with the run (real processes only). Can be repeated.
+    /// Change a setting (real processes only). Can be repeated. Credentials are not stored with the run, so give them again.
     #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_parser = setting)]
     pub settings: Vec<(String, String)>,
     /// Extra scheduling seeds to try per reduction (simulation only). A reduction is abandoned if none of them reproduces the failure.
@@ -98,12 +102,19 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
     if let RunSource::Run(folder) = run_file::find(&args.store, &args.run)?
         && folder.read_test()?.environment != "sim"
     {
+        ignored::warn(&["noises", "all"], "the run is not simulated");
         return processes::shrink(args, &folder);
     }
     super::warn_of_slow_build();
     if args.limit.is_some() || args.jobs.is_some() || args.kind.is_some() {
         return Err(usage_error(
             "--kind, --for and --jobs are for runs on real processes, but this run is simulated",
+        ));
+    }
+    ignored::warn(&["set"], "a simulated run keeps its settings");
+    if args.regression.is_some() {
+        return Err(usage_error(
+            "--regression is for runs on real processes, but this run is simulated\nhint: `perjury replay` repeats its shrunk.json exactly",
         ));
     }
     let (case, path) = run_file::find_simulated(&args.store, &args.run)?;

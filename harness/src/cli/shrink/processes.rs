@@ -1,20 +1,23 @@
 //! `perjury shrink` for a run on real processes: its options and output.
 
 use std::io::Write;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use perjury_checker::words::sanitize_lines;
+use perjury_engine::repeat::{program_invocation, shell_quote};
 use perjury_engine::{Event, Events, Rerun};
+use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::{credentials, systems};
-use perjury_results::{Evidence, RunFolder, bug_report};
+use perjury_results::{Evidence, RunFolder, bug_report, plural};
 use perjury_runner::exit;
 use perjury_search::shrink::{self, Case, Options, Shrunk};
-use perjury_search::{Launcher, default_jobs};
+use perjury_search::{Launcher, default_jobs, regression};
 
 use super::ShrinkArgs;
 use crate::cli::child::Children;
 use crate::cli::interrupt::InterruptGuard;
-use crate::cli::{CommandError, Outcome, options, stdout};
+use crate::cli::{CommandError, Outcome, options, run_file, stdout};
 
 const DEFAULT_LIMIT: Duration = Duration::from_secs(15 * 60);
 
@@ -37,14 +40,20 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
             "--output names the plan, which is JSON; the bug report goes beside it, as .md".to_owned(),
         ));
     }
-    let is_remote = is_remote(&evidence, args)?;
-    let Some(base) = shrink::base_spec(&evidence.test).filter(|spec| spec.rerun == Rerun::Test) else {
+    let system_file = open_system_file(&evidence, args)?;
+    let is_remote = system_file.as_ref().is_some_and(SystemFile::is_remote);
+    let Some(mut base) = shrink::base_spec(&evidence.test).filter(|spec| spec.rerun == Rerun::Test) else {
         return Err(CommandError::Usage(format!(
             "run {} cannot be shrunk: its faults and load were not chosen by options of `perjury test`",
             evidence.test.id
         )));
     };
+    run_file::override_settings(&mut base.settings, &args.settings);
+    if let Some(system_file) = &system_file {
+        base = credentials::redact_spec(&base, system_file);
+    }
     let options = Options {
+        regression: regression_path(args, folder, &output)?,
         base,
         kind: args.kind.clone(),
         credentials: args.settings.clone(),
@@ -67,7 +76,29 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
         }
     });
     let shrunk = shrink::shrink(&evidence, &options, &children, &events)?;
-    report(&shrunk, &evidence, &options, args.json)
+    let code = report(&shrunk, &evidence, &options, args.json)?;
+    let lacks_file = args.regression.is_some() && shrunk.required_passes.is_none();
+    Ok(if lacks_file { exit::UNKNOWN } else { code })
+}
+
+/// Where the regression file goes. Its folder is created now, so that a mistake shows before the search.
+fn regression_path(args: &ShrinkArgs, run: &RunFolder, output: &Path) -> Result<PathBuf, CommandError> {
+    let path = match (&args.regression, &args.output) {
+        (Some(path), _) => path.clone(),
+        (None, Some(_)) => output.with_extension(regression::DEFAULT_FILE),
+        (None, None) => run.path().join(regression::DEFAULT_FILE),
+    };
+    let is_json = path.extension().is_some_and(|extension| extension == "json");
+    if !is_json || path.is_dir() || std::path::absolute(&path)? == std::path::absolute(output)? {
+        return Err(CommandError::usage(
+            "--regression must name a .json file other than that of --output",
+        ));
+    }
+    if let Some(folder) = args.regression.as_deref().and_then(Path::parent) {
+        std::fs::create_dir_all(folder)
+            .map_err(|error| CommandError::Usage(format!("{}: {error}", folder.display())))?;
+    }
+    Ok(path)
 }
 
 /// Prints the result, and returns the exit code.
@@ -105,6 +136,7 @@ fn report(shrunk: &Shrunk, original: &Evidence, options: &Options, as_json: bool
             "property": kind, "before": size(&shrunk.original), "after": size(&shrunk.best), "runs": runs,
             "reproduced": hits, "tries": tries, "file": plan, "bug_report": text_file,
             "folder": kept.as_ref().map(RunFolder::path), "again": command,
+            "regression": shrunk.required_passes.map(|_| &options.regression),
         });
         writeln!(out, "{json}")?;
     } else {
@@ -121,19 +153,30 @@ fn report(shrunk: &Shrunk, original: &Evidence, options: &Options, as_json: bool
                 .map(|folder| format!("report: {}", folder.report_path().display())),
         );
         lines.push(format!("rerun: {command}"));
+        if let Some(passes) = shrunk.required_passes {
+            let file = options.regression.display().to_string();
+            lines.push(format!("regression file: {file}"));
+            lines.push(format!(
+                "prove a fix in {}: {} {}",
+                plural(passes.into(), "run"),
+                program_invocation("regress"),
+                shell_quote(&file)
+            ));
+        }
         writeln!(out, "{}", sanitize_lines(&lines.join("\n")))?;
     }
     let is_reproduced = shrunk.example.is_some() && (*hits > 0 || *tries == 0);
     Ok(if is_reproduced { exit::VALID } else { exit::UNKNOWN })
 }
 
-/// Whether the nodes are on other hosts. Fails if the system file or a credential is missing.
-fn is_remote(evidence: &Evidence, args: &ShrinkArgs) -> Result<bool, CommandError> {
+/// The current system file, if the run has one. Fails if it or a credential is missing.
+fn open_system_file(evidence: &Evidence, args: &ShrinkArgs) -> Result<Option<SystemFile>, CommandError> {
     let mut test = evidence.test.clone();
     if test.system_file.as_ref().is_none_or(|file| file.embedded) {
-        return Ok(false);
+        return Ok(None);
     }
     credentials::restore(&mut test, &args.settings)?;
+    test.settings.extend(args.settings.iter().cloned());
     let system_file = systems::open(&test.system, &test.settings, true).map_err(|error| {
         CommandError::Usage(format!(
             "{error}\nhint: run `shrink` in the folder in which the test ran"
@@ -148,5 +191,5 @@ fn is_remote(evidence: &Evidence, args: &ShrinkArgs) -> Result<bool, CommandErro
             system_file.file
         );
     }
-    Ok(system_file.is_remote())
+    Ok(Some(system_file))
 }

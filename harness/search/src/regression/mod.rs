@@ -1,0 +1,234 @@
+//! Runs regression files against the current build, as often as their failure rates require.
+
+mod file;
+mod paths;
+
+use std::path::{Path, PathBuf};
+
+use perjury_engine::{Environment, Error, Events, Result, Target, TestSpec};
+use perjury_external::system_file::systems;
+use perjury_results::regression::RegressionResult;
+use perjury_results::{Evidence, RunOutcome, plural};
+
+use crate::launcher::{Launcher, ScratchRun};
+pub(crate) use file::RegressionFile;
+pub use file::is_regression_file;
+
+/// The file in a run's folder to which `shrink` writes by default.
+pub const DEFAULT_FILE: &str = "regression.json";
+
+/// The folder of the store that has the kept runs.
+pub const TEST_NAME: &str = "regress";
+
+/// A file is unknown once this many runs did not count, plus two for each pass.
+const MAX_UNKNOWN_RUNS: u32 = 8;
+
+/// A regression file that is ready to run.
+pub struct Regression {
+    /// Its test. Only the seed differs between runs.
+    pub spec: TestSpec,
+    /// How many runs must pass.
+    pub required: u32,
+    /// Where it was read from.
+    pub path: PathBuf,
+    file: RegressionFile,
+}
+
+/// Reads a file, or those in a folder. `system` and `settings` override what they say.
+///
+/// # Errors
+/// If there is no file, or one is invalid, lacks a setting or names a system file that is missing.
+pub fn load(path: &Path, system: Option<&str>, settings: &[(String, String)]) -> Result<Vec<Regression>> {
+    let problem = |path: &Path, problem: &str| Error::Usage(format!("{}: {problem}", path.display()));
+    let files = paths::list_files(path)?;
+    if files.is_empty() {
+        return Err(problem(
+            path,
+            "the folder has no .json file\nhint: `perjury shrink RUN --regression FILE` writes one",
+        ));
+    }
+    let open = |file: &PathBuf| {
+        Regression::open(file, system, settings).map_err(|error| problem(file, &error.to_string()))
+    };
+    files.iter().map(open).collect()
+}
+
+/// The number of faults that took effect. In an external system, a fault at the leader also has to have found it.
+pub(crate) fn effective_faults(evidence: &Evidence) -> usize {
+    let faults = evidence.test.plan.faults().filter(|(id, fault)| {
+        let needs_leader = evidence.test.system_file.is_some() && fault.targets_leader();
+        let record = evidence.faults.iter().find(|record| record.id == *id);
+        record.is_some_and(|record| record.effect.took_effect && (record.leader.is_some() || !needs_leader))
+    });
+    faults.count()
+}
+
+impl Regression {
+    fn open(path: &Path, given_system: Option<&str>, given: &[(String, String)]) -> Result<Self> {
+        let (file, mut spec) = RegressionFile::parse(&std::fs::read(path)?).map_err(Error::Usage)?;
+        match (&mut spec.target, given_system) {
+            (Target::External { system: name, .. } | Target::Maelstrom { program: name }, Some(given)) => {
+                given.clone_into(name)
+            }
+            (Target::Bundled(bundled), Some(given)) => given.clone_into(&mut bundled.system),
+            (Target::External { system, .. }, None) if systems::text_of(system).is_none() => {
+                *system = paths::find_system(system, path).ok_or_else(|| {
+                    Error::Usage(format!(
+                        "cannot find the system file {system}\nhint: name it with --system"
+                    ))
+                })?;
+            }
+            _ => {}
+        }
+        let system_dir = match &spec.target {
+            Target::External { system, .. } => paths::system_dir(system)?,
+            _ => std::env::current_dir()?,
+        };
+        for (name, value) in &file.settings {
+            if given.iter().any(|(other, _)| other == name) {
+                continue;
+            }
+            let value = value.as_ref().ok_or_else(|| {
+                Error::Usage(format!(
+                    "the setting {name} has no value, because it was a credential or an absolute path\n\
+                     hint: add --set {name}=VALUE, or call `Test::set`"
+                ))
+            })?;
+            spec.settings.push((
+                name.clone(),
+                value.replace(paths::SYSTEM_DIR, &system_dir.to_string_lossy()),
+            ));
+        }
+        spec.settings.extend_from_slice(given);
+        spec.plan = Some(path.to_owned());
+        spec.name = Some(TEST_NAME.to_owned());
+        spec.expected_by =
+            (spec.expect.is_some() || spec.isolation.is_some()).then(|| path.display().to_string());
+        Ok(Regression {
+            spec,
+            required: file.reproduced.required_passes(),
+            path: path.to_owned(),
+            file,
+        })
+    }
+
+    /// Checks its test without running it.
+    ///
+    /// # Errors
+    /// If the test does not fit the current system file.
+    pub fn validate(&self, environment: &dyn Environment) -> Result<()> {
+        perjury_engine::plan(environment, &self.spec)
+            .and_then(|record| environment.validate(&record))
+            .map_err(|error| match error {
+                Error::Usage(problem) => {
+                    Error::Usage(format!("cannot run {}: {problem}", self.path.display()))
+                }
+                other => other,
+            })
+    }
+
+    /// Runs it with consecutive seeds until enough runs have passed, or one has a violation or a harness error. Unless it
+    /// passes, its last run is kept in `store`.
+    pub fn run(
+        &self,
+        first_seed: u64,
+        store: &Path,
+        launcher: &dyn Launcher,
+        events: &Events,
+    ) -> RegressionResult {
+        let mut result = RegressionResult {
+            file: self.path.display().to_string(),
+            failure: self.file.failure.clone(),
+            reproduced: self.file.reproduced,
+            outcome: RunOutcome::Unknown,
+            required: self.required,
+            passed: 0,
+            runs: 0,
+            found: None,
+            reason: None,
+            kept: None,
+        };
+        events.note(format_args!(
+            "{}: testing {} for \"{}\"; {} must pass",
+            result.file,
+            self.spec.target.name(),
+            result.failure,
+            plural(self.required.into(), "run")
+        ));
+        if let Err(error) = self.repeat(&mut result, first_seed, store, launcher, events) {
+            // A violation stands even if its run could not be stored.
+            result.outcome =
+                if result.found.is_some() || error.exit_code() == perjury_verdict::exit::VIOLATION {
+                    RunOutcome::Invalid
+                } else if launcher.is_interrupted() {
+                    RunOutcome::Interrupted
+                } else {
+                    RunOutcome::HarnessFailed
+                };
+            result.reason = (result.outcome != RunOutcome::Interrupted).then(|| error.to_string());
+        }
+        result
+    }
+
+    fn repeat(
+        &self,
+        result: &mut RegressionResult,
+        first_seed: u64,
+        store: &Path,
+        launcher: &dyn Launcher,
+        events: &Events,
+    ) -> Result<()> {
+        while result.passed < self.required {
+            let seed = first_seed.wrapping_add(result.runs.into());
+            let scratch = ScratchRun::launch(
+                launcher,
+                &TestSpec {
+                    seed,
+                    ..self.spec.clone()
+                },
+                store,
+            )?;
+            result.runs += 1;
+            let verdict = &scratch.run.verdict;
+            let kinds = Vec::from_iter(
+                verdict
+                    .failure_kinds()
+                    .iter()
+                    .map(|kind| paths::portable_kind(kind)),
+            );
+            result.found = match kinds.contains(&result.failure) || verdict.has_failure(&result.failure) {
+                true => Some(result.failure.clone()),
+                false => kinds.into_iter().next(),
+            };
+            let evidence = scratch.evidence()?;
+            let (faults, coverage) = (effective_faults(&evidence), &self.file.coverage);
+            let outcome = coverage.count(verdict, faults);
+            let reason = match outcome {
+                RunOutcome::Unknown if coverage.count(verdict, usize::MAX) == RunOutcome::Valid => format!(
+                    "Only {} took effect on the intended nodes, but every failing run had at least {}.",
+                    plural(faults as u64, "fault"),
+                    coverage.effective_faults
+                ),
+                _ => evidence.headline(),
+            };
+            let status = match outcome {
+                RunOutcome::Valid => "passed".to_owned(),
+                RunOutcome::Unknown => format!("does not count. {reason}"),
+                other => other.word().to_owned(),
+            };
+            events.note(format_args!("  run {}, seed {seed}: {status}", result.runs));
+            match outcome {
+                RunOutcome::Valid => result.passed += 1,
+                RunOutcome::Unknown if result.runs - result.passed < MAX_UNKNOWN_RUNS + 2 * result.passed => {
+                }
+                _ => {
+                    (result.outcome, result.reason) = (outcome, Some(reason));
+                    result.kept = Some(scratch.keep(store)?);
+                    return Ok(());
+                }
+            }
+        }
+        result.outcome = RunOutcome::Valid;
+        Ok(())
+    }
+}
