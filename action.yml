@@ -2,7 +2,7 @@ name: Perjury
 description: Runs a Jepsen-style consistency test and uploads its report. Fails on a violation or an unknown verdict.
 inputs:
   command:
-    description: The subcommand to run (test, hunt, matrix or merge).
+    description: The subcommand to run (test, hunt, regress, matrix or merge).
     default: test
   arguments:
     description: The subcommand's options, separated by spaces or line breaks. Quote a value that has spaces. Nothing is expanded.

@@ -11,6 +11,7 @@ The other nodes forward requests to it.
 import argparse
 import http.client
 import http.server
+import logging
 import pathlib
 import threading
 import urllib.parse
@@ -51,6 +52,7 @@ class Store:
         """Executes a request as the primary."""
         with self.lock:
             if method == "GET":
+                logging.info("read %s=%s as the primary", key, self.values.get(key))
                 return (200, self.values[key]) if key in self.values else (404, "")
             self.keep(key, value)
             for peer in self.peers:
@@ -58,7 +60,7 @@ class Store:
                     try:
                         ask(peer, "PUT", f"/copy/{key}", value)
                     except ConnectionRefusedError:
-                        continue  # That node is down and misses this write.
+                        logging.warning("%s is down and misses %s=%s", peer, key, value)
             return 200, ""
 
 
@@ -111,6 +113,7 @@ def main() -> None:
     parser.add_argument("--peers", required=True, help="the addresses of all nodes, comma-separated")
     parser.add_argument("--data", required=True, type=pathlib.Path, help="the data directory")
     options = parser.parse_args()
+    logging.basicConfig(level=logging.INFO, format="%(message)s")
     Handler.store = Store(options.me, options.peers.split(","), options.data / "values")
     host, _, port = options.listen.partition(":")
     http.server.ThreadingHTTPServer.request_queue_size = 128  # The default of 5 drops concurrent connections.
