@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use perjury_engine::TestSpec;
 use perjury_nemesis::faults::failpoint::{Effect, is_file_point};
 use perjury_nemesis::faults::graceful_restart;
-use perjury_nemesis::{ExternalSort, FaultSort, NamedNemesis};
+use perjury_nemesis::{ExternalSort, FaultSort, NamedNemesis, stream};
 use perjury_results::hunt::HuntCoverage;
+use rand::RngExt;
 
 use super::choices::{Choices, MAIN_FAULTS, effect_of};
 use super::schedule::Schedule;
@@ -84,15 +85,19 @@ fn is_operation(fault: &NamedNemesis) -> bool {
     )
 }
 
-/// Lowest for a test that has this fault and none outside [`OPENING`]. Partitions should last until a failover.
-fn rank_in_opening(fault: &str, schedule: Schedule, test: &TestSpec) -> [bool; 3] {
+/// Lowest for a test that has this fault and none outside [`OPENING`]. Partitions should last until a failover, and come alone:
+/// a node that cannot restart would hide what they show.
+fn rank_in_opening(fault: &str, schedule: Schedule, test: &TestSpec) -> [bool; 5] {
     let names = || test.nemesis.split(',');
     let is_basic = matches!(schedule, Schedule::Plain | Schedule::Restarts)
         && names().all(|name| OPENING.contains(&name));
     [
         !names().any(|name| name == fault),
         !is_basic,
+        // These check only a feature, not the stored data.
+        matches!(test.workload.as_deref(), Some("lock" | "watch")),
         fault == "partition" && test.interval.is_some(),
+        fault == "partition" && names().count() > 1,
     ]
 }
 
@@ -129,15 +134,19 @@ impl<'a> Selection<'a> {
                 && !Choice::Fault(name).is_covered(covered)
         };
         self.opening = OPENING.into_iter().filter(is_due).collect();
+        if !self.opening.is_empty() {
+            // Few seeds fit, so hunts with adjacent first seeds would otherwise select the same ones.
+            self.next = stream((self.seed_at)(0), "hunt/opening").random_range(1..1 << 18);
+        }
     }
 
     /// Without an opening, the first test is that of the first seed.
     pub fn select(&mut self, coverage: &HuntCoverage) -> TestSpec {
         let opening = (!self.opening.is_empty()).then(|| self.opening.remove(0));
-        let count = if self.next == 0 && opening.is_none() {
-            1
-        } else {
-            CANDIDATES
+        let count = match (opening, self.next) {
+            (Some(_), _) => 4 * CANDIDATES,
+            (None, 0) => 1,
+            _ => CANDIDATES,
         };
         let candidates =
             (self.next..self.next + count).map(|index| (index, self.choices.test_for((self.seed_at)(index))));
@@ -293,12 +302,14 @@ mod tests {
     #[test]
     fn a_hunt_opens_with_partitions_kills_and_graceful_restarts() {
         let choices = choices();
-        for first in (0..20).map(|hunt| hunt * 10_000) {
+        let mut seeds = std::collections::BTreeSet::new();
+        for first in 0..10 {
             let (seed_at, mut coverage) = (|index| first + index, choices.scope());
             let mut selection = Selection::new(&choices, &seed_at);
             selection.plan_opening(&coverage);
             for fault in OPENING {
                 let test = selection.select(&coverage);
+                assert!(seeds.insert(test.seed));
                 let names = Vec::from_iter(test.nemesis.split(','));
                 assert!(
                     names.contains(&fault) && names.iter().all(|name| OPENING.contains(name)),

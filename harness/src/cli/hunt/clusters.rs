@@ -72,8 +72,8 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     let hunt = Hunt {
         choices: &choices,
         seed_at: &|index| first_seed.wrapping_add(shard.global_index(index)),
-        // The other shards would only repeat it.
-        has_opening: shard.number() == 1,
+        // The other shards would only repeat it, and `--runs 1 --seed N` runs the test of that seed.
+        has_opening: shard.number() == 1 && args.runs != Some(1),
         adjust: &|test| fix_options(test, args, &base),
         covered,
         baseline,

@@ -82,7 +82,7 @@ fn are_distinct(one: &NamedNemesis, other: &NamedNemesis) -> bool {
     one != other && !one.parts.iter().any(|part| has_kind(other, part.kind()))
 }
 
-/// The workloads that can check the guarantee that `base` expects, or else the one that `perjury test` would use.
+/// The workloads that can check the guarantee that `base` expects, including the one that `perjury test` would use.
 fn with_expectation(
     environment: &dyn Environment,
     base: &TestSpec,
@@ -99,12 +99,13 @@ fn with_expectation(
         };
         perjury_engine::plan(environment, &spec).map(|record| record.workload)
     };
-    let names: Vec<String> = names.into_iter().flat_map(|name| plan(Some(name))).collect();
-    Ok(if names.is_empty() {
-        vec![plan(None)?]
-    } else {
-        names
-    })
+    let mut names: Vec<String> = names.into_iter().flat_map(|name| plan(Some(name))).collect();
+    match plan(None) {
+        Ok(default) if !names.contains(&default) => names.push(default),
+        Err(error) if names.is_empty() => return Err(error),
+        _ => {}
+    }
+    Ok(names)
 }
 
 impl Choices {
