@@ -31,6 +31,7 @@ pub const ALL: &[(&str, Check)] = &[
         without_scripts,
     ),
     ("a narrow window does not cut anything off", narrow),
+    ("wide tables fit a window of 1,280 pixels", wide_tables),
     ("hostile values are shown as text", hostile),
     (
         "the page of a hunt leads to the report",
@@ -473,6 +474,14 @@ fn narrow(page: &mut Page<'_>) {
     }
     page.size(1280, 900);
     assert_clean(page, "narrow");
+}
+
+fn wide_tables(page: &mut Page<'_>) {
+    open(page, "stale-read");
+    // The coverage has a column for each kind of fault.
+    page.eval("for (const row of document.querySelector('#coverage table').rows) for (let i = 0; i < 8; i++) row.append(row.lastChild.cloneNode(true)); 0");
+    let cut = page.eval("[...document.querySelectorAll('.scroll:has(> table)')].filter((one) => one.scrollWidth > one.clientWidth + 1).map((one) => one.ariaLabel).join('; ')");
+    assert_eq!(cut, "");
 }
 
 const HOSTILE: &str =

@@ -6,6 +6,7 @@ mod files;
 mod kinds;
 mod known;
 mod library;
+mod logs;
 mod own_checks;
 mod own_faults;
 mod power;
@@ -57,6 +58,7 @@ fn main() -> ExitCode {
     ];
     trials.extend(library::trials());
     trials.extend(own_checks::trials());
+    trials.extend(logs::trials());
     trials.extend(own_faults::trials());
     trials.extend(search::trials());
     trials.extend(data_checks::trials());

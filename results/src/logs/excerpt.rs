@@ -19,8 +19,11 @@ const MAX_LINES: usize = 60;
 const MAX_LINES_WITH_BOTH: usize = 20;
 const MAX_LINES_WITH_EITHER: usize = 10;
 
-/// A message that one log has more often than this is routine, like a heartbeat.
+/// A message that one log has more often than this is routine: only the copies nearest to each anchor are shown.
 const ROUTINE_COUNT: usize = 10;
+
+/// Above this count, it is shown once per log unless it names a key or value.
+const HEARTBEAT_COUNT: usize = 100;
 
 const BLOCK_BYTES: u64 = 1 << 20;
 
@@ -250,21 +253,22 @@ fn choose(mut candidates: Vec<Line>, anchors: &[i64]) -> Vec<Line> {
         distances.zip(0_usize..).min().unwrap_or_default()
     };
     candidates.sort_by_cached_key(nearest);
-    let mut chosen = Vec::new();
+    let mut chosen = BTreeSet::new();
     for (mention, quota, routine_copies) in [
         (Mention::KeyAndValue, MAX_LINES_WITH_BOTH, MAX_LINES_WITH_BOTH),
         (Mention::KeyOrValue, MAX_LINES_WITH_EITHER, 2),
         (Mention::Nothing, MAX_LINES, 1),
     ] {
         let (mut copies, mut turns, mut ranked) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-        for (index, line) in candidates
-            .iter()
-            .enumerate()
-            .filter(|(_, line)| line.mention == mention)
-        {
-            let (anchor, is_routine) = (nearest(line).1, line.copies > ROUTINE_COUNT);
-            // A routine line that names nothing is shown once per log, not once per anchor.
-            let scope = (mention != Mention::Nothing || !is_routine).then_some(anchor);
+        for (index, line) in candidates.iter().enumerate() {
+            let is_routine = line.copies > ROUTINE_COUNT;
+            // The last round also takes the rare lines that were over a quota.
+            let is_eligible = line.mention == mention || mention == Mention::Nothing && !is_routine;
+            if !is_eligible || chosen.contains(&index) {
+                continue;
+            }
+            let anchor = nearest(line).1;
+            let scope = (mention != Mention::Nothing || line.copies <= HEARTBEAT_COUNT).then_some(anchor);
             let copy = increment(&mut copies, (line.log, line.message, scope));
             if !is_routine || copy <= routine_copies {
                 let turn = increment(&mut turns, (line.log, anchor, copy, is_routine));
@@ -273,7 +277,7 @@ fn choose(mut candidates: Vec<Line>, anchors: &[i64]) -> Vec<Line> {
         }
         ranked.sort_unstable();
         ranked.truncate(quota.min(MAX_LINES - chosen.len()));
-        chosen.extend(ranked.into_iter().map(|(.., index)| candidates[index]));
+        chosen.extend(ranked.into_iter().map(|(.., index)| index));
     }
-    chosen
+    chosen.into_iter().map(|index| candidates[index]).collect()
 }

@@ -219,7 +219,7 @@ fn python(mut message: String, rest: &mut dyn Iterator<Item = String>) -> Parsed
         if text.trim_start().starts_with("File \"") {
             frames.push(line);
         } else if !name.contains(' ')
-            && class.starts_with(char::is_alphabetic)
+            && (class.starts_with(char::is_uppercase) || class != name)
             && class.contains(char::is_lowercase)
         {
             message = text.to_owned();

@@ -24,7 +24,7 @@ const REPORTS: [(&str, &str, &str); 15] = [
     ),
     (
         "Traceback (most recent call last):\n  File \"/my kv/a.py\", line 9, in <module>\n    put()\n  File \"/my kv/a.py\", line 2, in put\n\
-         INFO:root:tick\n  File \"/usr/lib/python3.11/json/decoder.py\", line 355, in raw_decode\njson.decoder.JSONDecodeError: Expecting value",
+         INFO:root:tick\nheartbeat\n  File \"/usr/lib/python3.11/json/decoder.py\", line 355, in raw_decode\njson.decoder.JSONDecodeError: Expecting value",
         "JSONDecodeError: Expecting value",
         "/my kv/a.py:2",
     ),

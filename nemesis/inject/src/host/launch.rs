@@ -68,6 +68,10 @@ impl Launch {
         if let Some(cwd) = cwd {
             command.env("PWD", &cwd).current_dir(cwd);
         }
+        // Python would keep its output in a buffer, so its lines would reach the log late or never.
+        if std::env::var_os("PYTHONUNBUFFERED").is_none() {
+            command.env("PYTHONUNBUFFERED", "1");
+        }
         command.envs(launch.env);
         Ok(command)
     }

@@ -25,8 +25,8 @@ use crate::host::supervisor::{self, SupervisorHandle};
 use crate::host::{Supervised, allowed, processes, spawn};
 use crate::net::{Net, Proxies, ports};
 
-/// How often logs are sent and the lease is checked.
-const TICK: Duration = Duration::from_millis(100);
+/// How often logs are sent and the lease is checked. A line's time is that of its arrival at the control node.
+const TICK: Duration = Duration::from_millis(10);
 
 /// Runs an agent. With an argument, it only prints the greeting, which contains its version.
 pub fn main(mut arguments: impl Iterator<Item = OsString>) -> ExitCode {

@@ -174,3 +174,42 @@ impl Drop for Log {
         self.drain();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system_file::schema::SystemFile;
+
+    fn pieces(output: &str) -> Vec<String> {
+        let text = "[node]\nstart = 'kv {{ http.listen }}'\n[client]\nread = 'GET /{{ key }}'";
+        let file = SystemFile::parse("x.toml", Path::new("/"), text, &Default::default()).unwrap();
+        let (secrets, mut pieces) = (Secrets::of(&file, Some("hidden-wörd")), Vec::new());
+        redact_lines(output.as_bytes(), &secrets, &mut |bytes| {
+            pieces.push(String::from_utf8(bytes.to_vec()).unwrap())
+        });
+        pieces
+    }
+
+    #[test]
+    fn colour_codes_do_not_hide_a_credential() {
+        assert_eq!(
+            pieces("hidden-\x1b[1mwörd\n\n\x1b[1mkept"),
+            ["REDACTED\n", "\n", "\x1b[1mkept\n"]
+        );
+    }
+
+    #[test]
+    fn a_credential_is_redacted_wherever_a_long_line_is_split() {
+        for distance in [0, 1, 9, 12, OVERLAP_BYTES + 4] {
+            let (before, after) = (
+                "x".repeat(PIECE_BYTES as usize - distance),
+                "y".repeat(OVERLAP_BYTES),
+            );
+            let pieces = pieces(&format!("{before}hidden-wörd{after}\n"));
+            assert!(
+                pieces.len() == 2 && pieces.concat() == format!("{before}REDACTED{after}\n"),
+                "{distance}"
+            );
+        }
+    }
+}
