@@ -47,8 +47,9 @@ fn run(handler: &str, code: i32, evidence: &str) -> Result<(), Failed> {
         json!({"steps": [{"at_ms": 1500, "id": 1, "inject": fault}, {"at_ms": 1900, "id": 1, "heal": true}]});
     std::fs::write(folder.join("plan.json"), plan.to_string())?;
     let line = "test --system ./mykv.toml -w register --keys 20 --nodes 1 --rate 100 --seed 7 -t 2s --recovery-limit 5s --plan plan.json";
-    expect(perjury(folder, &Vec::from_iter(line.split(' ')))?, code, &[])?;
-    let observations = std::fs::read_to_string(folder.join("results/runs/latest/observations.json"))?;
-    assert!(observations.contains(evidence), "{observations}");
-    Ok(())
+    expect(
+        perjury(folder, &Vec::from_iter(line.split(' ')))?,
+        code,
+        &[evidence],
+    )
 }

@@ -114,16 +114,13 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         kinds_version: KINDS_VERSION,
         ..HuntRecord::default()
     };
-    let mut options = serde_json::json!({
+    let fixed = Vec::from_iter(CHOSEN_BY_SEED.into_iter().filter(|name| args.shared.has(name)));
+    let options = serde_json::json!({
         "system": args.drawn.system, "seed": first_seed, "runs": args.runs, "choices": choices.describe(), "settings": settings,
-        "test": shards::describe_test(&redacted), "baseline": hunt.baseline.kinds(),
+        "test": shards::describe_test(&redacted), "baseline": hunt.baseline.kinds(), "fixed": fixed,
         shards::PAGE: hunt.initial_tally().to_record(header.clone(), &|_, _| None),
         "system_file": credentials::redact_file(&system_file),
     });
-    let fixed = Vec::from_iter(CHOSEN_BY_SEED.into_iter().filter(|name| args.shared.has(name)));
-    if !fixed.is_empty() {
-        options["fixed"] = fixed.into();
-    }
     let create = |shard| ShardWriter::create(&args.store, ShardKind::ClusterHunt, shard, options);
     let mut writer = args.part.shard.map(create).transpose()?;
 
