@@ -44,7 +44,7 @@ pub fn validate(system_file: &SystemFile) -> Result<(), Problems> {
     }
     let located = problems
         .into_iter()
-        .map(|(line, what)| system_file.problem_at(Some(line), what));
+        .map(|(line, what)| system_file.problem_at((line > 0).then_some(line), what));
     Err(Problems(located.collect()))
 }
 

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 use perjury_workloads::operations;
-use prost_reflect::{Kind, MessageDescriptor, MethodDescriptor};
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 use regex::Regex;
 use serde_json::json;
 
@@ -17,7 +17,7 @@ use crate::system_file::schema::{
     CLIENT_PREFIX, Expression, LocatedTemplate, RequestTemplate, SystemFile, is_true, unprotect,
 };
 
-/// Returns the lines and messages of all mistakes.
+/// Returns the lines and messages of all mistakes. The line is 0 if it is not known.
 pub(crate) fn check(system_file: &SystemFile) -> Vec<(usize, String)> {
     let clients = &system_file.clients;
     let url_line = clients.url.as_ref().map_or(1, |url| url.line);
@@ -85,7 +85,7 @@ pub(crate) fn check(system_file: &SystemFile) -> Vec<(usize, String)> {
             let problem = rule
                 .as_ref()
                 .and_then(|rule| check_expression(rule, &responses).err());
-            problems.extend(problem.map(|why| (proto_line, format!("`{key}`: {why}"))));
+            problems.extend(problem.map(|why| (0, format!("`{key}`: {why}"))));
         }
     }
     if system_file.client_scheme().as_deref() == Some("grpcs") && clients.certificate.is_none() {
@@ -166,10 +166,13 @@ fn check_operation(
             _ => check_expression(result, &[method.output()]),
         };
     }
-    let may_hide_error = response
-        .fields()
-        .any(|field| matches!(field.kind(), Kind::Bool | Kind::String | Kind::Enum(_)))
-        && !response.fields().any(|field| is_conventional(field.name()))
+    // An optional flag that is not set is absent from the JSON, and not false.
+    let reports_outcome = |field: FieldDescriptor| {
+        is_conventional(field.name()) && !(field.supports_presence() && field.kind() == Kind::Bool)
+    };
+    let may_hide_error = response.fields().any(|field| {
+        matches!(field.kind(), Kind::Bool | Kind::String | Kind::Enum(_)) || field.name() == "result"
+    }) && !response.fields().any(reports_outcome)
         && !clients
             .ok
             .iter()

@@ -84,7 +84,7 @@ fn signal(name: &str, value: &Json) -> Option<Signal> {
         || *value == ""
         || value.as_array().is_some_and(Vec::is_empty);
     match value {
-        Json::Bool(flag) if SUCCESS.contains(&name) || name == "status" => outcome(*flag),
+        Json::Bool(flag) if SUCCESS.contains(&name) || matches!(name, "status" | "result") => outcome(*flag),
         Json::Bool(flag) if FAILURE.contains(&name) => flag.then_some(Signal::Failure),
         Json::Bool(true) if FOUND.contains(&name) => outcome(true),
         Json::Bool(flag) if name == "isleader" => (!flag).then_some(Signal::Suspicion),

@@ -47,6 +47,7 @@ impl Services {
                     true => format!(
                         "{error:?}\nhint: add its folder under [client]: proto_path = [\"third_party\"]"
                     ),
+                    false if error.file().is_none() => error.to_string(),
                     false => format!("{error:?}"),
                 })?;
             for service in compiler.descriptor_pool().services() {

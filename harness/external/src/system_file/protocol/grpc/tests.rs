@@ -25,7 +25,7 @@ import "role.proto";
 import "google/protobuf/duration.proto";
 message Entry {
   string key = 1; bytes data = 2; int64 log_index = 3; Role role = 4; bool done = 5;
-  repeated Entry older = 6; google.protobuf.Duration ttl = 7;
+  repeated Entry older = 6; google.protobuf.Duration ttl = 7; optional bool success = 8;
 }"#;
 
 fn load(client: &str) -> Result<Services, String> {
