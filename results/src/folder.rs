@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use perjury_nemesis::Node;
-use perjury_verdict::{FaultRecord, Notice, Observations, RunOutcome, VerdictRecord};
+use perjury_verdict::{FaultRecord, Notice, Observations, Phase, RunOutcome, VerdictRecord};
 
 use crate::agreement::AgreementRecord;
 use crate::error::StoreError;
@@ -252,6 +252,12 @@ impl RunFolder {
         for line in BufReader::new(file).split(b'\n') {
             let line = line.map_err(StoreError::io(&path, "read it"))?;
             match serde_json::from_slice::<Notice>(&line) {
+                // The run started over with a new cluster.
+                Ok(
+                    start @ Notice::Phase {
+                        phase: Phase::Start, ..
+                    },
+                ) if notices.iter().any(|old| matches!(old, Notice::Phase { .. })) => notices = vec![start],
                 Ok(Notice::Fault(record)) => match faults.iter_mut().find(|known| known.id == record.id) {
                     Some(known) => *known = record,
                     None => faults.push(record),

@@ -18,9 +18,12 @@ pub struct Load {
     pub reconnects: Option<u32>,
     /// How long some transactions stay open, in milliseconds.
     pub txn_pause_ms: Option<u32>,
+    /// Whether some writes go to keys that are written only once. `None` is the default in a spec, and off in a record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fresh_keys: Option<bool>,
 }
 
-/// A field of [`Load`].
+/// A numeric field of [`Load`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields are documented")]
 pub enum LoadOption {
@@ -107,7 +110,10 @@ impl Load {
             };
             format!(" {} {value}", option.flag())
         };
-        self.enabled().map(argument).collect()
+        let fresh_keys = self
+            .fresh_keys
+            .map(|is_on| format!(" --fresh-keys {}", if is_on { "on" } else { "off" }));
+        self.enabled().map(argument).chain(fresh_keys).collect()
     }
 
     /// The number of operations on one list or set. A read returns all elements, so large ones have to be few.

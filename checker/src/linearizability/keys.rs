@@ -6,6 +6,7 @@ use super::cells::CellSpec;
 use super::decide::{Decide, MethodOutcome};
 use super::explain::diagnosis::Diagnosis;
 use super::explain::explanation::WitnessBuilder;
+use super::explain::lost_write;
 use super::explain::witness;
 use super::merge::{KeyResult, MergedResults};
 use super::methods::one_pass::{self, OnePassVerdict};
@@ -55,7 +56,11 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
     let witnesses = map_in_parallel(threads, invalid.len(), |position| {
         let (key, evidence) = invalid[position];
         let part = parts.binary_search_by_key(key, |part| part.key).ok()?;
-        work(part, &explaining).explain(evidence.clone())
+        let (mut witness, mut diagnosis) = work(part, &explaining).explain(evidence.clone())?;
+        if let Some(diagnosis) = &mut diagnosis {
+            lost_write::reword(history, &mut witness, diagnosis);
+        }
+        Some((witness, diagnosis))
     });
     KeyResults {
         invalid: merged.invalid.keys().copied().collect(),

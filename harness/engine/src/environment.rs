@@ -135,6 +135,23 @@ impl RunContext<'_> {
         self.events.send(Event::Notice(notice));
     }
 
+    /// Deletes the logs of a cluster that another one replaces, so that their errors do not count against it.
+    ///
+    /// # Errors
+    /// If they cannot be deleted.
+    pub fn discard_logs(&mut self) -> Result<()> {
+        let was_watched = self
+            .log_watcher
+            .take()
+            .map(|watcher| watcher.finish(&mut []))
+            .is_some();
+        std::fs::remove_dir_all(&self.logs)
+            .and_then(|()| std::fs::create_dir(&self.logs))
+            .map_err(Error::harness)?;
+        self.log_watcher = was_watched.then(|| LogWatcher::start(self.logs.clone()));
+        Ok(())
+    }
+
     pub(crate) fn check_disk(&mut self) {
         if self.full_disk.is_none() {
             self.full_disk = self.logs.parent().and_then(full_disk::find);

@@ -19,7 +19,11 @@ pub struct Expectation {
 }
 
 impl Expectation {
-    pub(crate) fn new(expect: Option<Guarantee>, isolation: Option<IsolationLevel>) -> Result<Self> {
+    /// Combines `--expect` and `--isolation`.
+    ///
+    /// # Errors
+    /// If they name different guarantees.
+    pub fn new(expect: Option<Guarantee>, isolation: Option<IsolationLevel>) -> Result<Self> {
         match (expect, isolation) {
             (Some(expect), Some(level)) if expect != Guarantee::Isolation(level) => {
                 Err(Error::Usage(format!(

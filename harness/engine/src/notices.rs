@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use perjury_results::{RunWriter, StoreError, TestRecord, Timestamp};
-use perjury_runner::Notice;
+use perjury_runner::{Notice, Phase};
 
 /// How often the history reaches the disk.
 const FLUSH_EVERY: Duration = Duration::from_millis(100);
@@ -36,7 +36,10 @@ impl<'a> NoticeWriter<'a> {
     }
 
     pub fn write_notice(&mut self, notice: &Notice) {
-        if let (None, Notice::Phase { at, .. }) = (self.time_zero, notice) {
+        // A run may start over with a new cluster.
+        if let Notice::Phase { phase, at } = notice
+            && (self.time_zero.is_none() || *phase == Phase::Start)
+        {
             self.time_zero = Timestamp::now().checked_sub(Duration::from_nanos(*at)).ok();
         }
         if self.failed.is_some() {

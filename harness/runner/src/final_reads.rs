@@ -191,9 +191,14 @@ impl FinalReads {
         }
     }
 
-    /// Adds the read that continues one that has just succeeded.
-    pub(crate) fn continue_with(&mut self, read: Option<(Node, Call)>) {
-        self.waiting.extend(read);
+    /// Adds the reads that continue one that has just succeeded.
+    pub(crate) fn continue_with(&mut self, reads: impl IntoIterator<Item = (Node, Call)>) {
+        self.waiting.extend(reads);
+    }
+
+    /// Handles the failure of a read that need not succeed. Its time does not count against the other reads.
+    pub(crate) fn skip(&mut self, now_ns: u64) {
+        self.last_success_ns = now_ns;
     }
 
     pub(crate) fn pause_until(&mut self, at_ns: u64, timers: &mut Timers) {

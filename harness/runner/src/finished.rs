@@ -13,6 +13,8 @@ use perjury_workloads::Workload;
 pub struct FinishedTest {
     /// The history of clients and nemesis.
     pub history: History,
+    /// Why the store failed the trial of fresh keys. The test did not begin then, and needs a new cluster.
+    pub key_problem: Option<String>,
     /// The record of each fault.
     pub faults: Vec<FaultRecord>,
     /// All other facts. The test dereferences to them.

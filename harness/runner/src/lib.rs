@@ -24,6 +24,7 @@ mod failover;
 mod faults;
 mod final_reads;
 mod finished;
+mod fresh_keys;
 pub mod options;
 mod probes;
 mod rate_limiter;

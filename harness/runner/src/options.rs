@@ -102,6 +102,9 @@ pub struct External {
     pub probes_with_writes: bool,
     /// Whether the user defined the operations, so that it is not known which of them may be rejected.
     pub has_own_operations: bool,
+    /// Whether some writes go to keys that are written only once.
+    #[serde(default)]
+    pub fresh_keys: bool,
     /// The most equivalent requests that one of its operations has.
     #[serde(default)]
     pub variants: usize,

@@ -175,6 +175,13 @@ impl Test {
         self
     }
 
+    /// Whether some writes go to keys that are written only once, which reveals lost writes. Default: on for the workloads
+    /// `register` and `cas`, if the store accepts arbitrary keys.
+    pub fn fresh_keys(mut self, is_on: bool) -> Self {
+        self.spec.load.fresh_keys = Some(is_on);
+        self
+    }
+
     /// How long clients run while faults are injected. Default: 30 s, or with faults as long as several failovers take.
     pub fn time_limit(mut self, limit: Duration) -> Self {
         self.spec.time_limit = Some(limit);

@@ -52,6 +52,7 @@ const OPTIONS: &[(&str, &[&str])] = &[
             "reads",
             "value-size",
             "cold-keys",
+            "fresh-keys",
             "deletes",
             "aborts",
             "reconnects",

@@ -19,6 +19,10 @@ pub struct LoadArgs {
     /// distribution.
     #[arg(long, env = "PERJURY_COLD_KEYS", value_name = "N", value_parser = clap::value_parser!(u32).range(..=1000))]
     cold_keys: Option<u32>,
+    /// Send some writes to keys that are written only once. They reveal lost writes. Default: on for a system file with the
+    /// workload `register` or `cas`, unless --keys is given.
+    #[arg(long, env = "PERJURY_FRESH_KEYS", value_name = "on|off", value_parser = switch)]
+    fresh_keys: Option<bool>,
     /// Fraction of updates that are deletes. For the workload `cas`; at most 50%.
     #[arg(long, env = "PERJURY_DELETES", value_name = "SHARE", value_parser = at_most_half)]
     deletes: Option<u32>,
@@ -38,11 +42,20 @@ impl LoadArgs {
         Load {
             value_size: self.value_size,
             cold_keys: self.cold_keys,
+            fresh_keys: self.fresh_keys,
             deletes: self.deletes,
             aborts: self.aborts,
             reconnects: self.reconnects,
             txn_pause_ms: self.txn_pause,
         }
+    }
+}
+
+fn switch(text: &str) -> Result<bool, &'static str> {
+    match &*text.to_lowercase() {
+        "on" | "true" => Ok(true),
+        "off" | "false" | "0" => Ok(false),
+        _ => Err("expected on or off"),
     }
 }
 
@@ -99,7 +112,7 @@ mod tests {
     fn the_rerun_command_has_the_same_options() {
         for (size, bytes) in [("1.5MB", 1_500_000), ("2m", 2 << 20), ("100", 100)] {
             let others = "--cold-keys 9 --deletes 0.5 --aborts 0.7% --reconnects 1 --txn-pause 2s";
-            let load = parse(&format!("--value-size {size} {others}")).expect("valid");
+            let load = parse(&format!("--value-size {size} {others} --fresh-keys off")).expect("valid");
             assert_eq!((load.value_size, load.enabled().count()), (Some(bytes), 6));
             assert_eq!(parse(&load.arguments()), Some(load));
         }
@@ -112,6 +125,7 @@ mod tests {
             "--value-size 1,5MB",
             "--value-size 4",
             "--aborts 51%",
+            "--fresh-keys 20%",
             "--deletes 0.01%",
         ] {
             assert_eq!(parse(line), None, "{line}");

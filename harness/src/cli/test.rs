@@ -28,7 +28,14 @@ pub fn test_command(args: &TestArgs) -> Outcome {
 
 /// Only the clients of a system file have load options.
 fn reject_load_options(args: &TestArgs) -> Result<(), CommandError> {
-    let Some((option, _)) = args.load.load().enabled().next() else {
+    let load = args.load.load();
+    let fresh_keys = (load.fresh_keys == Some(true)).then_some("--fresh-keys");
+    let Some(flag) = load
+        .enabled()
+        .next()
+        .map(|(option, _)| option.flag())
+        .or(fresh_keys)
+    else {
         return Ok(());
     };
     if systems::is_known(&args.system) && args.maelstrom.is_none() && spec::read_planned_case(args)?.is_none()
@@ -36,8 +43,7 @@ fn reject_load_options(args: &TestArgs) -> Result<(), CommandError> {
         return Ok(());
     }
     Err(CommandError::Usage(format!(
-        "{} is for system files, not for bundled systems or Maelstrom nodes",
-        option.flag()
+        "{flag} is for system files, not for bundled systems or Maelstrom nodes"
     )))
 }
 

@@ -85,7 +85,7 @@ fn found_and_shrunk() -> Result<(), Failed> {
         .and_then(|record| record.remove("spec"))
         .ok_or("no spec")?;
     assert_eq!([&spec["request_timeout"], &spec["nemesis"]], ["2s", "pause"]);
-    let newer_options = regex::Regex::new(r" --(cold-keys|reconnects) \S+")?;
+    let newer_options = regex::Regex::new(r" --(cold-keys|fresh-keys|reconnects) \S+")?;
     record["command"] = newer_options
         .replace_all(record["command"].as_str().ok_or("no command")?, "")
         .into_owned()

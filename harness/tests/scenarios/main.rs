@@ -8,6 +8,7 @@ mod bundled;
 mod clients;
 mod commands;
 mod failpoints;
+mod fresh_keys;
 mod needs;
 mod plans;
 mod rates;
@@ -31,6 +32,7 @@ fn main() -> ExitCode {
     let rows = bundled::rows()
         .chain(broker::rows())
         .chain(failpoints::rows())
+        .chain(fresh_keys::rows())
         .chain(clients::rows());
     if let Ok(seeds) = std::env::var("SCENARIO_SEEDS") {
         let seeds = seeds.parse().expect("SCENARIO_SEEDS is a number");
@@ -39,6 +41,7 @@ fn main() -> ExitCode {
     let trials = clients::trials()
         .into_iter()
         .chain(rows.map(Row::into_trial))
+        .chain(fresh_keys::trials())
         .chain(commands::trials());
     libtest_mimic::run(&arguments, trials.collect()).exit_code()
 }

@@ -8,5 +8,6 @@
 mod appends;
 pub(super) mod diagnosis;
 pub(super) mod explanation;
+pub(super) mod lost_write;
 mod orders;
 pub(super) mod witness;

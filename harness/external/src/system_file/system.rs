@@ -65,6 +65,23 @@ impl ExternalSystem {
         checks::runner_of(self, record, options)
     }
 
+    /// Starts over with a new cluster, because a failed trial may have changed other keys or crashed a program.
+    fn run_without_fresh_keys(
+        &mut self,
+        record: &TestRecord,
+        problem: &str,
+        context: &mut RunContext<'_>,
+    ) -> Result<ExecutedTest> {
+        context.events.note(format_args!(
+            "warning: starting again without fresh keys, so an overwrite can hide a lost write: {problem}\n\
+             hint: if the store has a fixed set of keys, --fresh-keys off skips this attempt"
+        ));
+        context.discard_logs()?;
+        let mut record = record.clone();
+        record.load.fresh_keys = None;
+        self.run(&record, context)
+    }
+
     fn start(
         &self,
         record: &TestRecord,
@@ -131,6 +148,8 @@ impl Environment for ExternalSystem {
         }
         .to_owned();
         load::validate(spec, &system_file, &record.workload)?;
+        record.load.fresh_keys =
+            load::fresh_keys::choose(spec, &system_file, &record.workload)?.then_some(true);
         system.clone_into(&mut record.system);
         "process".clone_into(&mut record.environment);
         record.system_file = Some(SystemFileRecord {
@@ -211,6 +230,10 @@ impl Environment for ExternalSystem {
         let (mut finished, mut cluster) = context.drive(runner, cluster.interrupter(), |step, listener| {
             cluster.run(step, listener)
         });
+        if let Some(problem) = &finished.key_problem {
+            drop(cluster);
+            return self.run_without_fresh_keys(record, problem, context);
+        }
         let inspection = cluster.finish(&mut finished);
         let node_data = cluster.into_data(TestSpec::of_record(record).and_then(|spec| spec.keep_data_mb));
         finished.coverage.failpoints = failpoints::counts(&inspection.failpoints);
@@ -386,6 +409,7 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
             .and_then(|row| row.messaging)
             .is_some_and(|messaging| messaging.reads_consume),
         has_own_operations: perjury_workloads::find(&record.workload).is_none(),
+        fresh_keys: record.load.fresh_keys == Some(true),
         variants: system_file
             .clients
             .operations

@@ -2,6 +2,7 @@
 
 mod exchanges;
 mod final_marks;
+mod key_trial;
 mod operations;
 mod pacing;
 mod phase;
@@ -23,6 +24,8 @@ use crate::failover::FailoverWatch;
 use crate::faults::{FaultContext, FaultSchedule, HealResult};
 use crate::final_reads::FinalReads;
 use crate::finished::{ClusterFacts, FinishedTest};
+use crate::fresh_keys::FreshKeys;
+use crate::fresh_keys::trial::Trial;
 use crate::options::{MS, Options, OptionsError};
 use crate::probes::Probes;
 use crate::rate_limiter::RateLimiter;
@@ -93,6 +96,8 @@ pub struct Runner {
     pub(crate) counter: CoverageCounter,
     pub(crate) timers: Timers,
     pub(crate) final_reads: FinalReads,
+    pub(crate) fresh_keys: Option<FreshKeys>,
+    pub(crate) key_trial: Option<Trial>,
     pub(crate) pace: RateLimiter,
     pub(crate) pacing: Pacing,
     /// Only for external systems.
@@ -164,6 +169,10 @@ impl Runner {
             counter: CoverageCounter::default(),
             timers: Timers::default(),
             final_reads: FinalReads::default(),
+            fresh_keys: external
+                .filter(|one| one.fresh_keys)
+                .map(|_| FreshKeys::new(options.seed)),
+            key_trial: None,
             pace: RateLimiter::new(&options),
             watch: external.map(|external| FailoverWatch::new(options.nodes, external)),
             next_attempt: 0,
@@ -414,6 +423,9 @@ impl Runner {
     }
 
     fn handle_answer(&mut self, attempt: u64, receipt: Receipt, answer: Answer, out: &mut Vec<Action>) {
+        if let Some(trial) = self.key_trial.as_mut().filter(|one| one.attempt == Some(attempt)) {
+            return trial.on_answer(self.now_ns, answer);
+        }
         let slot = (attempt % self.slots()) as usize;
         let responder = receipt.responder;
         if let Some(place) = slot.checked_sub(self.clients.len()) {
@@ -572,6 +584,7 @@ impl Runner {
         FinishedTest {
             realized: main.and_then(|(begin, end)| self.pacing.into_realized((end - begin).div_ceil(MS))),
             history,
+            key_problem: self.key_trial.and_then(|trial| trial.problem),
             faults,
             observations,
             cluster,

@@ -24,6 +24,10 @@ const UNRECORDED: usize = usize::MAX;
 impl Runner {
     /// Begins an operation.
     pub(crate) fn invoke(&mut self, client: usize, call: Call, out: &mut Vec<Action>) {
+        let call = match &mut self.fresh_keys {
+            Some(keys) => keys.redirect(call, self.now_ns),
+            None => call,
+        };
         let node = self.clients[client].choose(self.now_ns, &call.f);
         self.invoke_at(client, call, node, Purpose::Workload, out);
     }
@@ -139,6 +143,16 @@ impl Runner {
         if self.watch.is_some() {
             self.baseline.on_completed(operation);
         }
+        if let Some(keys) = &mut self.fresh_keys {
+            keys.on_completed(operation);
+            if is_final && outcome == Outcome::Ok {
+                self.final_reads
+                    .continue_with(keys.next_final_reads(open.node, operation));
+            } else if is_final && keys.may_be_absent(&open.call.key) {
+                self.final_reads.skip(self.now_ns);
+                return self.idle.push_back(client);
+            }
+        }
         if is_final && (outcome == Outcome::Ok || self.workload.accepts_final_failure(operation)) {
             if let Some(state) = self.workload.replica_state(operation) {
                 self.final_reads.update_state(&open, state, self.now_ns);
@@ -201,7 +215,8 @@ impl Runner {
 
     /// Sends a probe to the node with this index.
     pub(crate) fn send_probe(&mut self, place: usize, out: &mut Vec<Action>) {
-        if !matches!(self.phase, Phase::Start | Phase::Recover) || !self.probes.needs_probe(place) {
+        let is_probing = matches!(self.phase, Phase::Start | Phase::Recover) && self.key_trial.is_none();
+        if !is_probing || !self.probes.needs_probe(place) {
             return;
         }
         let node = Node(place as u16 + 1);

@@ -15,6 +15,7 @@ use perjury_workloads::GapKind;
 
 use super::recovery::WriteCheck;
 use crate::clients::Purpose;
+use crate::fresh_keys::NEAR_FAULT_MS;
 use crate::options::MS;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Notice, Phase};
@@ -69,6 +70,8 @@ impl Runner {
             return check.began_ns.saturating_add(options.recovery_limit_ms * MS);
         }
         let lasts_ms = match self.phase {
+            // The trial has limits of its own.
+            Phase::Start if self.key_trial.is_some() => return u64::MAX,
             Phase::Start => options.start_limit_ms,
             Phase::Main => options.time_limit_ms.saturating_add(self.pacing.extension_ms()),
             Phase::Heal => self.heal_limit_ms(),
@@ -156,13 +159,14 @@ impl Runner {
     }
 
     fn start(&mut self, out: &mut Vec<Action>) {
-        if self.stopping {
+        if self.key_trial.is_some() {
+            self.try_fresh_keys(out);
+        } else if self.stopping {
             self.finish_test(out);
         } else if !self.started {
             // Wait for `Input::Started`.
         } else if self.scripted.is_some() || self.is_available(out) {
-            self.enter_phase(Phase::Main, out);
-            self.pace.start_at(self.now_ns);
+            self.try_fresh_keys(out);
         } else if self.is_due() {
             let waiting = self.probes.not_serving(self.faults.dead_nodes());
             let waiting: Vec<_> = waiting
@@ -200,7 +204,18 @@ impl Runner {
             self.report_missing_leader();
             self.enter_phase(Phase::Heal, out);
         } else {
+            self.note_near_fault();
             self.start_due_operations(out);
+        }
+    }
+
+    fn note_near_fault(&mut self) {
+        let began_ns = self.phase_began_ns();
+        let Some(keys) = &mut self.fresh_keys else { return };
+        let soon_ms = (self.now_ns - began_ns) / MS + NEAR_FAULT_MS;
+        let next_ms = self.pacing.next_ms(self.faults.next_ms());
+        if !self.faults.is_quiet() || next_ms.is_some_and(|at_ms| at_ms <= soon_ms) {
+            keys.note_fault(self.now_ns);
         }
     }
 

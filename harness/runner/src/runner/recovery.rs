@@ -17,6 +17,7 @@ use perjury_workloads::{Call, GapKind};
 use super::exchanges::READ_ONLY_TXN;
 use crate::clients::{OpenOperation, Purpose};
 use crate::final_reads::FinalReads;
+use crate::fresh_keys::FreshKeys;
 use crate::options::MS;
 use crate::probes::PROBE_KEY;
 use crate::record::OperationResult;
@@ -248,6 +249,9 @@ impl Runner {
         if call.f.name() == "acquire" {
             // An indeterminate acquire may hold one of the workload's locks forever.
             call.key = format!("{PROBE_KEY}{attempts}").into();
+        }
+        if let Some(key) = self.fresh_keys.as_ref().and_then(FreshKeys::existing_key) {
+            call.key = key;
         }
         self.idle.pop_front();
         self.seen.tried_write = true;

@@ -3,6 +3,7 @@
 mod convergence;
 mod external;
 mod followers;
+mod fresh_keys;
 mod hostile;
 mod recovery;
 mod scenario;

@@ -28,6 +28,10 @@ pub(super) fn vary(test: &mut TestSpec, system_file: &SystemFile, rng: &mut ChaC
     let Some(workload) = test.workload.clone().filter(|name| !has_own_checker(name)) else {
         return;
     };
+    // Only the user's choice of --keys turns fresh keys off, not the hunt's.
+    if test.keys.is_some() && load::fresh_keys::obstacle(test, system_file, &workload).is_none() {
+        test.load.fresh_keys.get_or_insert(true);
+    }
     for option in LoadOption::ALL {
         // The other options delay or discard writes, which could look like an outage.
         let is_harmless = system_file.max_outage.is_none() || option == LoadOption::ColdKeys;

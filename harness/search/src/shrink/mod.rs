@@ -102,6 +102,10 @@ pub fn base_spec(test: &TestRecord) -> Option<TestSpec> {
     (spec.interval, spec.fault_target, spec.fault_role) = (None, None, None);
     spec.failpoints.clear();
     spec.overlap = false;
+    // The default depends on the number of keys, which shrinking changes, and runs of earlier versions had none.
+    if test.system_file.is_some() && matches!(&*test.workload, "register" | "cas") {
+        spec.load.fresh_keys = test.load.fresh_keys.or(Some(false));
+    }
     // That nemesis also chooses the Byzantine nodes.
     if test.traitors.is_empty() {
         "none".clone_into(&mut spec.nemesis);

@@ -25,6 +25,7 @@ pub fn validate(spec: &TestSpec, system_file: &SystemFile, workload: &str) -> Re
             )));
         }
     }
+    super::fresh_keys::choose(spec, system_file, workload)?;
     let least_timeout_ms = 2 * u128::from(spec.load.txn_pause_ms.unwrap_or(0));
     if spec.request_timeout.as_millis() < least_timeout_ms {
         return Err(Error::Usage(format!(

@@ -1,0 +1,144 @@
+//! Sends some writes of a register workload to fresh keys. Each is written once, so no later write can hide its loss.
+
+pub(crate) mod trial;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use perjury_checker::{Function, Key, Operation, Outcome, Value};
+use perjury_nemesis::{Node, stream};
+use perjury_workloads::Call;
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+
+use crate::options::MS;
+
+const PREFIX: &str = "new";
+
+/// How long before and after a fault a write counts as near it.
+pub(crate) const NEAR_FAULT_MS: u64 = 1_000;
+
+/// The highest mean rate. It bounds the store's size and the final reads in a test without a rate limit.
+const MAX_KEYS_PER_SECOND: u64 = 100;
+
+/// The fresh keys of a run.
+pub(crate) struct FreshKeys {
+    rng: ChaCha8Rng,
+    /// Whether each key's write was acknowledged.
+    is_acknowledged: BTreeMap<Key, bool>,
+    /// The keys that still need a final read, with the acknowledged ones first.
+    unread: VecDeque<Key>,
+    /// The key that was acknowledged last, until the next read.
+    newest: Option<Key>,
+    /// The workload's own keys that were not read since their last write.
+    just_written: BTreeSet<Key>,
+    /// One of the workload's own keys that exists.
+    existing: Option<Key>,
+    last_fault_ns: Option<u64>,
+    /// The nodes that have served a final read.
+    readers: BTreeSet<Node>,
+    /// The acknowledged keys that a final read did not find.
+    missing: BTreeSet<Key>,
+}
+
+fn read(key: Key) -> Call {
+    Call {
+        f: Function::Read,
+        key,
+        value: Value::Nil,
+    }
+}
+
+impl FreshKeys {
+    pub(crate) fn new(seed: u64) -> Self {
+        FreshKeys {
+            rng: stream(seed, "fresh keys"),
+            is_acknowledged: BTreeMap::new(),
+            unread: VecDeque::new(),
+            newest: None,
+            just_written: BTreeSet::new(),
+            existing: None,
+            last_fault_ns: None,
+            readers: BTreeSet::new(),
+            missing: BTreeSet::new(),
+        }
+    }
+
+    /// Notes that a fault is active or about to begin.
+    pub(crate) fn note_fault(&mut self, now_ns: u64) {
+        self.last_fault_ns = Some(now_ns);
+    }
+
+    /// Returns the workload's call, sometimes with a fresh key instead of its own.
+    pub(crate) fn redirect(&mut self, mut call: Call, now_ns: u64) -> Call {
+        match call.f {
+            // A stale read is most likely right after a write, so fresh keys get such reads too.
+            Function::Read => match self.newest.take().filter(|_| self.rng.random_bool(0.5)) {
+                Some(key) => call.key = key,
+                None => _ = self.just_written.remove(&call.key),
+            },
+            Function::Write if self.takes_write(&call.key, now_ns) => {
+                call.key = format!("{PREFIX}{}", self.is_acknowledged.len()).into();
+                self.is_acknowledged.insert(call.key.clone(), false);
+            }
+            _ => _ = self.just_written.insert(call.key.clone()),
+        }
+        call
+    }
+
+    /// Prefers writes that would overwrite an unread value, which do the least to reveal stale reads.
+    fn takes_write(&mut self, key: &Key, now_ns: u64) -> bool {
+        let is_near_fault = self
+            .last_fault_ns
+            .is_some_and(|at_ns| now_ns <= at_ns + NEAR_FAULT_MS * MS);
+        let percent = match (is_near_fault, self.just_written.contains(key)) {
+            (true, true) => 80,
+            (true, false) => 30,
+            (false, true) => 20,
+            (false, false) => 0,
+        };
+        // Quiet times leave half of the keys for the next fault.
+        let limit = now_ns / MS * MAX_KEYS_PER_SECOND / if is_near_fault { 1_000 } else { 2_000 };
+        (self.is_acknowledged.len() as u64) < limit && self.rng.random_ratio(percent, 100)
+    }
+
+    pub(crate) fn on_completed(&mut self, operation: &Operation) {
+        let (Function::Write, Some(key)) = (&operation.f, &operation.key) else {
+            return;
+        };
+        match (self.is_acknowledged.get_mut(key), operation.completion.outcome) {
+            (Some(is_acknowledged), Outcome::Ok) => {
+                *is_acknowledged = true;
+                self.newest = Some(key.clone());
+                self.unread.push_front(key.clone());
+            }
+            (Some(_), _) => self.unread.push_back(key.clone()),
+            (None, Outcome::Ok) => self.existing = Some(key.clone()),
+            (None, _) => {}
+        }
+    }
+
+    /// The final reads that follow a successful one at `node`. A node that fails thus never has many of them to retry.
+    pub(crate) fn next_final_reads(&mut self, node: Node, previous: &Operation) -> Vec<(Node, Call)> {
+        self.readers.insert(node);
+        let mut reads = Vec::from_iter(self.unread.pop_front().map(|key| (node, read(key))));
+        if let Some(key) = &previous.key
+            && previous.completion.value == Value::Nil
+            && self.is_acknowledged.get(key) == Some(&true)
+            && self.missing.insert(key.clone())
+        {
+            // These show whether the write is lost or one node is behind.
+            reads.extend(self.readers.iter().map(|node| (*node, read(key.clone()))));
+        }
+        reads
+    }
+
+    /// Whether a final read of this key may fail. Some followers serve only keys that exist.
+    pub(crate) fn may_be_absent(&self, key: &Key) -> bool {
+        self.is_acknowledged.get(key) == Some(&false) || self.missing.contains(key)
+    }
+
+    /// A key that can be written even if fresh keys have filled the store.
+    pub(crate) fn existing_key(&self) -> Option<Key> {
+        self.existing.clone()
+    }
+}

@@ -1,0 +1,151 @@
+//! Checks that a store keeps arbitrary keys apart, by writing some and reading them back before the history begins.
+//!
+//! A store with a fixed set of keys may reject other keys, ignore their writes, map them to its own keys, or crash.
+
+use std::collections::VecDeque;
+
+use perjury_checker::{Function, Key, Value};
+use perjury_nemesis::{Node, stream};
+use perjury_workloads::Call;
+use rand::RngExt;
+
+use super::{PREFIX, read};
+use crate::options::MS;
+use crate::step::Answer;
+
+/// Enough keys for a likely collision among a few thousand slots. A slow store gets as many as it writes in `WRITING_NS`.
+const MAX_KEYS: usize = 130;
+const MIN_KEYS: usize = 2;
+const WRITING_NS: u64 = 500 * MS;
+
+/// No workload reaches this value.
+const FIRST_VALUE: i64 = 1_000_000_000;
+
+/// How often a key is written. A store that only sometimes loses a write has to pass, and be tested.
+const ROUNDS: u32 = 4;
+
+/// A request is given up when it has failed at every node, and for this long.
+const FAILING_NS: u64 = 5_000 * MS;
+const RETRY_PAUSE_NS: u64 = 50 * MS;
+
+/// The state of the trial. It has one request in flight.
+pub(crate) struct Trial {
+    keys: Vec<Key>,
+    /// The requests of this round, each with the index of its key.
+    steps: VecDeque<(Function, usize)>,
+    /// The keys that did not have their value in this round.
+    wrong: Vec<usize>,
+    round: u32,
+    nodes: u16,
+    failures: u16,
+    first_success_ns: Option<u64>,
+    last_success_ns: u64,
+    pub(crate) node: Node,
+    pub(crate) attempt: Option<u64>,
+    pub(crate) due_ns: u64,
+    /// Why the trial failed.
+    pub(crate) problem: Option<String>,
+}
+
+/// The keys have no digits, so a store that takes the number in a key for an index fails.
+fn keys() -> Vec<Key> {
+    let mut rng = stream(0, "trial keys");
+    let pairs = (0..MAX_KEYS / 2).flat_map(|_| {
+        let letters: String = (0..5).map(|_| rng.random_range('a'..='z')).collect();
+        ['a', 'b'].map(|last| Key::from(format!("{PREFIX}{letters}{last}")))
+    });
+    pairs.collect()
+}
+
+fn value_of(index: usize) -> Value {
+    Value::Int(FIRST_VALUE + index as i64)
+}
+
+impl Trial {
+    pub(crate) fn new(nodes: u16, now_ns: u64) -> Self {
+        let mut trial = Trial {
+            keys: keys(),
+            steps: VecDeque::new(),
+            wrong: (0..MAX_KEYS).collect(),
+            round: 0,
+            nodes,
+            failures: 0,
+            first_success_ns: None,
+            last_success_ns: now_ns,
+            node: Node(1),
+            attempt: None,
+            due_ns: now_ns,
+            problem: None,
+        };
+        trial.begin_round();
+        trial
+    }
+
+    fn begin_round(&mut self) {
+        self.round += 1;
+        self.steps
+            .extend(self.wrong.drain(..).map(|index| (Function::Write, index)));
+        self.steps
+            .extend((0..self.keys.len()).map(|index| (Function::Read, index)));
+    }
+
+    /// The next request; `None` once the trial has passed.
+    pub(crate) fn call(&self) -> Option<Call> {
+        let (f, index) = self.steps.front()?.clone();
+        let key = self.keys[index].clone();
+        Some(match f {
+            Function::Read => read(key),
+            f => Call {
+                f,
+                key,
+                value: value_of(index),
+            },
+        })
+    }
+
+    pub(crate) fn on_answer(&mut self, now_ns: u64, answer: Answer) {
+        self.attempt = None;
+        match answer {
+            Answer::Ok { value, .. } => self.on_success(now_ns, &value),
+            Answer::Failed { error, .. } | Answer::Unavailable { error, .. } | Answer::Unknown { error } => {
+                self.failures += 1;
+                self.node = Node(self.node.0 % self.nodes + 1);
+                if self.failures < self.nodes {
+                    return;
+                }
+                self.due_ns = now_ns + RETRY_PAUSE_NS;
+                if let Some(call) = self
+                    .call()
+                    .filter(|_| now_ns >= self.last_success_ns + FAILING_NS)
+                {
+                    self.problem = Some(format!(
+                        "a {} of the key {} failed: {error}",
+                        call.f.name(),
+                        call.key
+                    ));
+                }
+            }
+        }
+    }
+
+    fn on_success(&mut self, now_ns: u64, value: &Value) {
+        (self.failures, self.last_success_ns) = (0, now_ns);
+        let is_late = now_ns >= *self.first_success_ns.get_or_insert(now_ns) + WRITING_NS;
+        match self.steps.pop_front() {
+            Some((Function::Read, index)) if *value != value_of(index) => self.wrong.push(index),
+            Some((Function::Write, index)) if self.round == 1 && is_late && index + 1 >= MIN_KEYS => {
+                self.keys.truncate(index + 1);
+                self.steps.retain(|(_, other)| *other <= index);
+            }
+            _ => {}
+        }
+        let Some(&index) = self.wrong.first().filter(|_| self.steps.is_empty()) else {
+            return;
+        };
+        if self.round == ROUNDS {
+            self.problem = Some(format!("the key {} did not keep its value", self.keys[index]));
+        }
+        self.due_ns = now_ns + RETRY_PAUSE_NS;
+        self.begin_round();
+    }
+}

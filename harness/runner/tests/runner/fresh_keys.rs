@@ -1,0 +1,99 @@
+//! Fresh keys, and the trial that precedes them.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use perjury_checker::{Function, Key, Operation, Value};
+use perjury_runner::{Answer, Attempt, FinishedTest, Receipt};
+
+use crate::scenario::{END_MS, MS, Scenario, rejected, success, verdict_of};
+
+type Data = BTreeMap<Key, Value>;
+
+/// Tests a correct store. `intercept` gets the time in milliseconds, and may respond in its place.
+fn run(latency_ms: u64, intercept: impl Fn(u64, &Attempt, &mut Data) -> Option<Answer>) -> FinishedTest {
+    let mut scenario = Scenario {
+        empty_until_ms: u64::MAX,
+        ..Scenario::default()
+    };
+    scenario.external.fresh_keys = true;
+    let data = RefCell::new(Data::new());
+    scenario.run_with(|now_ms, attempt| {
+        let (data, call) = (&mut *data.borrow_mut(), &attempt.call);
+        let answer = intercept(now_ms, attempt, data).unwrap_or_else(|| {
+            if call.writes() {
+                data.insert(call.key.clone(), call.value.clone());
+            }
+            let value = data.get(&call.key).cloned().unwrap_or_default();
+            Answer::Ok {
+                value,
+                version: None,
+                term: 0,
+                quorum: None,
+            }
+        });
+        (
+            answer,
+            Receipt::default(),
+            if now_ms > END_MS { latency_ms } else { 1 },
+        )
+    })
+}
+
+fn fresh(finished: &FinishedTest, f: &Function, time_ms: Range<u64>) -> BTreeSet<Key> {
+    let is_wanted = |one: &&Operation| one.f == *f && time_ms.contains(&(one.invoked.time / MS));
+    let keys = finished
+        .history
+        .operations
+        .iter()
+        .filter(is_wanted)
+        .filter_map(|one| one.key.clone());
+    keys.filter(|key| key.starts_with("new")).collect()
+}
+
+#[test]
+fn most_are_near_faults_and_all_are_read_even_if_that_outlasts_the_recovery_limit() {
+    let finished = run(1_000, |_, _, _| None);
+    let written = |time_ms| fresh(&finished, &Function::Write, time_ms);
+    assert!(written(1_000..3_000).len() > 2 * written(4_000..6_000).len());
+    assert_eq!(
+        written(0..u64::MAX),
+        fresh(&finished, &Function::Read, END_MS..u64::MAX)
+    );
+    assert!(!fresh(&finished, &Function::Read, END_MS + 7_000..u64::MAX).is_empty());
+    assert_eq!(verdict_of(&finished).exit_code, 0);
+}
+
+#[test]
+fn only_acknowledged_keys_have_to_be_readable() {
+    for accepts_write in [false, true] {
+        let finished = run(1, |_, Attempt { call, .. }, _| {
+            (&*call.key == "new5" && !(accepts_write && call.writes())).then(rejected)
+        });
+        assert_eq!(finished.has_final_reads, !accepts_write);
+    }
+}
+
+#[test]
+fn a_store_that_sometimes_drops_a_write_or_whose_followers_reject_passes_the_trial() {
+    let writes = Cell::new(0);
+    let finished = run(1, |_, attempt, _| match attempt.node.0 {
+        3 => (attempt.call.writes() && writes.replace(writes.get() + 1) % 10 == 0).then(success),
+        _ => Some(rejected()),
+    });
+    assert_eq!(finished.key_problem, None);
+}
+
+#[test]
+fn a_store_with_few_slots_fails_the_trial_before_the_history_begins() {
+    let slot = |key: &Key| {
+        key.bytes()
+            .fold(0, |hash, byte| (hash * 31 + u32::from(byte)) % 1024)
+    };
+    let finished = run(1, |_, Attempt { call, .. }, data| {
+        data.retain(|key, _| !call.writes() || slot(key) != slot(&call.key));
+        None
+    });
+    assert!(finished.key_problem.is_some() && finished.history.operations.is_empty());
+}

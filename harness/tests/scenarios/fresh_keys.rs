@@ -1,0 +1,63 @@
+//! Scenarios for fresh keys: they reveal lost writes, and a store with a fixed set of keys passes.
+
+use std::fs;
+
+use libtest_mimic::{Failed, Trial};
+
+use crate::needs::Need::Python;
+use crate::row::Expected::Invalid;
+use crate::row::{Row, VALID};
+use crate::sandbox::Sandbox;
+use crate::scenario;
+
+const STORE: &str = "--system store.toml --nodes 1 --rate 200";
+
+/// A compaction that forgets old keys with only one write. Contended keys never show it.
+const FORGETS: &str = r#"self.writes = getattr(self, "writes", {})
+        self.writes.setdefault(key, []).append(int(value))
+        if value == "80":
+            for old, values in self.writes.items():
+                if len(values) == 1 and values[0] <= 60:
+                    del self.values[old]
+        $0"#;
+
+#[rustfmt::skip]
+pub fn rows() -> [Row; 7] {
+    let row = |name: &str, expected, arguments: &str| {
+        Row::new(&format!("fresh-keys::{name}"), expected, 4, &format!("{STORE} {arguments}")).nemesis("none").needs(Python)
+    };
+    let forgets = |row: Row| row.edits("store.py", r"with self\.file\.open", FORGETS);
+    let fixed = |name, code| {
+        row(name, VALID, "").edits("store.py", r#"if kind == "health""#, code).prints("starting again without fresh keys")
+    };
+    [
+        forgets(row("lost-write", Invalid("^linearizability"), "")).prints("(?s)An acknowledged write was lost.*found no value: a lost write").checks_copy(),
+        forgets(row("off", VALID, "--fresh-keys off")).prints("rerun .* --fresh-keys off"),
+        forgets(row("explicit-keys", VALID, "--keys 3")),
+        fixed("ignores-others", "if key[:1] != 'k' and body: kind = 'health'\n        $0"),
+        fixed("maps-others", "if key[:1] != 'k': key = 'k0'\n        $0"),
+        fixed("rejects-others", "if key[:1] != 'k' and body: return self.send_error(400)\n        $0"),
+        fixed("crashes", "if key[:1] != 'k' and body: __import__('os')._exit(3)\n        $0"),
+    ]
+}
+
+pub fn trials() -> [Trial; 1] {
+    [scenario("fresh-keys::replay", &[Python], replay)]
+}
+
+/// A replay has fresh keys only if its record says so, which those of earlier versions do not.
+fn replay(sandbox: &Sandbox) -> Result<(), Failed> {
+    let has_fresh_keys = |arguments: &str| -> Result<bool, Failed> {
+        sandbox
+            .perjury(&format!("{arguments} --store runs"))?
+            .expect(0, &[])?;
+        Ok(fs::read_to_string(sandbox.path("runs/latest/history.jsonl"))?.contains("new0"))
+    };
+    assert!(has_fresh_keys(&format!("test {STORE} -t 2s --seed 1"))?);
+    assert!(has_fresh_keys("replay latest")?);
+    sandbox.edit("runs/latest/test.json", r#",\s*"fresh_keys":\s*true"#, "")?;
+    assert!(!has_fresh_keys("replay latest")?);
+    sandbox
+        .perjury(&format!("test {STORE} --fresh-keys on --expect eventual"))?
+        .expect(254, &["--fresh-keys does not apply"])
+}
