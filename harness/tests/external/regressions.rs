@@ -28,7 +28,7 @@ fn run(folder: &Path, line: &str, code: i32, words: &[&str]) -> Result<(), Faile
     )
 }
 
-/// A project whose store has the setting `bug`, with a file that pauses its leader this many times at once.
+/// A project whose store has the setting `bug`, with a file that pauses n1 this many times at once.
 fn project(pauses: u32) -> Result<tempfile::TempDir, Failed> {
     let folder = tempfile::tempdir()?;
     write(folder.path(), &store_file("{{ bug|default('none') }}")?)?;

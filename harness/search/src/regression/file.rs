@@ -88,8 +88,10 @@ impl RegressionFile {
             ));
         }
         let mut options = fields_of(spec);
+        let defaults = fields_of(&TestSpec::new(target.clone(), 0));
         options.retain(|name, value| {
-            !NOT_OPTIONS.contains(&name.as_str()) && *value != false && *value != "none"
+            let is_off = (*value == false || *value == "none") && defaults.get(name) == Some(value);
+            !is_off && !NOT_OPTIONS.contains(&name.as_str())
         });
         Ok(RegressionFile {
             perjury_regression: FORMAT,
@@ -176,6 +178,9 @@ impl RegressionFile {
         }
         if is_dropped(&json["target"], fields.get("target")) {
             return Err(format!("unknown key in \"target\": {}", json["target"]));
+        }
+        if [spec.nodes.map(u32::from), spec.keys, spec.values, spec.txn_length].contains(&Some(0)) {
+            return Err("the options nodes, keys, values and txn_length must be at least 1".to_owned());
         }
         Ok((file, spec))
     }
@@ -283,6 +288,7 @@ mod tests {
             ("\"1s\"", "\"soon\"", "request_timeout"),
             ("\"system\"", "\"net\":1,\"system\"", "unknown key"),
             ("\"failures\":9", "\"failures\":0", "at least one failure"),
+            ("\"keys\"", "\"values\":0,\"keys\"", "at least 1"),
             ("no-failover", "fault-without-effect", "may contain only"),
         ] {
             let error = RegressionFile::parse(text.replace(old, new).as_bytes()).unwrap_err();

@@ -102,13 +102,18 @@ pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mu
 /// Tidies a case that fails reliably. Any other case is repeated instead, since tidying would make its failure rarer still.
 fn finish(best: Case, cluster: Cluster, trials: &mut dyn Trials) -> Option<()> {
     let candidates: Vec<Case> = [best.clone()].into_iter().chain(best.aimed(cluster)).collect();
-    let Some(mut best) = race(&candidates, RELIABLE, trials)? else {
+    let Some(reliable) = race(&candidates, RELIABLE, trials)? else {
         return repeat(&best, cluster, trials);
     };
+    let mut best = reliable.clone();
     for variants in [Case::shorter, Case::lighter] {
         while let Some(better) = race(&variants(&best), STRICT, trials)? {
             best = better;
         }
+    }
+    // One of many variants may have been lucky, and a reliable case is worth more than a tidy one.
+    if best != reliable && race(&[best], RELIABLE, trials)?.is_none() {
+        race(&[reliable], Rule { hits: 1, misses: 2 }, trials)?;
     }
     Some(())
 }
@@ -263,7 +268,7 @@ mod tests {
                 (best.fault_ids(), best.concurrency, best.keys),
                 (system.needs, 3, 1)
             );
-            assert!(system.runs <= 90, "{} runs", system.runs);
+            assert!(system.runs <= 96, "{} runs", system.runs);
         }
     }
 
