@@ -205,7 +205,7 @@ fn fix_options(test: &mut TestSpec, args: &HuntArgs, base: &TestSpec) {
         match name {
             "rate" => test.rate = base.rate,
             "concurrency" => test.concurrency = base.concurrency,
-            "keys" => test.keys = base.keys,
+            "keys" => (test.keys, test.load.fresh_keys) = (base.keys, base.load.fresh_keys.or(Some(false))),
             "interval" => test.interval = base.interval,
             "target" => (test.fault_target, test.fault_role) = (base.fault_target, base.fault_role.clone()),
             "overlap" => (test.overlap, test.interval) = (true, base.interval),
