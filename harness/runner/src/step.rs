@@ -103,6 +103,8 @@ pub enum Input {
     },
     /// The time of the last [`Action::Wake`] has come.
     Woke,
+    /// Whether the main phase has to wait, because the environment is checking the initial state.
+    HoldStart(bool),
     /// The state of the cluster changed.
     View(ClusterView),
     /// The nodes that have not passed their readiness checks since the last heal, each with the reason.

@@ -12,7 +12,7 @@ use super::parse::setting;
 use super::repeat::{program_invocation, shell_quote};
 use super::{CommandError, Outcome};
 use perjury_external::system_file::environment::{ExternalCluster, ExternalConfig};
-use perjury_external::system_file::try_system::{Report, Trial, TrialError};
+use perjury_external::system_file::try_system::{Report, Trial, TrialError, try_partition_network};
 use perjury_external::system_file::{feasible, repertoire, targets};
 use perjury_nemesis::faults::upgrade;
 
@@ -49,15 +49,13 @@ pub fn try_command(args: &TryArgs) -> Outcome {
     let workload = repertoire::default_workload(&system_file, nodes, network, Expectation::default());
     let progress = listener::events(Detail::Quiet);
     let net = feasible::network_without_faults(&system_file, nodes, network, &progress)?;
-    let mut config = ExternalConfig {
-        progress,
+    let config = || ExternalConfig {
+        progress: progress.clone(),
+        workload: workload.as_deref().unwrap_or("register").to_owned(),
         upgrades: targets::obstacle(&system_file, nodes, upgrade::SORT).is_none(),
         ..ExternalConfig::new(system_file.clone(), nodes, logs.path().to_owned())
     };
-    if let Ok(workload) = workload {
-        workload.clone_into(&mut config.workload);
-    }
-    let mut cluster = ExternalCluster::prepare(config, net).map_err(CommandError::usage)?;
+    let mut cluster = ExternalCluster::prepare(config(), net).map_err(CommandError::usage)?;
     let mut out = super::stdout::lock();
     let mut report = Report::new(&mut out, cluster.secrets().clone());
     for problem in system_file.direct_calls() {
@@ -71,7 +69,7 @@ pub fn try_command(args: &TryArgs) -> Outcome {
         began.elapsed().as_secs_f64()
     ))?;
     let interrupter = cluster.interrupter();
-    let _armed = InterruptGuard::new(move || interrupter.interrupt())?;
+    let armed = InterruptGuard::new(move || interrupter.interrupt())?;
     let tried = Trial::new(&system_file, cluster, nodes, &mut report).run();
     match tried {
         _ if is_interrupted() => return Ok(exit::INTERRUPTED),
@@ -79,6 +77,7 @@ pub fn try_command(args: &TryArgs) -> Outcome {
         Err(TrialError::Cluster(error)) => return Err(CommandError::usage(error)),
         Err(TrialError::Output(error)) => return Err(error.into()),
     }
+    drop(armed);
     let skipped = match report.skipped() {
         0 => String::new(),
         count => format!(", {} skipped", plural(count as u64, "check")),
@@ -88,9 +87,11 @@ pub fn try_command(args: &TryArgs) -> Outcome {
         report.line(&format!("\n{mistakes} in {}{skipped}", system_file.file))?;
         return Ok(exit::USAGE);
     }
+    let tries_partitions = network.is_none() && nodes > 1 && !system_file.is_remote();
+    let partitions = tries_partitions && try_partition_network(config(), &mut report)?;
     report.line(&format!(
         "\nno mistake found{skipped}; next: {}",
-        next_command(args)
+        next_command(args, partitions)
     ))?;
     Ok(exit::VALID)
 }
@@ -110,7 +111,7 @@ fn show_commands(cluster: &ExternalCluster, report: &mut Report<'_>) -> Result<(
 }
 
 /// A test of the same cluster.
-fn next_command(args: &TryArgs) -> String {
+fn next_command(args: &TryArgs, partitions: bool) -> String {
     let mut words = vec![
         program_invocation("test"),
         format!("--system {}", shell_quote(&args.system)),
@@ -120,6 +121,9 @@ fn next_command(args: &TryArgs) -> String {
     for (name, value) in &args.settings {
         words.push(format!("--set {}", shell_quote(&format!("{name}={value}"))));
     }
-    words.push("--nemesis kill,pause".to_owned());
+    words.push(format!(
+        "--nemesis kill,pause{}",
+        if partitions { ",partition" } else { "" }
+    ));
     words.join(" ")
 }

@@ -17,6 +17,7 @@ mod routing;
 mod search;
 mod store;
 mod try_system;
+mod unchanged;
 mod verdicts;
 
 use std::io::{BufRead, BufReader};
@@ -66,6 +67,7 @@ fn main() -> ExitCode {
     trials.extend(power::trials());
     trials.extend(try_system::trials());
     trials.extend(files::trials());
+    trials.extend(unchanged::trials());
     trials.extend(recovery::trials());
     trials.extend(restarts::trials());
     trials.extend(regressions::trials());

@@ -9,6 +9,7 @@ use perjury_nemesis::faults::lost_entries;
 use perjury_nemesis::{ExternalFault, Fault, FaultSort, Nemesis, Packets, Plan, kinds};
 use perjury_results::TestRecord;
 
+use crate::system_file::addressing::Addressing;
 use crate::system_file::schema::SystemFile;
 use crate::system_file::targets;
 use perjury_inject::host::allowed;
@@ -75,7 +76,52 @@ fn connect(system_file: &SystemFile, nodes: u16, events: &Events) -> io::Result<
     Ok(hosts)
 }
 
-/// The network for a cluster without network faults: the named kind, or else direct connections.
+/// Starts a network on this machine: the named kind, or the simplest that suffices. For a fallback, also returns the reason.
+pub(super) fn local_network(
+    system_file: &SystemFile,
+    nodes: u16,
+    kind: Option<NetworkKind>,
+    breaks_links: bool,
+    seed: u64,
+) -> io::Result<(Box<dyn Net>, Option<String>)> {
+    let shares_localhost = Addressing::of(system_file, nodes).shares_localhost;
+    let is_fixed = system_file.has_fixed_addresses();
+    let start = |kind| match kind {
+        NetworkKind::Namespaces if shares_localhost => net::start_on_localhost(nodes, seed),
+        NetworkKind::Proxies if is_fixed => Err(io::Error::other(
+            "proxies cannot be used with `ports` or `localhost`, which need --network namespaces",
+        )),
+        kind => net::start(kind, nodes, seed),
+    };
+    // Namespaces keep concurrent clusters with the same ports apart.
+    let best = if breaks_links || is_fixed {
+        NetworkKind::Namespaces
+    } else {
+        NetworkKind::Loopback
+    };
+    let why = match start(kind.unwrap_or(best)) {
+        Err(why) if kind.is_none() => why,
+        started => return Ok((started?, None)),
+    };
+    let fallback = match breaks_links {
+        true if !shares_localhost && !is_fixed => NetworkKind::Proxies,
+        false if shares_localhost => NetworkKind::Loopback,
+        _ => {
+            return Err(io::Error::other(format!(
+                "nodes with fixed addresses need network namespaces, but {why}"
+            )));
+        }
+    };
+    Ok((
+        start(fallback)?,
+        Some(format!(
+            "using {} between the nodes, because {why}",
+            fallback.name()
+        )),
+    ))
+}
+
+/// The network for a cluster without network faults.
 ///
 /// # Errors
 /// If this machine does not allow it, or the hosts cannot be reached.
@@ -93,7 +139,9 @@ pub fn network_without_faults(
         None if system_file.is_remote() => Ok(Box::new(
             connect(system_file, nodes, events).map_err(Error::usage)?,
         )),
-        kind => net::start(kind.unwrap_or(NetworkKind::Loopback), nodes, 0).map_err(Error::usage),
+        kind => Ok(local_network(system_file, nodes, kind, false, 0)
+            .map_err(Error::usage)?
+            .0),
     }
 }
 
@@ -118,16 +166,19 @@ pub fn start_network(
         }
         return Ok(Box::new(hosts));
     }
-    match chosen_network(record) {
-        Some(kind) => net::start(kind, record.nodes, record.seed),
-        None if breaks_links(&record.plan) => {
-            let (net, reason) = net::best_available(record.nodes, record.seed)?;
-            reason.into_iter().for_each(|reason| events.note(reason));
-            Ok(net)
-        }
-        None => net::start(NetworkKind::Loopback, record.nodes, record.seed),
-    }
+    let (net, reason) = local_network(
+        system_file,
+        record.nodes,
+        chosen_network(record),
+        breaks_links(&record.plan),
+        record.seed,
+    )?;
+    reason.into_iter().for_each(|reason| events.note(reason));
+    Ok(net)
 }
+
+/// A system file, the number of nodes, and the requested network.
+type Cluster<'a> = (&'a SystemFile, u16, Option<NetworkKind>);
 
 /// Results of earlier probes of the machine: some takes a while, and several sorts of faults need it.
 #[derive(Default)]
@@ -161,20 +212,17 @@ impl ProbeCache {
         Ok(tried)
     }
 
-    fn link_obstacle(&mut self, network: Option<NetworkKind>, how: LinkFault) -> Option<String> {
+    fn link_obstacle(
+        &mut self,
+        (system_file, nodes, network): Cluster<'_>,
+        how: LinkFault,
+    ) -> Option<String> {
         if self.remote {
             return how.refusal_by_proxies();
         }
         if self.net.is_none() {
-            let started = match network {
-                Some(kind) => net::start(kind, 1, 0),
-                None => net::best_available(1, 0).map(|(net, reason)| {
-                    self.fallback = reason;
-                    net
-                }),
-            };
-            match started {
-                Ok(net) => self.net = Some(net),
+            match local_network(system_file, nodes, network, true, 0) {
+                Ok((net, fallback)) => (self.net, self.fallback) = (Some(net), fallback),
                 Err(why) => return Some(why.to_string()),
             }
         }
@@ -187,7 +235,7 @@ impl ProbeCache {
     }
 
     /// Why a sort of faults cannot be had; none if it can.
-    fn why_not(&mut self, part: FaultSort, network: Option<NetworkKind>) -> Option<String> {
+    fn why_not(&mut self, part: FaultSort, cluster: Cluster<'_>) -> Option<String> {
         let calm = Packets::default();
         let packets = match part {
             _ if needs_tracer(part) => return self.holds.get_or_insert_with(allowed::holds).clone().err(),
@@ -222,10 +270,10 @@ impl ProbeCache {
                 reorder_percent: 1,
                 ..calm
             },
-            _ if part.kind() == kinds::PARTITION => return self.link_obstacle(network, LinkFault::Cut),
+            _ if part.kind() == kinds::PARTITION => return self.link_obstacle(cluster, LinkFault::Cut),
             _ => return Some("external systems do not support it".to_owned()),
         };
-        self.link_obstacle(network, LinkFault::Packets(packets))
+        self.link_obstacle(cluster, LinkFault::Packets(packets))
     }
 }
 
@@ -255,7 +303,8 @@ pub fn unsupported_faults(
         .any(|entry| entry.parts == [FaultSort::DiskFull]);
     let mut why_not = |sort| match sort {
         FaultSort::DiskFull if !names_full_disk => Some("disk-full has to be named".to_owned()),
-        _ => targets::obstacle(system_file, nodes, sort).or_else(|| tried.why_not(sort, network)),
+        _ => targets::obstacle(system_file, nodes, sort)
+            .or_else(|| tried.why_not(sort, (system_file, nodes, network))),
     };
     Ok(sorts.filter_map(|sort| Some((sort, why_not(sort)?))).collect())
 }

@@ -43,7 +43,13 @@ impl SystemFile {
             // `file` and `init` can still create it.
             let may_be_created =
                 program.starts_with(DATA) || program.contains('/') && has_init && !is_literal;
-            let here = may_be_created || self.has_program(program);
+            let launch = self.launch(index, &process.data, &context).ok()?;
+            let is_in_cwd = launch.cwd.is_some_and(|cwd| {
+                program.contains('/')
+                    && (launch.creates_cwd && has_init || self.folder.join(cwd).join(program).exists())
+            });
+            let here =
+                may_be_created || is_in_cwd || launch.env.contains_key("PATH") || self.has_program(program);
             let install = self.install.as_ref();
             let how = install.map_or(String::new(), |how| format!("\nhint: to install it: {how}"));
             let what = format!("`start` runs {program}, which was not found{how}");
@@ -62,6 +68,12 @@ impl SystemFile {
         let words = split_command(literal).ok()?;
         let program = program_of(&words).filter(|_| !self.is_remote() && !is_request(line))?;
         let may_be_created = program.contains('/') && self.groups.iter().any(|group| group.init.is_some());
+        let mut launches = self.groups.iter().map(|group| &group.launch);
+        if launches
+            .any(|launch| launch.env.contains_key("PATH") || launch.cwd.is_some() && program.contains('/'))
+        {
+            return None;
+        }
         let what = format!("`{}` runs {program}, which was not found", line.key);
         (!may_be_created && !self.has_program(program)).then(|| self.problem_at(Some(line.line), what))
     }

@@ -13,6 +13,7 @@ use minijinja::value::{Enumerator, Object, ObjectRepr};
 use perjury_nemesis::Node;
 use serde::{Deserialize, Serialize};
 
+use super::addressing::Addressing;
 use super::schema::{SystemFile, protect};
 use perjury_inject::net::{Address, Net};
 
@@ -71,28 +72,33 @@ impl Layout {
                     .to_owned()
             })
             .collect();
-        Self::build(system_file, &folders, data, &mut |node, port| {
-            net.address(node, port)
+        let distinct = Addressing::of(system_file, nodes).distinct_ports;
+        Self::build(system_file, &folders, data, &mut |node, port, fixed| {
+            // A network may give a name the same number on all nodes.
+            let name = match fixed.is_some() || distinct.contains(port) {
+                true => format!("{port} of {node}"),
+                false => port.to_owned(),
+            };
+            if let Some(number) = fixed {
+                net.fix_port(node, &name, number)?;
+            }
+            net.address(node, &name)
         })
     }
 
     /// A layout with placeholder addresses, to render templates before anything is started.
     pub(crate) fn placeholder(system_file: &SystemFile, data: &Path) -> io::Result<Self> {
-        let at = SocketAddrV4::new(std::net::Ipv4Addr::LOCALHOST, 0);
-        let address = Address {
-            listen: at,
-            announced: at,
-            direct: at,
-        };
+        let address = Address::plain(SocketAddrV4::new(std::net::Ipv4Addr::LOCALHOST, 0));
         let folders = vec![data.to_owned(); usize::from(system_file.nodes())];
-        Self::build(system_file, &folders, data, &mut |_, _| Ok(address))
+        Self::build(system_file, &folders, data, &mut |_, _, _| Ok(address))
     }
 
-    fn build(
+    /// `address` gets a node, the name of a port, and its number if that is fixed.
+    pub(super) fn build(
         system_file: &SystemFile,
         folders: &[PathBuf],
         data: &Path,
-        address: &mut dyn FnMut(Node, &str) -> io::Result<Address>,
+        address: &mut impl FnMut(Node, &str, Option<u16>) -> io::Result<Address>,
     ) -> io::Result<Self> {
         let nodes = folders.len() as u16;
         let mut processes = Vec::new();
@@ -106,7 +112,10 @@ impl Layout {
                 };
                 let mut ports = BTreeMap::new();
                 for port in &kind.ports {
-                    ports.insert(port.clone(), address(node, port)?);
+                    let fixed = system_file
+                        .fixed_port(kind, port, index)
+                        .map_err(io::Error::other)?;
+                    ports.insert(port.clone(), address(node, port, fixed)?);
                 }
                 processes.push(Process {
                     group,
@@ -142,7 +151,11 @@ impl Layout {
 
     /// The process that has it.
     pub fn process_at(&self, address: &str) -> Option<&Process> {
-        let address: SocketAddrV4 = address.replace("localhost:", "127.0.0.1:").parse().ok()?;
+        let address: SocketAddrV4 = address
+            .replace("localhost:", "127.0.0.1:")
+            .replace("[::1]:", "127.0.0.1:")
+            .parse()
+            .ok()?;
         let find = |form: fn(&Address) -> SocketAddrV4| {
             let has = |process: &&Process| process.ports.values().any(|port| form(port) == address);
             self.processes.iter().find(has)
@@ -162,6 +175,15 @@ impl Layout {
         context.insert("others".into(), self.list(others, Viewpoint::ByNodes));
         context.extend(self.process_fields(process, Viewpoint::ByNodes));
         context.insert("shared".into(), self.shared.display().to_string().into());
+        if system_file.groups[process.group].launch.defines_folder() {
+            let folder = match system_file.is_remote() {
+                true => process.data.with_file_name(perjury_inject::remote::COPIES),
+                false => system_file.folder.components().collect(),
+            };
+            context
+                .entry("folder".into())
+                .or_insert_with(|| protect(&folder.to_string_lossy()).into());
+        }
         if let Some(release) = system_file.releases_of(process.group).pop() {
             context.insert("release".into(), protect(&release).into());
         }

@@ -138,7 +138,10 @@ impl Environment for ExternalSystem {
         reject_impossible(spec, &system_file, network.is_some())?;
         if system_file.clients.embedded && !system_file.is_remote() {
             // This process cannot enter the nodes' network namespaces.
-            network = Some(NetworkKind::Proxies.name());
+            network = Some(match system_file.has_fixed_addresses() {
+                true => NetworkKind::Loopback.name(),
+                false => NetworkKind::Proxies.name(),
+            });
         }
         record.nodes = system_file.cluster_size(spec.nodes).map_err(Error::usage)?;
         record.workload = match (&self.workload, spec.workload.as_deref()) {

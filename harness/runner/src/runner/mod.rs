@@ -77,6 +77,7 @@ pub struct Runner {
     pub(crate) recovery: Vec<Recovery>,
     /// The nodes of an external system that are not ready, each with the reason.
     pub(crate) unready: BTreeMap<Node, String>,
+    pub(crate) is_start_held: bool,
     /// The observations that have no field of their own.
     pub(crate) seen: Observations,
     pub(crate) baseline: Baseline,
@@ -154,6 +155,7 @@ impl Runner {
             probes: Probes::new(options.nodes, options.silence()),
             recovery: Vec::new(),
             unready: BTreeMap::new(),
+            is_start_held: false,
             seen: Observations::default(),
             baseline: Baseline::default(),
             open_probes: BTreeMap::new(),
@@ -237,6 +239,7 @@ impl Runner {
                     .take_if(|node| !(1..=self.options.nodes).contains(&node.0));
                 self.handle_answer(attempt, receipt, answer, out);
             }
+            Input::HoldStart(holds) => self.is_start_held = holds,
             Input::Woke => self.wake_ns = None,
             Input::View(view) => {
                 if self.phase == Phase::Main

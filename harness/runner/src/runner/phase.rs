@@ -163,8 +163,8 @@ impl Runner {
             self.try_fresh_keys(out);
         } else if self.stopping {
             self.finish_test(out);
-        } else if !self.started {
-            // Wait for `Input::Started`.
+        } else if !self.started || self.is_start_held {
+            // Wait for the environment.
         } else if self.scripted.is_some() || self.is_available(out) {
             self.try_fresh_keys(out);
         } else if self.is_due() {

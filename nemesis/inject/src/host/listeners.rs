@@ -37,6 +37,12 @@ fn format_address(address: &str) -> Option<String> {
     let port = u16::from_str_radix(port, 16).ok()?;
     let last = host.get(host.len().checked_sub(8)?..)?;
     let host = Ipv4Addr::from(u32::from_str_radix(last, 16).ok()?.to_le_bytes());
+    // The end of `::1`.
+    let host = if host.to_bits() == 1 {
+        Ipv4Addr::LOCALHOST
+    } else {
+        host
+    };
     Some(SocketAddrV4::new(host, port).to_string())
 }
 

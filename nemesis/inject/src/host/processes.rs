@@ -142,6 +142,20 @@ pub fn live_thread(process: i32) -> i32 {
     threads.find(|thread| !has_exited(*thread)).unwrap_or(process)
 }
 
+/// The non-empty regular files that a process has open for writing.
+pub fn list_written_files(process: u32) -> Vec<std::path::PathBuf> {
+    let links = fs::read_dir(format!("/proc/{process}/fd"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    links
+        // The link's own permissions show the access mode.
+        .filter(|link| link.metadata().is_ok_and(|link| !link.permissions().readonly()))
+        .filter_map(|link| fs::read_link(link.path()).ok())
+        .filter(|path| path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0))
+        .collect()
+}
+
 /// The inodes of a process's sockets.
 ///
 /// # Errors

@@ -44,11 +44,7 @@ impl Net for LoopbackNet {
                 address
             }
         };
-        Ok(Address {
-            listen: address,
-            announced: address,
-            direct: address,
-        })
+        Ok(Address::plain(address))
     }
 
     fn spawn(&mut self, _: Node, command: Command) -> io::Result<Child> {

@@ -43,6 +43,17 @@ pub struct Address {
     pub direct: SocketAddrV4,
 }
 
+impl Address {
+    /// A port that everyone reaches where it listens.
+    pub fn plain(at: SocketAddrV4) -> Self {
+        Address {
+            listen: at,
+            announced: at,
+            direct: at,
+        }
+    }
+}
+
 /// The fault of a directed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LinkFault {
@@ -184,20 +195,4 @@ pub fn start_on_localhost(nodes: u16, seed: u64) -> io::Result<Box<dyn Net>> {
     return Ok(Box::new(Namespaces::start_with(nodes, seed, true)?));
     #[cfg(not(target_os = "linux"))]
     start(NetworkKind::Namespaces, nodes, seed)
-}
-
-/// Starts the best available network. If that is a fallback, also returns the reason.
-///
-/// # Errors
-///
-/// If this machine supports no network faults.
-pub fn best_available(nodes: u16, seed: u64) -> io::Result<(Box<dyn Net>, Option<String>)> {
-    match start(NetworkKind::Namespaces, nodes, seed) {
-        Ok(net) => Ok((net, None)),
-        Err(why) => {
-            let net = start(NetworkKind::Proxies, nodes, seed)?;
-            let why = format!("using proxies between the nodes, because {why}");
-            Ok((net, Some(why)))
-        }
-    }
 }

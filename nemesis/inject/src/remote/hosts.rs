@@ -85,7 +85,7 @@ impl Hosts {
     /// If one cannot be read or written.
     pub fn upload(&self, paths: &[PathBuf]) -> io::Result<()> {
         for connection in &self.connections {
-            let folder = connection.folder().join("work");
+            let folder = connection.folder().join(super::COPIES);
             connection.create_dir(&folder)?;
             for path in paths {
                 copy_into(connection, path, &folder)

@@ -14,3 +14,6 @@ mod protocol;
 pub use bootstrap::Launcher;
 pub use hosts::{HostTarget, Hosts};
 pub use protocol::LEASE;
+
+/// The directory for copied files, within a host's folder.
+pub const COPIES: &str = "work";

@@ -406,7 +406,7 @@ fn a_crash_loses_unsynced_writes() {
 
 /// Starts three nodes, one with a daemon and one paused, prints their PIDs, and waits to be killed.
 pub fn control() -> ExitCode {
-    let (net, _) = perjury_inject::net::best_available(NODES, 1).expect("this is Linux");
+    let net = Namespaces::start(NODES, 1).map_or_else(|_| proxies(), |net| Box::new(net));
     let mut stage = Stage::new(net);
     let at = stage.net.address(Node(1), "daemon").expect("an address");
     stage.ask(1, &format!("detach {}", at.listen));

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::io::{self, BufRead, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::process::ExitCode;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -80,6 +80,7 @@ fn prepare(config: &DriverConfig) -> Result<DriverState, String> {
             .certificate
             .as_ref()
             .map(|file| config.folder.join(file).display().to_string()),
+        insecure: clients.insecure,
         secrets: Secrets::of(&system_file, config.layout.password.as_deref()),
         services: protocol::grpc::Services::load(&system_file)?,
         framing: clients.protocol.framing.clone(),
@@ -135,7 +136,7 @@ fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>) {
         let mut response = match &*request.f {
             ACCEPTS => is_listening(&request),
             ASK => with_connection(&mut http, protocol::http::open, &shared.settings, |http| {
-                let address = request.node.trim_start_matches("http://");
+                let address = protocol::address_of(&request.node);
                 let node = shared
                     .layout
                     .node_at(address)
@@ -267,7 +268,14 @@ fn is_listening(request: &Request) -> Response {
         .key
         .parse::<SocketAddr>()
         .map_err(|error| error.to_string())
-        .and_then(|address| TcpStream::connect_timeout(&address, limit).map_err(|error| error.to_string()));
+        .and_then(|address| {
+            let connect =
+                |address| TcpStream::connect_timeout(&address, limit).map_err(|error| error.to_string());
+            connect(address).or_else(|why| match address.ip() == Ipv4Addr::LOCALHOST {
+                true => connect((Ipv6Addr::LOCALHOST, address.port()).into()),
+                false => Err(why),
+            })
+        });
     match connected {
         Ok(_) => Response {
             ok: true,

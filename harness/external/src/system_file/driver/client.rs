@@ -87,7 +87,9 @@ impl TemplateClient<'_> {
             Ok((text, to)) => (split_requests(&text), to),
             Err(why) => return Outcome::Failed(why),
         };
-        let rules = Rules::new(self.system_file, &request.f).for_variant(action);
+        let rules = Rules::new(self.system_file, &request.f)
+            .for_variant(action)
+            .for_key(&request.key);
         let mut outcome = Outcome::Ok(Json::Null);
         for (index, sent) in steps.iter().enumerate() {
             let is_last = index + 1 == steps.len();
@@ -154,7 +156,9 @@ impl TemplateClient<'_> {
                     Err(why) => return no_version(why),
                 }
             }
-            let version = match reply.map(|reply| version.evaluate(&answer_context(&reply))) {
+            let version = match reply.map(|reply| {
+                version.evaluate(&context! { key => request.key.as_str(), ..answer_context(&reply) })
+            }) {
                 Some(Ok(version)) => serde_json::to_value(&version).unwrap_or_default(),
                 Some(Err(why)) => return no_version(why),
                 None => Json::Null,
@@ -259,7 +263,9 @@ impl TemplateClient<'_> {
             got: exchange.clone(),
         });
         let f = request.f.as_str();
-        let rules = Rules::new(self.system_file, f).for_variant(action);
+        let rules = Rules::new(self.system_file, f)
+            .for_variant(action)
+            .for_key(&request.key);
         if request.delivery.aborts {
             return match rules.for_earlier_request().classify(&exchange) {
                 Outcome::Ok(_) => (Outcome::Failed(ROLLED_BACK.to_owned()), None),

@@ -13,6 +13,8 @@ mod leader;
 mod logs;
 mod manual;
 mod node_data;
+mod old_data;
+mod outside_files;
 mod procedures;
 mod programs;
 mod queries;
@@ -45,6 +47,7 @@ use drivers::start_driver;
 use faults::ActiveFaults;
 use leader::Leaders;
 use logs::Log;
+pub(super) use outside_files::FRESH_DIRECTORY_HINT;
 use perjury_engine::event_loop::Interrupter;
 use perjury_engine::{Events, StartError};
 use perjury_inject::host::failpoints::Instrumentation;
@@ -170,6 +173,8 @@ pub struct ExternalCluster {
     data_checks: procedures::RunningChecks,
     leaders: Leaders,
     readiness: Readiness,
+    old_data: old_data::OldDataCheck,
+    outside_files: outside_files::OutsideFiles,
     responses: calls::ResponseState,
     /// Kills what is left and removes the data, so it is dropped last.
     guard: Option<Guard>,
@@ -330,7 +335,17 @@ impl ExternalCluster {
             None => None,
         };
         drivers::take_leader_query(&system_file, clients.as_mut())?;
+        let folders = programs
+            .iter()
+            .filter(|program| !program.launch.creates_cwd && !system_file.is_remote());
+        let folders = folders.map(|program| {
+            system_file
+                .folder
+                .join(program.launch.cwd.clone().unwrap_or_default())
+        });
         Ok(ExternalCluster {
+            outside_files: outside_files::OutsideFiles::new(folders, &folder),
+            old_data: Default::default(),
             system_file: Arc::new(system_file),
             layout,
             workload,

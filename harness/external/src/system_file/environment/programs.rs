@@ -20,6 +20,7 @@ use crate::system_file::protocol::secrets::Secrets;
 use crate::system_file::schema::{SystemFile, protect, split_command};
 use perjury_inject::host::Supervised;
 use perjury_inject::host::failpoints::{Instrumentation, Trigger};
+use perjury_inject::host::launch::Launch;
 use perjury_inject::host::supervisor::{self, LostWrites, Report, SupervisorCommand, SupervisorHandle, Tail};
 use perjury_inject::net::Net;
 
@@ -31,6 +32,8 @@ pub(super) struct Program {
     /// The context of its templates.
     pub context: Value,
     command: Vec<String>,
+    /// The directory and environment of all its commands.
+    pub launch: Launch,
     // Declared before `log`, so that the process exits before its log is drained.
     supervisor: Option<Box<dyn Supervised>>,
     /// The process id of its supervisor, if that is local.
@@ -96,6 +99,7 @@ impl Programs {
                 .map_err(|why| format!("{}:{}: `start`: {why}", system_file.file, group.start.line))?;
             all.push(Program {
                 process: process.clone(),
+                launch: system_file.launch(process.group, &process.data, &context)?,
                 context,
                 command: split_command(&line)?,
                 evidence: Evidence::new(group, &process.data),
@@ -157,6 +161,8 @@ impl Programs {
         program.context = minijinja::context! { ..variables, ..program.context.clone() };
         let start = &system_file.groups[program.process.group].start;
         program.command = split_command(&system_file.render(start, &program.context)?)?;
+        program.launch =
+            system_file.launch(program.process.group, &program.process.data, &program.context)?;
         Ok(())
     }
 
@@ -252,9 +258,11 @@ impl Programs {
             let disk = self.shared_disk.take().map_or_else(mount, Ok).map_err(cannot)?;
             instrumentation.shared_disk = Some((self.shared_disk.insert(disk).id(), folder.clone()));
         }
-        let words: Vec<String> = instrumentation
-            .to_arguments()
+        let words: Vec<String> = program
+            .launch
+            .to_words()
             .into_iter()
+            .chain(instrumentation.to_arguments())
             .chain(steady_clock)
             .chain(variables)
             .chain(program.command.clone())
@@ -272,7 +280,8 @@ impl Programs {
             Some(host) => host.start(&words, disk, log, on_report).map_err(cannot)?,
             None => {
                 let mut command = supervisor::command(self.this.as_deref(), disk).map_err(cannot)?;
-                command.args(&words).current_dir(&self.folder).stderr(log);
+                let words = Launch::hand_over(&words, &mut command);
+                command.args(words).current_dir(&self.folder).stderr(log);
                 let mut handle =
                     SupervisorHandle::new(net.spawn(program.process.node, command).map_err(cannot)?);
                 program.supervisor_id = Some(handle.id());
@@ -449,7 +458,7 @@ impl Programs {
             text += &format!(
                 ": its address is already in use\n\
                  hint: with a fixed or default port, all nodes try to bind the same one; pass {{{{ {port}.port }}}} as the \
-                 port and {{{{ {port}.listen.host }}}} as the address in `start`"
+                 port and {{{{ {port}.listen.host }}}} as the address in `start`, or name the port under [node]: ports.{port} = 8080"
             );
         }
         if !last.is_empty() {

@@ -208,10 +208,20 @@ impl Querier<'_> {
         let process = &self.programs.get(index).process;
         if is_http(line) {
             let port = self.system_file.groups[process.group].main_port();
+            let file = self.system_file;
+            let is_tls = file.clients.insecure
+                && file.client_scheme().as_deref() == Some("https")
+                && file
+                    .clients
+                    .url
+                    .as_ref()
+                    .zip(port)
+                    .is_some_and(|(url, port)| url.template.uses(port));
+            let scheme = if is_tls { "https" } else { "http" };
             let address = port.and_then(|port| process.ports.get(port));
             let request = Request {
                 f: ASK.to_owned(),
-                node: address.map_or_else(String::new, |address| format!("http://{}", address.direct)),
+                node: address.map_or_else(String::new, |address| format!("{scheme}://{}", address.direct)),
                 key: unprotect(line),
                 timeout_ms: limit.as_millis() as u64,
                 ..Request::default()
@@ -234,7 +244,8 @@ impl Querier<'_> {
         limit: Duration,
         purpose: QueryPurpose,
     ) -> Result<u64, String> {
-        let words = split_command(line)?;
+        let command = split_command(line)?;
+        let words = [self.programs.get(index).launch.to_words(), command.clone()].concat();
         let id = self.queries.register(purpose);
         let (sender, line) = (self.event_sender.clone(), unprotect(line));
         let on_exit = Box::new(
@@ -287,7 +298,7 @@ impl Querier<'_> {
         };
         if let Err(error) = started {
             self.queries.close(id);
-            return Err(format!("{}: {error}", words[0]));
+            return Err(format!("{}: {error}", command[0]));
         }
         Ok(id)
     }

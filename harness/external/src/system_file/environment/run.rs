@@ -45,6 +45,18 @@ impl ExternalCluster {
         }
     }
 
+    pub(super) fn send_to_clients(&mut self, request: Request) {
+        // If the driver does not accept the request, the operation times out and is indeterminate.
+        let _ = match &mut self.embedded {
+            Some(send) => send(request),
+            None => self
+                .clients
+                .as_mut()
+                .unwrap_or(&mut self.built_in_driver)
+                .send(&request),
+        };
+    }
+
     /// Handles anything but the response to a client's attempt.
     pub(super) fn on_event(&mut self, event: LoopEvent) -> Option<Input> {
         match event {
@@ -118,15 +130,8 @@ impl Cluster for ExternalCluster {
             ..Request::default()
         };
         let request = self.request_for(&call, attempt.timeout_ms, request);
-        // If the driver does not accept the request, the operation times out and is indeterminate.
-        let _ = match &mut self.embedded {
-            Some(send) => send(request),
-            None => self
-                .clients
-                .as_mut()
-                .unwrap_or(&mut self.built_in_driver)
-                .send(&request),
-        };
+        self.old_data.note_request(&request);
+        self.send_to_clients(request);
         inbox.await_answer(id, call, Duration::from_millis(attempt.timeout_ms) + GRACE);
     }
 
@@ -161,6 +166,7 @@ impl Cluster for ExternalCluster {
             self.faults.next(),
             self.readiness.next(),
             self.held.next(),
+            self.old_data.expire(now, inbox),
         ]
         .into_iter()
         .flatten()
@@ -171,6 +177,9 @@ impl Cluster for ExternalCluster {
         let Ok(event) = self.events.recv_timeout(wait) else {
             return false;
         };
+        if let LoopEvent::Answered(response) = &event {
+            self.check_old_data(response, inbox);
+        }
         match event {
             LoopEvent::Answered(response) if response.id < FIRST_QUERY_ID => {
                 if response.unframed_since.is_some() && (self.restart_crashed || self.programs.may_any_exit())
@@ -193,6 +202,7 @@ impl Cluster for ExternalCluster {
     }
 
     fn begin_phase(&mut self, phase: Phase, inbox: &mut Inbox) {
+        self.old_data.is_starting = phase == Phase::Start;
         self.procedures.is_ending = phase > Phase::Main;
         self.start_data_checks(phase, inbox.instant_at(0));
         if phase == Phase::Recover {

@@ -1,5 +1,6 @@
 //! Starts a cluster: writes files, starts programs, runs `setup`, and waits until the nodes are ready.
 
+use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
@@ -213,8 +214,21 @@ impl ExternalCluster {
         if real.is_empty() {
             return format!("is not listening yet ({given})");
         }
+        let is_on_localhost =
+            |at: SocketAddrV4| !at.ip().is_loopback() && real.contains(&format!("127.0.0.1:{}", at.port()));
+        let fix = match program
+            .process
+            .ports
+            .values()
+            .any(|port| is_on_localhost(port.listen))
+        {
+            true => "If it can listen only on localhost, add under [node]: localhost = true",
+            false => {
+                "If it ignores its port, check how `start` passes the port to it, or name a fixed one in `ports` under [node]"
+            }
+        };
         format!(
-            "is not listening yet ({given}); its open ports are {}. If it ignores its port, check how `start` passes the port to it",
+            "is not listening yet ({given}); its open ports are {}. {fix}",
             real.join(", ")
         )
     }

@@ -243,6 +243,8 @@ pub struct Settings {
     pub announced: BTreeMap<String, String>,
     /// A file with certificates to trust, besides those of the system.
     pub certificate: Option<String>,
+    /// Whether any certificate is accepted.
+    pub insecure: bool,
     /// The node and the port's name for each address at which clients reach the cluster.
     pub ports: BTreeMap<String, (String, String)>,
     /// The credentials, which must not be sent outside the cluster.

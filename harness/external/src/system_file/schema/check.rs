@@ -51,6 +51,15 @@ fn find_ports(system_file: &mut SystemFile) -> Vec<Problem> {
     let mut problems = Vec::new();
     // By role and name: roles share no nodes, so each has its own ports.
     let mut owners = BTreeMap::new();
+    for (place, group) in system_file.groups.iter().enumerate() {
+        owners.extend(
+            group
+                .launch
+                .ports
+                .keys()
+                .map(|port| ((group.offset, port.clone()), place)),
+        );
+    }
     for part in ["listen", "port"] {
         for (place, group) in system_file.groups.iter().enumerate() {
             for (port, line) in check_ports(group, part) {
@@ -88,6 +97,9 @@ fn check_templates(group: &ProcessGroup) -> impl Iterator<Item = &LocatedTemplat
         .chain(group.data_checks());
     std::iter::once(&group.start)
         .chain(group.files.iter().flat_map(|(path, text)| [path, text]))
+        .chain(&group.launch.cwd)
+        .chain(group.launch.env.values())
+        .chain(group.launch.ports.values().flatten())
         .chain(&group.init)
         .chain(&group.setup)
         .chain(actions.map(|action| &action.text))
@@ -189,7 +201,7 @@ impl Validator<'_> {
             ("fail", &clients.fail),
             ("version", &clients.version),
         ] {
-            self.check_meaning(key, expression.as_ref(), 0);
+            self.check_expression(key, expression.as_ref(), 0, &["key"]);
         }
         if needs_client && clients.driver.is_none() && clients.operations.is_empty() {
             let what = "[client] defines no operations\n\
@@ -198,6 +210,9 @@ impl Validator<'_> {
         }
         self.check_tables(&mut used);
         self.check_hunt();
+        if let Err(problem) = system_file.check_fixed_ports(system_file.nodes()) {
+            self.add_problem(None, problem);
+        }
         if needs_client {
             self.client_port();
         }
@@ -230,14 +245,26 @@ impl Validator<'_> {
     }
 
     pub fn check_meaning(&mut self, key: &str, expression: Option<&Expression>, line: usize) {
+        self.check_expression(key, expression, line, &[]);
+    }
+
+    /// Checks that an expression uses only the variables of a response, and `more`.
+    pub fn check_expression(
+        &mut self,
+        key: &str,
+        expression: Option<&Expression>,
+        line: usize,
+        more: &[&str],
+    ) {
         let Some(expression) = expression else { return };
+        let known = [ANSWER_NAMES, more].concat();
         for name in expression.names() {
-            if !ANSWER_NAMES.contains(&name.as_str()) && !FUNCTIONS.contains(&name.as_str()) {
-                let meant = find_nearest(&name, ANSWER_NAMES.iter().copied());
+            if !known.contains(&name.as_str()) && !FUNCTIONS.contains(&name.as_str()) {
+                let meant = find_nearest(&name, known.iter().copied());
                 let what = format!(
                     "`{key}` uses the unknown variable {name}{}; expected one of: {}",
                     meant.map_or(String::new(), |meant| format!(" (did you mean {meant}?)")),
-                    ANSWER_NAMES.join(", ")
+                    known.join(", ")
                 );
                 self.add_problem(Some(line).filter(|line| *line > 0), what);
             }
@@ -340,6 +367,7 @@ impl Validator<'_> {
                 Some("the operations under [client] that take it")
             }
             "json" | "text" | "status" => Some("an expression, or a later line of a script"),
+            "folder" => Some("a process that has `cwd` or `env`"),
             "release" => Some("a process that has `releases`"),
             "members" | "joining" => Some("a file with [membership]"),
             "via" | "member" => Some("[membership]"),
@@ -381,7 +409,7 @@ impl Validator<'_> {
                 ),
                 None => "the nodes have no port for clients to connect to\n\
                     hint: pass {{ http.listen }} to the program in `start`, or {{ http.port }} if it takes only a port \
-                    number"
+                    number. If its port is fixed, add under [node]: ports.http = 8080"
                     .to_owned(),
             };
             self.add_problem(None, what);
@@ -468,6 +496,10 @@ impl SystemFile {
 }
 
 impl ProcessGroup {
+    pub(crate) fn templates(&self) -> impl Iterator<Item = &LocatedTemplate> {
+        check_templates(self)
+    }
+
     /// The port to which queries for this kind of process are sent.
     pub(crate) fn main_port(&self) -> Option<&str> {
         main_port(self.ports.iter().map(String::as_str).collect())

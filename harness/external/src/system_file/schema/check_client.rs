@@ -43,7 +43,7 @@ impl Validator<'_> {
         action: &RequestTemplate,
         used: &mut BTreeSet<String>,
     ) {
-        self.check_meaning(key, action.meaning.as_ref(), action.text.line);
+        self.check_expression(key, action.meaning.as_ref(), action.text.line, &["key"]);
         self.check_headers(key, action);
         let asked = perjury_workloads::operations::find(key);
         let mut names = asked.map_or(vec!["value"], |row| row.names.to_vec());

@@ -27,6 +27,7 @@ impl SystemFile {
         let membership = self.membership.iter().flat_map(|_| ["members", "joining"]);
         membership
             .chain(group.releases.first().map(|_| "release"))
+            .chain(group.launch.defines_folder().then_some("folder"))
             .collect()
     }
 }
@@ -79,7 +80,10 @@ impl<'a> Validator<'a> {
                 .filter(|other| other.offset == group.offset);
             let mut templates = groups.flat_map(|group| {
                 let files = group.files.iter().flat_map(|(path, content)| [path, content]);
-                files.chain(&group.init).chain([&group.start])
+                files
+                    .chain(&group.init)
+                    .chain([&group.start])
+                    .chain(group.launch.env.values())
             });
             if table.join.is_empty()
                 && !templates.any(|text| text.template.uses("joining") || text.template.uses("members"))

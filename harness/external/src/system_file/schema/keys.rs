@@ -1,12 +1,5 @@
 //! The keys of a system file. Error messages, the JSON Schema and the reference page all come from these tables.
 
-use perjury_checker::transactions::IsolationLevel;
-use perjury_workloads::Property;
-use serde_json::{Map, Value, json};
-
-use super::OPERATIONS;
-use super::protocol_keys::PROTOCOL_KEYS;
-
 /// A key, with the text that an editor shows for it.
 pub(super) struct Key {
     pub name: &'static str,
@@ -26,6 +19,8 @@ pub(super) enum Kind {
     Counts,
     /// A table of strings.
     Table,
+    /// A table of strings, numbers, Booleans or lists.
+    Values,
     /// A request, or a request with an expression for its response.
     Request,
     /// The same, a table with the keys of [`OPERATION`], or a list of such tables.
@@ -94,6 +89,30 @@ pub(super) const NODE: &[Key] = &[
         kind: Kind::Count,
         about: "The number of nodes; `--nodes` overrides it. Under `[node.NAME]`, the number of nodes that run this process. Default: 3, or 1 for a role.",
         example: r#"5"#,
+    },
+    Key {
+        name: "cwd",
+        kind: Kind::String,
+        about: "The working directory of the process and of its other commands. Default: the system file's folder.",
+        example: r#""{{ data }}""#,
+    },
+    Key {
+        name: "env",
+        kind: Kind::Values,
+        about: "Environment variables of the process and of its other commands.",
+        example: r#"{ NODE_ID = "{{ index }}" }"#,
+    },
+    Key {
+        name: "ports",
+        kind: Kind::Values,
+        about: "The ports whose numbers are fixed in the program: a number, a list with one per node, or a template with `index`.",
+        example: r#"{ http = [4001, 4002, 4003] }"#,
+    },
+    Key {
+        name: "localhost",
+        kind: Kind::Boolean,
+        about: "Whether nodes reach each other at localhost, also during network faults. Default: true if their fixed ports differ.",
+        example: r#"true"#,
     },
     Key {
         name: "file",
@@ -334,6 +353,12 @@ pub(super) const CLIENT: &[Key] = &[
         example: r#""ca.pem""#,
     },
     Key {
+        name: "insecure",
+        kind: Kind::Boolean,
+        about: "Whether to accept any TLS certificate, such as a self-signed one. Default: false.",
+        example: r#"true"#,
+    },
+    Key {
         name: "driver",
         kind: Kind::String,
         about: "A program that performs the operations, instead of the built-in protocols.",
@@ -442,108 +467,13 @@ pub(super) fn names(keys: &[Key]) -> Vec<&'static str> {
     keys.iter().map(|key| key.name).collect()
 }
 
-fn property(kind: Kind, about: &str, example: &str) -> Value {
-    let string = json!({ "type": "string" });
-    let count = json!({ "type": "integer", "minimum": 1, "maximum": perjury_engine::MAX_NODES });
-    let list = |items: &Value, most: usize| json!({ "type": "array", "items": items, "minItems": 1, "maxItems": most });
-    let mut schema = match kind {
-        Kind::String => string,
-        Kind::Strings => json!({ "type": "array", "items": string, "minItems": 1 }),
-        Kind::OneOrMore => json!({ "anyOf": [string, { "type": "array", "items": string, "minItems": 1 }] }),
-        Kind::Boolean => json!({ "type": "boolean" }),
-        Kind::Count => count,
-        Kind::Counts => json!({ "type": "array", "items": count }),
-        Kind::Table => json!({ "type": "object", "additionalProperties": string }),
-        Kind::Alternatives => {
-            json!({ "type": "object", "additionalProperties": { "type": "array", "items": string } })
-        }
-        Kind::Request => {
-            json!({ "anyOf": [string, { "type": "array", "items": string, "minItems": 2, "maxItems": 2 }] })
-        }
-        Kind::Operation => {
-            let table = json!({ "$ref": "#/definitions/operation" });
-            let pair = json!({ "type": "array", "items": string, "minItems": 2, "maxItems": 2 });
-            json!({ "anyOf": [string, pair, table, { "type": "array", "items": table, "minItems": 1 }] })
-        }
-        Kind::Guarantees => {
-            let levels = IsolationLevel::all().map(IsolationLevel::name);
-            let known: Vec<&str> = ["linearizable", "sequential", "regular", "eventual"]
-                .into_iter()
-                .chain(levels)
-                .chain(Property::ALL.map(Property::name))
-                .collect();
-            // Isolation levels have further spellings, so the names are suggested and not required.
-            let name = json!({ "anyOf": [{ "enum": known }, string] });
-            json!({ "anyOf": [name, list(&name, 6)] })
-        }
-    };
-    schema["description"] = about.into();
-    schema["x-toml-example"] = example.into();
-    schema
-}
-
-fn properties(keys: &[Key]) -> Map<String, Value> {
-    let entry = |key: &Key| (key.name.to_owned(), property(key.kind, key.about, key.example));
-    keys.iter().map(entry).collect()
-}
-
-/// The JSON Schema of a system file.
-pub fn schema() -> Value {
-    let mut client = properties(CLIENT);
-    client.extend(properties(PROTOCOL_KEYS));
-    for operation in OPERATIONS {
-        client.insert(
-            operation.key.to_owned(),
-            property(Kind::Operation, operation.about, operation.example),
-        );
-    }
-    let process = json!({ "type": "object", "properties": properties(NODE), "required": ["start"], "additionalProperties": false });
-    let mut top = properties(TOP);
-    let node = json!({
-        "description": "How to run a node. For several processes per node, use one table `[node.NAME]` for each.",
-        "type": "object",
-        "properties": properties(NODE),
-        "additionalProperties": process,
-    });
-    let table = |keys, required: &[&str]| json!({ "type": "object", "properties": properties(keys), "required": required, "additionalProperties": false });
-    let named = |about: &str, table: Value| json!({ "description": about, "type": "object", "additionalProperties": table });
-    let mut operation = table(OPERATION, &["request"]);
-    operation["description"] =
-        "An operation as a table. In a list of such tables, each request chooses one at random.".into();
-    let mut membership = table(MEMBERSHIP, &["members", "leave"]);
-    membership["description"] = "How nodes leave and join, for `--nemesis membership`.".into();
-    let mut hunt = table(HUNT, &[]);
-    hunt["description"] = "What `perjury hunt` varies, leaves out and already knows.".into();
-    top.extend([
-        ("hunt".to_owned(), hunt),
-        ("role".to_owned(), named("Nodes of different kinds, started in the order of the file. Each takes the keys of `[node]`.", process)),
-        ("fault".to_owned(), named("A fault of your own, for `--nemesis NAME`.", table(FAULT, &["do"]))),
-        ("workload".to_owned(), named("A checker of your own, for a built-in workload or for your own operations.", table(WORKLOAD, &["check"]))),
-        ("membership".to_owned(), membership),
-    ]);
-    let client = json!({
-        "description": "How to send operations. A test with a client written in Rust does not need it.",
-        "type": "object",
-        "properties": client,
-        "additionalProperties": property(Kind::Operation, "An operation that a `[workload.NAME]` lists.", r#""POST /insert {{ value }}""#),
-    });
-    top.extend([("node".to_owned(), node), ("client".to_owned(), client)]);
-    json!({
-        "$schema": "http://json-schema.org/draft-07/schema#",
-        "title": "Perjury system file",
-        "type": "object",
-        "properties": top,
-        "definitions": { "operation": operation },
-        "anyOf": [{ "required": ["node"] }, { "required": ["role"] }],
-        "additionalProperties": false,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
     use super::*;
+    use crate::system_file::schema::OPERATIONS;
+    use crate::system_file::schema::protocol_keys::PROTOCOL_KEYS;
 
     #[test]
     fn the_reader_accepts_the_example_of_every_key() {

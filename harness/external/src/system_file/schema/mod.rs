@@ -16,7 +16,9 @@ mod check_client;
 mod check_tables;
 mod conditions;
 mod hunt;
+mod json_schema;
 mod keys;
+mod launch;
 mod operations;
 mod placement;
 mod protocol_keys;
@@ -41,7 +43,7 @@ use perjury_workloads::Property;
 pub(crate) use check_client::{ABORT, PAUSE_MS};
 pub(super) use check_tables::is_request;
 pub use hunt::HuntTable;
-pub use keys::schema;
+pub use json_schema::schema;
 pub(crate) use operations::key_of;
 pub use operations::required_keys;
 pub use perjury_engine::Guarantee;
@@ -165,6 +167,8 @@ pub struct ProcessGroup {
     pub offset: u16,
     /// The command that starts it, and restarts it after a kill.
     pub start: LocatedTemplate,
+    /// Its working directory, environment and fixed ports.
+    pub launch: launch::LaunchKeys,
     /// Files that are written before the first start: path and content.
     pub files: Vec<(LocatedTemplate, LocatedTemplate)>,
     /// A program that runs once before the first start.
@@ -243,6 +247,8 @@ pub struct ClientTable {
     pub role_line: usize,
     /// A file with certificates to trust.
     pub certificate: Option<String>,
+    /// Whether any certificate is accepted.
+    pub insecure: bool,
     /// The keys of gRPC and text lines.
     pub protocol: ProtocolOptions,
     /// The operations by their names.
@@ -287,6 +293,8 @@ pub struct SystemFile {
     pub durable_setup: bool,
     /// Whether disk faults cover the shared directory, instead of those of the nodes.
     pub shared_disk: bool,
+    /// Whether nodes reach each other at localhost, if the file states that.
+    pub localhost: Option<bool>,
     /// The longest time without a successful write that it guarantees while a majority is connected.
     pub max_outage: Option<Duration>,
     /// How long it may take to start, and to recover after a fault.
@@ -389,6 +397,8 @@ impl SystemFile {
                 "--nodes {nodes} is too many, because `count` limits every process to at most {own}\n\
                  hint: omit --nodes, or, if the system replicates its data, raise `count` under [node.NAME]"
             )
+        } else if let Err(problem) = self.check_fixed_ports(nodes) {
+            problem
         } else {
             return self.targets(nodes).map(|_| nodes);
         };

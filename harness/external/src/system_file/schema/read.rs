@@ -33,6 +33,7 @@ pub fn read(file: &str, folder: &Path, text: &str, needs_client: bool) -> Result
         failover: Failover::Unknown,
         durable_setup: false,
         shared_disk: false,
+        localhost: None,
         max_outage: None,
         count: None,
     };
@@ -67,6 +68,7 @@ pub(super) struct SystemFileReader<'t> {
     failover: Failover,
     durable_setup: bool,
     shared_disk: bool,
+    localhost: Option<bool>,
     max_outage: Option<Duration>,
     count: Option<u16>,
 }
@@ -180,6 +182,7 @@ impl SystemFileReader<'_> {
             failover: self.failover,
             durable_setup: self.durable_setup,
             shared_disk: self.shared_disk,
+            localhost: self.localhost,
             max_outage: self.max_outage,
             count: self.count,
             start_timeout: patience.max(role_timeout),
@@ -203,7 +206,12 @@ impl SystemFileReader<'_> {
     ) -> Option<(Vec<ProcessGroup>, Option<Duration>)> {
         let table = self.read_table(key, item)?;
         let named = |(key, item): &(Key<'_, '_>, Item<'_, '_>)| {
-            item.get_ref().is_table() && &**key.get_ref() != "file"
+            item.get_ref()
+                .as_table()
+                .is_some_and(|table| match &**key.get_ref() {
+                    "env" | "ports" => table.contains_key("start"),
+                    name => name != "file",
+                })
         };
         let mut patience = None;
         let mut groups: Vec<(usize, Option<ProcessGroup>)> = Vec::new();
@@ -258,6 +266,7 @@ impl SystemFileReader<'_> {
             "failover" => self.read_failover(key, item),
             "max_outage" => self.max_outage = self.read_duration(key, item),
             "durable_setup" => self.durable_setup |= self.read_flag(key, item),
+            "localhost" => self.localhost = Some(self.read_flag(key, item)),
             "shared_disk" => self.shared_disk |= self.read_flag(key, item),
             "start_timeout" | "patience" => *patience = (*patience).max(self.read_duration(key, item)),
             _ => return false,
@@ -274,7 +283,7 @@ impl SystemFileReader<'_> {
     ) -> Option<ProcessGroup> {
         let (mut count, mut start, mut init, mut setup) = (None, None, None, None);
         let (mut ready, mut leader, mut version, mut files) = (None, None, None, Vec::new());
-        let (mut integrity, mut replica_state) = (None, None);
+        let (mut integrity, mut replica_state, mut launch) = (None, None, Default::default());
         let (mut fail_on_log, mut corrupt, mut releases, mut assertions) =
             (Vec::new(), Vec::new(), Vec::new(), false);
         for (key, item) in table {
@@ -299,6 +308,7 @@ impl SystemFileReader<'_> {
                         files.extend(path.zip(self.read_template(key, content)));
                     }
                 }
+                _ if self.read_launch_key(key, item, &mut launch) => {}
                 _ if self.read_cluster_key(key, item, patience) => {}
                 _ => self.report_unknown_key(key, "[node]", &keys::names(NODE)),
             }
@@ -312,6 +322,7 @@ impl SystemFileReader<'_> {
             line,
             count,
             start: start?,
+            launch,
             files,
             init,
             setup,
@@ -461,7 +472,7 @@ impl SystemFileReader<'_> {
         self.parse(key.get_ref().as_ref(), line, &source)
     }
 
-    fn parse(&mut self, key: &str, line: usize, source: &str) -> Option<LocatedTemplate> {
+    pub(super) fn parse(&mut self, key: &str, line: usize, source: &str) -> Option<LocatedTemplate> {
         match Template::parse(source) {
             Ok(template) => Some(LocatedTemplate {
                 key: key.to_owned(),

@@ -45,6 +45,7 @@ impl SystemFileReader<'_> {
                         (self.read_word(key, item), self.line_at(key.span().start))
                 }
                 "certificate" => clients.certificate = self.read_word(key, item),
+                "insecure" if !operations.contains(&name) => clients.insecure = self.read_flag(key, item),
                 "promises" => promise = self.read_promises(key, item),
                 "headers" => clients.headers = self.read_headers(key, item),
                 "from_setup" => clients.from_setup = self.read_setup_values(key, item),

@@ -66,7 +66,7 @@ fn command(key: &str, line: usize, source: &str) -> Result<LocatedTemplate, Stri
 }
 
 impl SystemFileReader<'_> {
-    fn report(&mut self, key: Key<'_, '_>, what: String) {
+    pub(super) fn report(&mut self, key: Key<'_, '_>, what: String) {
         self.add_problem(Some(self.line_at(key.span().start)), what);
     }
 

@@ -12,7 +12,7 @@ pub(super) const ATTEMPT_LIMIT: Duration = Duration::from_secs(3);
 
 /// How long a new cluster may time out or return errors that the file does not classify. It may be electing a leader, but a
 /// wrong file looks the same.
-const FIRST_RESPONSE_LIMIT: Duration = Duration::from_secs(12);
+pub(super) const FIRST_RESPONSE_LIMIT: Duration = Duration::from_secs(12);
 
 /// How long the leader has to stay the same after a fault. A node that steps down may still call itself leader for a moment.
 const STABLE_FOR: Duration = Duration::from_millis(500);
@@ -37,10 +37,10 @@ impl<'a> Trial<'a, '_> {
         usable.chain(finals.map(String::as_str)).next()
     }
 
-    /// Looks for a node that accepts requests, and ends the trial if they all time out.
-    pub(super) fn await_first_response(&mut self) -> Result<()> {
+    /// Returns whether a node accepts requests, and ends the trial if they all time out.
+    pub(super) fn await_first_response(&mut self) -> Result<bool> {
         let Some(f) = self.first_operation() else {
-            return Ok(());
+            return Ok(true);
         };
         let began = Instant::now();
         let mut all_timed_out = true;
@@ -58,7 +58,7 @@ impl<'a> Trial<'a, '_> {
                 answer = self.send(node, f, &key, [value, Json::Null, Json::Null], ATTEMPT_LIMIT)?;
                 if answer.is_ok() {
                     self.serving = self.last.handled_by;
-                    return Ok(());
+                    return Ok(true);
                 }
                 all_timed_out &= self.last.timed_out;
                 all_rejected &= matches!(answer, Answer::Failed(_)) && !self.last.timed_out;
@@ -71,7 +71,7 @@ impl<'a> Trial<'a, '_> {
                 return if all_timed_out {
                     self.give_up(f, &answer)
                 } else {
-                    Ok(())
+                    Ok(false)
                 };
             }
             std::thread::sleep(RETRY_PAUSE);

@@ -9,6 +9,8 @@ mod deliveries;
 mod faults;
 mod markers;
 mod messaging;
+mod missing_key;
+mod network;
 mod registers;
 mod report;
 mod tables;
@@ -24,10 +26,11 @@ use serde_json::{Value as Json, json};
 
 use super::driver::meaning::history_result;
 use super::driver::message::{Delivery, PRECONDITION, RawExchange};
-use super::environment::ExternalCluster;
+use super::environment::{ExternalCluster, FRESH_DIRECTORY_HINT};
 use super::protocol::{Exchange, abbreviate};
 use super::schema::{DEFAULT_START_TIMEOUT, OPERATIONS, SystemFile};
 use markers::Marker;
+pub use network::try_partition_network;
 use perjury_engine::StartError;
 pub use report::Report;
 
@@ -42,6 +45,9 @@ const LAG_LIMIT: Duration = Duration::from_secs(2);
 
 /// The trial ends after this many consecutive timeouts on a healthy cluster.
 const MAX_TIMEOUTS: u32 = 3;
+
+/// The HTTP statuses of a node that cannot serve for the moment.
+const UNAVAILABLE: [i64; 4] = [429, 502, 503, 504];
 
 /// The longest part of a response that is shown.
 const MAX_SHOWN_CHARS: usize = 300;
@@ -129,6 +135,8 @@ pub struct Trial<'a, 'o> {
     delivery: Delivery,
     /// Gives repeated checks fresh keys.
     key_suffix: String,
+    /// Until when parts of the cluster may still be starting.
+    warm_at: Instant,
 }
 
 impl<'a, 'o> Trial<'a, 'o> {
@@ -161,6 +169,7 @@ impl<'a, 'o> Trial<'a, 'o> {
             faults_tried: 0,
             delivery: Delivery::default(),
             key_suffix: String::new(),
+            warm_at: Instant::now() + availability::FIRST_RESPONSE_LIMIT,
         }
     }
 
@@ -179,6 +188,9 @@ impl<'a, 'o> Trial<'a, 'o> {
         self.try_remaining_operations()?;
         if self.marker.is_none() {
             self.show_log()?;
+        }
+        if let Some(files) = self.cluster.describe_outside_files() {
+            self.report.warning(&format!("the nodes seem to write {files}, which the next run would find\nhint: if that is data, {FRESH_DIRECTORY_HINT}"))?;
         }
         self.try_data_checks()?;
         self.try_pauses_and_kills()?;
@@ -293,18 +305,34 @@ impl<'a, 'o> Trial<'a, 'o> {
         let deadline = Instant::now() + timeout;
         loop {
             self.refresh_leader()?;
-            let mut answer = Answer::Unknown(String::new());
+            let (mut answer, mut unclassified) = (Answer::Unknown(String::new()), None);
+            let mut is_starting = false;
             for node in self.serving_first() {
                 answer = self.invoke(node, f, key, value.clone())?;
                 if answer.is_ok() {
                     self.serving = self.last.handled_by;
                 }
-                if !matches!(answer, Answer::Failed(_)) || answer.is_declined() {
+                is_starting |= self
+                    .last_status()
+                    .is_some_and(|status| UNAVAILABLE.contains(&status));
+                // It may be a follower's rejection, and these can be repeated.
+                if matches!(answer, Answer::Unknown(_))
+                    && matches!(f, "read" | "members" | "write")
+                    && !self.last.timed_out
+                {
+                    unclassified.get_or_insert((answer.clone(), self.last.clone()));
+                } else if !matches!(answer, Answer::Failed(_)) || answer.is_declined() {
                     return Ok(answer);
                 }
             }
-            if Instant::now() >= deadline {
-                return Ok(answer);
+            if !is_starting || Instant::now() >= self.warm_at {
+                if let Some((answer, sent)) = unclassified {
+                    self.last = sent;
+                    return Ok(answer);
+                }
+                if Instant::now() >= deadline {
+                    return Ok(answer);
+                }
             }
             std::thread::sleep(RETRY_PAUSE);
         }

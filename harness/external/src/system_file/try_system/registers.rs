@@ -59,34 +59,6 @@ impl Trial<'_, '_> {
         Ok(())
     }
 
-    fn try_missing_key(&mut self) -> Result<()> {
-        let answer = self.invoke_anywhere("read", "try-nothing", &Json::Null, LAG_LIMIT)?;
-        self.show_exchange("a read of a key that was never written", &answer)?;
-        match answer {
-            Answer::Ok(Json::Null) => Ok(()),
-            // Only a register has to begin as null. A counter may begin as 0, and a list as [].
-            Answer::Ok(_) if !self.has_operation("write") => Ok(()),
-            Answer::Ok(value) => self.report_response(
-                &format!("`read` of a key that was never written returned {value}"),
-                "add an expression that extracts the value from the response, such as read = [\"GET /kv/{{ key }}\", \
-                 \"json.value\"]",
-            ),
-            Answer::Failed(_) | Answer::Unknown(_) => {
-                let hint = match self.last_status() {
-                    _ if self.system_file.clients.has_driver() => "a driver returns null for a missing key".to_owned(),
-                    status => format!(
-                        "if this is the system's response for a missing key, add under [client]: ok = \"{}\"",
-                        status.map_or("…".to_owned(), |status| format!("status in [200, {status}]"))
-                    ),
-                };
-                self.report_response(
-                    "`read` of a key that was never written did not succeed, so a test cannot start",
-                    &hint,
-                )
-            }
-        }
-    }
-
     /// Returns whether a write can be read back.
     fn try_write(&mut self) -> Result<bool> {
         let written = self.invoke_anywhere("write", "try", &json!(1), LAG_LIMIT)?;
@@ -232,7 +204,9 @@ impl Trial<'_, '_> {
             self.report_failure("cas")?;
         } else if !lost.is_ok() {
             let line = match status {
-                Some(status) => format!("fail = \"status == {status}\""),
+                // Other statuses also stand for timeouts.
+                Some(409) => "fail = \"status == 409\"".to_owned(),
+                Some(_) => "fail = \"'…' in text\", with a phrase that only a mismatch has".to_owned(),
                 None => "cas = [\"…\", \"json.succeeded\"]".to_owned(),
             };
             self.report.note(&format!(

@@ -61,6 +61,10 @@ impl<'o> Report<'o> {
         self.line(&format!("MISTAKE  {what}\n"))
     }
 
+    pub(super) fn warning(&mut self, what: &str) -> io::Result<()> {
+        self.line(&format!("warning  {what}"))
+    }
+
     pub(super) fn note(&mut self, what: &str) -> io::Result<()> {
         self.line(&format!("note     {what}"))
     }

@@ -26,7 +26,7 @@ impl Trial<'_, '_> {
     /// Whether `txn` reads what steps of this kind wrote.
     pub(crate) fn supports_step(mut self, step: &str) -> bool {
         self.await_first_response()
-            .and_then(|()| self.try_leader())
+            .and_then(|_| self.try_leader())
             .and_then(|()| self.try_step(step))
             .is_ok_and(|trial| trial.problem.is_none())
     }

@@ -128,11 +128,7 @@ impl Net for Namespaces {
             }
         };
         let address = SocketAddrV4::new(host, port);
-        Ok(Address {
-            listen: address,
-            announced: address,
-            direct: address,
-        })
+        Ok(Address::plain(address))
     }
 
     fn spawn(&mut self, node: Node, mut command: Command) -> io::Result<Child> {

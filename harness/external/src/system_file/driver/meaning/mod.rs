@@ -84,6 +84,8 @@ fn kind_of(system_file: &SystemFile, f: &str) -> Kind {
 pub(super) struct Rules<'a> {
     f: &'a str,
     kind: Kind,
+    /// The operation's key, which expressions can use.
+    key: &'a str,
     ok: Option<&'a Expression>,
     fail: Option<&'a Expression>,
     /// The expression that gives the result.
@@ -96,6 +98,7 @@ impl<'a> Rules<'a> {
         Rules {
             f,
             kind: kind_of(system_file, f),
+            key: "",
             ok: clients.ok.as_ref(),
             fail: clients.fail.as_ref(),
             result: clients
@@ -103,6 +106,10 @@ impl<'a> Rules<'a> {
                 .get(f)
                 .and_then(|operation| operation.meaning.as_ref()),
         }
+    }
+
+    pub fn for_key(self, key: &'a str) -> Self {
+        Rules { key, ..self }
     }
 
     /// The rules for one of the operation's equivalent requests.
@@ -139,7 +146,7 @@ impl<'a> Rules<'a> {
         let (kind, status) = (self.kind, reply.status);
         let summary = || reply.summary_line(MAX_QUOTED_CHARS);
         let indeterminate = || Ok(Outcome::Indeterminate(summary()));
-        let context = answer_context(reply);
+        let context = context! { key => self.key, ..answer_context(reply) };
         // Some services also use NOT_FOUND when they have no leader.
         let is_grpc_not_found =
             reply.is_grpc && reply.code == "NOT_FOUND" && !reply.text.to_lowercase().contains("leader");
@@ -286,6 +293,11 @@ impl<'a> Rules<'a> {
             _ => Outcome::Ok(Json::Null),
         })
     }
+}
+
+/// Whether a `read` takes this error response for a missing key.
+pub(crate) fn means_missing(system_file: &SystemFile, reply: &Reply) -> bool {
+    Rules::new(system_file, "read").classify_reply(reply) == Outcome::Ok(Json::Null)
 }
 
 fn precondition() -> Outcome {

@@ -88,8 +88,14 @@ pub(crate) fn check(system_file: &SystemFile) -> Vec<(usize, String)> {
             problems.extend(problem.map(|why| (0, format!("`{key}`: {why}"))));
         }
     }
-    if system_file.client_scheme().as_deref() == Some("grpcs") && clients.certificate.is_none() {
-        problems.push((url_line, "grpcs:// needs `certificate` under [client]".to_owned()));
+    if system_file.client_scheme().as_deref() == Some("grpcs")
+        && clients.certificate.is_none()
+        && !clients.insecure
+    {
+        problems.push((
+            url_line,
+            "grpcs:// needs `certificate` or insecure = true under [client]".to_owned(),
+        ));
     }
     problems
 }

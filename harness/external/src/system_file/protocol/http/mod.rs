@@ -66,6 +66,7 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     }
     let client = client_builder()
         .tls_certs_only(certificates.clone())
+        .tls_danger_accept_invalid_certs(settings.insecure)
         .build()
         .map_err(|error| innermost_reason(&error))?;
     let runtime = Builder::new_current_thread()
@@ -171,7 +172,7 @@ fn join(base: &Url, target: &str) -> Option<Url> {
 
 impl Http {
     fn client_for(&self, url: &Url) -> &Client {
-        if url.scheme() != "https" {
+        if url.scheme() != "https" || self.settings.insecure {
             return &self.client;
         }
         let build = || {
@@ -319,6 +320,9 @@ fn innermost_reason(error: &reqwest::Error) -> String {
             }
         }
         cause = deeper.source();
+    }
+    if words.contains("invalid peer certificate") {
+        words += "; to accept a self-signed one, add under [client]: insecure = true";
     }
     words
 }

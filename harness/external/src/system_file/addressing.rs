@@ -1,0 +1,135 @@
+//! Which addresses the nodes need, so that a cluster that works on loopback also works where links can be cut.
+
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::path::Path;
+
+use perjury_inject::net::Address;
+
+use super::layout::Layout;
+use super::protocol::address_of;
+use super::schema::SystemFile;
+
+/// The first of the sample ports, chosen so that no template is likely to contain one.
+const FIRST_SAMPLE_PORT: u16 = 61_703;
+
+/// What a system file states or implies about its addresses.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Addressing {
+    /// Whether the nodes reach each other at localhost.
+    pub shares_localhost: bool,
+    /// The ports whose numbers differ between nodes on every network. A node that is not given its peers' numbers may assume
+    /// that they equal its own.
+    pub distinct_ports: BTreeSet<String>,
+}
+
+impl Addressing {
+    /// Renders the nodes' templates with sample addresses, to see what each learns about its peers.
+    pub fn of(system_file: &SystemFile, nodes: u16) -> Self {
+        let (mut next, mut fixed) = (FIRST_SAMPLE_PORT, Vec::new());
+        let folders = vec!["/".into(); usize::from(nodes)];
+        let layout = Layout::build(system_file, &folders, Path::new("/"), &mut |node, _, number| {
+            next += 1;
+            fixed.extend(number);
+            // These are the hosts of namespaces, which some files spell out.
+            Ok(Address::plain(SocketAddrV4::new(
+                Ipv4Addr::new(10, 78, 0, node.0 as u8),
+                next,
+            )))
+        });
+        let Some(layout) = layout.ok().filter(|_| !system_file.is_remote()) else {
+            return Addressing::default();
+        };
+        let (mut distinct_ports, mut knows_hosts) = (BTreeSet::new(), false);
+        for process in &layout.processes {
+            let context = layout.build_context(system_file, process);
+            let templates = system_file.groups[process.group].templates();
+            let text =
+                Vec::from_iter(templates.filter_map(|text| text.template.fill(&context).ok())).join(" ");
+            let words = BTreeSet::from_iter(text.split(|c: char| !c.is_ascii_alphanumeric() && c != '.'));
+            let peers = layout.processes.iter().filter(|peer| peer.node != process.node);
+            for (name, address) in peers.flat_map(|peer| &peer.ports) {
+                knows_hosts |= words.contains(&*address.announced.ip().to_string());
+                if words.contains(&*address.announced.port().to_string()) {
+                    distinct_ports.insert(name.clone());
+                }
+            }
+        }
+        let is_implied = match fixed.len() {
+            0 => has_local_url(system_file) || !knows_hosts && !distinct_ports.is_empty(),
+            count => BTreeSet::from_iter(fixed).len() == count,
+        };
+        Addressing {
+            shares_localhost: system_file.localhost.unwrap_or(is_implied),
+            distinct_ports,
+        }
+    }
+}
+
+fn has_local_url(system_file: &SystemFile) -> bool {
+    let address = system_file
+        .clients
+        .url
+        .as_ref()
+        .map_or("", |url| address_of(url.template.source()));
+    ["localhost:", "127.0.0.", "[::1]:"]
+        .iter()
+        .any(|host| address.starts_with(host))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_addresses_follow_from_what_nodes_learn_about_their_peers() {
+        for (node, shares_localhost, distinct) in [
+            (
+                "start = 'x {{ http.listen }} {{ raft.listen }} {{ all.raft }}'",
+                false,
+                "raft",
+            ),
+            ("start = 'x {{ http.listen }} {{ all.http.host }}'", false, ""),
+            (
+                "start = 'x {{ http.listen }} {{ all[0].http.host }} {{ all[0].http.port }}'",
+                false,
+                "http",
+            ),
+            ("start = 'x {{ http.port }} {{ others.http.port }}'", true, "http"),
+            (
+                "start = 'x {{ http.port }} 10.78.0.1:{{ all[0].http.port }}'",
+                false,
+                "http",
+            ),
+            (
+                "start = 'x {{ http.port }}'\nenv.PEERS = '{{ all.http }}'\nlocalhost = true",
+                true,
+                "http",
+            ),
+            ("start = 'x'\nports.http = 8080", false, ""),
+            ("start = 'x'\nports.http = [1, 2, 3]", true, ""),
+            (
+                "start = 'x'\nports.http = '{{ 4000 + index }}'\nlocalhost = false",
+                false,
+                "",
+            ),
+            (
+                "start = 'x'\n[client]\nurl = 'http://localhost:400{{ index }}'",
+                true,
+                "",
+            ),
+        ] {
+            let file = SystemFile::parse_cluster(
+                "x.toml",
+                Path::new("."),
+                &format!("[node]\n{node}"),
+                &Default::default(),
+            );
+            let expected = Addressing {
+                shares_localhost,
+                distinct_ports: distinct.split_whitespace().map(str::to_owned).collect(),
+            };
+            assert_eq!(Addressing::of(&file.expect(node), 3), expected, "{node}");
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Finds files that nodes keep outside their data directories, where the next run would find them.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use perjury_inject::host::processes;
+
+use super::ExternalCluster;
+
+/// The search ends after this many directory entries. It begins with the nearest.
+const MAX_ENTRIES: usize = 2_000;
+
+const SKIPPED_DIRECTORIES: [&str; 5] = [".git", ".venv", "__pycache__", "node_modules", "target"];
+
+const MAX_LISTED: usize = 4;
+
+/// What to do about such files.
+pub const FRESH_DIRECTORY_HINT: &str =
+    "pass {{ data }} to the program, or add under [node]: cwd = \"{{ data }}\"";
+
+/// The files in the nodes' working directories before their first start.
+#[derive(Debug)]
+pub(super) struct OutsideFiles {
+    folders: BTreeSet<PathBuf>,
+    logs: PathBuf,
+    since: SystemTime,
+    before: BTreeMap<PathBuf, SystemTime>,
+}
+
+impl OutsideFiles {
+    pub fn new(folders: impl Iterator<Item = PathBuf>, logs: &Path) -> Self {
+        let mut files = OutsideFiles {
+            folders: folders.filter_map(|folder| folder.canonicalize().ok()).collect(),
+            logs: logs.canonicalize().unwrap_or_default(),
+            since: SystemTime::now(),
+            before: BTreeMap::new(),
+        };
+        files.before = files.scan();
+        files
+    }
+
+    fn scan(&self) -> BTreeMap<PathBuf, SystemTime> {
+        let (mut pending, mut files, mut left) = (
+            VecDeque::from_iter(self.folders.clone()),
+            BTreeMap::new(),
+            MAX_ENTRIES,
+        );
+        while let Some(folder) = pending.pop_front() {
+            for entry in fs::read_dir(folder).into_iter().flatten().flatten().take(left) {
+                left -= 1;
+                let (path, name) = (entry.path(), entry.file_name());
+                let is_ours =
+                    self.logs.starts_with(&path) || name.as_encoded_bytes().starts_with(b"perjury-");
+                match entry.metadata() {
+                    _ if is_ours || SKIPPED_DIRECTORIES.iter().any(|skipped| name == *skipped) => {}
+                    Ok(file) if file.is_dir() => pending.push_back(path),
+                    Ok(file) if file.is_file() && file.len() > 0 => {
+                        files.extend(file.modified().map(|time| (path, time)))
+                    }
+                    _ => {}
+                }
+            }
+        }
+        files
+    }
+}
+
+impl ExternalCluster {
+    /// The files that nodes have open for writing, or that have changed in their working directories.
+    fn written_outside(&self) -> BTreeSet<PathBuf> {
+        let outside = &self.outside_files;
+        let changed = outside
+            .scan()
+            .into_iter()
+            .filter(|(path, time)| *time >= outside.since && outside.before.get(path) != Some(time));
+        let open = self
+            .programs
+            .iter()
+            .filter(|program| program.is_running())
+            .filter_map(|program| processes::list_descendants(program.supervisor_id?).ok())
+            .flatten()
+            .flat_map(processes::list_written_files);
+        let root = self
+            .layout
+            .shared
+            .with_file_name("")
+            .canonicalize()
+            .unwrap_or_default();
+        // Our output may be redirected to a file there.
+        let own = processes::list_written_files(std::process::id());
+        open.chain(changed.map(|(path, _)| path))
+            .filter(|path| {
+                !path.starts_with(&root) && !path.starts_with(&outside.logs) && !own.contains(path)
+            })
+            .collect()
+    }
+
+    /// Whether one of those files existed before the cluster.
+    pub(super) fn uses_old_files(&self) -> bool {
+        self.written_outside()
+            .iter()
+            .any(|path| self.outside_files.before.contains_key(path))
+    }
+
+    /// The first few files that the nodes seem to write outside their data directories.
+    pub fn describe_outside_files(&self) -> Option<String> {
+        let files = self.written_outside();
+        let mut names = Vec::from_iter(
+            files
+                .iter()
+                .take(MAX_LISTED)
+                .map(|path| path.display().to_string()),
+        );
+        if files.len() > MAX_LISTED {
+            names.push(format!("and {} more", files.len() - MAX_LISTED));
+        }
+        (!names.is_empty()).then(|| names.join(", "))
+    }
+}
