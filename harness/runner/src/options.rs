@@ -77,9 +77,12 @@ pub struct Lull {
 pub struct External {
     /// Whether the environment reports the leader.
     pub reports_leader: bool,
-    /// Whether a fault at the leader waits until one is inferred. Without one, the run has a coverage gap.
+    /// Whether a fault at the leader waits until one is inferred.
     #[serde(default)]
     pub awaits_leader: bool,
+    /// Whether it is a coverage gap if no such fault finds one. In a plan file, `otherwise` allows that.
+    #[serde(default)]
+    pub requires_leader: bool,
     /// The system's failover time.
     pub failover: Failover,
     /// Whether it may serve every request on both sides of a partition.

@@ -393,6 +393,8 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
     External {
         reports_leader: system_file.reports_leader(),
         awaits_leader: record.awaits_leader,
+        requires_leader: TestSpec::of_record(record)
+            .is_some_and(|spec| spec.fault_target == Some(perjury_nemesis::TargetClass::Leader)),
         // A probe has a partition of its own length, and measures what happens in that time.
         failover: if record.workload.starts_with("probe") {
             Failover::Never

@@ -150,6 +150,11 @@ impl Runner {
             .leader_wait
             .as_ref()
             .is_some_and(|wait| wait.was_found == Some(false))
+            && self
+                .options
+                .external
+                .as_ref()
+                .is_some_and(|one| one.requires_leader)
         {
             self.add_gap(
                 GapKind::NoLeader,

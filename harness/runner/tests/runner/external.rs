@@ -161,6 +161,7 @@ fn run(
         external: Some(External {
             reports_leader: system.reports_leader,
             awaits_leader: system.awaits_leader,
+            requires_leader: system.awaits_leader,
             failover: system.failover,
             convergence_ms: CONVERGENCE_MS,
             waits: paced.waits,

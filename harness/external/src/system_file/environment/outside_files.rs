@@ -99,9 +99,11 @@ impl ExternalCluster {
 
     /// Whether one of those files existed before the cluster.
     pub(super) fn uses_old_files(&self) -> bool {
-        self.written_outside()
-            .iter()
-            .any(|path| self.outside_files.before.contains_key(path))
+        self.written_outside().iter().any(|path| {
+            let created = path.metadata().and_then(|file| file.created());
+            self.outside_files.before.contains_key(path)
+                || created.is_ok_and(|time| time < self.outside_files.since)
+        })
     }
 
     /// The first few files that the nodes seem to write outside their data directories.

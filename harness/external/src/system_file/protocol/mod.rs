@@ -236,6 +236,9 @@ pub(crate) fn without_colours(text: &str) -> Cow<'_, str> {
     COLOUR.replace_all(text, "")
 }
 
+/// How rustls reports a certificate that it does not trust.
+pub(crate) const INVALID_CERTIFICATE: &str = "invalid peer certificate";
+
 /// The settings of connections.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {

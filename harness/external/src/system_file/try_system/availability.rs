@@ -6,6 +6,7 @@ use perjury_nemesis::Node;
 use serde_json::{Value as Json, json};
 
 use super::{Answer, RETRY_PAUSE, Result, TIMEOUT_HINT, Trial, TrialError};
+use crate::system_file::protocol::INVALID_CERTIFICATE;
 
 /// The timeout of a request that is repeated until the cluster is available.
 pub(super) const ATTEMPT_LIMIT: Duration = Duration::from_secs(3);
@@ -59,6 +60,11 @@ impl<'a> Trial<'a, '_> {
                 if answer.is_ok() {
                     self.serving = self.last.handled_by;
                     return Ok(true);
+                }
+                if matches!(&answer, Answer::Failed(why) if why.contains(INVALID_CERTIFICATE)) {
+                    self.show_exchange(&format!("`{f}` on {node}"), &answer)?;
+                    self.report.mistake("the node's certificate is not trusted\nhint: add under [client]: insecure = true, or name its CA in `certificate`")?;
+                    return Err(TrialError::Unresponsive);
                 }
                 all_timed_out &= self.last.timed_out;
                 all_rejected &= matches!(answer, Answer::Failed(_)) && !self.last.timed_out;

@@ -53,7 +53,8 @@ impl Trial<'_, '_> {
             ),
             Answer::Failed(_) | Answer::Unknown(_) => {
                 let hint = match self.last.raw.last().map(|raw| &raw.got) {
-                    Some(Exchange::Answered(reply)) => suggest_rule(reply),
+                    _ if self.system_file.client_scheme().as_deref() == Some("text") => "if only a missing key gets this response, add it to `response` as an alternative".to_owned(),
+Some(Exchange::Answered(reply)) => suggest_rule(reply),
                     _ => "a driver returns null for a missing key".to_owned(),
                 };
                 self.report_response("`read` of a key that was never written did not succeed, so a test cannot start", &hint)

@@ -60,7 +60,7 @@ const TIMEOUT_HINT: &str = "check that clients use the right port and protocol, 
 pub enum TrialError {
     /// The cluster is gone.
     Cluster(StartError),
-    /// Requests time out. This has been reported as a mistake.
+    /// No request gets a response. This has been reported as a mistake.
     Unresponsive,
     /// The output cannot be written.
     Output(io::Error),

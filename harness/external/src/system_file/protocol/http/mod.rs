@@ -321,7 +321,7 @@ fn innermost_reason(error: &reqwest::Error) -> String {
         }
         cause = deeper.source();
     }
-    if words.contains("invalid peer certificate") {
+    if words.contains(super::INVALID_CERTIFICATE) {
         words += "; to accept a self-signed one, add under [client]: insecure = true";
     }
     words
