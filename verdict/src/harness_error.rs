@@ -35,6 +35,8 @@ pub enum HarnessErrorKind {
     StartFailed,
     /// A node, a setup command or a driver was not ready in time.
     StartTimeout,
+    /// The cluster started with data from an earlier run.
+    OldData,
     /// A fault could not be healed.
     HealFailed,
     /// A fault was not healed in time.

@@ -117,7 +117,7 @@ impl Node {
         if method == "GET" {
             let values = match &*self.mistake {
                 "reads-a-cache" => self.cached(&key),
-                _ => self.change(|_| false),
+                _ => self.change(&key, |_| false),
             };
             return match values.get(&key) {
                 Some(value) => (200, format!("{{\"value\":{value}}}")),
@@ -137,13 +137,13 @@ impl Node {
                 let mut writes = self.writes.lock().expect("nobody panics");
                 *writes += 1;
                 if self.mistake != "loses-writes" || !writes.is_multiple_of(3) {
-                    self.change(|values| values.insert(key, value) != Some(value));
+                    self.change(&key, |values| values.insert(key.clone(), value) != Some(value));
                 }
             }
             [old, new] => {
-                self.change(|values| {
+                self.change(&key, |values| {
                     swapped = self.mistake == "always-swaps" || values.get(&key) == Some(&old);
-                    swapped && values.insert(key, new) != Some(new)
+                    swapped && values.insert(key.clone(), new) != Some(new)
                 });
             }
             _ => return (400, "{}".to_owned()),
@@ -152,16 +152,20 @@ impl Node {
     }
 
     /// Applies `change` to the shared state under the lock, and saves the state if it returns true.
-    fn change(&self, change: impl FnOnce(&mut Values) -> bool) -> Values {
+    fn change(&self, key: &str, change: impl FnOnce(&mut Values) -> bool) -> Values {
+        // In one file, the many fresh keys would slow every request down.
+        let state = self
+            .state
+            .with_extension(if key.starts_with("new") { key } else { "" });
         let lock = std::fs::File::create(self.state.with_extension("lock")).expect("a lock");
         let _held = Flock::lock(lock, FlockArg::LockExclusive).expect("the lock");
-        let text = std::fs::read_to_string(&self.state).unwrap_or_default();
+        let text = std::fs::read_to_string(&state).unwrap_or_default();
         let mut values: Values = serde_json::from_str(&text).unwrap_or_default();
         if change(&mut values) {
             let next = self.state.with_extension("next");
             let text = serde_json::to_string(&values).expect("JSON");
             std::fs::write(&next, text).expect("written");
-            std::fs::rename(&next, &self.state).expect("renamed");
+            std::fs::rename(&next, &state).expect("renamed");
         }
         values
     }
@@ -170,7 +174,7 @@ impl Node {
     fn cached(&self, key: &str) -> Values {
         let mut cache = self.cache.lock().expect("nobody panics");
         if !cache.contains_key(key)
-            && let Some(value) = self.change(|_| false).get(key)
+            && let Some(value) = self.change(key, |_| false).get(key)
         {
             cache.insert(key.to_owned(), *value);
         }

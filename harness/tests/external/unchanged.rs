@@ -56,7 +56,7 @@ fn old_data() -> Result<(), Failed> {
     expect(
         perjury(folder.path(), TEST)?,
         255,
-        &["old data", "/state", "cwd = "],
+        &["old data", "for k0", "cwd = "],
     )?;
     write_file(
         &folder,

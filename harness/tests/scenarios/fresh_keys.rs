@@ -41,8 +41,19 @@ pub fn rows() -> [Row; 7] {
     ]
 }
 
-pub fn trials() -> [Trial; 1] {
-    [scenario("fresh-keys::replay", &[Python], replay)]
+pub fn trials() -> [Trial; 2] {
+    [
+        scenario("fresh-keys::late-crash", &[Python], late_crash),
+        scenario("fresh-keys::replay", &[Python], replay),
+    ]
+}
+
+fn late_crash(sandbox: &Sandbox) -> Result<(), Failed> {
+    let code = "if sum(one[:1] != 'k' for one in self.values) > 2: __import__('os')._exit(3)\n        $0";
+    sandbox.edit("store.py", r"with self\.file\.open", code)?;
+    sandbox
+        .perjury(&format!("test {STORE} -t 2s"))?
+        .expect(2, &["ran without fresh keys"])
 }
 
 /// A replay has fresh keys only if its record says so, which those of earlier versions do not.

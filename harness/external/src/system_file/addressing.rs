@@ -106,6 +106,7 @@ mod tests {
                 true,
                 "http",
             ),
+            ("start = 'x {{ all.raft }}'\nports.raft = 'auto'", false, "raft"),
             ("start = 'x'\nports.http = 8080", false, ""),
             ("start = 'x'\nports.http = [1, 2, 3]", true, ""),
             (

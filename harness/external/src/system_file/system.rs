@@ -21,7 +21,7 @@ use perjury_nemesis::{Nemesis, kinds, list_nodes};
 use perjury_results::{SystemFileRecord, TestRecord, failpoints};
 use perjury_runner::{External, Failover, Runner};
 use perjury_workloads::defined::DefinedWorkload;
-use perjury_workloads::{Workload, guarantees_of};
+use perjury_workloads::{Gap, GapKind, Workload, guarantees_of};
 
 use super::driver::EmbeddedDriver;
 use super::environment::{ExternalCluster, ExternalConfig};
@@ -70,6 +70,7 @@ impl ExternalSystem {
         &mut self,
         record: &TestRecord,
         problem: &str,
+        has_crashed: bool,
         context: &mut RunContext<'_>,
     ) -> Result<ExecutedTest> {
         context.events.note(format_args!(
@@ -79,7 +80,16 @@ impl ExternalSystem {
         context.discard_logs()?;
         let mut record = record.clone();
         record.load.fresh_keys = None;
-        self.run(&record, context)
+        let mut executed = self.run(&record, context)?;
+        let message = format!("the test ran without fresh keys, because their trial failed: {problem}");
+        executed
+            .files
+            .push(("fresh-keys.txt", format!("{message}\n").into()));
+        executed
+            .finished
+            .coverage
+            .add_gaps(has_crashed.then(|| Gap::new(GapKind::CrashWithFreshKeys, message)));
+        Ok(executed)
     }
 
     fn start(
@@ -235,7 +245,7 @@ impl Environment for ExternalSystem {
         });
         if let Some(problem) = &finished.key_problem {
             drop(cluster);
-            return self.run_without_fresh_keys(record, problem, context);
+            return self.run_without_fresh_keys(record, problem, finished.crashed_with_keys, context);
         }
         let inspection = cluster.finish(&mut finished);
         let node_data = cluster.into_data(TestSpec::of_record(record).and_then(|spec| spec.keep_data_mb));

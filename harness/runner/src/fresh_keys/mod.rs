@@ -20,6 +20,9 @@ pub(crate) const NEAR_FAULT_MS: u64 = 1_000;
 /// The highest mean rate. It bounds the store's size and the final reads in a test without a rate limit.
 const MAX_KEYS_PER_SECOND: u64 = 100;
 
+/// Once this many acknowledged keys are missing, further final reads would only delay the verdict.
+const ENOUGH_MISSING: usize = 20;
+
 /// The fresh keys of a run.
 pub(crate) struct FreshKeys {
     rng: ChaCha8Rng,
@@ -120,6 +123,9 @@ impl FreshKeys {
     /// The final reads that follow a successful one at `node`. A node that fails thus never has many of them to retry.
     pub(crate) fn next_final_reads(&mut self, node: Node, previous: &Operation) -> Vec<(Node, Call)> {
         self.readers.insert(node);
+        if self.missing.len() >= ENOUGH_MISSING {
+            self.unread.clear();
+        }
         let mut reads = Vec::from_iter(self.unread.pop_front().map(|key| (node, read(key))));
         if let Some(key) = &previous.key
             && previous.completion.value == Value::Nil

@@ -18,8 +18,8 @@ const MAX_KEYS: usize = 130;
 const MIN_KEYS: usize = 2;
 const WRITING_NS: u64 = 500 * MS;
 
-/// No workload reaches this value.
-const FIRST_VALUE: i64 = 1_000_000_000;
+/// The lowest value that the trial of fresh keys writes. No workload reaches it.
+pub const FIRST_VALUE: i64 = 1_000_000_000;
 
 /// How often a key is written. A store that only sometimes loses a write has to pass, and be tested.
 const ROUNDS: u32 = 4;
@@ -35,6 +35,12 @@ pub(crate) struct Trial {
     steps: VecDeque<(Function, usize)>,
     /// The keys that did not have their value in this round.
     wrong: Vec<usize>,
+    /// Whether any key had its value.
+    has_kept: bool,
+    /// Whether a key had another one's value in this round.
+    has_confused: bool,
+    /// The number of requests that succeeded.
+    successes: usize,
     round: u32,
     nodes: u16,
     failures: u16,
@@ -43,6 +49,8 @@ pub(crate) struct Trial {
     pub(crate) node: Node,
     pub(crate) attempt: Option<u64>,
     pub(crate) due_ns: u64,
+    /// Whether a node crashed too late for a fixed set of keys to explain it.
+    pub(crate) crashed_with_keys: bool,
     /// Why the trial failed.
     pub(crate) problem: Option<String>,
 }
@@ -67,6 +75,9 @@ impl Trial {
             keys: keys(),
             steps: VecDeque::new(),
             wrong: (0..MAX_KEYS).collect(),
+            has_kept: false,
+            has_confused: false,
+            successes: 0,
             round: 0,
             nodes,
             failures: 0,
@@ -75,6 +86,7 @@ impl Trial {
             node: Node(1),
             attempt: None,
             due_ns: now_ns,
+            crashed_with_keys: false,
             problem: None,
         };
         trial.begin_round();
@@ -83,10 +95,15 @@ impl Trial {
 
     fn begin_round(&mut self) {
         self.round += 1;
+        self.has_confused = false;
         self.steps
             .extend(self.wrong.drain(..).map(|index| (Function::Write, index)));
         self.steps
             .extend((0..self.keys.len()).map(|index| (Function::Read, index)));
+    }
+
+    pub(crate) fn on_crash(&mut self) {
+        self.crashed_with_keys = self.successes >= MIN_KEYS;
     }
 
     /// The next request; `None` once the trial has passed.
@@ -130,9 +147,14 @@ impl Trial {
 
     fn on_success(&mut self, now_ns: u64, value: &Value) {
         (self.failures, self.last_success_ns) = (0, now_ns);
+        self.successes += 1;
         let is_late = now_ns >= *self.first_success_ns.get_or_insert(now_ns) + WRITING_NS;
         match self.steps.pop_front() {
-            Some((Function::Read, index)) if *value != value_of(index) => self.wrong.push(index),
+            Some((Function::Read, index)) if *value != value_of(index) => {
+                self.wrong.push(index);
+                self.has_confused |= *value != Value::Nil;
+            }
+            Some((Function::Read, _)) => self.has_kept = true,
             Some((Function::Write, index)) if self.round == 1 && is_late && index + 1 >= MIN_KEYS => {
                 self.keys.truncate(index + 1);
                 self.steps.retain(|(_, other)| *other <= index);
@@ -142,6 +164,10 @@ impl Trial {
         let Some(&index) = self.wrong.first().filter(|_| self.steps.is_empty()) else {
             return;
         };
+        // The store takes arbitrary keys and loses some, which is for the test to prove.
+        if self.has_kept && !self.has_confused {
+            return;
+        }
         if self.round == ROUNDS {
             self.problem = Some(format!("the key {} did not keep its value", self.keys[index]));
         }

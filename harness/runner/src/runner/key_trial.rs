@@ -5,6 +5,8 @@ use crate::runner::Runner;
 use crate::step::{Action, Attempt, Phase};
 use crate::timers::Timer;
 
+use perjury_verdict::HarnessErrorKind;
+
 impl Runner {
     /// Begins or continues the trial, if the test needs one. Begins the main phase after it.
     pub(crate) fn try_fresh_keys(&mut self, out: &mut Vec<Action>) {
@@ -16,6 +18,9 @@ impl Runner {
             .take()
             .unwrap_or_else(|| Trial::new(self.options.nodes, self.now_ns));
         if let Some(error) = self.harness_errors.first() {
+            if error.kind == HarnessErrorKind::OldData {
+                return self.finish_test(out);
+            }
             trial.problem = Some(error.message.clone());
         }
         match trial.call() {
@@ -25,6 +30,7 @@ impl Runner {
                 self.phase = Phase::Done;
                 out.push(Action::Finish);
             }
+            _ if self.is_start_held => {}
             None => return self.begin_main(out),
             Some(_) if trial.attempt.is_some() => {}
             Some(_) if self.now_ns < trial.due_ns => self.timers.set(trial.due_ns, Timer::Final),

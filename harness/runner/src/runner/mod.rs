@@ -389,6 +389,9 @@ impl Runner {
             reason: reason.clone(),
         }));
         if self.phase == Phase::Start {
+            if let Some(trial) = &mut self.key_trial {
+                trial.on_crash();
+            }
             let message = format!("the cluster could not be set up: {node} died: {reason}");
             self.harness_errors
                 .push(HarnessError::new(HarnessErrorKind::StartFailed, message));
@@ -587,6 +590,10 @@ impl Runner {
         FinishedTest {
             realized: main.and_then(|(begin, end)| self.pacing.into_realized((end - begin).div_ceil(MS))),
             history,
+            crashed_with_keys: self
+                .key_trial
+                .as_ref()
+                .is_some_and(|trial| trial.crashed_with_keys),
             key_problem: self.key_trial.and_then(|trial| trial.problem),
             faults,
             observations,

@@ -86,13 +86,30 @@ fn a_store_that_sometimes_drops_a_write_or_whose_followers_reject_passes_the_tri
 }
 
 #[test]
+fn a_store_that_loses_keys_at_a_small_size_is_tested_with_them() {
+    let finished = run(1, |_, _, data| {
+        if data.len() >= 32 {
+            data.retain(|key, _| !key.starts_with("new"));
+        }
+        None
+    });
+    assert_eq!(finished.key_problem, None);
+    assert!(!fresh(&finished, &Function::Read, END_MS..u64::MAX).is_empty());
+}
+
+#[test]
 fn a_store_with_few_slots_fails_the_trial_before_the_history_begins() {
     let slot = |key: &Key| {
         key.bytes()
             .fold(0, |hash, byte| (hash * 31 + u32::from(byte)) % 1024)
     };
     let finished = run(1, |_, Attempt { call, .. }, data| {
-        data.retain(|key, _| !call.writes() || slot(key) != slot(&call.key));
+        for (_, value) in data
+            .iter_mut()
+            .filter(|(key, _)| call.writes() && slot(key) == slot(&call.key))
+        {
+            *value = call.value.clone();
+        }
         None
     });
     assert!(finished.key_problem.is_some() && finished.history.operations.is_empty());

@@ -1,13 +1,14 @@
 //! Checks that a cluster starts empty. The checkers assume that, and would take an earlier run's values for a violation.
 //!
 //! When a node has served its first probe, the probe's client reads the workload's first keys there, and the runner waits.
+//! That is repeated after the writes of the trial of fresh keys, because a Raft leader may apply old entries only with a new one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use perjury_checker::{Function, Value};
 use perjury_engine::event_loop::Inbox;
-use perjury_runner::{HarnessError, HarnessErrorKind, Input};
+use perjury_runner::{FIRST_TRIAL_VALUE, HarnessError, HarnessErrorKind, Input};
 use perjury_workloads::Call;
 use serde_json::Value as Json;
 
@@ -21,15 +22,17 @@ use crate::system_file::schema::{key_of, required_keys};
 /// Every run of a named workload begins with these.
 const FIRST_KEYS: [&str; 3] = ["k0", "k1", "k2"];
 
-/// A key that no workload uses.
-const SPARE_KEY: &str = "start";
+const LEAST_TIMEOUT_MS: u64 = 3_000;
 
-const TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a driver may take beyond a timeout.
+const GRACE: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct OldDataCheck {
     /// Whether the run is in its start phase.
     pub is_starting: bool,
+    /// Whether the trial of fresh keys has begun. A store with fixed keys may put its values anywhere.
+    has_written: bool,
     /// The probes that await a response, by id.
     probes: BTreeMap<u64, Request>,
     /// The clients whose probes have succeeded.
@@ -50,7 +53,9 @@ struct NodeCheck {
 
 impl OldDataCheck {
     pub fn note_request(&mut self, request: &Request) {
-        if self.is_starting {
+        if request.f == "write" {
+            self.has_written = true;
+        } else if self.is_starting {
             self.probes.insert(request.id, request.clone());
         }
     }
@@ -73,6 +78,13 @@ fn has_data(result: &Json) -> bool {
         Json::String(text) => text.starts_with(|c| matches!(c, '1'..='9')),
         other => other.as_i64() > Some(0),
     }
+}
+
+fn is_from_trial(result: &Json) -> bool {
+    result
+        .as_i64()
+        .or_else(|| result.as_str()?.split('_').next()?.parse().ok())
+        >= Some(FIRST_TRIAL_VALUE)
 }
 
 /// The read of a key, if the workload has one that changes nothing and expects no initial value.
@@ -103,14 +115,32 @@ impl ExternalCluster {
             if !response.ok || !self.old_data.is_starting || !self.old_data.clients.insert(probe.client) {
                 return;
             }
+            let ignores_key = probe.f == "read"
+                && self
+                    .system_file
+                    .clients
+                    .operations
+                    .get("read")
+                    .is_some_and(|read| !read.uses("key"));
+            // No run writes the probe's key, so its value is a placeholder or a phantom.
+            if has_data(&response.value) && !ignores_key && !is_from_trial(&response.value) {
+                self.old_data.is_starting = false;
+                return;
+            }
             self.send_check_request(NodeCheck {
-                calls: self.initial_calls(&probe, &response.value),
+                calls: FIRST_KEYS
+                    .iter()
+                    .filter_map(|key| read_of(&self.workload, key))
+                    .collect(),
                 probe,
                 found: None,
                 deadline: Instant::now(),
             });
         } else if let Some(mut check) = self.old_data.running.remove(&response.id) {
-            if !response.ok || check.calls[0].writes() || !has_data(&response.value) {
+            if !response.ok
+                || self.old_data.has_written && is_from_trial(&response.value)
+                || !has_data(&response.value)
+            {
                 check.calls.pop_front();
                 check.found = None;
                 self.send_check_request(check);
@@ -127,61 +157,43 @@ impl ExternalCluster {
         inbox.push(Input::HoldStart(!self.old_data.running.is_empty()));
     }
 
-    fn initial_calls(&self, probe: &Request, probed: &Json) -> VecDeque<Call> {
-        let uses_key = |f| {
-            self.system_file
-                .clients
-                .operations
-                .get(f)
-                .map(|request| request.uses("key"))
-        };
-        // No run writes the probe's key, so its value is a placeholder or a phantom.
-        if has_data(probed) && (probe.f != "read" || uses_key("read") != Some(false)) {
-            return VecDeque::new();
-        }
-        let mut calls = VecDeque::from_iter(FIRST_KEYS.iter().filter_map(|key| read_of(&self.workload, key)));
-        // A Raft leader may apply the entries of earlier terms only with its first write.
-        if !calls.is_empty() && uses_key("write") == Some(true) && self.uses_old_files() {
-            calls.push_front(Call {
-                f: Function::Write,
-                key: SPARE_KEY.into(),
-                value: Value::Int(1),
-            });
-        }
-        calls
-    }
-
     fn send_check_request(&mut self, mut check: NodeCheck) {
         let Some(call) = check.calls.front() else { return };
         let f = match self.system_file.clients.has_driver() {
             true => call.f.name(),
             false => key_of(&self.workload, &call.f),
         };
+        let timeout_ms = check.probe.timeout_ms.max(LEAST_TIMEOUT_MS);
         let id = self.queries.register(QueryPurpose::Waited);
         self.send_to_clients(Request {
             id,
             f: f.to_owned(),
             key: call.key.to_string(),
             value: serde_json::json!(call.value),
-            timeout_ms: TIMEOUT.as_millis() as u64,
+            timeout_ms,
             ..check.probe.clone()
         });
-        check.deadline = Instant::now() + 2 * TIMEOUT;
+        check.deadline = Instant::now() + Duration::from_millis(timeout_ms) + GRACE;
         self.old_data.running.insert(id, check);
     }
 
     fn old_data_error(&self, check: &NodeCheck, value: &Json) -> HarnessError {
         let key = FIRST_KEYS[FIRST_KEYS.len() - check.calls.len()];
+        let other_fix = if is_from_trial(value) {
+            "; or delete the data and pass --fresh-keys off, since their trial wrote this value"
+        } else {
+            ""
+        };
         let value = abbreviate(&self.secrets.redact(&value.to_string()), 60);
         let files = self
             .describe_outside_files()
             .map(|files| format!("; it may be in {files}"));
         let message = format!(
-            "the cluster started with old data, probably from an earlier run: {} returned {value} for {key} before the first write{}\n\
-             hint: {FRESH_DIRECTORY_HINT}",
+            "the cluster started with old data, probably from an earlier run: {} returned {value} for {key} before any write to it{}\n\
+             hint: {FRESH_DIRECTORY_HINT}{other_fix}",
             check.probe.node,
             files.unwrap_or_default()
         );
-        HarnessError::new(HarnessErrorKind::StartFailed, message)
+        HarnessError::new(HarnessErrorKind::OldData, message)
     }
 }

@@ -20,25 +20,21 @@ const MAX_LISTED: usize = 4;
 pub const FRESH_DIRECTORY_HINT: &str =
     "pass {{ data }} to the program, or add under [node]: cwd = \"{{ data }}\"";
 
-/// The files in the nodes' working directories before their first start.
+/// The nodes' working directories, and the time before their first start.
 #[derive(Debug)]
 pub(super) struct OutsideFiles {
     folders: BTreeSet<PathBuf>,
     logs: PathBuf,
     since: SystemTime,
-    before: BTreeMap<PathBuf, SystemTime>,
 }
 
 impl OutsideFiles {
     pub fn new(folders: impl Iterator<Item = PathBuf>, logs: &Path) -> Self {
-        let mut files = OutsideFiles {
+        OutsideFiles {
             folders: folders.filter_map(|folder| folder.canonicalize().ok()).collect(),
             logs: logs.canonicalize().unwrap_or_default(),
             since: SystemTime::now(),
-            before: BTreeMap::new(),
-        };
-        files.before = files.scan();
-        files
+        }
     }
 
     fn scan(&self) -> BTreeMap<PathBuf, SystemTime> {
@@ -74,7 +70,7 @@ impl ExternalCluster {
         let changed = outside
             .scan()
             .into_iter()
-            .filter(|(path, time)| *time >= outside.since && outside.before.get(path) != Some(time));
+            .filter(|(path, time)| *time >= outside.since);
         let open = self
             .programs
             .iter()
@@ -88,22 +84,16 @@ impl ExternalCluster {
             .with_file_name("")
             .canonicalize()
             .unwrap_or_default();
-        // Our output may be redirected to a file there.
-        let own = processes::list_written_files(std::process::id());
-        open.chain(changed.map(|(path, _)| path))
-            .filter(|path| {
-                !path.starts_with(&root) && !path.starts_with(&outside.logs) && !own.contains(path)
-            })
-            .collect()
-    }
-
-    /// Whether one of those files existed before the cluster.
-    pub(super) fn uses_old_files(&self) -> bool {
-        self.written_outside().iter().any(|path| {
-            let created = path.metadata().and_then(|file| file.created());
-            self.outside_files.before.contains_key(path)
-                || created.is_ok_and(|time| time < self.outside_files.since)
-        })
+        // Our output may be redirected or piped to a file there.
+        let related = processes::list_descendants(std::os::unix::process::parent_id()).unwrap_or_default();
+        let others = BTreeSet::from_iter(related.into_iter().flat_map(processes::list_written_files));
+        open.chain(
+            changed
+                .map(|(path, _)| path)
+                .filter(|path| !others.contains(path)),
+        )
+        .filter(|path| !path.starts_with(&root) && !path.starts_with(&outside.logs))
+        .collect()
     }
 
     /// The first few files that the nodes seem to write outside their data directories.

@@ -134,7 +134,23 @@ impl Programs {
 
     /// Names and commands, for display.
     pub fn lines(&self) -> Vec<(String, String)> {
-        let line = |program: &Program| (program.process.name.clone(), program.command_line());
+        let line = |program: &Program| {
+            let quote = |text: &str| shlex::try_quote(text).unwrap_or_default().into_owned();
+            let cwd = program
+                .launch
+                .cwd
+                .iter()
+                .map(|cwd| format!("cd {} && ", quote(&cwd.to_string_lossy())));
+            let env = program
+                .launch
+                .env
+                .iter()
+                .map(|(name, value)| format!("{name}={} ", quote(value)));
+            (
+                program.process.name.clone(),
+                String::from_iter(cwd.chain(env)) + &program.command_line(),
+            )
+        };
         self.all.iter().map(line).collect()
     }
 

@@ -101,7 +101,14 @@ impl ExternalCluster {
     pub(super) fn fill_text(&self, index: usize, text: &LocatedTemplate) -> Result<String, StartError> {
         text.template
             .fill(&self.programs.get(index).context)
-            .map_err(|why| self.error_at(text.line, &format!("`{}`: {why}", text.key)))
+            .map_err(|why| {
+                let hint = if why.contains("undefined") {
+                    "\nhint: a port that occurs only in a loop has to be declared: ports.NAME = \"auto\""
+                } else {
+                    ""
+                };
+                self.error_at(text.line, &format!("`{}`: {why}{hint}", text.key))
+            })
     }
 
     fn write_files(&mut self, index: usize) -> Result<(), StartError> {
@@ -244,9 +251,13 @@ impl ExternalCluster {
         let left = deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {
             let name = &self.programs.get(index).process.name;
+            let last = Some(self.programs.get(index).log.last_lines()).filter(|lines| !lines.is_empty());
+            let output = last
+                .map(|lines| format!("\nits last output:\n{lines}"))
+                .unwrap_or_default();
             return Err(StartError::timeout(format!(
                 "{name} exceeded its start timeout of {1} s: it {0}\n\
-                 hint: if it needs more time, set start_timeout = \"2m\" under [node]",
+                 hint: if it needs more time, set start_timeout = \"2m\" under [node]{output}",
                 why(self),
                 timeout.as_secs()
             )));

@@ -56,7 +56,12 @@ pub fn obstacle(
             format!("{file} has a driver\nhint: if it can store strings, set `pad = true` under [client]")
         }),
         _ if system_file.clients.has_driver() => Some(format!("it needs a built-in protocol, and {file} has a driver")),
-        LoadOption::ValueSize => missing_padding(system_file, workload),
+        LoadOption::ValueSize => missing_padding(system_file, workload).or_else(|| {
+            let mut patterns = requests(system_file, "read").filter_map(|read| read.response.as_ref());
+            patterns
+                .any(|pattern| pattern.as_str().contains(r"(\d+)"))
+                .then(|| format!("`read` in {file} accepts only digits\nhint: in `response`, write (\\d+\\w*)"))
+        }),
         LoadOption::Deletes => obstacle_to_deletes(system_file),
         LoadOption::Aborts => transactions.any(|txn| !system_file.takes_argument(txn, ABORT)).then(|| {
             format!("`txn` in {file} does not use `abort`\nhint: end it with {{{{ 'ROLLBACK' if abort else 'COMMIT' }}}}")

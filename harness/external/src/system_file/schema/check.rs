@@ -57,6 +57,7 @@ fn find_ports(system_file: &mut SystemFile) -> Vec<Problem> {
                 .launch
                 .ports
                 .keys()
+                .chain(&group.launch.allocated_ports)
                 .map(|port| ((group.offset, port.clone()), place)),
         );
     }
@@ -384,8 +385,8 @@ impl Validator<'_> {
             ),
             (None, None) => format!(
                 "`{}` uses the unknown variable {{{{ {name} }}}}\n\
-                 hint: if it is a port, pass {{{{ {name}.listen }}}} or {{{{ {name}.port }}}} to the program in `start`; if \
-                 it is a setting, add --set {name}=…",
+                 hint: if it is a port, pass {{{{ {name}.listen }}}} or {{{{ {name}.port }}}} to the program in `start`, or add \
+                 ports.{name} = \"auto\"; if it is a setting, add --set {name}=…",
                 text.key
             ),
         };

@@ -105,7 +105,7 @@ pub(super) const NODE: &[Key] = &[
     Key {
         name: "ports",
         kind: Kind::Values,
-        about: "The ports whose numbers are fixed in the program: a number, a list with one per node, or a template with `index`.",
+        about: "The ports whose numbers are fixed in the program: a number, a list with one per node, or a template with `index`. `\"auto\"` allocates one.",
         example: r#"{ http = [4001, 4002, 4003] }"#,
     },
     Key {

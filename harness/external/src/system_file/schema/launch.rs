@@ -1,6 +1,6 @@
 //! The keys that adapt to a program as it is: `cwd`, `env` and `ports`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
@@ -20,6 +20,8 @@ pub struct LaunchKeys {
     pub env: BTreeMap<String, LocatedTemplate>,
     /// The ports whose numbers are fixed in the program: one template for all nodes, or a number for each.
     pub ports: BTreeMap<String, Vec<LocatedTemplate>>,
+    /// The ports that are listed as `"auto"`.
+    pub allocated_ports: BTreeSet<String>,
 }
 
 impl LaunchKeys {
@@ -59,6 +61,10 @@ impl SystemFileReader<'_> {
                             name,
                             format!("invalid port name {word:?}; expected a name such as http"),
                         );
+                    }
+                    if value.get_ref().as_str() == Some("auto") {
+                        keys.allocated_ports.insert(word);
+                        continue;
                     }
                     let items = value
                         .get_ref()
@@ -116,7 +122,7 @@ impl SystemFile {
         match text.trim().parse::<NonZeroU16>() {
             Ok(number) => Ok(Some(number.get())),
             Err(_) => Err(format!(
-                "`ports`: {name} is {text:?} on node {index}; expected a number from 1 to 65535"
+                "`ports`: {name} is {text:?} on node {index}; expected a number from 1 to 65535, or \"auto\""
             )),
         }
     }

@@ -7,8 +7,9 @@ use perjury_engine::StartError;
 use perjury_nemesis::Node;
 use serde_json::{Value as Json, json};
 
+use super::availability::ATTEMPT_LIMIT;
 use super::markers::Marker;
-use super::{Answer, LIMIT, Result, Trial, describe_response};
+use super::{Answer, Result, Trial, describe_response};
 use crate::system_file::driver::message::RawExchange;
 use crate::system_file::protocol::Exchange;
 
@@ -128,7 +129,7 @@ impl Trial<'_, '_> {
         for node in &killed {
             self.cluster.kill(*node);
         }
-        let (id, answer) = self.write_marker(marker, killed[0], LIMIT)?;
+        let (id, answer) = self.write_marker(marker, killed[0], ATTEMPT_LIMIT)?;
         self.check_unreachable(marker, id, killed[0], &answer, "was killed")?;
         if count == 1 {
             self.restart(&killed)?;
@@ -137,7 +138,7 @@ impl Trial<'_, '_> {
             }
             return Ok(());
         }
-        let (id, answer) = self.write_marker(marker, left, LIMIT)?;
+        let (id, answer) = self.write_marker(marker, left, ATTEMPT_LIMIT)?;
         let raw = self.last.raw.last().cloned();
         self.show_exchange(&format!("`{f}` on {left}, {when}"), &answer)?;
         // A write that is visible now was a true success, even if the system loses it in a failover.
@@ -189,7 +190,7 @@ impl Trial<'_, '_> {
             "cas",
             "try-cas-alone",
             [Json::Null, json!(1), json!(2)],
-            LIMIT,
+            ATTEMPT_LIMIT,
         )?;
         if answer.is_declined() {
             self.show_exchange(

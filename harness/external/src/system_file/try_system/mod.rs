@@ -312,9 +312,10 @@ impl<'a, 'o> Trial<'a, 'o> {
                 if answer.is_ok() {
                     self.serving = self.last.handled_by;
                 }
-                is_starting |= self
-                    .last_status()
-                    .is_some_and(|status| UNAVAILABLE.contains(&status));
+                is_starting |= node == self.serving
+                    && self
+                        .last_status()
+                        .is_some_and(|status| UNAVAILABLE.contains(&status));
                 // It may be a follower's rejection, and these can be repeated.
                 if matches!(answer, Answer::Unknown(_))
                     && matches!(f, "read" | "members" | "write")

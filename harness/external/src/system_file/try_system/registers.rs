@@ -15,6 +15,9 @@ const ROUNDS: i64 = 20;
 /// The value of the first round.
 const FIRST_VALUE: i64 = 100;
 
+/// The first error of each node, for reads and for writes (true).
+type Refusals = BTreeMap<(Node, bool), (Sent, Answer)>;
+
 impl Trial<'_, '_> {
     pub(super) fn try_registers(&mut self) -> Result<()> {
         if self.has_operation("read") {
@@ -113,8 +116,8 @@ impl Trial<'_, '_> {
             Some(first) if may_lag => self.report.note(&format!("reads can be stale, which `promises` allows: {first}"))?,
             Some(first) => self.report.mistake(&format!(
                 "stale reads in {rounds} rounds: {}; in the first, {first}\n\
-                 hint: reads may come from a cache or a lagging replica. If the system has consistent reads, use them in \
-                 `read`; if it allows stale reads, add under [client]: promises = \"eventual\" (or \"sequential\")",
+                 hint: if the system claims linearizability, this is its bug, which `perjury test` will show. Otherwise use its \
+                 consistent reads in `read`, or declare what it guarantees under [client]: promises = \"eventual\" (or \"sequential\")",
                 stale.len()
             ))?,
             None if rounds == 0 => self.report.skip("stale reads, since no further write succeeded")?,
@@ -129,7 +132,7 @@ impl Trial<'_, '_> {
         node: Node,
         f: &str,
         value: &Json,
-        refused: &mut BTreeMap<Node, (Sent, Answer)>,
+        refused: &mut Refusals,
         silent: &mut BTreeSet<Node>,
     ) -> Result<Option<Json>> {
         if silent.contains(&node) {
@@ -137,20 +140,25 @@ impl Trial<'_, '_> {
         }
         match self.invoke(node, f, "try", value.clone())? {
             Answer::Ok(result) => return Ok(Some(result)),
-            answer => refused.entry(node).or_insert((self.last.clone(), answer)),
+            answer => refused
+                .entry((node, f == "write"))
+                .or_insert((self.last.clone(), answer)),
         };
         silent.extend(self.last.timed_out.then_some(node));
         Ok(None)
     }
 
     /// Shows a request that some nodes of a healthy cluster do not serve.
-    fn show_refusals(&mut self, refused: &BTreeMap<Node, (Sent, Answer)>) -> Result<()> {
-        let Some((node, (sent, answer))) = refused.iter().next() else {
+    fn show_refusals(&mut self, refused: &Refusals) -> Result<()> {
+        let Some(((node, _), (sent, answer))) = refused.iter().next() else {
             return Ok(());
         };
-        self.last.clone_from(sent);
-        self.show_exchange(&format!("an operation that did not succeed on {node}"), answer)?;
-        let names: Vec<String> = refused.keys().map(Node::to_string).collect();
+        for (_, (sent, answer)) in refused.range(..=(*node, true)) {
+            self.last.clone_from(sent);
+            self.show_exchange(&format!("an operation that did not succeed on {node}"), answer)?;
+        }
+        let mut names: Vec<String> = refused.keys().map(|(node, _)| node.to_string()).collect();
+        names.dedup();
         let names = names.join(", ");
         Ok(self.report.note(&match answer {
             _ if sent.timed_out => format!("operations on {names} time out"),

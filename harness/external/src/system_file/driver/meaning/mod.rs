@@ -215,15 +215,23 @@ impl<'a> Rules<'a> {
     /// The outcome of a gRPC response with the status OK, whose fields may still report an error.
     fn result_of_grpc(&self, reply: &Reply, context: &Value) -> Result<Outcome, String> {
         let is_interpreted = |field: &str| {
-            self.ok
+            let uses = |rule: &&Expression| outcome_fields::is_used(field, rule);
+            // `json.err != 'WrongLeader'` also accepts errors that its author never considered.
+            let mut unforeseen = reply.clone();
+            let is_text = outcome_fields::make_unforeseen(&mut unforeseen.json, field);
+            let is_code = is_text && outcome_fields::is_conventional(field);
+            let mut conditions = self
+                .ok
                 .into_iter()
-                .chain(self.result)
-                .any(|rule| outcome_fields::is_used(field, rule))
+                .chain(self.result.filter(|_| !self.kind.reads()))
+                .filter(uses);
+            conditions.any(|rule| !is_code || !accepts(rule, &unforeseen))
+                || self.kind.reads() && self.result.iter().any(uses)
         };
         if let Some(field) = outcome_fields::rejection(&reply.json, &is_interpreted) {
             let summary = reply.summary_line(MAX_QUOTED_CHARS);
             return Ok(Outcome::Indeterminate(format!(
-                "`{field}` suggests an error, and `ok` does not use it: {summary}"
+                "`{field}` suggests an error, and `ok` does not name its value: {summary}"
             )));
         }
         Ok(match self.result_of(reply, context)? {

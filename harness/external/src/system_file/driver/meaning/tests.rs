@@ -428,6 +428,23 @@ fn a_grpc_rejection_is_no_success_and_no_status_is_a_definite_failure() {
             "info",
         ),
         (by_code, "write", "ABORTED", "", "fail"),
+        ("", "write", "OK", r#"{"meta":{"success":false}}"#, "info"),
+        ("", "read", "OK", r#"{"timeout":{}}"#, "info"),
+        ("", "write", "OK", r#"{"rc":-1}"#, "info"),
+        (
+            "ok = \"json.err != 'ErrWrongLeader'\"",
+            "write",
+            "OK",
+            r#"{"err":"ErrTimeout"}"#,
+            "info",
+        ),
+        (
+            "ok = \"json.success or json.error == 'absent'\"",
+            "read",
+            "OK",
+            r#"{"value":0,"success":false,"error":"absent"}"#,
+            "null",
+        ),
     ] {
         let reply = Reply {
             is_grpc: true,

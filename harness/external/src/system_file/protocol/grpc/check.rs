@@ -160,6 +160,23 @@ fn check_operation(
             ));
         }
     }
+    let is_read_by_rule = |field: &FieldDescriptor| {
+        clients
+            .ok
+            .iter()
+            .chain(&request.meaning)
+            .any(|rule| super::outcome_fields::is_used(field.name(), rule))
+    };
+    if let Some(field) = response
+        .fields()
+        .find(|field| needs_rule(field, &is_read_by_rule))
+    {
+        return Err(format!(
+            "`{0}` in {1} may report a rejection, but no expression uses it\nhint: say in `ok` under [client] which values of json.{0} are a success",
+            field.name(),
+            response.name()
+        ));
+    }
     let kind = operations::find(&request.text.key).map(|row| row.kind);
     let returns_data = matches!(kind, Some(Read | Watch | Txn));
     if let Some(result) = &request.meaning {
@@ -172,13 +189,9 @@ fn check_operation(
             _ => check_expression(result, &[method.output()]),
         };
     }
-    // An optional flag that is not set is absent from the JSON, and not false.
-    let reports_outcome = |field: FieldDescriptor| {
-        is_conventional(field.name()) && !(field.supports_presence() && field.kind() == Kind::Bool)
-    };
     let may_hide_error = response.fields().any(|field| {
         matches!(field.kind(), Kind::Bool | Kind::String | Kind::Enum(_)) || field.name() == "result"
-    }) && !response.fields().any(reports_outcome)
+    }) && !response.fields().any(|field| is_conventional(field.name()))
         && !clients
             .ok
             .iter()
@@ -190,6 +203,24 @@ fn check_operation(
         Err(needs_expression("whether it succeeded", method))
     } else {
         Ok(())
+    }
+}
+
+/// Whether a field may report a rejection in a way that the conventions for a response do not cover.
+fn needs_rule(field: &FieldDescriptor, is_used: &dyn Fn(&FieldDescriptor) -> bool) -> bool {
+    let alternatives = Vec::from_iter(field.containing_oneof().iter().flat_map(|oneof| oneof.fields()));
+    match field.kind() {
+        _ if is_used(field)
+            || alternatives.iter().any(is_used)
+            || !services::is_plain(field.parent_message()) =>
+        {
+            false
+        }
+        _ if alternatives.len() > 1 => true,
+        Kind::Enum(_) => !is_conventional(field.name()),
+        // An optional flag that is not set is absent from the JSON, and not false.
+        Kind::Bool => field.supports_presence() && !field.is_required() && is_conventional(field.name()),
+        _ => false,
     }
 }
 

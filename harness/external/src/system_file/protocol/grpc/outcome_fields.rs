@@ -29,11 +29,16 @@ const FAILURE: [&str; 7] = [
     "timeout",
     "timedout",
 ];
-const STATUS: [&str; 6] = ["status", "statuscode", "code", "ret", "retcode", "resultcode"];
+const STATUS: [&str; 7] = [
+    "status",
+    "rc",
+    "statuscode",
+    "code",
+    "ret",
+    "retcode",
+    "resultcode",
+];
 const FOUND: [&str; 5] = ["found", "isfound", "keyfound", "exists", "exist"];
-
-/// The parts of a response that may have such fields too.
-const ENVELOPES: [&str; 4] = ["header", "status", "result", "response"];
 
 const WORDS_OF_ERRORS: [&str; 7] = [
     "leader",
@@ -59,7 +64,7 @@ fn simplify(name: &str) -> String {
 }
 
 /// Whether a field of this name is known to report the outcome.
-pub(super) fn is_conventional(name: &str) -> bool {
+pub(crate) fn is_conventional(name: &str) -> bool {
     let name = simplify(name);
     SUCCESS.contains(&&*name) || STATUS.contains(&&*name) || name.starts_with("err")
 }
@@ -86,6 +91,7 @@ fn signal(name: &str, value: &Json) -> Option<Signal> {
     match value {
         Json::Bool(flag) if SUCCESS.contains(&name) || matches!(name, "status" | "result") => outcome(*flag),
         Json::Bool(flag) if FAILURE.contains(&name) => flag.then_some(Signal::Failure),
+        Json::Object(_) if FAILURE.contains(&name) => outcome(false),
         Json::Bool(true) if FOUND.contains(&name) => outcome(true),
         Json::Bool(flag) if name == "isleader" => (!flag).then_some(Signal::Suspicion),
         _ if name.starts_with("err") => (!is_unset).then(|| outcome(says_ok)).flatten(),
@@ -105,11 +111,31 @@ fn fields(message: &Json) -> impl Iterator<Item = (&String, &Json)> {
     message.as_object().into_iter().flatten()
 }
 
+fn nested_fields(message: &Json) -> Vec<(&String, &Json)> {
+    fields(message)
+        .flat_map(|field| [field].into_iter().chain(nested_fields(field.1)))
+        .collect()
+}
+
+/// Gives a field a value that no rule can have foreseen, and returns whether it is a string or an enum.
+pub(crate) fn make_unforeseen(message: &mut Json, field: &str) -> bool {
+    message
+        .as_object_mut()
+        .into_iter()
+        .flatten()
+        .any(|(name, value)| match value {
+            Json::String(text) if name == field => {
+                "?".clone_into(text);
+                true
+            }
+            inner => make_unforeseen(inner, field),
+        })
+}
+
 /// The field that suggests that the request was rejected, if any.
 pub(crate) fn rejection<'a>(response: &'a Json, is_interpreted: &dyn Fn(&str) -> bool) -> Option<&'a str> {
-    let envelopes = fields(response).filter(|(name, _)| ENVELOPES.contains(&&*simplify(name)));
-    let all = fields(response).chain(envelopes.flat_map(|(_, envelope)| fields(envelope)));
-    let signals: Vec<_> = all
+    let signals: Vec<_> = nested_fields(response)
+        .into_iter()
         .filter_map(|(name, value)| Some((name.as_str(), signal(name, value)?)))
         .collect();
     let has_success = signals.iter().any(|(_, signal)| *signal == Signal::Success);
@@ -120,9 +146,12 @@ pub(crate) fn rejection<'a>(response: &'a Json, is_interpreted: &dyn Fn(&str) ->
         .map(|(name, _)| *name)
 }
 
-/// Whether the response to a read says that its key does not exist.
+/// Whether an accepted response to a read says that its key does not exist.
 pub(crate) fn is_missing(response: &Json) -> bool {
-    fields(response).any(|(name, value)| *value == false && FOUND.contains(&&*simplify(name)))
+    fields(response).any(|(name, value)| {
+        *value == false && FOUND.contains(&&*simplify(name))
+            || signal(name, value) == Some(Signal::Failure) && !value.is_number()
+    })
 }
 
 /// Whether an expression reads a field of this name.
