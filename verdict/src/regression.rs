@@ -72,6 +72,9 @@ pub struct RequiredCoverage {
     /// Those of [`ALLOWABLE_GAPS`] that a failing run had too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub allowed_gaps: BTreeSet<GapKind>,
+    /// Whether a failing run had to do without fresh keys.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_fresh_keys: bool,
 }
 
 impl RequiredCoverage {
@@ -80,6 +83,7 @@ impl RequiredCoverage {
         let gaps = ALLOWABLE_GAPS.into_iter();
         RequiredCoverage {
             effective_faults,
+            no_fresh_keys: verdict.coverage.no_fresh_keys.is_some(),
             allowed_gaps: gaps
                 .filter(|gap| verdict.coverage.gap_kinds.contains(gap))
                 .collect(),
@@ -89,6 +93,7 @@ impl RequiredCoverage {
     /// Lowers it to that of another failing run.
     pub fn include(&mut self, other: Self) {
         self.effective_faults = self.effective_faults.min(other.effective_faults);
+        self.no_fresh_keys |= other.no_fresh_keys;
         self.allowed_gaps.extend(other.allowed_gaps);
     }
 
@@ -97,6 +102,7 @@ impl RequiredCoverage {
         let gaps = &verdict.coverage.gap_kinds;
         let is_pass = verdict.verdict() == Verdict::Valid
             && effective_faults >= self.effective_faults
+            && (self.no_fresh_keys || verdict.coverage.no_fresh_keys.is_none())
             && gaps.len() == verdict.coverage.missing.len()
             && gaps.iter().all(|gap| self.allowed_gaps.contains(gap));
         match verdict.outcome {

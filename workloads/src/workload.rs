@@ -184,6 +184,9 @@ pub struct Coverage {
     /// The kind of each gap, in the same order. Runs of earlier versions have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gap_kinds: Vec<GapKind>,
+    /// Why the store failed the trial of fresh keys, so that the test ran without them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_fresh_keys: Option<String>,
 }
 
 impl Coverage {

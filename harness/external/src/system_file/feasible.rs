@@ -9,7 +9,7 @@ use perjury_nemesis::faults::lost_entries;
 use perjury_nemesis::{ExternalFault, Fault, FaultSort, Nemesis, Packets, Plan, kinds};
 use perjury_results::TestRecord;
 
-use crate::system_file::addressing::Addressing;
+use crate::system_file::layout::Addressing;
 use crate::system_file::schema::SystemFile;
 use crate::system_file::targets;
 use perjury_inject::host::allowed;

@@ -1,6 +1,5 @@
 //! External systems: a system file defines how to run them, and drivers send their client operations.
 
-mod addressing;
 mod checker;
 pub mod credentials;
 pub mod driver;

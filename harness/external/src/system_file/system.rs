@@ -82,9 +82,7 @@ impl ExternalSystem {
         record.load.fresh_keys = None;
         let mut executed = self.run(&record, context)?;
         let message = format!("the test ran without fresh keys, because their trial failed: {problem}");
-        executed
-            .files
-            .push(("fresh-keys.txt", format!("{message}\n").into()));
+        executed.finished.coverage.no_fresh_keys = Some(problem.to_owned());
         executed
             .finished
             .coverage

@@ -23,6 +23,9 @@ const MAX_KEYS_PER_SECOND: u64 = 100;
 /// Once this many acknowledged keys are missing, further final reads would only delay the verdict.
 const ENOUGH_MISSING: usize = 20;
 
+/// How many keys that were found at one node are read at the others too, which may have lost them.
+const MAX_REREAD_KEYS: usize = 500;
+
 /// The fresh keys of a run.
 pub(crate) struct FreshKeys {
     rng: ChaCha8Rng,
@@ -37,8 +40,10 @@ pub(crate) struct FreshKeys {
     /// One of the workload's own keys that exists.
     existing: Option<Key>,
     last_fault_ns: Option<u64>,
-    /// The nodes that have served a final read.
-    readers: BTreeSet<Node>,
+    /// The nodes that have served a final read, each with its position in `first_reads`.
+    readers: BTreeMap<Node, usize>,
+    /// The acknowledged keys that have had a final read, and its node.
+    first_reads: Vec<(Key, Node)>,
     /// The acknowledged keys that a final read did not find.
     missing: BTreeSet<Key>,
 }
@@ -61,7 +66,8 @@ impl FreshKeys {
             just_written: BTreeSet::new(),
             existing: None,
             last_fault_ns: None,
-            readers: BTreeSet::new(),
+            readers: BTreeMap::new(),
+            first_reads: Vec::new(),
             missing: BTreeSet::new(),
         }
     }
@@ -122,20 +128,34 @@ impl FreshKeys {
 
     /// The final reads that follow a successful one at `node`. A node that fails thus never has many of them to retry.
     pub(crate) fn next_final_reads(&mut self, node: Node, previous: &Operation) -> Vec<(Node, Call)> {
-        self.readers.insert(node);
-        if self.missing.len() >= ENOUGH_MISSING {
-            self.unread.clear();
-        }
-        let mut reads = Vec::from_iter(self.unread.pop_front().map(|key| (node, read(key))));
+        let mut reads = Vec::from_iter(self.next_key(node).map(|key| (node, read(key))));
         if let Some(key) = &previous.key
             && previous.completion.value == Value::Nil
             && self.is_acknowledged.get(key) == Some(&true)
             && self.missing.insert(key.clone())
         {
             // These show whether the write is lost or one node is behind.
-            reads.extend(self.readers.iter().map(|node| (*node, read(key.clone()))));
+            reads.extend(self.readers.keys().map(|node| (*node, read(key.clone()))));
         }
         reads
+    }
+
+    fn next_key(&mut self, node: Node) -> Option<Key> {
+        let position = self.readers.entry(node).or_default();
+        if self.missing.len() >= ENOUGH_MISSING {
+            return None;
+        }
+        if let Some(key) = self.unread.pop_front() {
+            if self.is_acknowledged[&key] && self.first_reads.len() < MAX_REREAD_KEYS {
+                self.first_reads.push((key.clone(), node));
+            }
+            return Some(key);
+        }
+        *position += self.first_reads[*position..]
+            .iter()
+            .position(|(_, first)| *first != node)?
+            + 1;
+        Some(self.first_reads[*position - 1].0.clone())
     }
 
     /// Whether a final read of this key may fail. Some followers serve only keys that exist.

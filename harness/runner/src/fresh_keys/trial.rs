@@ -120,7 +120,8 @@ impl Trial {
         })
     }
 
-    pub(crate) fn on_answer(&mut self, now_ns: u64, answer: Answer) {
+    /// `busy_limit_ms` is how long to keep trying, if the error is a temporary one.
+    pub(crate) fn on_answer(&mut self, now_ns: u64, answer: Answer, busy_limit_ms: Option<u64>) {
         self.attempt = None;
         match answer {
             Answer::Ok { value, .. } => self.on_success(now_ns, &value),
@@ -131,10 +132,10 @@ impl Trial {
                     return;
                 }
                 self.due_ns = now_ns + RETRY_PAUSE_NS;
-                if let Some(call) = self
-                    .call()
-                    .filter(|_| now_ns >= self.last_success_ns + FAILING_NS)
-                {
+                if let Some(call) = self.call().filter(|_| {
+                    now_ns
+                        >= self.last_success_ns + busy_limit_ms.map_or(FAILING_NS, |limit_ms| limit_ms * MS)
+                }) {
                     self.problem = Some(format!(
                         "a {} of the key {} failed: {error}",
                         call.f.name(),

@@ -2,6 +2,7 @@
 
 mod exchanges;
 mod final_marks;
+mod finish;
 mod key_trial;
 mod operations;
 mod pacing;
@@ -14,7 +15,7 @@ use std::fmt;
 
 use perjury_nemesis::{Node, Plan};
 use perjury_verdict::requests::Contact;
-use perjury_verdict::{Failure, HarnessError, HarnessErrorKind, Observations, Recovery, TestFacts};
+use perjury_verdict::{Failure, HarnessError, HarnessErrorKind, Observations, Recovery};
 use perjury_workloads::{Gap, GapKind, Workload};
 
 use crate::baseline::Baseline;
@@ -23,7 +24,6 @@ use crate::coverage::CoverageCounter;
 use crate::failover::FailoverWatch;
 use crate::faults::{FaultContext, FaultSchedule, HealResult};
 use crate::final_reads::FinalReads;
-use crate::finished::{ClusterFacts, FinishedTest};
 use crate::fresh_keys::FreshKeys;
 use crate::fresh_keys::trial::Trial;
 use crate::options::{MS, Options, OptionsError};
@@ -430,7 +430,11 @@ impl Runner {
 
     fn handle_answer(&mut self, attempt: u64, receipt: Receipt, answer: Answer, out: &mut Vec<Action>) {
         if let Some(trial) = self.key_trial.as_mut().filter(|one| one.attempt == Some(attempt)) {
-            return trial.on_answer(self.now_ns, answer);
+            return trial.on_answer(
+                self.now_ns,
+                answer,
+                (receipt.contact == Contact::Busy).then_some(self.options.start_limit_ms),
+            );
         }
         let slot = (attempt % self.slots()) as usize;
         let responder = receipt.responder;
@@ -509,96 +513,6 @@ impl Runner {
         if next_ns != u64::MAX && self.wake_ns != Some(next_ns) {
             self.wake_ns = Some(next_ns);
             out.push(Action::Wake(next_ns));
-        }
-    }
-
-    /// Returns the test's results. This may be called at any time, including after the environment has failed.
-    pub fn finish(self) -> FinishedTest {
-        // A plan file may be longer than the time limit. A plan with waits is checked against the steps that actually
-        // ran.
-        let needs_all = !self.stopping
-            && self
-                .options
-                .external
-                .as_ref()
-                .is_some_and(|one| one.waits.is_empty());
-        let asked = self.faults.due_kinds(needs_all);
-        let mut minimum = self.workload.minimum_coverage();
-        if self.options.has_traitors {
-            minimum.during_each_fault = 0;
-        }
-        let mut coverage = self
-            .counter
-            .finish(self.faults.records(), &asked, &minimum, self.options.nodes);
-        coverage.add_gaps(self.gaps);
-        let history = self.recorder.into_history();
-        coverage.add_gaps(self.workload.coverage_gap(&history));
-        let upgrades = self.faults.missing_upgrades();
-        if upgrades > 0 && !self.stopping {
-            let message = format!(
-                "the rolling upgrade is incomplete (steps left: {upgrades}); raise or omit --time-limit"
-            );
-            coverage.add_gaps([Gap::new(GapKind::IncompleteUpgrade, message)]);
-        }
-        let availability = self
-            .watch
-            .map(|watch| watch.report(&mut coverage))
-            .unwrap_or_default();
-        let is_external = self.options.external.is_some();
-        let external = self.options.external.unwrap_or_default();
-        let mut observations = Observations {
-            test: TestFacts {
-                nodes: self.options.nodes,
-                is_external,
-                recovery_limit_ms: self.options.recovery_limit_ms,
-                reads_may_block: external.probes_with_writes,
-                has_own_operations: external.has_own_operations,
-                ..TestFacts::default()
-            },
-            phases: self.phases,
-            interrupted: self.interrupted,
-            operations: history.operations.len() as u64,
-            coverage,
-            failures: self.failures,
-            harness_errors: self.harness_errors,
-            recovery: self.recovery,
-            has_final_reads: self.has_final_reads,
-            availability,
-            damaged: self.damaged,
-            ..self.seen
-        };
-        let faults = self.faults.into_records();
-        if is_external && !observations.recovery.is_empty() {
-            let active = faults
-                .iter()
-                .filter(|fault| fault.injected_at.is_some() && fault.healed_at.is_none());
-            let problems = active.map(|fault| format!("{} was not healed", fault.in_words()));
-            observations.unconfirmed_heals.extend(problems);
-        }
-        let cluster = ClusterFacts {
-            roles: match external.roles {
-                roles if roles.is_empty() => vec![(1..=self.options.nodes).map(Node).collect()],
-                roles => roles,
-            },
-            failover_ms: external.failover.assumed_ms(),
-            failed_write_check: self.write_check.as_ref().and_then(WriteCheck::failing),
-            max_outage_ms: external.max_outage_ms,
-        };
-        let main = observations
-            .began(Phase::Main)
-            .zip(observations.began(Phase::Heal));
-        FinishedTest {
-            realized: main.and_then(|(begin, end)| self.pacing.into_realized((end - begin).div_ceil(MS))),
-            history,
-            crashed_with_keys: self
-                .key_trial
-                .as_ref()
-                .is_some_and(|trial| trial.crashed_with_keys),
-            key_problem: self.key_trial.and_then(|trial| trial.problem),
-            faults,
-            observations,
-            cluster,
-            workload: self.workload,
         }
     }
 }

@@ -247,7 +247,14 @@ impl Runner {
     /// Sends a read of the probe's key, and returns the id of the attempt.
     pub(crate) fn send_read_probe(&mut self, node: Node, stage: Stage, out: &mut Vec<Action>) -> u64 {
         let client = self.clients.len() + usize::from(node.0 - 1);
-        let timeout_ms = self.extend_timeout(self.options.request_timeout_ms.min(1_000));
+        // A slow store gets the full timeout before its time is up.
+        let is_late = self.watch.is_some() && self.extend_timeout(0) > 0;
+        let timeout_ms =
+            self.extend_timeout(
+                self.options
+                    .request_timeout_ms
+                    .min(if is_late { u64::MAX } else { 1_000 }),
+            );
         let id = self.next_attempt_id(client);
         if self.watch.is_some() {
             let window_ns = self.now_ns..self.now_ns + timeout_ms * MS;

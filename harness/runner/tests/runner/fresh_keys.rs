@@ -66,6 +66,18 @@ fn most_are_near_faults_and_all_are_read_even_if_that_outlasts_the_recovery_limi
 }
 
 #[test]
+fn each_is_read_at_every_node() {
+    let readers = RefCell::new(BTreeSet::new());
+    run(1, |now_ms, attempt, _| {
+        readers
+            .borrow_mut()
+            .extend((now_ms > END_MS && &*attempt.call.key == "new5").then_some(attempt.node));
+        None
+    });
+    assert_eq!(readers.borrow().len(), 3);
+}
+
+#[test]
 fn only_acknowledged_keys_have_to_be_readable() {
     for accepts_write in [false, true] {
         let finished = run(1, |_, Attempt { call, .. }, _| {

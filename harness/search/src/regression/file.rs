@@ -244,6 +244,7 @@ mod tests {
             &mut rng,
         );
         let coverage = RequiredCoverage {
+            no_fresh_keys: false,
             effective_faults: 1,
             allowed_gaps: ALLOWABLE_GAPS.into(),
         };

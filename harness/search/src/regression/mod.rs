@@ -209,6 +209,10 @@ impl Regression {
                     plural(faults as u64, "fault"),
                     coverage.effective_faults
                 ),
+                RunOutcome::Unknown if verdict.outcome == RunOutcome::Valid => format!(
+                    "It ran without fresh keys: {}",
+                    verdict.coverage.no_fresh_keys.as_deref().unwrap_or_default()
+                ),
                 _ => evidence.headline(),
             };
             let status = match outcome {

@@ -16,6 +16,8 @@ const MIN_TIME_LIMIT_MS: u64 = 3_000;
 /// A shorter gap between two steps is not worth the runs that halving it takes.
 const MIN_GAP_MS: u64 = 2_000;
 
+const TRIMMED_WAIT_MS: u64 = 5_000;
+
 /// The most faults of a plan that visits every node.
 const MAX_ROTATED_FAULTS: usize = 12;
 
@@ -210,6 +212,28 @@ impl Case {
             from_ms.saturating_sub(moment_ms) + moment_ms.saturating_sub(to_ms)
         });
         ids
+    }
+
+    /// Without a long wait before its first step or after its last, which a fault that waited for a failover leaves behind.
+    pub(super) fn trimmed(&self) -> Option<Self> {
+        let excess = |wait_ms: u64| {
+            if wait_ms > 2 * TRIMMED_WAIT_MS {
+                wait_ms - TRIMMED_WAIT_MS
+            } else {
+                0
+            }
+        };
+        let (before_ms, mut case) = (
+            excess(self.plan.steps.first().map_or(0, |step| step.at_ms)),
+            self.clone(),
+        );
+        case.plan
+            .steps
+            .iter_mut()
+            .for_each(|step| step.at_ms -= before_ms);
+        case.time_limit_ms -=
+            before_ms + excess(self.time_limit_ms - self.plan.steps.last().map_or(0, |step| step.at_ms));
+        (case != *self).then_some(case)
     }
 
     /// Without the faults that begin after a moment.

@@ -70,6 +70,8 @@ pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mu
         others.filter(|case| !case.points().is_empty()).take(FEW_FAULTS),
     );
     starts.push(cut.clone());
+    let trimmed = Vec::from_iter(starts.iter().take(2).filter_map(Case::trimmed));
+    starts.splice(..0, trimmed);
     // A rare failure gets more tries, and the faults after the violation as further chances.
     for misses in [2, 4, 8] {
         let rule = Rule { hits: 2, misses };
@@ -118,14 +120,18 @@ fn finish(best: Case, cluster: Cluster, trials: &mut dyn Trials) -> Option<()> {
     Some(())
 }
 
-/// Repeats the faults at each node in turn, or at the same nodes, whichever fails more often.
+/// Repeats the faults at each node in turn, or at the same nodes, whichever fails more often. Without faults, the run gets longer.
 fn repeat(case: &Case, cluster: Cluster, trials: &mut dyn Trials) -> Option<()> {
     let times = FEW_FAULTS
         .checked_div(case.fault_ids().len())
         .filter(|times| *times > 1);
     let repeated = times.and_then(|times| case.repeated(times as u32));
+    let longer = case.plan.steps.is_empty().then(|| Case {
+        time_limit_ms: case.time_limit_ms * FEW_FAULTS as u64,
+        ..case.clone()
+    });
     let mut most_hits = 1;
-    for candidate in case.rotated(cluster).into_iter().chain(repeated) {
+    for candidate in case.rotated(cluster).into_iter().chain(repeated).chain(longer) {
         let mut hits = 0;
         for batch in [&candidate; RELIABLE.hits].chunks(trials.width()) {
             hits += trials
@@ -342,6 +348,48 @@ mod tests {
             assert_eq!(best.fault_ids().len(), faults);
             assert!((0..3).all(|_| system.run(&[&best]) == Some(vec![true])));
         }
+    }
+
+    #[test]
+    fn a_long_case_is_tried_without_its_waits_first_and_a_rare_one_gets_longer() {
+        /// Fails in every run of 15 s, and in every other shorter one.
+        struct Slow(Vec<u64>, u64);
+        impl Trials for Slow {
+            fn width(&self) -> usize {
+                1
+            }
+            fn run(&mut self, cases: &[&Case]) -> Option<Vec<bool>> {
+                self.0.push(cases[0].time_limit_ms);
+                Some(vec![cases[0].time_limit_ms >= 15_000 || self.0.len() % 2 == 1])
+            }
+            fn accept(&mut self, case: &Case) {
+                self.1 = case.time_limit_ms;
+            }
+        }
+        let case = Case {
+            plan: Plan { steps: Vec::new() },
+            time_limit_ms: 60_000,
+            concurrency: 1,
+            keys: 1,
+        };
+        let (moment, mut system) = (
+            Moment {
+                at_ms: 1,
+                is_complete: true,
+            },
+            Slow(Vec::new(), 0),
+        );
+        search(
+            &case,
+            &[moment],
+            Cluster {
+                nodes: 3,
+                has_leader: false,
+                is_uniform: true,
+            },
+            &mut system,
+        );
+        assert_eq!((system.0[0], system.1), (5_000, 20_000));
     }
 
     #[test]

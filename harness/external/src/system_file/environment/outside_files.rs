@@ -70,7 +70,7 @@ impl ExternalCluster {
         let changed = outside
             .scan()
             .into_iter()
-            .filter(|(path, time)| *time >= outside.since);
+            .filter(|(_, time)| *time >= outside.since);
         let open = self
             .programs
             .iter()

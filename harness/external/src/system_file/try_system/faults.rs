@@ -207,7 +207,7 @@ impl Trial<'_, '_> {
 
     fn restart(&mut self, nodes: &[Node]) -> Result<()> {
         let restarted = self.cluster.restart_nodes(nodes);
-        restarted.map_err(|error| StartError::new(format!("during the restart after a kill, {error}")))?;
+        restarted.map_err(|error| StartError::new(format!("during the restart after a kill, {error}\nhint: its first start worked, so this may be a bug in the system; pauses and partitions can still be tested")))?;
         self.await_recovery("the killed nodes were restarted")
     }
 }

@@ -88,6 +88,16 @@ pub(crate) fn check(system_file: &SystemFile) -> Vec<(usize, String)> {
             problems.extend(problem.map(|why| (0, format!("`{key}`: {why}"))));
         }
     }
+    for request in validate::operations(system_file) {
+        let text = &request.text;
+        if problems.is_empty()
+            && let Err(why) = for_each_call(system_file, &services, text, &mut |method| {
+                check_rejections(system_file, request, method)
+            })
+        {
+            problems.push((text.line, format!("`{}`: {why}", text.key)));
+        }
+    }
     if system_file.client_scheme().as_deref() == Some("grpcs")
         && clients.certificate.is_none()
         && !clients.insecure
@@ -160,23 +170,6 @@ fn check_operation(
             ));
         }
     }
-    let is_read_by_rule = |field: &FieldDescriptor| {
-        clients
-            .ok
-            .iter()
-            .chain(&request.meaning)
-            .any(|rule| super::outcome_fields::is_used(field.name(), rule))
-    };
-    if let Some(field) = response
-        .fields()
-        .find(|field| needs_rule(field, &is_read_by_rule))
-    {
-        return Err(format!(
-            "`{0}` in {1} may report a rejection, but no expression uses it\nhint: say in `ok` under [client] which values of json.{0} are a success",
-            field.name(),
-            response.name()
-        ));
-    }
     let kind = operations::find(&request.text.key).map(|row| row.kind);
     let returns_data = matches!(kind, Some(Read | Watch | Txn));
     if let Some(result) = &request.meaning {
@@ -204,6 +197,32 @@ fn check_operation(
     } else {
         Ok(())
     }
+}
+
+fn check_rejections(
+    system_file: &SystemFile,
+    request: &RequestTemplate,
+    method: &MethodDescriptor,
+) -> Result<(), String> {
+    let (clients, response) = (&system_file.clients, method.output());
+    let is_read_by_rule = |field: &FieldDescriptor| {
+        clients
+            .ok
+            .iter()
+            .chain(&request.meaning)
+            .any(|rule| super::outcome_fields::is_used(field.name(), rule))
+    };
+    if let Some(field) = response
+        .fields()
+        .find(|field| needs_rule(field, &is_read_by_rule))
+    {
+        return Err(format!(
+            "`{0}` in {1} may report a rejection, but no expression uses it\nhint: say in `ok` under [client] which values of json.{0} are a success",
+            field.name(),
+            response.name()
+        ));
+    }
+    Ok(())
 }
 
 /// Whether a field may report a rejection in a way that the conventions for a response do not cover.

@@ -67,7 +67,11 @@ fn mistakes_in_requests_and_expressions_are_named() {
         ),
         (r#"delete = '/kv.KV/Put {"data": "{{ key }}"}'"#, "key|b64"),
         (r#"setup = 'KV/Put {"role": "BOSS"}'"#, "FOLLOWER, LEADER"),
-        ("delete = 'Echo'", "whether it succeeded"),
+        ("delete = 'Echo'", "`role` in Entry may report a rejection"),
+        (
+            "read = ['Echo', 'json.key']\nok = \"json.role == 'LEADER'\"",
+            "`success` in Entry may report a rejection",
+        ),
         ("read = 'Echo'", "an expression for the value"),
         (
             "read = ['Echo', 'json.older[0].logIndex']",

@@ -5,17 +5,18 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::Path;
 
 use perjury_inject::net::Address;
+use perjury_nemesis::Node;
 
-use super::layout::Layout;
-use super::protocol::address_of;
-use super::schema::SystemFile;
+use super::Layout;
+use crate::system_file::protocol::address_of;
+use crate::system_file::schema::SystemFile;
 
 /// The first of the sample ports, chosen so that no template is likely to contain one.
 const FIRST_SAMPLE_PORT: u16 = 61_703;
 
 /// What a system file states or implies about its addresses.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Addressing {
+pub(crate) struct Addressing {
     /// Whether the nodes reach each other at localhost.
     pub shares_localhost: bool,
     /// The ports whose numbers differ between nodes on every network. A node that is not given its peers' numbers may assume
@@ -40,20 +41,27 @@ impl Addressing {
         let Some(layout) = layout.ok().filter(|_| !system_file.is_remote()) else {
             return Addressing::default();
         };
-        let (mut distinct_ports, mut knows_hosts) = (BTreeSet::new(), false);
+        let (mut distinct_ports, mut knows_hosts, mut assumes_ports) = (BTreeSet::new(), false, false);
         for process in &layout.processes {
             let context = layout.build_context(system_file, process);
             let templates = system_file.groups[process.group].templates();
             let text =
                 Vec::from_iter(templates.filter_map(|text| text.template.fill(&context).ok())).join(" ");
             let words = BTreeSet::from_iter(text.split(|c: char| !c.is_ascii_alphanumeric() && c != '.'));
-            let peers = layout.processes.iter().filter(|peer| peer.node != process.node);
-            for (name, address) in peers.flat_map(|peer| &peer.ports) {
-                knows_hosts |= words.contains(&*address.announced.ip().to_string());
-                if words.contains(&*address.announced.port().to_string()) {
-                    distinct_ports.insert(name.clone());
-                }
+            for peer in (1..=nodes).map(Node).filter(|peer| *peer != process.node) {
+                let ports = || layout.processes_of(peer).flat_map(|process| &process.ports);
+                let knows_host =
+                    ports().any(|(_, address)| words.contains(&*address.announced.ip().to_string()));
+                let known = Vec::from_iter(
+                    ports().filter(|(_, address)| words.contains(&*address.announced.port().to_string())),
+                );
+                knows_hosts |= knows_host;
+                assumes_ports |= knows_host && known.is_empty();
+                distinct_ports.extend(known.into_iter().map(|(name, _)| name.clone()));
             }
+        }
+        if assumes_ports {
+            distinct_ports.clear();
         }
         let is_implied = match fixed.len() {
             0 => has_local_url(system_file) || !knows_hosts && !distinct_ports.is_empty(),
@@ -107,6 +115,11 @@ mod tests {
                 "http",
             ),
             ("start = 'x {{ all.raft }}'\nports.raft = 'auto'", false, "raft"),
+            (
+                "start = 'x {{ http.port }} {{ all.http.host }} {{ all[0].http }}'",
+                false,
+                "",
+            ),
             ("start = 'x'\nports.http = 8080", false, ""),
             ("start = 'x'\nports.http = [1, 2, 3]", true, ""),
             (

@@ -1,5 +1,7 @@
 //! The layout of a cluster: the processes of each node, and the variables of their templates.
 
+mod addressing;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs::File;
@@ -13,8 +15,8 @@ use minijinja::value::{Enumerator, Object, ObjectRepr};
 use perjury_nemesis::Node;
 use serde::{Deserialize, Serialize};
 
-use super::addressing::Addressing;
 use super::schema::{SystemFile, protect};
+pub(super) use addressing::Addressing;
 use perjury_inject::net::{Address, Net};
 
 /// A process of a node.
@@ -94,7 +96,7 @@ impl Layout {
     }
 
     /// `address` gets a node, the name of a port, and its number if that is fixed.
-    pub(super) fn build(
+    fn build(
         system_file: &SystemFile,
         folders: &[PathBuf],
         data: &Path,
