@@ -52,7 +52,7 @@ class Store:
         """Executes a request as the primary."""
         with self.lock:
             if method == "GET":
-                logging.info("read %s=%s as the primary", key, self.values.get(key))
+                log.info("read %s=%s as the primary", key, self.values.get(key))
                 return (200, self.values[key]) if key in self.values else (404, "")
             self.keep(key, value)
             for peer in self.peers:
@@ -60,8 +60,10 @@ class Store:
                     try:
                         ask(peer, "PUT", f"/copy/{key}", value)
                     except ConnectionRefusedError:
-                        logging.warning("%s is down and misses %s=%s", peer, key, value)
+                        log.warning("%s is down and misses %s=%s", peer, key, value)
             return 200, ""
+
+log = logging.getLogger("store")
 
 
 def ask(peer: str, method: str, path: str, body: str) -> tuple[int, str]:

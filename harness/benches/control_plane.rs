@@ -179,6 +179,7 @@ impl RunStats {
 fn record(case: &Case, options: &Options) -> TestRecord {
     let started_at = Timestamp::now();
     TestRecord {
+        awaits_leader: false,
         schema: SCHEMA,
         id: run_id(options.seed, started_at),
         name: "control-plane".to_owned(),

@@ -49,8 +49,8 @@ pub enum GapKind {
     OutageNotProven,
     /// The driver stopped responding, so the system's availability is not known.
     DriverTimeout,
-    /// A node crashed in the trial of fresh keys, so the test ran without them.
-    CrashWithFreshKeys,
+    /// The trial of fresh keys, which is not in the history, saw a crash or a missing write.
+    FailedKeyTrial,
     /// The run ended before its final reads.
     CutShort,
     /// An assertion that has to be reached was not.

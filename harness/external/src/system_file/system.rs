@@ -86,7 +86,7 @@ impl ExternalSystem {
         executed
             .finished
             .coverage
-            .add_gaps(has_crashed.then(|| Gap::new(GapKind::CrashWithFreshKeys, message)));
+            .add_gaps(has_crashed.then(|| Gap::new(GapKind::FailedKeyTrial, message)));
         Ok(executed)
     }
 

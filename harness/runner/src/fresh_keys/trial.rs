@@ -51,6 +51,8 @@ pub(crate) struct Trial {
     pub(crate) due_ns: u64,
     /// Whether a node crashed too late for a fixed set of keys to explain it.
     pub(crate) crashed_with_keys: bool,
+    /// The first key that did not have its acknowledged value.
+    pub(crate) first_wrong: Option<Key>,
     /// Why the trial failed.
     pub(crate) problem: Option<String>,
 }
@@ -87,6 +89,7 @@ impl Trial {
             attempt: None,
             due_ns: now_ns,
             crashed_with_keys: false,
+            first_wrong: None,
             problem: None,
         };
         trial.begin_round();
@@ -153,6 +156,7 @@ impl Trial {
         match self.steps.pop_front() {
             Some((Function::Read, index)) if *value != value_of(index) => {
                 self.wrong.push(index);
+                self.first_wrong.get_or_insert_with(|| self.keys[index].clone());
                 self.has_confused |= *value != Value::Nil;
             }
             Some((Function::Read, _)) => self.has_kept = true,

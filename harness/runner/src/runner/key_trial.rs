@@ -1,11 +1,12 @@
 //! Runs the trial of fresh keys, between the first probes and the main phase.
 
+use perjury_verdict::HarnessErrorKind;
+use perjury_workloads::GapKind;
+
 use crate::fresh_keys::trial::Trial;
 use crate::runner::Runner;
 use crate::step::{Action, Attempt, Phase};
 use crate::timers::Timer;
-
-use perjury_verdict::HarnessErrorKind;
 
 impl Runner {
     /// Begins or continues the trial, if the test needs one. Begins the main phase after it.
@@ -31,7 +32,13 @@ impl Runner {
                 out.push(Action::Finish);
             }
             _ if self.is_start_held => {}
-            None => return self.begin_main(out),
+            None => {
+                // The bug may occur only once, as in a store's first snapshot.
+                if let Some(key) = trial.first_wrong {
+                    self.add_gap(GapKind::FailedKeyTrial, format!("before the history began, a read of the key {key} missed an acknowledged write; a longer test, or --fresh-keys off, may prove that"));
+                }
+                return self.begin_main(out);
+            }
             Some(_) if trial.attempt.is_some() => {}
             Some(_) if self.now_ns < trial.due_ns => self.timers.set(trial.due_ns, Timer::Final),
             Some(call) => out.push(Action::Send(Attempt {

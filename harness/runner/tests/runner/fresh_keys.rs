@@ -107,6 +107,12 @@ fn a_store_that_loses_keys_at_a_small_size_is_tested_with_them() {
     });
     assert_eq!(finished.key_problem, None);
     assert!(!fresh(&finished, &Function::Read, END_MS..u64::MAX).is_empty());
+    assert!(
+        finished
+            .coverage
+            .gap_kinds
+            .contains(&perjury_workloads::GapKind::FailedKeyTrial)
+    );
 }
 
 #[test]
