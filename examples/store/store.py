@@ -16,6 +16,8 @@ import pathlib
 import threading
 import urllib.parse
 
+log = logging.getLogger("store")
+
 
 class Store:
     """The state of one node and the addresses of its peers."""
@@ -62,8 +64,6 @@ class Store:
                     except ConnectionRefusedError:
                         log.warning("%s is down and misses %s=%s", peer, key, value)
             return 200, ""
-
-log = logging.getLogger("store")
 
 
 def ask(peer: str, method: str, path: str, body: str) -> tuple[int, str]:

@@ -110,6 +110,14 @@ impl Headline {
             rest,
             claim,
             describe_circumstances(evidence),
+            verdict
+                .and_then(|verdict| verdict.coverage.no_fresh_keys.as_ref())
+                .map(|why| {
+                    format!(
+                        "Without fresh keys, so an overwrite can hide a lost write: {}",
+                        crate::words::sanitize(why, 300)
+                    )
+                }),
             panic.map(ToString::to_string),
         ];
         Headline {

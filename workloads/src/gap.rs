@@ -49,7 +49,7 @@ pub enum GapKind {
     OutageNotProven,
     /// The driver stopped responding, so the system's availability is not known.
     DriverTimeout,
-    /// The trial of fresh keys, which is not in the history, saw a crash or a missing write.
+    /// The trial of fresh keys, which is not in the history, saw a crash, a hang or a missing write.
     FailedKeyTrial,
     /// The run ended before its final reads.
     CutShort,

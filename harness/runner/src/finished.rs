@@ -14,9 +14,7 @@ pub struct FinishedTest {
     /// The history of clients and nemesis.
     pub history: History,
     /// Why the store failed the trial of fresh keys. The test did not begin then, and needs a new cluster.
-    pub key_problem: Option<String>,
-    /// Whether a node crashed in that trial after the store had accepted some of the keys.
-    pub crashed_with_keys: bool,
+    pub key_problem: Option<(crate::TrialFailure, String)>,
     /// The record of each fault.
     pub faults: Vec<FaultRecord>,
     /// All other facts. The test dereferences to them.

@@ -34,7 +34,7 @@ pub mod step;
 mod timers;
 
 pub use finished::FinishedTest;
-pub use fresh_keys::trial::FIRST_VALUE as FIRST_TRIAL_VALUE;
+pub use fresh_keys::trial::{TrialFailure, VALUES as TRIAL_VALUES};
 pub use options::{External, Failover, Lull, Options, OptionsError};
 pub use perjury_verdict::{
     Availability, Failure, Fate, HarnessError, HarnessErrorKind, Message, Messages, MissedFailover,

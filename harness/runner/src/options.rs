@@ -108,6 +108,9 @@ pub struct External {
     /// Whether some writes go to keys that are written only once.
     #[serde(default)]
     pub fresh_keys: bool,
+    /// Whether the store is already known to take them.
+    #[serde(default)]
+    pub skips_key_trial: bool,
     /// The most equivalent requests that one of its operations has.
     #[serde(default)]
     pub variants: usize,

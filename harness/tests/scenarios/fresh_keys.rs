@@ -21,8 +21,13 @@ const FORGETS: &str = r#"self.writes = getattr(self, "writes", {})
                     del self.values[old]
         $0"#;
 
+/// A loss that occurs once, so that the trial would use it up.
+const FIRST_FLUSH: &str = r#"if len(self.values) == 8 and not hasattr(self, "flushed"):
+            self.flushed, self.values = True, {}
+        $0"#;
+
 #[rustfmt::skip]
-pub fn rows() -> [Row; 7] {
+pub fn rows() -> [Row; 8] {
     let row = |name: &str, expected, arguments: &str| {
         Row::new(&format!("fresh-keys::{name}"), expected, 4, &format!("{STORE} {arguments}")).nemesis("none").needs(Python)
     };
@@ -34,6 +39,7 @@ pub fn rows() -> [Row; 7] {
         forgets(row("lost-write", Invalid("^linearizability"), "")).prints("(?s)An acknowledged write was lost.*found no value: a lost write").checks_copy(),
         forgets(row("off", VALID, "--fresh-keys off")).prints("rerun .* --fresh-keys off"),
         forgets(row("explicit-keys", VALID, "--keys 3")),
+        row("first-flush", Invalid("^linearizability"), "").edits("store.py", r"with self\.file\.open", FIRST_FLUSH),
         fixed("ignores-others", "if key[:1] != 'k' and body: kind = 'health'\n        $0"),
         fixed("maps-others", "if key[:1] != 'k': key = 'k0'\n        $0"),
         fixed("rejects-others", "if key[:1] != 'k' and body: return self.send_error(400)\n        $0"),
@@ -41,19 +47,24 @@ pub fn rows() -> [Row; 7] {
     ]
 }
 
-pub fn trials() -> [Trial; 2] {
+pub fn trials() -> [Trial; 3] {
     [
-        scenario("fresh-keys::late-crash", &[Python], late_crash),
+        scenario("fresh-keys::late-crash", &[Python], |sandbox| {
+            late_failure(sandbox, "__import__('os')._exit(3)")
+        }),
+        scenario("fresh-keys::late-hang", &[Python], |sandbox| {
+            late_failure(sandbox, "threading.Event().wait()")
+        }),
         scenario("fresh-keys::replay", &[Python], replay),
     ]
 }
 
-fn late_crash(sandbox: &Sandbox) -> Result<(), Failed> {
-    let code = "if sum(one[:1] != 'k' for one in self.values) > 2: __import__('os')._exit(3)\n        $0";
+fn late_failure(sandbox: &Sandbox, statement: &str) -> Result<(), Failed> {
+    let code = &format!("if sum(one[:1] != 'k' for one in self.values) > 1: {statement}\n        $0");
     sandbox.edit("store.py", r"with self\.file\.open", code)?;
     sandbox
         .perjury(&format!("test {STORE} -t 2s"))?
-        .expect(2, &["ran without fresh keys"])
+        .expect(2, &["failed the trial of fresh keys"])
 }
 
 /// A replay has fresh keys only if its record says so, which those of earlier versions do not.

@@ -19,7 +19,7 @@ use perjury_nemesis::faults::{graceful_restart, lost_response, upgrade};
 use perjury_nemesis::paced::Until;
 use perjury_nemesis::{Nemesis, kinds, list_nodes};
 use perjury_results::{SystemFileRecord, TestRecord, failpoints};
-use perjury_runner::{External, Failover, Runner};
+use perjury_runner::{External, Failover, Runner, TrialFailure};
 use perjury_workloads::defined::DefinedWorkload;
 use perjury_workloads::{Gap, GapKind, Workload, guarantees_of};
 
@@ -57,37 +57,111 @@ impl ExternalSystem {
         Ok(system_file)
     }
 
-    fn runner(&self, record: &TestRecord, system_file: &SystemFile) -> Result<Runner> {
+    fn runner(&self, record: &TestRecord, system_file: &SystemFile, skips_key_trial: bool) -> Result<Runner> {
         let mut options = runner_options(record);
-        options.external = Some(runner_knowledge(record, system_file));
+        options.external = Some(External {
+            skips_key_trial,
+            ..runner_knowledge(record, system_file)
+        });
         options.checks_writes = true;
         options.start_limit_ms = options.start_limit_ms.max(start_timeout_ms(system_file));
         checks::runner_of(self, record, options)
     }
 
     /// Starts over with a new cluster, because a failed trial may have changed other keys or crashed a program.
-    fn run_without_fresh_keys(
+    fn start_over(
         &mut self,
         record: &TestRecord,
+        failure: TrialFailure,
         problem: &str,
-        has_crashed: bool,
         context: &mut RunContext<'_>,
     ) -> Result<ExecutedTest> {
-        context.events.note(format_args!(
-            "warning: starting again without fresh keys, so an overwrite can hide a lost write: {problem}\n\
-             hint: if the store has a fixed set of keys, --fresh-keys off skips this attempt"
-        ));
+        // The trial may have used up a bug that occurs only once, as in the first snapshot.
+        let keeps_keys = failure == TrialFailure::MissedWrite;
+        let how = if keeps_keys {
+            "to prove what the trial of fresh keys saw"
+        } else {
+            "without fresh keys, so an overwrite can hide a lost write"
+        };
+        context.events.note(format_args!("warning: starting again {how}: {problem}\nhint: if the store holds only a limited set of keys, pass --fresh-keys off"));
         context.discard_logs()?;
         let mut record = record.clone();
-        record.load.fresh_keys = None;
-        let mut executed = self.run(&record, context)?;
-        let message = format!("the test ran without fresh keys, because their trial failed: {problem}");
-        executed.finished.coverage.no_fresh_keys = Some(problem.to_owned());
-        executed
-            .finished
-            .coverage
-            .add_gaps(has_crashed.then(|| Gap::new(GapKind::FailedKeyTrial, message)));
+        record.load.fresh_keys = keeps_keys.then_some(true);
+        let mut executed = self.run_cluster(&record, true, context)?;
+        let (coverage, problem) = (
+            &mut executed.finished.coverage,
+            problem.lines().next().unwrap_or_default(),
+        );
+        coverage.no_fresh_keys = (!keeps_keys).then(|| problem.to_owned());
+        if failure != TrialFailure::FixedKeys {
+            coverage.add_gaps([Gap::new(
+                GapKind::FailedKeyTrial,
+                format!("an earlier cluster failed the trial of fresh keys: {problem}"),
+            )]);
+        }
         Ok(executed)
+    }
+
+    fn run_cluster(
+        &mut self,
+        record: &TestRecord,
+        skips_key_trial: bool,
+        context: &mut RunContext<'_>,
+    ) -> Result<ExecutedTest> {
+        let system_file = self.system_file(record)?;
+        let runner = self.runner(record, &system_file, skips_key_trial)?;
+        if let Some(timing) = describe_timing(record, &system_file) {
+            context.events.note(timing);
+        }
+        let plural = if record.nodes == 1 { "" } else { "s" };
+        context.events.note(format_args!(
+            "starting {}, {} node{plural}{}",
+            system_file.name,
+            record.nodes,
+            describe_roles(&system_file)
+        ));
+        let started = self.start(record, system_file.clone(), context);
+        let (version, cluster) = match started.and_then(|mut cluster| Ok((cluster.query_version()?, cluster)))
+        {
+            Ok(started) => started,
+            Err(error) => {
+                let mut ran = ExecutedTest::not_started(runner, &error);
+                ran.finished.output.reports = crate::log_reports::read_folder(&context.logs);
+                return Ok(ran);
+            }
+        };
+        let system_version = version.unwrap_or_else(|problem| {
+            context.events.note(format_args!("warning: {problem}"));
+            None
+        });
+        let (mut finished, mut cluster) = context.drive(runner, cluster.interrupter(), |step, listener| {
+            cluster.run(step, listener)
+        });
+        if let Some((failure, problem)) = &finished.key_problem {
+            drop(cluster);
+            return self.start_over(record, *failure, problem, context);
+        }
+        let inspection = cluster.finish(&mut finished);
+        let node_data = cluster.into_data(TestSpec::of_record(record).and_then(|spec| spec.keep_data_mb));
+        finished.coverage.failpoints = failpoints::counts(&inspection.failpoints);
+        let listing = serde_json::to_vec_pretty(&inspection.failpoints).map_err(Error::harness)?;
+        let files = Vec::from_iter(finished.coverage.failpoints.map(|_| (failpoints::FILE, listing)));
+        let own = checker::run_own_checker(&system_file, &record.workload, &mut finished, context);
+        finished
+            .checked
+            .anomalies
+            .extend(own.as_ref().and_then(checker::anomaly));
+        finished
+            .checked
+            .findings
+            .extend(own.map(|finding| credentials::redact_finding(finding, &system_file)));
+        (finished.output, finished.data) = (inspection.output, inspection.data);
+        Ok(ExecutedTest {
+            system_version,
+            files,
+            node_data,
+            ..ExecutedTest::of(finished)
+        })
     }
 
     fn start(
@@ -208,64 +282,11 @@ impl Environment for ExternalSystem {
         targets::validate_plan(&system_file, record.nodes, &record.plan)?;
         targets::validate_programs(&system_file, &record.plan)?;
         checker::validate(&system_file, &record.workload).map_err(Error::Usage)?;
-        self.runner(record, &system_file).map(drop)
+        self.runner(record, &system_file, false).map(drop)
     }
 
     fn run(&mut self, record: &TestRecord, context: &mut RunContext<'_>) -> Result<ExecutedTest> {
-        let system_file = self.system_file(record)?;
-        let runner = self.runner(record, &system_file)?;
-        if let Some(timing) = describe_timing(record, &system_file) {
-            context.events.note(timing);
-        }
-        let plural = if record.nodes == 1 { "" } else { "s" };
-        context.events.note(format_args!(
-            "starting {}, {} node{plural}{}",
-            system_file.name,
-            record.nodes,
-            describe_roles(&system_file)
-        ));
-        let started = self.start(record, system_file.clone(), context);
-        let (version, cluster) = match started.and_then(|mut cluster| Ok((cluster.query_version()?, cluster)))
-        {
-            Ok(started) => started,
-            Err(error) => {
-                let mut ran = ExecutedTest::not_started(runner, &error);
-                ran.finished.output.reports = crate::log_reports::read_folder(&context.logs);
-                return Ok(ran);
-            }
-        };
-        let system_version = version.unwrap_or_else(|problem| {
-            context.events.note(format_args!("warning: {problem}"));
-            None
-        });
-        let (mut finished, mut cluster) = context.drive(runner, cluster.interrupter(), |step, listener| {
-            cluster.run(step, listener)
-        });
-        if let Some(problem) = &finished.key_problem {
-            drop(cluster);
-            return self.run_without_fresh_keys(record, problem, finished.crashed_with_keys, context);
-        }
-        let inspection = cluster.finish(&mut finished);
-        let node_data = cluster.into_data(TestSpec::of_record(record).and_then(|spec| spec.keep_data_mb));
-        finished.coverage.failpoints = failpoints::counts(&inspection.failpoints);
-        let listing = serde_json::to_vec_pretty(&inspection.failpoints).map_err(Error::harness)?;
-        let files = Vec::from_iter(finished.coverage.failpoints.map(|_| (failpoints::FILE, listing)));
-        let own = checker::run_own_checker(&system_file, &record.workload, &mut finished, context);
-        finished
-            .checked
-            .anomalies
-            .extend(own.as_ref().and_then(checker::anomaly));
-        finished
-            .checked
-            .findings
-            .extend(own.map(|finding| credentials::redact_finding(finding, &system_file)));
-        (finished.output, finished.data) = (inspection.output, inspection.data);
-        Ok(ExecutedTest {
-            system_version,
-            files,
-            node_data,
-            ..ExecutedTest::of(finished)
-        })
+        self.run_cluster(record, false, context)
     }
 
     fn promise(&self, record: &TestRecord) -> Promise {
@@ -400,6 +421,7 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
         .filter(|_| guarantees_of(&record.workload).transactional);
     External {
         reports_leader: system_file.reports_leader(),
+        skips_key_trial: false,
         awaits_leader: record.awaits_leader,
         requires_leader: TestSpec::of_record(record)
             .is_some_and(|spec| spec.fault_target == Some(perjury_nemesis::TargetClass::Leader)),

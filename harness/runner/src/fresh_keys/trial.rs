@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 
 use perjury_checker::{Function, Key, Value};
 use perjury_nemesis::{Node, stream};
+use perjury_verdict::requests::Contact;
 use perjury_workloads::Call;
 use rand::RngExt;
 
@@ -18,8 +19,8 @@ const MAX_KEYS: usize = 130;
 const MIN_KEYS: usize = 2;
 const WRITING_NS: u64 = 500 * MS;
 
-/// The lowest value that the trial of fresh keys writes. No workload reaches it.
-pub const FIRST_VALUE: i64 = 1_000_000_000;
+/// The values that the trial of fresh keys writes. They fit in 16 bits, and a workload's first keys do not get them.
+pub const VALUES: std::ops::Range<i64> = 30_000..30_000 + MAX_KEYS as i64;
 
 /// How often a key is written. A store that only sometimes loses a write has to pass, and be tested.
 const ROUNDS: u32 = 4;
@@ -27,6 +28,17 @@ const ROUNDS: u32 = 4;
 /// A request is given up when it has failed at every node, and for this long.
 const FAILING_NS: u64 = 5_000 * MS;
 const RETRY_PAUSE_NS: u64 = 50 * MS;
+
+/// How a store failed the trial of fresh keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TrialFailure {
+    /// It seems to have a fixed set of keys.
+    FixedKeys,
+    /// A node crashed or stopped serving after the store had accepted some of the keys.
+    Crash,
+    /// It takes arbitrary keys, but a read missed an acknowledged write.
+    MissedWrite,
+}
 
 /// The state of the trial. It has one request in flight.
 pub(crate) struct Trial {
@@ -44,15 +56,17 @@ pub(crate) struct Trial {
     round: u32,
     nodes: u16,
     failures: u16,
+    /// Whether any of them was a timeout or a temporary error, which a full store does not explain.
+    was_unavailable: bool,
     first_success_ns: Option<u64>,
     last_success_ns: u64,
     pub(crate) node: Node,
     pub(crate) attempt: Option<u64>,
     pub(crate) due_ns: u64,
-    /// Whether a node crashed too late for a fixed set of keys to explain it.
-    pub(crate) crashed_with_keys: bool,
+    /// The kind of `problem`.
+    pub(crate) failure: TrialFailure,
     /// The first key that did not have its acknowledged value.
-    pub(crate) first_wrong: Option<Key>,
+    first_wrong: Option<Key>,
     /// Why the trial failed.
     pub(crate) problem: Option<String>,
 }
@@ -68,7 +82,7 @@ fn keys() -> Vec<Key> {
 }
 
 fn value_of(index: usize) -> Value {
-    Value::Int(FIRST_VALUE + index as i64)
+    Value::Int(VALUES.start + index as i64)
 }
 
 impl Trial {
@@ -83,12 +97,13 @@ impl Trial {
             round: 0,
             nodes,
             failures: 0,
+            was_unavailable: false,
             first_success_ns: None,
             last_success_ns: now_ns,
             node: Node(1),
             attempt: None,
             due_ns: now_ns,
-            crashed_with_keys: false,
+            failure: TrialFailure::FixedKeys,
             first_wrong: None,
             problem: None,
         };
@@ -106,7 +121,9 @@ impl Trial {
     }
 
     pub(crate) fn on_crash(&mut self) {
-        self.crashed_with_keys = self.successes >= MIN_KEYS;
+        if self.successes >= MIN_KEYS {
+            self.failure = TrialFailure::Crash;
+        }
     }
 
     /// The next request; `None` once the trial has passed.
@@ -124,12 +141,13 @@ impl Trial {
     }
 
     /// `busy_limit_ms` is how long to keep trying, if the error is a temporary one.
-    pub(crate) fn on_answer(&mut self, now_ns: u64, answer: Answer, busy_limit_ms: Option<u64>) {
+    pub(crate) fn on_answer(&mut self, now_ns: u64, answer: Answer, contact: Contact, busy_limit_ms: u64) {
         self.attempt = None;
         match answer {
             Answer::Ok { value, .. } => self.on_success(now_ns, &value),
             Answer::Failed { error, .. } | Answer::Unavailable { error, .. } | Answer::Unknown { error } => {
                 self.failures += 1;
+                self.was_unavailable |= matches!(contact, Contact::Busy | Contact::NoResponse);
                 self.node = Node(self.node.0 % self.nodes + 1);
                 if self.failures < self.nodes {
                     return;
@@ -137,8 +155,16 @@ impl Trial {
                 self.due_ns = now_ns + RETRY_PAUSE_NS;
                 if let Some(call) = self.call().filter(|_| {
                     now_ns
-                        >= self.last_success_ns + busy_limit_ms.map_or(FAILING_NS, |limit_ms| limit_ms * MS)
+                        >= self.last_success_ns
+                            + if contact == Contact::Busy {
+                                busy_limit_ms * MS
+                            } else {
+                                FAILING_NS
+                            }
                 }) {
+                    if self.was_unavailable {
+                        self.on_crash();
+                    }
                     self.problem = Some(format!(
                         "a {} of the key {} failed: {error}",
                         call.f.name(),
@@ -152,6 +178,7 @@ impl Trial {
     fn on_success(&mut self, now_ns: u64, value: &Value) {
         (self.failures, self.last_success_ns) = (0, now_ns);
         self.successes += 1;
+        self.was_unavailable = false;
         let is_late = now_ns >= *self.first_success_ns.get_or_insert(now_ns) + WRITING_NS;
         match self.steps.pop_front() {
             Some((Function::Read, index)) if *value != value_of(index) => {
@@ -166,15 +193,14 @@ impl Trial {
             }
             _ => {}
         }
-        let Some(&index) = self.wrong.first().filter(|_| self.steps.is_empty()) else {
+        let Some(key) = self.first_wrong.as_ref().filter(|_| self.steps.is_empty()) else {
             return;
         };
-        // The store takes arbitrary keys and loses some, which is for the test to prove.
         if self.has_kept && !self.has_confused {
-            return;
-        }
-        if self.round == ROUNDS {
-            self.problem = Some(format!("the key {} did not keep its value", self.keys[index]));
+            self.failure = TrialFailure::MissedWrite;
+            self.problem = Some(format!("a read of the key {key} missed an acknowledged write"));
+        } else if self.round == ROUNDS {
+            self.problem = Some(format!("the key {key} did not keep its value"));
         }
         self.due_ns = now_ns + RETRY_PAUSE_NS;
         self.begin_round();

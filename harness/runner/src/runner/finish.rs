@@ -89,11 +89,9 @@ impl Runner {
         FinishedTest {
             realized: main.and_then(|(begin, end)| self.pacing.into_realized((end - begin).div_ceil(MS))),
             history,
-            crashed_with_keys: self
+            key_problem: self
                 .key_trial
-                .as_ref()
-                .is_some_and(|trial| trial.crashed_with_keys),
-            key_problem: self.key_trial.and_then(|trial| trial.problem),
+                .and_then(|trial| Some((trial.failure, trial.problem?))),
             faults,
             observations,
             cluster,

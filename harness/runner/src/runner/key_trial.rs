@@ -1,7 +1,6 @@
 //! Runs the trial of fresh keys, between the first probes and the main phase.
 
 use perjury_verdict::HarnessErrorKind;
-use perjury_workloads::GapKind;
 
 use crate::fresh_keys::trial::Trial;
 use crate::runner::Runner;
@@ -11,7 +10,13 @@ use crate::timers::Timer;
 impl Runner {
     /// Begins or continues the trial, if the test needs one. Begins the main phase after it.
     pub(crate) fn try_fresh_keys(&mut self, out: &mut Vec<Action>) {
-        if self.fresh_keys.is_none() {
+        if self.fresh_keys.is_none()
+            || self
+                .options
+                .external
+                .as_ref()
+                .is_some_and(|one| one.skips_key_trial)
+        {
             return self.begin_main(out);
         }
         let mut trial = self
@@ -32,13 +37,7 @@ impl Runner {
                 out.push(Action::Finish);
             }
             _ if self.is_start_held => {}
-            None => {
-                // The bug may occur only once, as in a store's first snapshot.
-                if let Some(key) = trial.first_wrong {
-                    self.add_gap(GapKind::FailedKeyTrial, format!("before the history began, a read of the key {key} missed an acknowledged write; a longer test, or --fresh-keys off, may prove that"));
-                }
-                return self.begin_main(out);
-            }
+            None => return self.begin_main(out),
             Some(_) if trial.attempt.is_some() => {}
             Some(_) if self.now_ns < trial.due_ns => self.timers.set(trial.due_ns, Timer::Final),
             Some(call) => out.push(Action::Send(Attempt {

@@ -430,11 +430,7 @@ impl Runner {
 
     fn handle_answer(&mut self, attempt: u64, receipt: Receipt, answer: Answer, out: &mut Vec<Action>) {
         if let Some(trial) = self.key_trial.as_mut().filter(|one| one.attempt == Some(attempt)) {
-            return trial.on_answer(
-                self.now_ns,
-                answer,
-                (receipt.contact == Contact::Busy).then_some(self.options.start_limit_ms),
-            );
+            return trial.on_answer(self.now_ns, answer, receipt.contact, self.options.start_limit_ms);
         }
         let slot = (attempt % self.slots()) as usize;
         let responder = receipt.responder;

@@ -88,31 +88,18 @@ fn only_acknowledged_keys_have_to_be_readable() {
 }
 
 #[test]
-fn a_store_that_sometimes_drops_a_write_or_whose_followers_reject_passes_the_trial() {
-    let writes = Cell::new(0);
-    let finished = run(1, |_, attempt, _| match attempt.node.0 {
-        3 => (attempt.call.writes() && writes.replace(writes.get() + 1) % 10 == 0).then(success),
-        _ => Some(rejected()),
-    });
-    assert_eq!(finished.key_problem, None);
-}
-
-#[test]
-fn a_store_that_loses_keys_at_a_small_size_is_tested_with_them() {
-    let finished = run(1, |_, _, data| {
-        if data.len() >= 32 {
-            data.retain(|key, _| !key.starts_with("new"));
-        }
-        None
-    });
-    assert_eq!(finished.key_problem, None);
-    assert!(!fresh(&finished, &Function::Read, END_MS..u64::MAX).is_empty());
-    assert!(
-        finished
-            .coverage
-            .gap_kinds
-            .contains(&perjury_workloads::GapKind::FailedKeyTrial)
-    );
+fn rejecting_followers_pass_the_trial_and_a_dropped_write_is_no_sign_of_fixed_keys() {
+    for (drops, expected) in [
+        (false, None),
+        (true, Some(perjury_runner::TrialFailure::MissedWrite)),
+    ] {
+        let writes = Cell::new(0);
+        let finished = run(1, |_, attempt, _| match attempt.node.0 {
+            3 => (drops && attempt.call.writes() && writes.replace(writes.get() + 1) % 10 == 0).then(success),
+            _ => Some(rejected()),
+        });
+        assert_eq!(finished.key_problem.map(|(failure, _)| failure), expected);
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use perjury_checker::{Function, Value};
 use perjury_engine::event_loop::Inbox;
-use perjury_runner::{FIRST_TRIAL_VALUE, HarnessError, HarnessErrorKind, Input};
+use perjury_runner::{HarnessError, HarnessErrorKind, Input, TRIAL_VALUES};
 use perjury_workloads::Call;
 use serde_json::Value as Json;
 
@@ -23,6 +23,10 @@ use crate::system_file::schema::{key_of, required_keys};
 const FIRST_KEYS: [&str; 3] = ["k0", "k1", "k2"];
 
 const LEAST_TIMEOUT_MS: u64 = 3_000;
+
+/// How often a node's reads are repeated while it is temporarily unavailable.
+const MAX_RETRIES: u32 = 25;
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// How long a driver may take beyond a timeout.
 const GRACE: Duration = Duration::from_millis(500);
@@ -48,6 +52,9 @@ struct NodeCheck {
     calls: VecDeque<Call>,
     /// Its previous result. A value that does not repeat is no stored data, and is left to the checkers.
     found: Option<Json>,
+    retries: u32,
+    /// Whether the deadline is that of the pause before a retry.
+    is_paused: bool,
     deadline: Instant,
 }
 
@@ -58,16 +65,6 @@ impl OldDataCheck {
         } else if self.is_starting {
             self.probes.insert(request.id, request.clone());
         }
-    }
-
-    /// Gives up on a driver that does not respond, and returns the next deadline.
-    pub fn expire(&mut self, now: Instant, inbox: &mut Inbox) -> Option<Instant> {
-        let before = self.running.len();
-        self.running.retain(|_, check| check.deadline > now);
-        if before > 0 && self.running.is_empty() {
-            inbox.push(Input::HoldStart(false));
-        }
-        self.running.values().map(|check| check.deadline).min()
     }
 }
 
@@ -84,7 +81,7 @@ fn is_from_trial(result: &Json) -> bool {
     result
         .as_i64()
         .or_else(|| result.as_str()?.split('_').next()?.parse().ok())
-        >= Some(FIRST_TRIAL_VALUE)
+        .is_some_and(|value| TRIAL_VALUES.contains(&value))
 }
 
 /// The read of a key, if the workload has one that changes nothing and expects no initial value.
@@ -109,6 +106,25 @@ fn read_of(workload: &str, key: &str) -> Option<Call> {
 }
 
 impl ExternalCluster {
+    /// Sends the retries that are due, gives up on a driver that does not respond, and returns the next deadline.
+    pub(super) fn poll_old_data(&mut self, now: Instant, inbox: &mut Inbox) -> Option<Instant> {
+        while let Some((&id, _)) = self
+            .old_data
+            .running
+            .iter()
+            .find(|(_, check)| check.deadline <= now)
+        {
+            if let Some(check) = self.old_data.running.remove(&id).filter(|check| check.is_paused) {
+                self.send_check_request(NodeCheck {
+                    is_paused: false,
+                    ..check
+                });
+            }
+            inbox.push(Input::HoldStart(!self.old_data.running.is_empty()));
+        }
+        self.old_data.running.values().map(|check| check.deadline).min()
+    }
+
     /// Advances the check if the response is to a probe or to one of its own requests.
     pub(super) fn check_old_data(&mut self, response: &Response, inbox: &mut Inbox) {
         if let Some(probe) = self.old_data.probes.remove(&response.id) {
@@ -134,10 +150,16 @@ impl ExternalCluster {
                     .collect(),
                 probe,
                 found: None,
+                retries: 0,
+                is_paused: false,
                 deadline: Instant::now(),
             });
         } else if let Some(mut check) = self.old_data.running.remove(&response.id) {
-            if !response.ok
+            if response.temporary && check.retries < MAX_RETRIES {
+                check.retries += 1;
+                (check.is_paused, check.deadline) = (true, Instant::now() + RETRY_PAUSE);
+                self.old_data.running.insert(response.id, check);
+            } else if !response.ok
                 || self.old_data.has_written && is_from_trial(&response.value)
                 || !has_data(&response.value)
             {

@@ -166,7 +166,7 @@ impl Cluster for ExternalCluster {
             self.faults.next(),
             self.readiness.next(),
             self.held.next(),
-            self.old_data.expire(now, inbox),
+            self.poll_old_data(now, inbox),
         ]
         .into_iter()
         .flatten()

@@ -239,6 +239,13 @@ pub(crate) fn without_colours(text: &str) -> Cow<'_, str> {
 /// How rustls reports a certificate that it does not trust.
 pub(crate) const INVALID_CERTIFICATE: &str = "invalid peer certificate";
 
+fn with_certificate_hint(error: String) -> String {
+    match error.contains(INVALID_CERTIFICATE) {
+        true => error + "; to accept a self-signed one, add under [client]: insecure = true",
+        false => error,
+    }
+}
+
 /// The settings of connections.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {

@@ -37,6 +37,6 @@ pub(super) fn describe(error: &io::Error) -> String {
         ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof => {
             "connection-reset".to_owned()
         }
-        _ => error.to_string(),
+        _ => super::with_certificate_hint(error.to_string()),
     }
 }

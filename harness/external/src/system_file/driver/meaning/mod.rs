@@ -218,15 +218,17 @@ impl<'a> Rules<'a> {
             let uses = |rule: &&Expression| outcome_fields::is_used(field, rule);
             // `json.err != 'WrongLeader'` also accepts errors that its author never considered.
             let mut unforeseen = reply.clone();
-            let is_text = outcome_fields::make_unforeseen(&mut unforeseen.json, field);
-            let is_code = is_text && outcome_fields::is_conventional(field);
+            let code = outcome_fields::make_unforeseen(&mut unforeseen.json, field)
+                .filter(|_| outcome_fields::is_conventional(field));
+            let names_code =
+                |rule: &Expression| code.as_ref().is_none_or(|code| rule.source().contains(code));
             let mut conditions = self
                 .ok
                 .into_iter()
                 .chain(self.result.filter(|_| !self.kind.reads()))
                 .filter(uses);
-            conditions.any(|rule| !is_code || !accepts(rule, &unforeseen))
-                || self.kind.reads() && self.result.iter().any(uses)
+            conditions.any(|rule| code.is_none() || !accepts(rule, &unforeseen))
+                || self.kind.reads() && self.result.filter(uses).is_some_and(names_code)
         };
         if let Some(field) = outcome_fields::rejection(&reply.json, &is_interpreted) {
             let summary = reply.summary_line(MAX_QUOTED_CHARS);

@@ -10,7 +10,7 @@ use regex::Regex;
 use serde_json::json;
 
 use super::CODES;
-use super::outcome_fields::is_conventional;
+use super::outcome_fields::{is_conventional, is_success, is_used};
 use super::services::{self, Services};
 use crate::system_file::protocol::validate;
 use crate::system_file::schema::{
@@ -199,28 +199,58 @@ fn check_operation(
     }
 }
 
+/// Checks that the file interprets each field that may report a rejection, also in a header or another nested message.
 fn check_rejections(
     system_file: &SystemFile,
     request: &RequestTemplate,
     method: &MethodDescriptor,
 ) -> Result<(), String> {
-    let (clients, response) = (&system_file.clients, method.output());
-    let is_read_by_rule = |field: &FieldDescriptor| {
-        clients
-            .ok
-            .iter()
-            .chain(&request.meaning)
-            .any(|rule| super::outcome_fields::is_used(field.name(), rule))
-    };
-    if let Some(field) = response
-        .fields()
-        .find(|field| needs_rule(field, &is_read_by_rule))
-    {
-        return Err(format!(
-            "`{0}` in {1} may report a rejection, but no expression uses it\nhint: say in `ok` under [client] which values of json.{0} are a success",
-            field.name(),
-            response.name()
-        ));
+    let response = method.output();
+    let is_read = operations::find(&request.text.key).is_some_and(|row| row.kind.reads());
+    let (ok, result) = (system_file.clients.ok.as_ref(), request.meaning.as_ref());
+    let mut fields = Vec::from_iter(response.fields().map(|field| (None, field)));
+    for outer in response.fields().filter(|outer| !outer.is_list()) {
+        let Kind::Message(inner) = outer.kind() else {
+            continue;
+        };
+        let is_outcome = |field: &FieldDescriptor| match field.kind() {
+            Kind::Enum(names) => names.values().any(|value| is_success(value.name())),
+            _ => is_conventional(field.name()),
+        };
+        fields.extend(
+            inner
+                .fields()
+                .filter(is_outcome)
+                .map(|field| (Some(outer.clone()), field)),
+        );
+    }
+    for (outer, field) in fields {
+        let is_interpreted = |field: &FieldDescriptor| {
+            if field.kind().as_enum().is_none() {
+                return ok
+                    .into_iter()
+                    .chain(result)
+                    .any(|rule| is_used(field.name(), rule));
+            }
+            // `!= 'NOT_LEADER'` accepts every other error, and a read's expression would turn them into missing keys.
+            let mut json = services::decode(method, &[]).unwrap_or_default();
+            let path = outer.iter().chain([field]);
+            *path.fold(&mut json, |json, field| &mut json[field.name()]) = "?".into();
+            let unforeseen = context! { json => Value::from(Serde(&json)), code => "OK", text => "" };
+            ok.into_iter().chain(result.filter(|_| !is_read)).any(|rule| {
+                is_used(field.name(), rule) && !rule.evaluate(&unforeseen).is_ok_and(|value| is_true(&value))
+            })
+        };
+        if services::is_plain(&response)
+            && services::is_plain(field.parent_message())
+            && needs_rule(&field, &is_interpreted)
+        {
+            return Err(format!(
+                "`{}` in {} may report a rejection\nhint: say in `ok` under [client] which of its values are a success, with == or in",
+                field.name(),
+                field.parent_message().name()
+            ));
+        }
     }
     Ok(())
 }
@@ -229,12 +259,7 @@ fn check_rejections(
 fn needs_rule(field: &FieldDescriptor, is_used: &dyn Fn(&FieldDescriptor) -> bool) -> bool {
     let alternatives = Vec::from_iter(field.containing_oneof().iter().flat_map(|oneof| oneof.fields()));
     match field.kind() {
-        _ if is_used(field)
-            || alternatives.iter().any(is_used)
-            || !services::is_plain(field.parent_message()) =>
-        {
-            false
-        }
+        _ if is_used(field) || alternatives.iter().any(is_used) => false,
         _ if alternatives.len() > 1 => true,
         Kind::Enum(_) => !is_conventional(field.name()),
         // An optional flag that is not set is absent from the JSON, and not false.

@@ -117,19 +117,20 @@ fn nested_fields(message: &Json) -> Vec<(&String, &Json)> {
         .collect()
 }
 
-/// Gives a field a value that no rule can have foreseen, and returns whether it is a string or an enum.
-pub(crate) fn make_unforeseen(message: &mut Json, field: &str) -> bool {
+/// Gives a string or an enum a value that no rule can have foreseen, and returns its previous one.
+pub(crate) fn make_unforeseen(message: &mut Json, field: &str) -> Option<String> {
     message
-        .as_object_mut()
-        .into_iter()
-        .flatten()
-        .any(|(name, value)| match value {
-            Json::String(text) if name == field => {
-                "?".clone_into(text);
-                true
-            }
+        .as_object_mut()?
+        .iter_mut()
+        .find_map(|(name, value)| match value {
+            Json::String(text) if name == field => Some(std::mem::replace(text, "?".to_owned())),
             inner => make_unforeseen(inner, field),
         })
+}
+
+/// Whether the value of an enum means success.
+pub(super) fn is_success(value: &str) -> bool {
+    signal("status", &value.into()) == Some(Signal::Success)
 }
 
 /// The field that suggests that the request was rejected, if any.

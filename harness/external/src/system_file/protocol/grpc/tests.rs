@@ -72,6 +72,10 @@ fn mistakes_in_requests_and_expressions_are_named() {
             "read = ['Echo', 'json.key']\nok = \"json.role == 'LEADER'\"",
             "`success` in Entry may report a rejection",
         ),
+        (
+            "delete = ['Echo', \"json.role != 'FOLLOWER'\"]",
+            "`role` in Entry may report a rejection",
+        ),
         ("read = 'Echo'", "an expression for the value"),
         (
             "read = ['Echo', 'json.older[0].logIndex']",

@@ -321,10 +321,7 @@ fn innermost_reason(error: &reqwest::Error) -> String {
         }
         cause = deeper.source();
     }
-    if words.contains(super::INVALID_CERTIFICATE) {
-        words += "; to accept a self-signed one, add under [client]: insecure = true";
-    }
-    words
+    super::with_certificate_hint(words)
 }
 
 #[cfg(test)]
