@@ -69,6 +69,7 @@ jobs:
           name: aarch64-apple-darwin
           path: dist
           if-no-files-found: error
+  # This fails if the repository has immutable releases.
   release-macos:
     needs: [release, macos]
     runs-on: ubuntu-24.04

@@ -16,7 +16,7 @@ import pathlib
 import threading
 import urllib.parse
 
-log = logging.getLogger("store")
+logger = logging.getLogger("store")
 
 
 class Store:
@@ -54,7 +54,7 @@ class Store:
         """Executes a request as the primary."""
         with self.lock:
             if method == "GET":
-                log.info("read %s=%s as the primary", key, self.values.get(key))
+                logger.info("read %s=%s as the primary", key, self.values.get(key))
                 return (200, self.values[key]) if key in self.values else (404, "")
             self.keep(key, value)
             for peer in self.peers:
@@ -62,7 +62,7 @@ class Store:
                     try:
                         ask(peer, "PUT", f"/copy/{key}", value)
                     except ConnectionRefusedError:
-                        log.warning("%s is down and misses %s=%s", peer, key, value)
+                        logger.warning("%s is down and misses %s=%s", peer, key, value)
             return 200, ""
 
 

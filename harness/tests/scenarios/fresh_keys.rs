@@ -60,8 +60,9 @@ pub fn trials() -> [Trial; 3] {
 }
 
 fn late_failure(sandbox: &Sandbox, statement: &str) -> Result<(), Failed> {
-    let code = &format!("if sum(one[:1] != 'k' for one in self.values) > 1: {statement}\n        $0");
-    sandbox.edit("store.py", r"with self\.file\.open", code)?;
+    // The trial reads its keys after it has written them all.
+    let code = format!("if key[:3] == 'new' and not body: {statement}\n        $0");
+    sandbox.edit("store.py", r#"if kind == "health""#, &code)?;
     sandbox
         .perjury(&format!("test {STORE} -t 2s"))?
         .expect(2, &["failed the trial of fresh keys"])

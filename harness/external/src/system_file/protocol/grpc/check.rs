@@ -214,7 +214,12 @@ fn check_rejections(
             continue;
         };
         let is_outcome = |field: &FieldDescriptor| match field.kind() {
-            Kind::Enum(names) => names.values().any(|value| is_success(value.name())),
+            // In the response to a read, an enum may describe the data.
+            Kind::Enum(names) => {
+                !is_read
+                    || matches!(field.name(), "result" | "outcome")
+                    || names.values().any(|value| is_success(value.name()))
+            }
             _ => is_conventional(field.name()),
         };
         fields.extend(
