@@ -170,6 +170,7 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
         });
         verdict.assertions.insert("compacts".to_owned(), true);
         verdict.first_panic = Some(Default::default());
+        verdict.coverage.no_fresh_keys = Some(String::new());
         verdict.log_reports.push("panicked".to_owned());
         if let Some(recovery) = &mut verdict.recovery {
             recovery.nodes.insert(Node(9), None);
