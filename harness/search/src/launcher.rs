@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use perjury_engine::{Error, Result, StoredRun, TestSpec};
+use perjury_external::system_file::schema::SystemFile;
 use perjury_results::{Evidence, RunFolder, RunStore, Scratch, TestRecord, VerdictRecord, failpoints};
 use serde::{Deserialize, Serialize};
 
@@ -88,11 +89,10 @@ impl ScratchRun {
     }
 }
 
-/// How many clusters run at once by default. A cluster mostly waits, but its start and its check do not. Clusters on the same
-/// remote hosts would slow each other down unnoticed.
-pub fn default_jobs(is_remote: bool) -> u16 {
+/// How many clusters run at once by default. A cluster mostly waits, but its start and its check do not.
+pub fn default_jobs(system_file: Option<&SystemFile>) -> u16 {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    if is_remote {
+    if system_file.is_some_and(|file| !file.allows_parallel_clusters()) {
         1
     } else {
         (cores / 2).clamp(2, 8) as u16

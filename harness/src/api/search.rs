@@ -178,7 +178,7 @@ impl Test {
             store: setup.store.clone(),
             output: failure.folder.path().join(shrink::PLAN_FILE),
             regression: failure.folder.path().join(regression::DEFAULT_FILE),
-            jobs: default_jobs(system_file.is_some_and(|file| file.is_remote())),
+            jobs: default_jobs(system_file.as_ref()),
             limit,
         };
         let shrunk = shrink::shrink(&failure.evidence, &options, &launcher, &Events::new(print_event))

@@ -165,7 +165,7 @@ impl Hunt<'_> {
     /// How many clusters run at once in the beginning.
     pub fn initial_jobs(&self) -> u16 {
         self.jobs
-            .unwrap_or_else(|| default_jobs(self.choices.system_file.is_remote()))
+            .unwrap_or_else(|| default_jobs(Some(&self.choices.system_file)))
     }
 
     /// The tally before the first run: what can be covered, and what earlier hunts have covered.

@@ -41,7 +41,6 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
         ));
     }
     let system_file = open_system_file(&evidence, args)?;
-    let is_remote = system_file.as_ref().is_some_and(SystemFile::is_remote);
     let Some(mut base) = shrink::base_spec(&evidence.test).filter(|spec| spec.rerun == Rerun::Test) else {
         return Err(CommandError::Usage(format!(
             "run {} cannot be shrunk: its faults and load were not chosen by options of `perjury test`",
@@ -59,7 +58,7 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
         credentials: args.settings.clone(),
         store: args.store.dir.clone(),
         output,
-        jobs: args.jobs.unwrap_or_else(|| default_jobs(is_remote)),
+        jobs: args.jobs.unwrap_or_else(|| default_jobs(system_file.as_ref())),
         limit: args.limit.unwrap_or(DEFAULT_LIMIT),
     };
     let children = Children::new(options::test_defaults()?.check_limit);

@@ -34,6 +34,10 @@ impl Net for LoopbackNet {
         Ok(())
     }
 
+    fn claim_port(&mut self, number: u16) -> bool {
+        self.reserved.reserve_exactly(number).is_ok()
+    }
+
     fn address(&mut self, node: Node, port: &str) -> io::Result<Address> {
         let key = (node, port.to_owned());
         let address = match self.ports.get(&key) {

@@ -82,6 +82,11 @@ pub trait Net: Send {
     /// The name in messages: `loopback`, `proxies`, `namespaces`.
     fn name(&self) -> &'static str;
 
+    /// Keeps other clusters from a port on localhost. Returns false if one already has it.
+    fn claim_port(&mut self, _number: u16) -> bool {
+        true
+    }
+
     /// Gives a port this number instead of a free one. No other node may use its name.
     ///
     /// # Errors

@@ -74,6 +74,30 @@ impl Addressing {
     }
 }
 
+impl SystemFile {
+    /// Whether clusters can run side by side. On the same remote hosts, they would slow each other down unnoticed. With the same
+    /// ports or files, each would seem to violate its guarantees.
+    pub fn allows_parallel_clusters(&self) -> bool {
+        let mut templates = self.groups.iter().flat_map(|group| group.templates());
+        let has_own_files = templates.any(|text| text.template.uses("data") || text.template.uses("shared"));
+        has_own_files && !self.is_remote() && self.undeclared_port().is_none()
+    }
+
+    /// The first node's port, if `url` spells it out and nothing gives the cluster a network of its own.
+    pub(super) fn undeclared_port(&self) -> Option<u16> {
+        let url = self
+            .clients
+            .url
+            .as_ref()
+            .filter(|_| has_local_url(self) && !self.has_fixed_addresses())?;
+        let url = url
+            .template
+            .preview(&minijinja::context! { index => 1, ..self.settings_context() })
+            .ok()?;
+        address_of(&url).rsplit(':').next()?.parse().ok()
+    }
+}
+
 fn has_local_url(system_file: &SystemFile) -> bool {
     let address = system_file
         .clients
@@ -88,6 +112,34 @@ fn has_local_url(system_file: &SystemFile) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn clusters_with_the_same_ports_or_files_do_not_run_side_by_side() {
+        let parse = |keys: &str| {
+            SystemFile::parse_cluster(
+                "x.toml",
+                Path::new("."),
+                &format!("[node]\n{keys}"),
+                &Default::default(),
+            )
+            .unwrap()
+        };
+        let url = "[client]\nurl = 'http://localhost:400{{ index }}'";
+        let undeclared = parse(&format!("start = 'x {{{{ data }}}}'\n{url}"));
+        assert!(!undeclared.allows_parallel_clusters());
+        assert!(!parse("start = 'x {{ http.listen }}'").allows_parallel_clusters());
+        assert!(
+            parse(&format!(
+                "start = 'x'\ncwd = '{{{{ data }}}}'\nlocalhost = true\n{url}"
+            ))
+            .allows_parallel_clusters()
+        );
+        let mut nets: [perjury_inject::net::LoopbackNet; 2] = Default::default();
+        let started = nets
+            .each_mut()
+            .map(|net| Layout::new(&undeclared, 3, Path::new("/d"), net).is_ok());
+        assert_eq!(started, [true, !cfg!(target_os = "linux")]);
+    }
 
     #[test]
     fn the_addresses_follow_from_what_nodes_learn_about_their_peers() {

@@ -74,6 +74,14 @@ impl Layout {
                     .to_owned()
             })
             .collect();
+        if let Some(port) = system_file
+            .undeclared_port()
+            .filter(|port| !net.claim_port(*port))
+        {
+            return Err(io::Error::other(format!(
+                "another cluster uses the port {port}\nhint: to keep clusters apart, add under [node]: localhost = true"
+            )));
+        }
         let distinct = Addressing::of(system_file, nodes).distinct_ports;
         Self::build(system_file, &folders, data, &mut |node, port, fixed| {
             // A network may give a name the same number on all nodes.

@@ -166,6 +166,10 @@ impl Net for Proxies {
         "proxies"
     }
 
+    fn claim_port(&mut self, number: u16) -> bool {
+        self.reserved.reserve_exactly(number).is_ok()
+    }
+
     fn address(&mut self, node: Node, port: &str) -> io::Result<Address> {
         let listen = SocketAddrV4::new(listens_at(node), self.free_port(port)?);
         Ok(Address {
