@@ -4,6 +4,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use perjury_checker::words::sanitize;
+use perjury_inject::host::processes;
 use perjury_inject::net::NetworkKind;
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{FaultEffect, Input};
@@ -30,6 +31,28 @@ const FAULT_LIMIT: Duration = Duration::from_secs(60);
 const READY_PAUSE: Duration = Duration::from_millis(100);
 
 const MAX_VERSION_CHARS: usize = 200;
+
+const STOP_LIMIT: Duration = Duration::from_secs(2);
+
+/// Waits until a supervisor's descendants have stopped. Until one thread has taken SIGSTOP, the others can still serve a request.
+fn await_stop(supervisor: u32) {
+    let (began, descendants) = (
+        Instant::now(),
+        processes::list_descendants(supervisor).unwrap_or_default(),
+    );
+    for thread in descendants
+        .into_iter()
+        .flat_map(processes::list_threads)
+        .flatten()
+    {
+        while began.elapsed() < STOP_LIMIT
+            && processes::status_field::<String>(thread, "State")
+                .is_some_and(|state| state.starts_with(['R', 'S', 'D']))
+        {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+}
 
 impl ExternalCluster {
     /// Performs one operation as a client would, and returns the response with the raw exchange.
@@ -255,6 +278,11 @@ impl ExternalCluster {
         for index in self.programs.indexes_of_node(node) {
             if paused {
                 self.programs.pause(index)?;
+                self.programs
+                    .get(index)
+                    .supervisor_id
+                    .into_iter()
+                    .for_each(await_stop);
             } else {
                 self.programs.resume(index)?;
             }
