@@ -190,9 +190,9 @@ impl DirtyFile {
         let now = self.file.metadata()?.len();
         // Everything from this offset on is restored.
         let cut = match tail {
-            Tail::Lost | Tail::LostWithEntries => 0,
             // Not past the end of a truncated file: the gap would hold zeros that were never written.
             Tail::Torn => self.from.midpoint(self.to).min(now) / SECTOR * SECTOR,
+            _ => 0,
         };
         for (page, bytes) in &self.pages {
             let at = page * PAGE;

@@ -53,6 +53,14 @@ pub enum Tail {
     Torn,
     /// Everything, and also the unsynced changes to directories.
     LostWithEntries,
+    /// Everything, after a slow fsync during which its file was written has returned.
+    LostDuringFsync,
+    /// Everything, after all changes to the disk were blocked for a while.
+    LostAfterStall,
+    /// The pages that this seed chooses.
+    Pages(u64),
+    /// In each file, all from a sector boundary on, which this seed chooses.
+    Sectors(u64),
 }
 
 /// The writes that a crash undid.
@@ -71,6 +79,12 @@ pub struct LostWrites {
     pub sync_unseen: bool,
     /// The paths whose creation, renaming or deletion was undone, the latest first.
     pub entries: Vec<String>,
+    /// The number of unsynced bytes that survived.
+    pub kept: u64,
+    /// How many operations a stall of the whole disk had blocked.
+    pub stalled: u64,
+    /// How many fsyncs had just returned without covering a write that arrived during them.
+    pub overlapped: u64,
 }
 
 impl LostWrites {
@@ -84,6 +98,9 @@ impl LostWrites {
     pub fn add(&mut self, other: &LostWrites) {
         self.files += other.files;
         self.bytes += other.bytes;
+        self.kept += other.kept;
+        self.stalled += other.stalled;
+        self.overlapped += other.overlapped;
         self.entries.extend_from_slice(&other.entries);
         self.was_written |= other.was_written;
         self.sync_unseen |= other.sync_unseen;
@@ -161,6 +178,8 @@ pub enum Report {
     Passed(Vec<Point>),
     /// The trigger with this id has fired at this point.
     Reached(u64, Point),
+    /// The disk has given the program an error that no fault asked for, or its state cannot be trusted. This responds to no command.
+    DiskError(String),
     /// The supervisor has failed or is gone, which ends the program.
     Failed(String),
 }
@@ -178,7 +197,7 @@ impl fmt::Display for Report {
             Report::Slowed(fsyncs) => write!(f, "slowed down {fsyncs} fsyncs"),
             Report::Refused(writes) => write!(f, "rejected {writes} writes"),
             Report::Crashed(lost) => lost.fmt(f),
-            Report::NotDone(why) | Report::Failed(why) => f.write_str(why),
+            Report::NotDone(why) | Report::DiskError(why) | Report::Failed(why) => f.write_str(why),
             Report::Passed(points) => write!(f, "passed {} failpoints", points.len()),
             Report::Reached(_, point) => write!(f, "reached {}", point.name),
         }
