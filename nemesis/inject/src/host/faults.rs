@@ -3,20 +3,17 @@
 use std::io;
 use std::os::fd::{AsFd as _, BorrowedFd};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use nix::errno::Errno;
-use nix::libc;
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 
 use super::clocks::{self, Clocks};
-use super::disk::{Disk, SYNC_NAME};
+use super::disk::Disk;
 use super::failpoints::{Failpoints, Instrumentation};
-use super::seccomp::{Condition, Listener, Reply};
 use super::supervisor::{KILL_LIMIT, LostWrites, Report, SupervisorCommand, kill_all, send_report};
-use super::timed_waits::{self, TimedWait};
+use super::system_calls::{self, SharedOffset, UsedDisk};
 use super::tracer::Tracer;
 use super::{namespaces, processes};
 
@@ -28,23 +25,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How often the failpoints that were passed are reported.
 const REPORT_INTERVAL: Duration = Duration::from_millis(20);
-
-/// The calls that make all files durable. FUSE does not receive them.
-const SYNC_CALLS: [libc::c_long; 2] = [libc::SYS_sync, libc::SYS_syncfs];
-
-/// The wall clock's current offset in milliseconds; none while there is no clock fault.
-#[derive(Clone, Debug, Default)]
-struct SharedOffset(Arc<Mutex<Option<i64>>>);
-
-impl SharedOffset {
-    fn get(&self) -> Option<i64> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn set(&self, offset_ms: Option<i64>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = offset_ms;
-    }
-}
 
 /// The faults of one program.
 #[derive(Debug)]
@@ -174,24 +154,9 @@ impl Faults {
 
     /// Intercepts the system calls that the faults concern in the program that this thread starts next, if the kernel allows it.
     pub fn intercept_system_calls(&mut self, timed_waits: bool) {
-        let mut rules = if timed_waits {
-            timed_waits::rules()
-        } else {
-            Vec::new()
-        };
-        if self.disk.is_some() || self.shared_disk.is_some() {
-            rules.extend(SYNC_CALLS.map(|number| vec![Condition::number(number)]));
-        }
-        if !rules.is_empty()
-            && let Ok(listener) = Listener::install(&rules)
-        {
-            self.intercepting = true;
-            let (disk, offset) = (self.disk.clone(), self.offset.clone());
-            let shared = self.shared_disk.clone();
-            std::thread::spawn(move || {
-                serve_system_calls(&Arc::new(listener), disk.as_ref(), shared.as_deref(), &offset)
-            });
-        }
+        let own = self.disk.clone().map(UsedDisk::Own);
+        let disk = own.or_else(|| self.shared_disk.clone().map(UsedDisk::Shared));
+        self.intercepting = system_calls::intercept(disk, timed_waits.then(|| self.offset.clone())).is_ok();
     }
 
     /// Executes a command, and returns its report if it has one.
@@ -320,57 +285,5 @@ impl Faults {
         (every * (skew.flips() + 1))
             .saturating_sub(skew.since.elapsed())
             .min(most)
-    }
-}
-
-/// Handles intercepted calls for as long as the supervisor lives.
-fn serve_system_calls(
-    listener: &Arc<Listener>,
-    disk: Option<&Arc<Disk>>,
-    shared: Option<&Path>,
-    offset: &SharedOffset,
-) {
-    let mut held: Vec<TimedWait> = Vec::new();
-    let mut polled_at = Instant::now();
-    loop {
-        let timeout = timed_waits::POLL_INTERVAL.saturating_sub(polled_at.elapsed());
-        match (listener.receive((!held.is_empty()).then_some(timeout)), disk) {
-            (Some(call), Some(disk)) if SYNC_CALLS.contains(&call.number) => {
-                let listener = Arc::clone(listener);
-                // The kernel still has to execute the call, to pass on the dirty pages of mapped files.
-                disk.sync(move |result| {
-                    listener.reply(
-                        &call,
-                        result.map_or(Reply::Fail(Errno::EIO), |()| Reply::Continue),
-                    );
-                });
-            }
-            (Some(call), None) if SYNC_CALLS.contains(&call.number) => {
-                let (listener, name) = (
-                    Arc::clone(listener),
-                    shared.map(|directory| directory.join(SYNC_NAME)),
-                );
-                std::thread::spawn(move || {
-                    // It fails to sync only after the program was killed.
-                    drop(name.map(std::fs::metadata));
-                    listener.reply(&call, Reply::Continue);
-                });
-            }
-            (Some(call), _) => match offset.get().and_then(|_| TimedWait::new(call)) {
-                Some(wait) => held.push(wait),
-                None => listener.reply(&call, Reply::Continue),
-            },
-            (None, _) => {}
-        }
-        if polled_at.elapsed() >= timed_waits::POLL_INTERVAL {
-            polled_at = Instant::now();
-            let offset_ms = offset.get();
-            held.retain(|wait| {
-                let reply = wait.poll(offset_ms);
-                reply
-                    .inspect(|reply| listener.reply(&wait.call, *reply))
-                    .is_none()
-            });
-        }
     }
 }

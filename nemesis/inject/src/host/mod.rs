@@ -28,6 +28,8 @@ pub mod spawn;
 pub mod supervisor;
 pub mod sys;
 #[cfg(target_os = "linux")]
+mod system_calls;
+#[cfg(target_os = "linux")]
 mod timed_waits;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod tracer;
