@@ -23,6 +23,8 @@ mod listeners;
 pub mod namespaces;
 pub mod processes;
 #[cfg(target_os = "linux")]
+mod returns;
+#[cfg(target_os = "linux")]
 mod seccomp;
 pub mod spawn;
 pub mod supervisor;

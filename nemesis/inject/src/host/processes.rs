@@ -136,6 +136,22 @@ pub fn is_dying(thread: i32) -> bool {
     pending.is_some_and(|mask| mask & 1 << (Signal::SIGKILL as u32 - 1) != 0)
 }
 
+/// Waits until a thread is blocked in the kernel, and returns the number of its system call and its program counter. `None` if it
+/// has exited or may not be traced.
+#[cfg(target_os = "linux")]
+pub(super) fn await_blocked(thread: i32) -> Option<(nix::libc::c_long, u64)> {
+    loop {
+        let state = fs::read_to_string(format!("/proc/{thread}/syscall")).ok()?;
+        if let Some((call, counter)) = state.trim().rsplit_once(" 0x") {
+            return Some((
+                call.split(' ').next()?.parse().ok()?,
+                u64::from_str_radix(counter, 16).ok()?,
+            ));
+        }
+        std::thread::sleep(std::time::Duration::from_micros(200));
+    }
+}
+
 /// An id under which `/proc` shows a process's memory, even if its main thread has exited.
 pub fn live_thread(process: i32) -> i32 {
     let mut threads = list_threads(process.cast_unsigned()).into_iter().flatten();

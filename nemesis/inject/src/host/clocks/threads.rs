@@ -1,6 +1,7 @@
 //! Stops all threads of a process while its memory is modified.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
-use crate::host::processes;
+use crate::host::{processes, returns};
 
 const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
@@ -22,9 +23,11 @@ const STOP_LIMIT: Duration = Duration::from_millis(100);
 pub struct StoppedThreads {
     /// Each with its pending signal.
     seized: BTreeMap<i32, Option<Signal>>,
-    /// The threads of the supervisor's tracer and those that were slow to stop, each with its program counter. The supervisor
-    /// resumes them when it sees their stops.
+    /// The threads of the supervisor's tracer, those that the disk holds and those that were slow to stop, each with its program
+    /// counter. They are resumed elsewhere.
     traced: BTreeMap<i32, Option<u64>>,
+    /// Locks that keep the disk from releasing the threads that it holds.
+    release_locks: Vec<File>,
 }
 
 impl StoppedThreads {
@@ -50,9 +53,16 @@ impl StoppedThreads {
             self.traced.insert(thread, await_program_counter(thread));
             return Ok(());
         }
+        let lock = returns::lock_release(thread);
         match ptrace::seize(pid, ptrace::Options::empty()).and_then(|()| ptrace::interrupt(pid)) {
             // It has just ended.
             Err(Errno::ESRCH) => return Ok(()),
+            Err(Errno::EPERM) if returns::is_held(thread) => {
+                self.release_locks.extend(lock);
+                self.traced.insert(thread, await_program_counter(thread));
+                return Ok(());
+            }
+            Err(Errno::EPERM) if processes::has_exited(thread) => return Ok(()),
             result => result?,
         }
         let began = Instant::now();
@@ -97,13 +107,7 @@ pub fn resume_late(thread: i32, status: i32) {
 
 /// Waits until an interrupted thread is blocked in the kernel, without consuming its wait status. `None` if it has exited.
 fn await_program_counter(thread: i32) -> Option<u64> {
-    loop {
-        let state = std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok()?;
-        match state.trim().rsplit_once(" 0x") {
-            Some((_, counter)) => return u64::from_str_radix(counter, 16).ok(),
-            None => std::thread::sleep(POLL_INTERVAL),
-        }
-    }
+    processes::await_blocked(thread).map(|(_, counter)| counter)
 }
 
 impl Drop for StoppedThreads {
