@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use perjury_nemesis::catalogue::CATALOGUE;
-use perjury_nemesis::faults::lost_entries;
+use perjury_nemesis::faults::power_failure;
 use perjury_nemesis::{FaultSort, kinds};
 use serde::{Deserialize, Serialize};
 
@@ -60,10 +60,9 @@ impl MachineLimits {
 }
 
 fn depends_on_machine(sort: FaultSort) -> bool {
-    use FaultSort::{ClockJump, ClockStrobe, DiskFull, DiskLoseUnsynced, DiskSlow, DiskTornWrite};
-    matches!(
-        sort,
-        ClockJump | ClockStrobe | DiskFull | DiskLoseUnsynced | DiskSlow | DiskTornWrite | lost_entries::SORT
-    ) || [kinds::PARTITION, kinds::PACKETS].contains(&sort.kind())
+    use FaultSort::{ClockJump, ClockStrobe, DiskFull, DiskSlow};
+    matches!(sort, ClockJump | ClockStrobe | DiskFull | DiskSlow)
+        || power_failure::ALL.contains(&sort)
+        || [kinds::PARTITION, kinds::PACKETS].contains(&sort.kind())
         || sort.failpoint().is_some()
 }

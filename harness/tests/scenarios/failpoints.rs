@@ -20,6 +20,7 @@ pub fn rows() -> impl Iterator<Item = Row> {
         .map(|row| row.needs(Fuse))
         .into_iter()
         .chain(each_fault())
+        .chain(each_power_failure())
         .chain(shared_disk())
 }
 
@@ -54,6 +55,31 @@ fn each_fault() -> impl Iterator<Item = Row> {
             ledger(&format!("correct::{nemesis}"), VALID, 4, "").nemesis(nemesis),
         ]
         .map(|row| row.plan(plan.clone()).needs(need))
+    })
+}
+
+/// The ledger syncs under a lock, so it never writes during an fsync. That must not leave a gap in the coverage.
+#[rustfmt::skip]
+fn each_power_failure() -> impl Iterator<Item = Row> {
+    let faults = [
+        ("disk-write-during-fsync", false, "counts-after-fsync", "^set"),
+        ("disk-stall-crash", false, "write-timeout", "^set"),
+        ("disk-lose-pages", true, "expects-prefix", "node crashed"),
+        ("disk-torn-append", true, "keeps-torn-record", "^set"),
+    ];
+    faults.into_iter().flat_map(|(nemesis, is_seeded, bug, kinds)| {
+        let fault = |seed: u64| external("n1", json!({"power-failure": {"effect": nemesis, "seed": is_seeded.then_some(seed)}}));
+        let wal = |name: &str, expected, options: &str| {
+            Row::new(&format!("failpoints::{name}::{nemesis}"), expected, 6, &format!("--system wal.toml --rate 150 {options}"))
+                .nemesis(nemesis).plan(plan([500, 2000, 3500, 5000].map(|at_ms| (at_ms, at_ms + 100, fault(at_ms))))).needs(Python)
+        };
+        let with_bug = format!("--set bug={bug} --recovery-limit 3s");
+        let mut rows = vec![wal("bug", Invalid(kinds), &with_bug), wal("correct", VALID, "")];
+        if nemesis == "disk-write-during-fsync" {
+            rows.push(ledger(&format!("no-window::{nemesis}"), VALID, 4, "").nemesis(nemesis).plan(once(fault(0))));
+            rows.push(wal("shared-disk", Invalid(kinds), &with_bug).edits("wal.toml", r"data (\}\}.*)", "shared $1\nshared_disk = true"));
+        }
+        rows.into_iter().map(|row| row.needs(Fuse))
     })
 }
 

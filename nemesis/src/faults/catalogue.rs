@@ -152,7 +152,7 @@ const LAST: &[NamedNemesis] = &[
     },
     NamedNemesis {
         name: "all",
-        about: "all that the system supports, in turn and overlapping; not traitors, failpoints, lost-response, graceful-restart, disk-lose-entries or an external disk-full",
+        about: "all that the system supports, in turn and overlapping; not traitors, failpoints, lost-response, graceful-restart, an external disk-full, or power failures other than disk-crash",
         parts: ALL_PARTS,
     },
     NamedNemesis {

@@ -147,7 +147,7 @@ pub fn is_file_point(name: &str) -> bool {
     name.starts_with("before ") || name.starts_with("after ")
 }
 
-const fn sort(effect: Effect) -> FaultSort {
+pub(super) const fn sort(effect: Effect) -> FaultSort {
     FaultSort::External(ExternalSort::Failpoint(effect))
 }
 

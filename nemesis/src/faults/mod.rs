@@ -19,6 +19,7 @@ pub(crate) mod membership;
 mod name;
 pub mod packets;
 pub mod partition;
+pub mod power_failure;
 pub mod process;
 pub mod upgrade;
 
@@ -90,7 +91,7 @@ trait Definition: Copy {
     /// Its names for `--nemesis`.
     const NEMESES: &[NamedNemesis];
 
-    /// The one of them that `all` and `swarm` include. Hunts use it, or else each of them.
+    /// The one of them that `all` and `swarm` include. Hunts use it, or else each of them that is not a group.
     const IN_ALL: Option<&str> = None;
 
     fn kind_of(_sort: Self::Sort) -> &'static str {
@@ -178,8 +179,11 @@ pub fn external_nemeses_in_all() -> impl Iterator<Item = &'static NamedNemesis> 
 /// The names under which a hunt uses the faults of system files, besides the custom ones.
 pub fn external_nemeses_in_hunts() -> impl Iterator<Item = &'static str> {
     ROWS.iter().flat_map(|row| {
-        let names = row.nemeses.iter().map(|nemesis| nemesis.name);
-        names.filter(|name| row.in_all.is_none_or(|whole| whole == *name))
+        let is_used = |nemesis: &&NamedNemesis| match row.in_all {
+            Some(whole) => whole == nemesis.name,
+            None => nemesis.parts.len() == 1,
+        };
+        row.nemeses.iter().filter(is_used).map(|nemesis| nemesis.name)
     })
 }
 
@@ -289,4 +293,5 @@ external_faults! {
     failpoint::Failpoint(failpoint::Effect),
     lost_entries::LoseEntries(()),
     graceful_restart::GracefulRestart(()),
+    power_failure::PowerFailure(power_failure::Effect),
 }

@@ -379,6 +379,9 @@ impl<'a> Rounds<'a> {
                 break;
             };
             dealt.push(part.kind());
+            dealt.extend(crate::faults::power_failure::excluded_from_round(
+                part, self.parts,
+            ));
             let lasts_ms = self.draw_duration().min(end_ms.saturating_sub(start_ms)).max(1);
             self.schedule_part(part, start_ms, lasts_ms);
             over_ms = over_ms.max(start_ms + lasts_ms);

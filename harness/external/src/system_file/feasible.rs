@@ -5,7 +5,7 @@ use std::path::Path;
 
 use perjury_engine::{Error, Events, Result, UnsupportedFaults};
 use perjury_nemesis::faults::failpoint::Effect;
-use perjury_nemesis::faults::lost_entries;
+use perjury_nemesis::faults::power_failure;
 use perjury_nemesis::{ExternalFault, Fault, FaultSort, Nemesis, Packets, Plan, kinds};
 use perjury_results::TestRecord;
 
@@ -53,7 +53,7 @@ fn needs_tracer(sort: FaultSort) -> bool {
 }
 
 fn needs_disk(sort: FaultSort) -> bool {
-    sort == lost_entries::SORT || sort.failpoint().is_some() && !needs_tracer(sort)
+    power_failure::ALL.contains(&sort) || sort.failpoint().is_some() && !needs_tracer(sort)
 }
 
 /// Connects to the hosts of a system file, and copies its files there.
@@ -251,10 +251,7 @@ impl ProbeCache {
                     "clock drift is for bundled systems only: the timers of other programs run on the kernel's clock".to_owned(),
                 );
             }
-            FaultSort::DiskLoseUnsynced
-            | FaultSort::DiskTornWrite
-            | FaultSort::DiskSlow
-            | FaultSort::DiskFull => {
+            FaultSort::DiskSlow | FaultSort::DiskFull => {
                 return self.disks.get_or_insert_with(allowed::disks).clone().err();
             }
             FaultSort::PacketsDelay => Packets { delay_ms: 1, ..calm },

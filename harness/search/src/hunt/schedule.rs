@@ -23,6 +23,8 @@ pub(super) enum Schedule {
     FileErrors,
     /// Crashes or I/O errors at the failpoints inside one of the file's own faults, such as a compaction.
     Interruptions,
+    /// Power failures every second or two, after a slow disk or with a partial loss.
+    PowerFailures,
 }
 
 impl Schedule {

@@ -227,7 +227,12 @@ impl<'a> Selection<'a> {
             .workload
             .as_deref()
             .is_some_and(|name| CUMULATIVE_WORKLOADS.contains(&name));
-        if is_cumulative && matches!(schedule, Schedule::FunctionKills | Schedule::FileCrashes) {
+        if is_cumulative
+            && matches!(
+                schedule,
+                Schedule::FunctionKills | Schedule::FileCrashes | Schedule::PowerFailures
+            )
+        {
             value += UNCOVERED;
         }
         (is_futile, value)

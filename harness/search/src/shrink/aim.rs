@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use perjury_external::system_file::schema::SystemFile;
-use perjury_nemesis::{Fault, Grudge, Node, ResolvedFault, Shape, Situation, Target};
+use perjury_nemesis::{ExternalFault, Fault, Grudge, Node, ResolvedFault, Shape, Situation, Target};
 use perjury_results::Evidence;
 
 /// What a run has shown about the nodes that faults can be moved to.
@@ -67,7 +67,15 @@ pub fn rotate(fault: &mut Fault, by: u16, nodes: u16) -> bool {
     let next = |node: &Node| Node((node.0 - 1 + by) % nodes + 1);
     let all = |set: &BTreeSet<Node>| set.iter().map(next).collect::<BTreeSet<_>>();
     match fault {
-        Fault::Disk { .. } | Fault::Leave { .. } | Fault::External { .. } => return false,
+        Fault::Disk { .. } | Fault::Leave { .. } => return false,
+        Fault::External { action, .. }
+            if !matches!(
+                action,
+                ExternalFault::PowerFailure(_) | ExternalFault::LoseEntries(_)
+            ) =>
+        {
+            return false;
+        }
         Fault::Partition {
             shape: Shape::Groups(groups),
         } => *groups = groups.iter().map(all).collect(),
@@ -102,6 +110,10 @@ pub fn aim_at_leader(fault: &mut Fault, leader: Node, nodes: u16) {
     };
     match fault {
         Fault::Kill { target, .. }
+        | Fault::External {
+            target,
+            action: ExternalFault::PowerFailure(_) | ExternalFault::LoseEntries(_),
+        }
         | Fault::Pause { target }
         | Fault::Clock { target, .. }
         | Fault::Packets { target, .. }

@@ -1,5 +1,7 @@
 //! The test for each seed of a hunt on real clusters: its workload, settings, faults, timing, targets and load.
 
+mod power_failures;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -61,6 +63,8 @@ pub struct Choices {
     pub(super) is_free: bool,
     /// Graceful restarts, unless the user named them. They are not in `faults`, so that all other seeds keep their tests.
     pub(super) instead_of_kill: Option<NamedNemesis>,
+    /// The faults of [`Schedule::PowerFailures`], unless the user named them. They are not in `faults` either.
+    power_failures: Vec<NamedNemesis>,
     /// The faults that it would use on another machine.
     pub machine_limits: MachineLimits,
     /// If the number of nodes varies: the choices for each number below that of `base`. They have no other faults.
@@ -71,6 +75,10 @@ pub struct Choices {
 
 pub(super) fn effect_of(nemesis: &NamedNemesis) -> Option<Effect> {
     nemesis.parts.first()?.failpoint()
+}
+
+fn has_failpoint(nemesis: &NamedNemesis) -> bool {
+    nemesis.parts.iter().any(|part| part.failpoint().is_some())
 }
 
 pub(super) fn has_kind(nemesis: &NamedNemesis, kind: &str) -> bool {
@@ -203,8 +211,9 @@ impl Choices {
         let wanted = parse(&names.join(","))?;
         let mut unsupported = environment.unsupported_faults(&planned, &wanted)?;
         for (nemesis, obstacle) in repertoire::nemeses(&unsupported, &planned, &wanted) {
-            let is_skipped =
-                !named.contains(&nemesis.name) && nemesis.parts.iter().any(|part| skipped.contains(part));
+            let is_skipped = !named.contains(&nemesis.name)
+                && (nemesis.parts.iter().any(|part| skipped.contains(part))
+                    || power_failures::is_ruled_out(&nemesis, &skipped));
             // `disk` has no full disk on any machine.
             let is_unwanted =
                 |part: &FaultSort| is_skipped || *part == FaultSort::DiskFull && nemesis.parts.len() > 1;
@@ -225,6 +234,10 @@ impl Choices {
         if let Some(fault) = instead_of_kill.take_if(|_| unavailable.contains_key("kill")) {
             unavailable.insert(fault.name.to_owned(), "`skip` under [hunt] lists kill".to_owned());
         }
+        let has_own_runs = |fault: &mut NamedNemesis| {
+            power_failures::effect_of(fault).is_some() && !named.contains(&fault.name)
+        };
+        let power_failures = faults.extract_if(.., has_own_runs).collect();
         if faults.is_empty() {
             return Err(nothing_left("fault"));
         }
@@ -272,17 +285,21 @@ impl Choices {
             unavailable,
             is_free,
             instead_of_kill,
+            power_failures,
             machine_limits: MachineLimits::of(&unsupported),
         })
     }
 
     pub(super) fn all_faults(&self) -> impl Iterator<Item = &NamedNemesis> {
-        self.faults.iter().chain(&self.instead_of_kill)
+        self.faults
+            .iter()
+            .chain(&self.instead_of_kill)
+            .chain(&self.power_failures)
     }
 
     /// Whether any of its faults is at a failpoint.
     pub fn has_failpoints(&self) -> bool {
-        self.faults.iter().any(|fault| effect_of(fault).is_some())
+        self.faults.iter().any(has_failpoint)
     }
 
     /// The settings that vary, with the number of nodes if that does.
@@ -317,8 +334,9 @@ impl Choices {
             .iter()
             .flat_map(|(name, values)| values.iter().map(move |value| (format!("{name}={value}"), 0)));
         let faults = || self.all_faults().filter(|fault| !fault.parts.is_empty());
+        let overlapping = || faults().filter(|fault| !self.power_failures.contains(fault));
         let partners = |one: &NamedNemesis| {
-            let others = faults()
+            let others = overlapping()
                 .filter(|other| one.name < other.name && are_distinct(one, other))
                 .filter(|other| Some(*one) != self.instead_of_kill || other.name != "kill");
             (
@@ -330,7 +348,7 @@ impl Choices {
             workloads: self.workloads.iter().map(|name| (name.clone(), 0)).collect(),
             settings: settings.collect(),
             faults: faults().map(|fault| (fault.name.to_owned(), 0)).collect(),
-            overlaps: faults().map(partners).collect(),
+            overlaps: overlapping().map(partners).collect(),
             ..HuntCoverage::default()
         }
     }
@@ -390,6 +408,7 @@ impl Choices {
             Schedule::Saturated => faults
                 .filter(|fault| fault.name == "pause" || self.is_online(fault))
                 .collect(),
+            Schedule::PowerFailures => self.power_failures.clone(),
             Schedule::Restarts => faults.filter(|fault| fault.name == "kill").collect(),
             Schedule::FunctionKills | Schedule::Holds | Schedule::FileCrashes | Schedule::FileErrors => {
                 faults
@@ -426,7 +445,7 @@ impl Choices {
             }
             Schedule::Overlap => further.extend((0..2).filter_map(|_| self.faults.choose(rng))),
             Schedule::Restarts => further.extend(self.main_faults.choose(rng)),
-            Schedule::Saturated | Schedule::FunctionKills | Schedule::Holds => {}
+            Schedule::Saturated | Schedule::FunctionKills | Schedule::Holds | Schedule::PowerFailures => {}
             Schedule::Interruptions => further.extend(
                 self.faults
                     .iter()
@@ -455,7 +474,11 @@ impl Choices {
 
     fn test_of_one_size(&self, seed: u64) -> (Schedule, TestSpec) {
         let rng = &mut stream(seed, "hunt");
-        let (schedule, faults) = self.choose_faults(rng);
+        let (schedule, faults) =
+            match power_failures::choose(&self.first_faults(Schedule::PowerFailures), seed) {
+                Some(faults) => (Schedule::PowerFailures, faults),
+                None => self.choose_faults(rng),
+            };
         let names: Vec<&str> = faults.iter().map(|fault| fault.name).collect();
         let mut test = TestSpec {
             workload: self.workloads.choose(rng).cloned(),
@@ -468,7 +491,7 @@ impl Choices {
             test.settings
                 .extend(values.choose(rng).map(|value| (name.clone(), value.clone())));
         }
-        if faults.iter().all(|fault| effect_of(fault).is_none()) {
+        if !faults.iter().any(has_failpoint) {
             test.failpoints.clear();
         }
         let failover_s = match self.system_file.failover {
@@ -480,8 +503,8 @@ impl Choices {
             Schedule::Plain if self.fails_over && rng.random_bool(0.6) => {
                 (RUN_SECONDS + 10).max(4 * failover_s)
             }
-            Schedule::Plain | Schedule::Restarts => {
-                let intervals = if schedule == Schedule::Restarts { 2 } else { 5 };
+            Schedule::Plain | Schedule::Restarts | Schedule::PowerFailures => {
+                let intervals = if schedule == Schedule::Plain { 5 } else { 2 };
                 test.interval = Some(Duration::from_secs(
                     [1, 2, 2, 3, 5][rng.random_range(0..intervals)],
                 ));
@@ -503,11 +526,7 @@ impl Choices {
         };
         test.time_limit = Some(self.base.time_limit.unwrap_or(Duration::from_secs(seconds)));
         // A fault at a failpoint waits for the previous restart, which a high rate slows down.
-        let rates = if faults.iter().any(|fault| effect_of(fault).is_some()) {
-            2
-        } else {
-            4
-        };
+        let rates = if faults.iter().any(has_failpoint) { 2 } else { 4 };
         test.rate = [50.0, 100.0, 200.0, 400.0][rng.random_range(0..rates)];
         test.concurrency = [5, 10, 20][rng.random_range(0..3)].into();
         if schedule == Schedule::Saturated {

@@ -24,6 +24,9 @@ pub fn choices() -> Choices {
         .position(|fault| fault.name == graceful_restart::KIND);
     Choices {
         instead_of_kill: graceful.map(|position| faults.remove(position)),
+        power_failures: faults
+            .extract_if(.., |fault| power_failures::effect_of(fault).is_some())
+            .collect(),
         is_free: true,
         machine_limits: MachineLimits::default(),
         base,
@@ -69,4 +72,48 @@ fn graceful_restarts_change_nothing_but_the_kills_of_a_few_seeds() {
         assert_eq!(test, without.test_for(seed).1);
     }
     assert!((10..50).contains(&changed), "{changed}");
+}
+
+#[test]
+fn seeds_without_a_run_of_power_failures_keep_their_tests() {
+    let (with, mut without) = (choices(), choices());
+    without.power_failures.clear();
+    let changed = (0..1_000).filter(|seed| with.test_for(*seed) != without.test_for(*seed));
+    let schedules = Vec::from_iter(changed.map(|seed| with.test_for(seed).0));
+    assert!((50..110).contains(&schedules.len()));
+    assert!(
+        schedules
+            .iter()
+            .all(|schedule| *schedule == Schedule::PowerFailures)
+    );
+}
+
+#[test]
+fn skipping_a_fault_rules_out_the_power_failures_that_include_it() {
+    let all = [
+        "disk-write-during-fsync",
+        "disk-stall-crash",
+        "disk-lose-pages",
+        "disk-torn-append",
+    ];
+    for (skip, expected) in [
+        ("kill", &all[..]),
+        ("disk", &all),
+        ("disk-crash", &all),
+        ("disk-lose-unsynced", &all),
+        ("file-power-failure", &all),
+        ("disk-torn-write", &all[2..]),
+        ("disk-lose-entries,disk-fsync-error,disk-slow", &[]),
+    ] {
+        let skipped = Vec::from_iter(skip.parse::<Nemesis>().unwrap().parts());
+        let choices = choices();
+        let ruled_out = choices
+            .all_faults()
+            .filter(|fault| power_failures::is_ruled_out(fault, &skipped));
+        assert_eq!(
+            Vec::from_iter(ruled_out.map(|fault| fault.name)),
+            expected,
+            "{skip}"
+        );
+    }
 }

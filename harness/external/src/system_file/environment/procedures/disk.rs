@@ -1,11 +1,11 @@
-//! Corrupted files, full disks and lost directory entries.
+//! Corrupted files and full disks.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use perjury_inject::host::corruption::{self, Backup, Corruption, FilePattern};
-use perjury_inject::host::supervisor::{SupervisorCommand, Tail};
+use perjury_inject::host::supervisor::SupervisorCommand;
 use perjury_nemesis::{Damage, Node, stream};
 use perjury_runner::FaultEffect;
 
@@ -187,21 +187,5 @@ impl Procedure for FullDisk {
         steps.end_excuse(node)?;
         steps.start(node)?;
         Ok(FaultEffect::new(true, evidence))
-    }
-}
-
-pub(super) struct LoseEntries(pub Node);
-
-impl Procedure for LoseEntries {
-    fn inject(&mut self, steps: &Steps) -> Outcome {
-        let lost = steps.cut_power(self.0, Tail::LostWithEntries)?;
-        Ok(FaultEffect::new(
-            lost.took_effect(),
-            format!("killed {}: {lost}", steps.name(self.0)),
-        ))
-    }
-
-    fn heal(&mut self, steps: &Steps) -> Outcome {
-        steps.start(self.0).map(|()| FaultEffect::default())
     }
 }

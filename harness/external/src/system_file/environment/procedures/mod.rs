@@ -7,6 +7,7 @@ mod disk;
 mod failpoint;
 mod lost_response;
 mod membership;
+mod power_failure;
 mod shutdown;
 mod steps;
 mod upgrade;
@@ -20,6 +21,7 @@ use perjury_runner::{FaultEffect, Input};
 
 use super::ExternalCluster;
 pub(super) use data_checks::RunningChecks;
+use power_failure::CutPower;
 use steps::Steps;
 
 type Outcome = Result<FaultEffect, String>;
@@ -83,7 +85,8 @@ impl ExternalCluster {
                 } => Box::new(disk::FullDisk::new(node)),
                 ResolvedFault::External { action, ref nodes } => match action {
                     ExternalFault::Failpoint(fault) => failpoint::procedure(node, nodes, fault)?,
-                    ExternalFault::LoseEntries(_) => Box::new(disk::LoseEntries(node)),
+                    ExternalFault::LoseEntries(_) => Box::new(CutPower::losing_entries(node)),
+                    ExternalFault::PowerFailure(fault) => Box::new(CutPower::new(node, fault)),
                     ExternalFault::GracefulRestart(_) => Box::new(shutdown::GracefulRestart::new(node)),
                     ExternalFault::Defined(fault) => {
                         let table = self
@@ -127,6 +130,7 @@ impl ExternalCluster {
                     ResolvedFault::External {
                         action: ExternalFault::Failpoint(_)
                             | ExternalFault::LoseEntries(_)
+                            | ExternalFault::PowerFailure(_)
                             | ExternalFault::GracefulRestart(_),
                         ..
                     }

@@ -133,9 +133,14 @@ impl Procedure for IoError {
             Action::Fail
         };
         let point = armed.point.take().unwrap_or_default();
-        let effect = self
-            .effect
-            .insert(FaultEffect::new(true, format!("{name} got EIO {point}")));
+        let evidence = if point.starts_with("after write ") {
+            format!(
+                "{name} had a write-back error {point} (EIO from the next fsync, or from a synchronous or direct write itself)"
+            )
+        } else {
+            format!("{name} got EIO {point}")
+        };
+        let effect = self.effect.insert(FaultEffect::new(true, evidence));
         effect.points.push(point);
         Ok(effect.clone())
     }
