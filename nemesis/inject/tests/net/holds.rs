@@ -22,7 +22,19 @@ const FUNCTIONS: [&str; 5] = [
 ];
 
 pub fn trials() -> Vec<Trial> {
-    let tests: [(&str, fn()); 5] = [
+    let tests: [(&str, fn()); 8] = [
+        (
+            "holds::libraries_come_and_go_in_shared_memory",
+            libraries_come_and_go_in_shared_memory,
+        ),
+        (
+            "holds::a_native_program_may_have_any_name",
+            a_native_program_may_have_any_name,
+        ),
+        (
+            "holds::a_runtime_has_no_points_under_any_name",
+            a_runtime_has_no_points_under_any_name,
+        ),
         (
             "holds::a_hit_in_a_child_removes_the_parents_breakpoint",
             a_hit_in_a_child_removes_the_parents_breakpoint,
@@ -49,7 +61,7 @@ pub fn trials() -> Vec<Trial> {
         .into()
 }
 
-/// `busy.c` under a tracer.
+/// A program, usually `busy.c`, under a tracer.
 struct Busy {
     supervisor: SupervisorHandle,
     reports: Receiver<Report>,
@@ -67,19 +79,23 @@ fn eventually(mut holds: impl FnMut() -> bool) {
 
 impl Busy {
     fn start(flags: &str) -> Self {
+        Busy::run(
+            &format!("cc busy.c {flags} -pthread -o busy ./libbusy.so"),
+            "./busy",
+        )
+    }
+
+    /// Runs two shell commands, the second under the tracer.
+    fn run(build: &str, start: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("busy.c"), include_str!("busy.c")).unwrap();
-        for arguments in [
-            "-DLIBRARY -shared -fPIC -o libbusy.so",
-            &format!("{flags} -pthread -o busy ./libbusy.so"),
-        ] {
-            let status = Command::new("cc")
-                .arg("busy.c")
-                .args(arguments.split(' '))
-                .current_dir(&folder)
-                .status();
-            assert!(status.unwrap().success());
-        }
+        std::fs::write(folder.path().join("plugins.c"), include_str!("plugins.c")).unwrap();
+        let build = format!("cc busy.c -DLIBRARY -shared -fPIC -o libbusy.so; {build}");
+        let status = Command::new("sh")
+            .args(["-ec", &build])
+            .current_dir(&folder)
+            .status();
+        assert!(status.unwrap().success());
         let instrumentation = Instrumentation {
             functions: true,
             ..Instrumentation::default()
@@ -87,7 +103,7 @@ impl Busy {
         let mut command = supervisor::command(None, None).unwrap();
         command
             .args(instrumentation.to_arguments())
-            .args(["sh", "-c", "./busy; exit"])
+            .args(["sh", "-c", &format!("{start}; exit")])
             .current_dir(&folder);
         let (mut supervisor, (sender, reports)) =
             (SupervisorHandle::new(command.spawn().unwrap()), mpsc::channel());
@@ -158,6 +174,54 @@ fn only_the_thread_at_the_function_waits() {
         }
         assert!(
             busy.passed.contains("in_child") && !busy.passed.iter().any(|name| name.starts_with("libc."))
+        );
+    }
+}
+
+fn libraries_come_and_go_in_shared_memory() {
+    for start in ["by_spawn", "by_vfork", "by_clone"] {
+        let build = format!(
+            r#"cc plugins.c -shared -o zero.so -DPLUGIN='"xor %eax, %eax"'
+            cc plugins.c -shared -o one.so -DPLUGIN='"mov $1, %eax"'
+            cc plugins.c -o plugins -DSTART={start} -ldl"#
+        );
+        let mut busy = Busy::run(&build, "./plugins");
+        for function in ["zero.so:in_plugin", "one.so:in_plugin"].repeat(3) {
+            busy.hold(function);
+            busy.send(SupervisorCommand::Release(1, Action::Continue));
+            busy.await_growth("progress");
+        }
+    }
+}
+
+fn a_native_program_may_have_any_name() {
+    for name in ["node", "python3", "sh", "ld-server"] {
+        let build = format!("mv libbusy.so libnode.so; cc busy.c -pthread -o {name} ./libnode.so");
+        let mut busy = Busy::run(&build, &format!("./{name}"));
+        busy.hold("in_thread");
+        busy.expect_one_thread_held();
+        busy.hold("libnode.so:in_library");
+    }
+}
+
+fn a_runtime_has_no_points_under_any_name() {
+    // Each has what marks a runtime: a symbol, or a string that confirms its name.
+    for (name, mark) in [
+        ("server", "void napi_create_function(void) {}"),
+        ("node-22", r#"char variable[] = "NODE_OPTIONS";"#),
+    ] {
+        let build = format!("echo '{mark}' >>busy.c; cc busy.c -s -rdynamic -pthread -o {name} ./libbusy.so");
+        let mut busy = Busy::run(&build, &format!("./{name}"));
+        let mut rounds = 0;
+        while rounds < 5 || busy.passed.is_empty() {
+            rounds += 1;
+            busy.hold("libbusy.so:in_library");
+            busy.expect_one_thread_held();
+        }
+        assert!(
+            busy.passed.iter().all(|name| name.starts_with("libbusy.so")),
+            "{:?}",
+            busy.passed
         );
     }
 }

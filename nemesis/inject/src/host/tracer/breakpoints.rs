@@ -3,6 +3,9 @@
 //! Every function gets one when its file is mapped, and loses it in all processes when it is hit: a server that forks for each
 //! connection would otherwise pay for every function each time. A fork may still copy a breakpoint just before it is removed, so
 //! any trap at a function's entry counts as ours. The file has none there.
+//!
+//! The list of a process's mappings can be out of date: it may have unloaded a library, and a child that shares its memory (`vfork`,
+//! `posix_spawn`) may have got breakpoints in a new one. So memory is compared with the file before each write.
 
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File, OpenOptions};
@@ -12,7 +15,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use super::image::{Function, Image, VERIFIED_BYTES};
-use super::{TRAP, origin};
+use super::{TRAP, runtimes};
 use crate::host::failpoints::Point;
 use crate::host::processes::live_thread;
 
@@ -59,7 +62,7 @@ impl Breakpoints {
             let parent = forked_from.and_then(|parent| self.processes.get(&parent));
             let mappings = parent.map(|parent| parent.mappings.clone()).unwrap_or_default();
             self.processes.insert(process, Process { memory, mappings });
-            self.scan(process);
+            self.scan(process, live_thread(process));
         }
         Ok(())
     }
@@ -77,37 +80,41 @@ impl Breakpoints {
 
     pub fn scan_all(&mut self) {
         for process in self.processes.keys().copied().collect::<Vec<_>>() {
-            self.scan(process);
+            self.scan(process, live_thread(process));
         }
     }
 
     /// Sets the breakpoints of the files that a process has mapped since the last scan.
-    fn scan(&mut self, id: i32) {
+    fn scan(&mut self, id: i32, thread: i32) {
         if !self.is_enabled {
             return;
         }
-        let thread = live_thread(id);
         let maps = fs::read(format!("/proc/{thread}/maps")).unwrap_or_default();
+        let mut mappings = Vec::new();
         // A write to a shared mapping would change the file.
         for at in memchr::memmem::find_iter(&maps, b" r-xp ") {
             let start = memchr::memrchr(b'\n', &maps[..at]).map_or(0, |end| end + 1);
             let end = memchr::memchr(b'\n', &maps[at..]).map_or(maps.len(), |length| at + length);
-            if let Some(mapping) = self.parse_mapping(thread, &maps[start..end])
-                && let Some(process) = self.processes.get_mut(&id)
-                && !process.mappings.contains(&mapping)
+            mappings.extend(self.parse_mapping(thread, &maps[start..end]));
+        }
+        let Some(process) = self.processes.get_mut(&id) else {
+            return;
+        };
+        for mapping in &mappings {
+            let functions = self.images[mapping.image].functions.iter().enumerate();
+            let mut wanted = functions.filter(|(index, _)| !self.removed.contains(&(mapping.image, *index)));
+            // A library that was loaded again at the same address has lost its breakpoints.
+            if !process.mappings.contains(mapping)
+                || wanted
+                    .next()
+                    .is_some_and(|(_, first)| process.patch(mapping, first, true))
             {
-                let Range { start, end } = mapping.addresses;
-                process
-                    .mappings
-                    .retain(|old| old.addresses.end <= start || end <= old.addresses.start);
-                for (index, function) in self.images[mapping.image].functions.iter().enumerate() {
-                    if !self.removed.contains(&(mapping.image, index)) {
-                        process.patch(&mapping, function, true);
-                    }
+                for (_, function) in wanted {
+                    process.patch(mapping, function, true);
                 }
-                process.mappings.push(mapping);
             }
         }
+        process.mappings = mappings;
     }
 
     /// Parses `START-END PERMISSIONS OFFSET DEVICE INODE PATH`, and reads the file if it is new.
@@ -119,6 +126,11 @@ impl Breakpoints {
         let key = (inode.to_owned(), path.trim_start().to_owned());
         let image = match self.image_ids.get(&key) {
             Some(known) => *known,
+            // It may have got breakpoints before it was deleted. Inodes are reused, so the latest image counts.
+            None if path.ends_with(" (deleted)") => {
+                let same_inode = self.image_ids.iter().filter(|((known, _), _)| known == inode);
+                same_inode.filter_map(|(_, image)| *image).max()
+            }
             None => {
                 let image = read_image(process, &key.1).ok()?;
                 let id = image.as_ref().map(|_| self.images.len());
@@ -152,6 +164,7 @@ impl Breakpoints {
     }
 
     fn set_again(&mut self, functions: Vec<FunctionId>) {
+        self.scan_all();
         for id in functions {
             if self.removed.remove(&id) {
                 self.patch_all(id, true);
@@ -167,32 +180,38 @@ impl Breakpoints {
         }
     }
 
+    /// The function whose entry was at this address in the last scan.
+    fn find(&self, process: i32, address: u64) -> Option<FunctionId> {
+        let mut mappings = self.processes.get(&process)?.mappings.iter();
+        let mapping = mappings.find(|mapping| mapping.addresses.contains(&address))?;
+        let offset = address - mapping.addresses.start + mapping.offset;
+        let functions = &self.images[mapping.image].functions;
+        let index = functions
+            .binary_search_by_key(&offset, |function| function.offset)
+            .ok()?;
+        Some((mapping.image, index))
+    }
+
     /// Removes the breakpoint that a thread has hit, and returns its failpoint.
     ///
     /// # Errors
     /// If the trap is not at a function's entry, or cannot be removed.
-    pub fn clear(&mut self, process: i32, address: u64) -> io::Result<Option<&Point>> {
-        let find = || {
-            let process = self.processes.get(&process)?;
-            let mapping = process
-                .mappings
-                .iter()
-                .find(|mapping| mapping.addresses.contains(&address))?;
-            let offset = address - mapping.addresses.start + mapping.offset;
-            let functions = &self.images[mapping.image].functions;
-            let index = functions
-                .binary_search_by_key(&offset, |function| function.offset)
-                .ok()?;
-            Some((process, (mapping.image, index)))
+    pub fn clear(&mut self, process: i32, thread: i32, address: u64) -> io::Result<Option<&Point>> {
+        let is_there = |(image, index): FunctionId| {
+            let function = &self.images[image].functions[index];
+            self.processes[&process].first_byte(address, function).is_some()
         };
+        if !self.find(process, address).is_some_and(is_there) {
+            self.scan(process, thread);
+        }
         let stray = || {
             io::Error::other(format!(
                 "stray trap at {address:#x}: the program has a trap of its own there, or has copied its code"
             ))
         };
-        let (process, id) = find().ok_or_else(stray)?;
+        let id = self.find(process, address).ok_or_else(stray)?;
         let image = &self.images[id.0];
-        process
+        self.processes[&process]
             .memory
             .write_all_at(&image.functions[id.1].code[..1], address)?;
         if self.removed.insert(id) {
@@ -208,32 +227,39 @@ impl Breakpoints {
 }
 
 impl Process {
-    /// Sets or removes a breakpoint, if the memory holds the function's code.
-    fn patch(&self, mapping: &Mapping, function: &Function, is_set: bool) {
-        let address = (mapping.addresses.start + function.offset).wrapping_sub(mapping.offset);
+    /// The byte at an address, if the memory there holds the function's code, with or without breakpoints.
+    fn first_byte(&self, address: u64, function: &Function) -> Option<u8> {
         let mut found = [0; VERIFIED_BYTES];
-        if !mapping.addresses.contains(&address) || self.memory.read_exact_at(&mut found, address).is_err() {
-            return;
-        }
+        self.memory.read_exact_at(&mut found, address).ok()?;
         // A short function is followed by the breakpoint of the next.
         let agrees = |(found, expected): (&u8, &u8)| found == expected || *found == TRAP;
+        (found == function.code || found.iter().zip(&function.code).all(agrees)).then_some(found[0])
+    }
+
+    /// Sets or removes a breakpoint, if the memory holds the function's code. Returns whether that changed the memory.
+    fn patch(&self, mapping: &Mapping, function: &Function, is_set: bool) -> bool {
+        let address = (mapping.addresses.start + function.offset).wrapping_sub(mapping.offset);
         let wanted = if is_set { TRAP } else { function.code[0] };
-        if found[0] != wanted && (found == function.code || found.iter().zip(&function.code).all(agrees)) {
-            // This fails if the process has exited.
-            let _ = self.memory.write_all_at(&[wanted], address);
-        }
+        mapping.addresses.contains(&address)
+            && self
+                .first_byte(address, function)
+                .is_some_and(|found| found != wanted)
+            && self.memory.write_all_at(&[wanted], address).is_ok()
     }
 }
 
 fn read_image(process: i32, path: &str) -> io::Result<Option<Image>> {
-    if !path.starts_with('/') || path.ends_with(" (deleted)") || origin::is_runtime_file(path) {
+    let root = format!("/proc/{process}/root");
+    if !path.starts_with('/') || runtimes::is_runtime_path(&root, path) {
         return Ok(None);
     }
     let is_executable = fs::read_link(format!("/proc/{process}/exe"))? == Path::new(path);
-    let bytes = fs::read(format!("/proc/{process}/root{path}"))?;
-    Ok(Image::parse(
+    let (name, bytes) = (
         path.rsplit('/').next().unwrap_or_default(),
-        &bytes,
-        is_executable,
-    ))
+        fs::read(root + path)?,
+    );
+    if runtimes::is_runtime_content(name, &bytes, is_executable) {
+        return Ok(None);
+    }
+    Ok(Image::parse(name, &bytes, is_executable))
 }

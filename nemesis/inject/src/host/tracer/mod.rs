@@ -7,6 +7,7 @@ mod breakpoints;
 mod go;
 mod image;
 mod origin;
+mod runtimes;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
 
 use super::failpoints::Failpoints;
-use super::{processes, spawn, sys};
+use super::{processes, returns, spawn, sys};
 use breakpoints::Breakpoints;
 
 /// The instruction `int3`.
@@ -65,7 +66,7 @@ impl Tracer {
             }
             for thread in new {
                 let pid = Pid::from_raw(thread);
-                let seized = ptrace::seize(pid, OPTIONS);
+                let seized = seize(thread);
                 // This also succeeds for a thread that was traced from its start.
                 if ptrace::interrupt(pid).is_err() && !processes::has_exited(thread) {
                     seized?;
@@ -171,13 +172,25 @@ impl Tracer {
         let pid = Pid::from_raw(thread);
         let mut registers = ptrace::getregs(pid)?;
         registers.rip -= 1;
-        let point = self.breakpoints.clear(process, registers.rip)?;
+        let point = self.breakpoints.clear(process, thread, registers.rip)?;
         ptrace::setregs(pid, registers)?;
         if let Some(trigger) = point.and_then(|point| self.failpoints.pass(point)) {
             self.held.insert(trigger, thread);
             return Ok(());
         }
         sys::resume_traced(thread, 0)
+    }
+}
+
+/// Starts to trace a thread, once a shared disk no longer holds it.
+fn seize(thread: i32) -> nix::Result<()> {
+    loop {
+        let lock = returns::lock_release(thread);
+        match ptrace::seize(Pid::from_raw(thread), OPTIONS) {
+            Err(Errno::EPERM) if returns::is_held(thread) => drop(lock),
+            result => return result,
+        }
+        std::thread::sleep(Duration::from_micros(100));
     }
 }
 

@@ -2,15 +2,6 @@
 
 use crate::host::failpoints::Origin;
 
-/// Files that never get breakpoints: language runtimes, shells and system libraries. Some copy or checksum their own code.
-const RUNTIME_FILES: &str = "ld libc libm libdl librt libpthread libutil libresolv libnss libgcc libstdc libatomic libunwind \
-    libasan libtsan libubsan libjemalloc libtcmalloc libssl libcrypto fips libcrypt libgcrypt libgpg libgnutls libnettle \
-    libhogweed libgmp libp libtasn libidn libunistring libsasl libkrb libk libgssapi libcom libkeyutils libldap liblber \
-    libpam libaudit libcap libselinux libsystemd libpcre libz libzstd liblz liblzma libbz libexpat libxml libicuuc libicui \
-    libicudata libffi libtinfo libreadline libLLVM python libpython pypy libpypy perl libperl ruby libruby php java libjvm \
-    libjava libjli libjimage libjsvml libnio libnet libextnet libzip libmanagement libverify node libnode deno bun dotnet \
-    libcoreclr libclrjit beam erl erlexec epmd inet sh dash bash zsh busybox env sleep cat tee setpriv unshare";
-
 const RUNTIME_NAMESPACES: &str = "std core alloc hashbrown __rustc __gnu_cxx";
 
 const LIBRARY_NAMESPACES: &str = "tokio mio futures hyper http h2 axum tower tonic prost serde bytes rand regex log tracing \
@@ -27,16 +18,6 @@ const STATELESS_PACKAGES: [&str; 8] = [
     "util",
     "/vendor/",
 ];
-
-/// Whether a file's name, up to its version or suffix, is that of a runtime.
-pub(super) fn is_runtime_file(path: &str) -> bool {
-    let name = path.rsplit('/').next().unwrap_or_default();
-    let stem = name
-        .split(|c: char| !c.is_ascii_alphabetic())
-        .next()
-        .unwrap_or_default();
-    path.contains("/lib-dynload/") || lists(RUNTIME_FILES, stem)
-}
 
 fn lists(words: &str, word: &str) -> bool {
     words.split(' ').any(|known| known == word)
@@ -137,16 +118,6 @@ mod tests {
 
     #[test]
     fn runtimes_are_left_out() {
-        assert!(
-            ["/lib/libc.so.6", "/bin/python3.11", "/lib/libstdc++.so.6"]
-                .into_iter()
-                .all(is_runtime_file)
-        );
-        assert!(
-            !["/lib/libsqlite3.so.0", "/bin/redis-server"]
-                .into_iter()
-                .any(is_runtime_file)
-        );
         assert_eq!(of_native("<T as core::any::Any>::type_id", true), None);
         assert_eq!(
             of_native("<kv::Log as core::ops::Drop>::drop", true),
