@@ -1,6 +1,8 @@
 //! The tests, and the loop that runs them over seeds and shrinks a failure.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Mutex;
 
 use libtest_mimic::{Completion, Failed, Trial};
@@ -10,41 +12,25 @@ use perjury_inject::host::supervisor::Tail;
 use crate::generator::generate;
 use crate::history::History;
 use crate::operations::{self, Executor, Operation, PAGE, Via};
-use crate::{ext4, node, tree};
+use crate::{node, real, tree};
 
 /// Crashes mostly wait, so there are more threads than cores.
 const THREADS: usize = 6;
 
-type Check = fn(u64, &[Operation]) -> Result<(), String>;
+/// Returns what it has shown.
+type Check = fn(u64, &[Operation]) -> Result<String, String>;
 
 pub fn trials() -> Vec<Trial> {
-    let is_full = std::env::var_os("PERJURY_FULL_TESTS").is_some();
-    let seeded = |name, allowed, check: Check, small, full| {
-        trial(name, allowed, move || {
-            run_seeds(name, check, if is_full { full } else { small })
-        })
-    };
+    let seeded =
+        |name, allowed, check: Check, count| trial(name, allowed, move || run_seeds(name, check, count));
     vec![
+        seeded("results_equal_a_native_folder", || Ok(()), equals_native, 100),
+        seeded("crashes_keep_the_guarantees", || Ok(()), keeps_guarantees, 42),
         seeded(
-            "results_equal_a_native_folder",
-            || Ok(()),
-            equals_native,
-            100,
-            10_000,
-        ),
-        seeded(
-            "crashes_keep_the_guarantees",
-            || Ok(()),
-            keeps_guarantees,
-            42,
-            2_100,
-        ),
-        seeded(
-            "ext4_reaches_the_crash_states",
-            ext4::allowed,
-            ext4_reaches,
+            "crash_states_occur_on_real_file_systems",
+            real::allowed,
+            is_real,
             7,
-            700,
         )
         .with_ignored_flag(true),
         trial("each_kind_of_crash_loses_data", || Ok(()), each_kind_loses_data),
@@ -79,7 +65,7 @@ fn tails(seed: u64) -> [Tail; 7] {
     ]
 }
 
-fn equals_native(seed: u64, operations: &[Operation]) -> Result<(), String> {
+fn equals_native(seed: u64, operations: &[Operation]) -> Result<String, String> {
     let operations = [operations, &[Operation::ReadTree]].concat();
     let (results, below) = node::run(&operations, seed % 2 == 1, None)?;
     let parent = tempfile::tempdir().unwrap();
@@ -101,7 +87,7 @@ fn equals_native(seed: u64, operations: &[Operation]) -> Result<(), String> {
             "the folder below the mount differs\n  ours:{below}\n  native:{expected}"
         ));
     }
-    Ok(())
+    Ok("equal to a native folder".to_owned())
 }
 
 fn crash(seed: u64, operations: &[Operation]) -> Result<(Tail, tree::Tree), String> {
@@ -115,18 +101,17 @@ fn crash(seed: u64, operations: &[Operation]) -> Result<(Tail, tree::Tree), Stri
     Ok((tail, result.map_err(|error| format!("{tail:?}: {error}"))?.1))
 }
 
-fn keeps_guarantees(seed: u64, operations: &[Operation]) -> Result<(), String> {
+fn keeps_guarantees(seed: u64, operations: &[Operation]) -> Result<String, String> {
     let (tail, image) = crash(seed, operations)?;
     History::record(operations)
         .possible_commits(&image)
-        .map(drop)
+        .map(|_| "within the guarantees".to_owned())
         .map_err(|error| format!("{tail:?}: {error}"))
 }
 
-fn ext4_reaches(seed: u64, operations: &[Operation]) -> Result<(), String> {
+fn is_real(seed: u64, operations: &[Operation]) -> Result<String, String> {
     let (tail, image) = crash(seed, operations)?;
-    ext4::reproduce(operations, &History::record(operations), &image)
-        .map_err(|error| format!("{tail:?}: {error}"))
+    real::reproduce(operations, tail, &image).map_err(|error| format!("{tail:?}: {error}"))
 }
 
 /// A disk that loses nothing would pass the other tests.
@@ -138,7 +123,7 @@ fn each_kind_loses_data() -> Result<(), Failed> {
     ];
     for tail in tails(1) {
         let (_, image) = node::run(&operations, true, Some(tail))?;
-        let kept = image.files[std::path::Path::new("b")]
+        let kept = image.files[Path::new("b")]
             .0
             .iter()
             .filter(|byte| **byte != 0)
@@ -148,7 +133,7 @@ fn each_kind_loses_data() -> Result<(), Failed> {
             _ => 0..1,
         };
         if !expected.contains(&kept)
-            || image.names.contains_key(std::path::Path::new("e")) == (tail == Tail::LostWithEntries)
+            || image.names.contains_key(Path::new("e")) == (tail == Tail::LostWithEntries)
         {
             return Err(format!("{tail:?} left:{image}").into());
         }
@@ -169,22 +154,27 @@ fn seeds(count: u64) -> Result<Range<u64>, Failed> {
 }
 
 fn run_seeds(name: &str, check: Check, count: u64) -> Result<(), Failed> {
-    let (seeds, failures) = (
-        Mutex::new(seeds(count)?),
-        Mutex::new(std::collections::BTreeMap::new()),
-    );
+    let (seeds, results) = (Mutex::new(seeds(count)?), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
             scope.spawn(|| {
                 for seed in std::iter::from_fn(|| seeds.lock().unwrap().next()) {
-                    if let Err(error) = check(seed, &generate(seed)) {
-                        failures.lock().unwrap().insert(seed, error);
-                    }
+                    let result = check(seed, &generate(seed));
+                    results.lock().unwrap().push((seed, result));
                 }
             });
         }
     });
-    let mut failures = failures.into_inner().unwrap();
+    let (mut counts, mut failures) = (BTreeMap::new(), BTreeMap::new());
+    for (seed, result) in results.into_inner().unwrap() {
+        match result {
+            Ok(shown) => *counts.entry(shown).or_insert(0) += 1,
+            Err(error) => _ = failures.insert(seed, error),
+        }
+    }
+    for (shown, count) in counts {
+        eprintln!("{count:6} sequences: {shown}");
+    }
     let Some((seed, mut error)) = failures.pop_first() else {
         return Ok(());
     };

@@ -45,7 +45,9 @@ pub struct History {
     /// By step, which is the number of operations executed.
     pub states: Vec<State>,
     /// The step of the last sync of any kind.
-    last_sync: usize,
+    pub last_sync: usize,
+    /// The step of the last change of a name or a mode.
+    pub last_entry_change: usize,
     /// The step, file and bytes of each guarantee.
     synced: Vec<(usize, usize, Range<usize>)>,
 }
@@ -61,6 +63,16 @@ impl History {
             let result = executor.execute(operation);
             history.add_state(&executor, &mut inodes);
             if result.is_ok() {
+                let [before, after] = history.states.last_chunk().unwrap();
+                if before.numbers != after.numbers
+                    || match operation {
+                        Operation::Chmod(..) | Operation::Fchmod(..) => true,
+                        Operation::SetXattr(..) | Operation::RemoveXattr(..) => false,
+                        _ => before.tree.names != after.tree.names,
+                    }
+                {
+                    history.last_entry_change = history.states.len() - 1;
+                }
                 history.add_guarantee(operation, &executor, &inodes);
             }
         }
@@ -112,7 +124,7 @@ impl History {
     }
 
     /// The steps since one of these bytes was last synced.
-    pub fn unsynced_steps(&self, file: usize, bytes: &Range<usize>) -> Range<usize> {
+    fn unsynced_steps(&self, file: usize, bytes: &Range<usize>) -> Range<usize> {
         let last = self.synced.iter().rfind(|(_, other, synced)| {
             *other == file && synced.start < bytes.end && bytes.start < synced.end
         });

@@ -1,10 +1,8 @@
 //! Black-box tests of the supervisor's disk: random file operations are compared with a native folder, and crash states with
-//! Linux's guarantees and with ext4. CONTRIBUTING.md describes how to run them.
+//! Linux's guarantees and with real file systems. CONTRIBUTING.md describes how to run them.
 
 #[cfg(target_os = "linux")]
 mod checks;
-#[cfg(target_os = "linux")]
-mod ext4;
 #[cfg(target_os = "linux")]
 mod generator;
 #[cfg(target_os = "linux")]
@@ -13,6 +11,8 @@ mod history;
 mod node;
 #[cfg(target_os = "linux")]
 mod operations;
+#[cfg(target_os = "linux")]
+mod real;
 #[cfg(target_os = "linux")]
 mod tree;
 

@@ -1,0 +1,234 @@
+//! Shows that a crash image is real, by bringing a file system on a loop device to it. Besides the operations, only steps are used
+//! that the kernel may take by itself: it writes single pages back, and commits its journal.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::Command;
+
+use nix::sched::{CloneFlags, unshare};
+use perjury_inject::host::supervisor::Tail;
+use rustix::fs::{Advice, fadvise};
+use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_change, unmount};
+
+use crate::history::{History, Inodes, SECTOR, extends, part};
+use crate::operations::{self, Executor, Operation, PAGE};
+use crate::tree::{self, Tree};
+
+struct FileSystem {
+    name: &'static str,
+    /// The options of `mkfs`.
+    format: &'static str,
+    options: &'static str,
+    /// A command that commits the metadata, and writes no data back.
+    commit: &'static str,
+}
+
+const EXT4: FileSystem = FileSystem {
+    name: "ext4",
+    format: "-b 4096 -I 256 -N 256 -J size=4 -O ^fast_commit",
+    options: "data=ordered,noauto_da_alloc",
+    commit: "sync live/commit",
+};
+
+static SYSTEMS: [FileSystem; 4] = [
+    EXT4,
+    FileSystem {
+        options: "data=writeback,noauto_da_alloc",
+        ..EXT4
+    },
+    FileSystem {
+        name: "xfs",
+        format: "-m reflink=0",
+        options: "defaults",
+        ..EXT4
+    },
+    FileSystem {
+        name: "btrfs",
+        format: "-m single",
+        options: "defaults",
+        commit: "btrfs filesystem label live committed",
+    },
+];
+
+/// A step, a file and a page.
+type WriteBack = (usize, usize, usize);
+
+pub fn allowed() -> Result<(), String> {
+    File::open("/dev/loop-control").map_err(|error| format!("loop devices require root: {error}"))?;
+    std::thread::spawn(|| {
+        SYSTEMS
+            .iter()
+            .try_for_each(|system| Device::new(system).map(drop))
+    })
+    .join()
+    .unwrap()
+}
+
+/// Returns how closely the image was reproduced. Each sector and each length must occur on one of the file systems.
+pub fn reproduce(operations: &[Operation], tail: Tail, image: &Tree) -> Result<String, String> {
+    let history = History::record(operations);
+    let commit = match tail {
+        Tail::LostWithEntries => history.last_sync,
+        Tail::Lost | Tail::LostDuringFsync | Tail::LostAfterStall => {
+            history.last_sync.max(history.last_entry_change)
+        }
+        Tail::Torn | Tail::Pages(_) | Tail::Sectors(_) => operations.len(),
+    };
+    if !history.possible_commits(image)?.contains(&commit) {
+        return Err(format!("the names are not those of step {commit}:{image}"));
+    }
+    // A loop device tears no page, so a torn one is compared with the states before and after its write-back.
+    let tears = matches!(tail, Tail::Torn | Tail::Sectors(_));
+    let mut schedules = vec![schedule(&history, image, commit, PAGE)];
+    if tears {
+        schedules.extend([schedule(&history, image, commit, SECTOR), Vec::new()]);
+        schedules.dedup();
+    }
+    let mut results = Vec::new();
+    for system in &SYSTEMS {
+        let label = format!("{} ({})", system.name, system.options);
+        for schedule in &schedules {
+            // No later operation flushes the device's cache, so none needs to leave a trace.
+            let found = Device::new(system)?.crash(&operations[..commit], schedule)?;
+            if found == *image {
+                return Ok(format!("the whole image on {label}"));
+            } else if found.names != image.names {
+                return Err(format!("the names differ\n  ours:{image}\n  {label}:{found}"));
+            }
+            results.push((label.clone(), found));
+        }
+    }
+    let mut closeness = "each file on some file system";
+    for (name, ours) in &image.files {
+        let real = || results.iter().map(|(_, tree)| &tree.files[name].0);
+        if real().any(|bytes| *bytes == ours.0) {
+            continue;
+        }
+        closeness = if tears {
+            "each sector on some file system, in a crash that tears pages"
+        } else {
+            "each sector on some file system"
+        };
+        let length = ours.0.len();
+        let is_cut = tears
+            && length % SECTOR == 0
+            && real().any(|bytes| bytes.len() < length)
+            && real().any(|bytes| bytes.len() > length);
+        let mut sectors = (0..length)
+            .step_by(SECTOR)
+            .map(|start| start..length.min(start + SECTOR));
+        let missing = match sectors
+            .find(|sector| !real().any(|bytes| extends(part(&ours.0, sector), part(bytes, sector))))
+        {
+            Some(sector) => format!("bytes {sector:?}"),
+            None if is_cut || real().any(|bytes| bytes.len() == length) => continue,
+            None => "length".to_owned(),
+        };
+        let lines = Vec::from_iter(
+            results
+                .iter()
+                .map(|(label, tree)| format!("\n  {:?} on {label}", tree.files[name])),
+        );
+        return Err(format!(
+            "no file system left the {missing} of {name:?}\n  {ours:?} on our disk{}",
+            lines.concat()
+        ));
+    }
+    Ok(closeness.to_owned())
+}
+
+/// Writes each page back whenever its first `prefix` bytes have the content of the image.
+fn schedule(history: &History, image: &Tree, commit: usize, prefix: usize) -> Vec<WriteBack> {
+    let mut schedule = Vec::new();
+    for (name, content) in &image.files {
+        let file = history.states[commit].numbers[name];
+        for (page, wanted) in content.0.chunks(PAGE).enumerate() {
+            let bytes = page * PAGE..page * PAGE + wanted.len();
+            let at = |step| part(history.content(step, file), &bytes);
+            let steps = (1..=commit).filter(|step| {
+                at(*step) != at(step - 1)
+                    && extends(part(wanted, &(0..prefix)), part(at(*step), &(0..prefix)))
+            });
+            schedule.extend(steps.map(|step| (step, file, page)));
+        }
+    }
+    schedule
+}
+
+/// A new file system in memory, which only this thread and its children see.
+struct Device(tempfile::TempDir, &'static FileSystem);
+
+impl Device {
+    fn new(system: &'static FileSystem) -> Result<Self, String> {
+        unshare(CloneFlags::CLONE_NEWNS)
+            .map_err(|error| format!("cannot create a mount namespace: {error}"))?;
+        let device = Device(tempfile::tempdir().unwrap(), system);
+        mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)
+            .and_then(|()| mount("tmpfs", device.0.path(), "tmpfs", MountFlags::empty(), None))
+            .map_err(|error| format!("cannot mount: {error}"))?;
+        device.run("truncate -s 300M live.img")?;
+        device.run(&format!("mkfs.{} -q {} live.img", system.name, system.format))?;
+        device.mount("live")?;
+        Ok(device)
+    }
+
+    fn run(&self, command: &str) -> Result<(), String> {
+        let words: Vec<_> = command.split(' ').collect();
+        match Command::new(words[0])
+            .args(&words[1..])
+            .current_dir(&self.0)
+            .output()
+        {
+            Ok(output) if output.status.success() => Ok(()),
+            result => Err(format!("`{command}` failed: {result:?}")),
+        }
+    }
+
+    fn mount(&self, name: &str) -> Result<PathBuf, String> {
+        let path = self.0.path().join(name);
+        fs::create_dir(&path).unwrap();
+        self.run(&format!("mount -o loop,{} {name}.img {name}", self.1.options))?;
+        Ok(path)
+    }
+
+    /// Executes the operations and write-backs, commits, and returns the folder as recovered from a copy of the device.
+    fn crash(&self, operations: &[Operation], schedule: &[WriteBack]) -> Result<Tree, String> {
+        let live = self.0.path().join("live");
+        let (mut executor, mut inodes) = (Executor::new(&operations::prepare(&live)), Inodes::default());
+        executor.small_folios = true;
+        executor.execute(&Operation::Syncfs)?;
+        inodes.add_open_files(&executor);
+        for file in &inodes.0 {
+            fadvise(file, 0, None, Advice::DontNeed).unwrap();
+        }
+        for (step, operation) in (1..).zip(operations) {
+            // Read-ahead would create large folios.
+            for file in &executor.slots {
+                fadvise(file, 0, None, Advice::Random).unwrap();
+            }
+            if !matches!(operation, Operation::ReadTree | Operation::ReadSparse(_)) {
+                let _ = executor.execute(operation);
+            }
+            inodes.add_open_files(&executor);
+            for (_, file, page) in schedule.iter().filter(|page| page.0 == step) {
+                operations::write_back(&inodes.0[*file], *page);
+            }
+        }
+        File::create(live.join("commit")).unwrap();
+        self.run(self.1.commit)?;
+        self.run("cp live.img crashed.img")?;
+        // XFS and btrfs do not mount a copy beside its original.
+        drop((executor, inodes));
+        while unmount(&live, UnmountFlags::empty()) == Err(rustix::io::Errno::BUSY) {
+            // A child of another thread has the files open until its `exec`.
+            std::thread::yield_now();
+        }
+        Ok(tree::read(&self.mount("crashed")?.join("data")).unwrap())
+    }
+}
+
+impl Drop for Device {
+    fn drop(&mut self) {
+        let _ = unmount(self.0.path(), UnmountFlags::DETACH);
+    }
+}
