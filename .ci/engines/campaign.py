@@ -1,0 +1,139 @@
+"""Runs each engine with one seed after another, until it has survived enough power failures of every kind."""
+
+import argparse
+import json
+import random
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+KINDS = [
+    "disk-lose-unsynced",
+    "disk-torn-write",
+    "disk-lose-entries",
+    "file-power-failure",
+    "disk-write-during-fsync",
+    "disk-stall-crash",
+    "disk-lose-pages",
+    "disk-torn-append",
+]
+# Each kind, and the checkpoints, must take effect once in this many power failures.
+MAX_RARITY = 20
+# A run is unknown if one of its kinds never took effect. Such runs do not count.
+MAX_UNKNOWN_RUNS = 2
+MAX_SEEDS = 100
+ROUNDS = 4
+COMMON = "--rate 40 --concurrency 5"
+ENGINES = {
+    "sqlite": "--system .ci/engines/sqlite.toml",
+    "lmdb": "--system examples/lmdb/lmdb.toml",
+    # Small buffers make it write data pages between checkpoints, and checksums show if one is torn.
+    "postgres": "--system postgres --workload txn-append --set limits=small",
+}
+CHECKPOINTED = ["sqlite", "postgres"]
+
+
+def fault_of(kind: str, rng: random.Random) -> dict[str, object]:
+    target, seed = {"nodes": ["n1"]}, rng.getrandbits(32)
+    action: dict[str, object]
+    match kind:
+        case "disk-lose-unsynced" | "disk-torn-write":
+            return {"kind": "kill", "target": target, "crash": kind.removeprefix("disk-")}
+        case "checkpoint":
+            action = {"defined": {"name": kind}}
+        case "disk-lose-entries":
+            action = {"lose-entries": {}}
+        case "file-power-failure":
+            action = {"failpoint": {"effect": kind, "seed": seed, "during": rng.choice(["service", "rejoin"])}}
+        case "disk-lose-pages" | "disk-torn-append":
+            action = {"power-failure": {"effect": kind, "seed": seed}}
+        case _:
+            action = {"power-failure": {"effect": kind}}
+    return {"kind": "external", "target": target, "action": action}
+
+
+def write_plan(path: Path, seed: int, has_checkpoints: bool) -> int:
+    """Returns its length in milliseconds. A generated plan would have few checkpoints, and long downtimes."""
+    rng, spans, now = random.Random(seed), [], 0
+    for kind in rng.sample(KINDS * ROUNDS, len(KINDS) * ROUNDS):
+        now += 1300
+        if has_checkpoints and rng.random() < 0.7:
+            # Some are over when the power fails, and some are not.
+            spans.append((now - rng.randrange(10, 800), now, "checkpoint"))
+        duration = {"file-power-failure": 500, "disk-write-during-fsync": 1200}.get(kind, 100)
+        spans.append((now, now + duration, kind))
+        now += duration
+    steps = []
+    for number, (start, end, kind) in enumerate(spans, 1):
+        steps += [(start, {"id": number, "inject": fault_of(kind, rng)}), (end, {"id": number, "heal": True})]
+    steps.sort(key=lambda step: step[0])
+    path.write_text(json.dumps({"steps": [{"at_ms": at, **step} for at, step in steps]}))
+    return now + 1000
+
+
+def effective_faults(run: Path) -> Counter[str]:
+    faults = [fault for fault in json.loads((run / "faults.json").read_text()) if fault["bite"]["bit"]]
+    return Counter(f"disk-{fault['fault']['crash']}" if fault["kind"] == "disk" else fault["kind"] for fault in faults)
+
+
+def has_only_valid_findings(run: Path) -> bool:
+    findings = json.loads((run / "verdict.json").read_text())["findings"]
+    has_integrity = any(finding["property"] == "integrity" for finding in findings)
+    return has_integrity and all(finding["verdict"] == "valid" for finding in findings)
+
+
+def survives(engine: str, options: argparse.Namespace, store: Path) -> bool:
+    command = [options.perjury.resolve(), "test", *ENGINES[engine].split(), *COMMON.split(), "--store", store / engine]
+    if engine == "sqlite":
+        command += ["--set", f"library={options.libsqlite}"]
+    required = [*KINDS, "checkpoint"] if engine in CHECKPOINTED else KINDS
+    counts: Counter[str] = Counter()
+    run, unknown_runs = store / engine / "latest", 0
+    for seed in range(options.seed, options.seed + MAX_SEEDS):
+        log, plan = store / f"{engine}.{seed}.log", store / f"{engine}.{seed}.json"
+        length = write_plan(plan, seed, engine in CHECKPOINTED)
+        faults = ["--plan", plan, "--time-limit", f"{length}ms", "--seed", str(seed)]
+        with log.open("w") as output:
+            status = subprocess.call([*command, *faults], cwd=ROOT, stdout=output, stderr=output)
+        unknown_runs += status == 2
+        if status not in (0, 2) or unknown_runs > MAX_UNKNOWN_RUNS or not has_only_valid_findings(run):
+            print(f"FAIL  {engine}: exit {status}, seed {seed}", *log.read_text().splitlines()[-40:], sep="\n")
+            return False
+        if status == 0:
+            counts += effective_faults(run)
+        total = sum(counts[kind] for kind in KINDS)
+        print(f"      {engine}: exit {status}, seed {seed}, {total} power failures so far", flush=True)
+        if total >= options.failures and all(counts[kind] * MAX_RARITY >= options.failures for kind in required):
+            print(f"ok    {engine}: {total} power failures;", ", ".join(f"{counts[kind]} {kind}" for kind in required))
+            return True
+    print(f"FAIL  {engine}: too few faults took effect: {dict(counts)}")
+    return False
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("perjury", type=Path)
+    parser.add_argument("engines", nargs="*", default=list(ENGINES))
+    parser.add_argument("--libsqlite", required=True)
+    parser.add_argument("--failures", type=int, default=200)
+    parser.add_argument("--seed", type=int, default=1, help="the first seed")
+    parser.add_argument("--store", type=Path, help="keeps the runs; by default they are kept only after a failure")
+    options = parser.parse_args()
+    for engine in set(options.engines) - set(ENGINES):
+        parser.error(f"unknown engine '{engine}'; expected one of: {', '.join(ENGINES)}")
+    store = Path(options.store or tempfile.mkdtemp()).resolve()
+    store.mkdir(parents=True, exist_ok=True)
+    with ThreadPoolExecutor() as pool:
+        results = list(pool.map(lambda engine: survives(engine, options, store), set(options.engines)))
+    if not all(results):
+        sys.exit(f"the runs are in {store}")
+    if not options.store:
+        shutil.rmtree(store)
+
+
+main()
