@@ -11,10 +11,11 @@ fn root() -> PathBuf {
 }
 
 /// Each crate's folder, and the other crates that it may depend on.
-const ALLOWED_DEPENDENCIES: [(&str, &str); 17] = [
+const ALLOWED_DEPENDENCIES: [(&str, &str); 18] = [
     ("checker", ""),
     ("nemesis", ""),
-    ("nemesis/inject", "nemesis"),
+    ("nemesis/disk", ""),
+    ("nemesis/inject", "disk nemesis"),
     ("workloads", "checker"),
     ("verdict", "checker nemesis workloads"),
     ("harness/runner", "checker nemesis verdict workloads"),

@@ -12,13 +12,11 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use super::clocks::{self, Clocks};
 use super::disk::Disk;
 use super::failpoints::{Failpoints, Instrumentation};
+use super::returns::Returns;
 use super::supervisor::{KILL_LIMIT, LostWrites, Report, SupervisorCommand, kill_all, send_report};
 use super::system_calls::{self, SharedOffset, UsedDisk};
 use super::tracer::Tracer;
 use super::{namespaces, processes};
-
-/// How long fsyncs are held back before a crash, so that there is something to lose.
-const FSYNC_STALL: Duration = Duration::from_millis(100);
 
 /// How often to scan for new processes whose clocks are not yet skewed.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -88,8 +86,14 @@ impl Faults {
             signals.thread_block()?;
             SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)
         });
-        let disk = directory
-            .map(|directory| Disk::mount(directory, files.then(|| Arc::clone(&failpoints)), entries));
+        let disk = directory.map(|directory| {
+            Disk::mount(
+                directory,
+                files.then(|| Arc::clone(&failpoints)),
+                entries,
+                Returns::new(functions),
+            )
+        });
         Ok(Faults {
             clocks: None,
             skew: None,
@@ -126,14 +130,15 @@ impl Faults {
         Ok(())
     }
 
-    /// Kills the program, and evicts the pages that a failed fsync left only in the cache.
+    /// Kills the program, and closes its disk.
     pub fn shut_down(&self) -> io::Result<()> {
         let Some(disk) = &self.disk else {
             kill_all();
             return Ok(());
         };
         self.kill_users(disk)?;
-        disk.evict_dropped_pages()
+        disk.close();
+        Ok(())
     }
 
     /// Kills all processes that use the disk, and waits for them to exit.
@@ -195,12 +200,9 @@ impl Faults {
                 .disk()
                 .map(|disk| Report::Slowed(disk.slow_down(Duration::from_millis(fsync_ms)))),
             SupervisorCommand::Crash(tail) => self.disk().and_then(|disk| {
-                disk.stall_fsyncs();
-                std::thread::sleep(FSYNC_STALL);
-                self.kill_users(&disk)?;
                 Ok(Report::Crashed(LostWrites {
                     sync_unseen: !self.intercepting,
-                    ..disk.lose_unsynced(tail)?
+                    ..disk.cut_power(tail, || self.kill_users(&disk))?
                 }))
             }),
         };

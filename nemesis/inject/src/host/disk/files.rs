@@ -1,198 +1,128 @@
-//! The FUSE file system: passes operations through to the underlying files and records the changes.
+//! Translates FUSE requests into operations of the [`Disk`].
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
-use std::fs::{File, OpenOptions};
+use std::fs::Metadata;
 use std::io;
-use std::os::unix::fs::{DirEntryExt as _, FileExt as _};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Instant, SystemTime};
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 use fuser::{
-    BsdFileFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner,
-    OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
-    ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    BsdFileFlags, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, IoctlFlags,
+    KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyStatx,
+    ReplyWrite, ReplyXattr, Request, StatxAttr, StatxMask, TimeOrNow, WriteFlags,
 };
 use nix::libc;
-use rustix::fs::{self as unix, AtFlags, Gid, Mode, OFlags, Timestamps, Uid};
+use rustix::fs::{self as unix, AtFlags, FileType, XattrFlags};
+use rustix::io::Errno;
 
-use super::Disk;
-use super::entries::{Change, Entry};
-use super::fuse::{KERNEL_CACHE_TTL, reply_empty, reply_entry, set_owner_and_mode, to_mode, to_timespec};
-use super::unsynced::{path, read_at};
-use crate::host::failpoints::Operation;
+use super::attributes::NewAttributes;
+use super::data::Access;
+use super::errors::to_errno;
+use super::fuse::{KERNEL_CACHE_TTL, reply_empty, reply_entry, reply_xattr, to_mode};
+use super::names::Listing;
+use super::native::{path, read_at};
+use super::{Disk, inodes, lock};
 
-/// A file that the kernel has looked up.
-#[derive(Debug)]
-struct KnownFile {
-    /// An `O_PATH` descriptor, which follows the file across renames.
-    descriptor: Arc<File>,
-    /// The FUSE lookup count.
-    lookup_count: u64,
-}
-
-#[derive(Debug, Default)]
-struct FileTables {
-    known: HashMap<u64, KnownFile>,
-    open: HashMap<u64, Arc<File>>,
-    listed: HashMap<u64, Vec<(u64, FileType, Box<OsStr>)>>,
-    last: u64,
-}
-
-/// The files below a directory.
 #[derive(Debug)]
 pub(super) struct Files {
     disk: Arc<Disk>,
-    root: Arc<File>,
-    tables: Mutex<FileTables>,
+    /// By handle, the directories that are being read.
+    listings: Mutex<HashMap<u64, Listing>>,
 }
 
-fn stale_error() -> io::Error {
-    io::Error::from_raw_os_error(libc::ESTALE)
+fn access(request: &Request, number: INodeNo, handle: FileHandle) -> Access {
+    Access {
+        thread: request.pid(),
+        inode: number.0,
+        handle: handle.0,
+    }
 }
 
 impl Files {
-    pub fn new(disk: Arc<Disk>, root: File) -> Self {
+    pub fn new(disk: Arc<Disk>) -> Self {
         Files {
             disk,
-            root: Arc::new(root),
-            tables: Mutex::default(),
+            listings: Mutex::default(),
         }
-    }
-
-    fn tables(&self) -> MutexGuard<'_, FileTables> {
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn descriptor(&self, number: INodeNo) -> io::Result<Arc<File>> {
-        if number == INodeNo::ROOT {
-            return Ok(Arc::clone(&self.root));
-        }
-        let tables = self.tables();
-        let known = tables.known.get(&number.0).ok_or_else(stale_error)?;
-        Ok(Arc::clone(&known.descriptor))
     }
 
     fn describe(&self, number: INodeNo) -> io::Result<FileAttr> {
-        let mut found = FileAttr::try_from(&self.descriptor(number)?.metadata()?)?;
-        found.ino = number;
-        Ok(found)
+        let found = FileAttr::try_from(&self.disk.descriptor(number.0)?.metadata()?)?;
+        Ok(FileAttr { ino: number, ..found })
     }
 
-    /// Looks up a name in a directory, and increments its lookup count.
-    fn find(&self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
-        let parent = self.descriptor(parent)?;
-        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let descriptor = File::from(unix::openat(&parent, name, flags, Mode::empty())?);
-        let found = FileAttr::try_from(&descriptor.metadata()?)?;
-        let mut tables = self.tables();
-        let known = tables.known.entry(found.ino.0).or_insert_with(|| KnownFile {
-            descriptor: Arc::new(descriptor),
-            lookup_count: 0,
-        });
-        known.lookup_count += 1;
-        Ok(found)
+    fn new_handle(&self, number: INodeNo, flags: i32) -> FileHandle {
+        FileHandle(lock(&self.disk.handles).open(number.0, flags & libc::O_ACCMODE == libc::O_RDWR))
     }
 
-    fn keep_open(&self, file: File) -> FileHandle {
-        let mut tables = self.tables();
-        tables.last += 1;
-        let handle = tables.last;
-        tables.open.insert(handle, Arc::new(file));
-        self.disk.handles().insert(handle, None);
-        FileHandle(handle)
-    }
-
-    fn opened(&self, handle: FileHandle) -> io::Result<Arc<File>> {
-        self.tables().open.get(&handle.0).cloned().ok_or_else(stale_error)
-    }
-
-    /// Opens a file for reading too, even if the program only writes: the undo log needs its old content.
-    fn to_write(&self, number: INodeNo) -> io::Result<Arc<File>> {
-        let mut options = OpenOptions::new();
-        let file = options
-            .read(true)
-            .write(true)
-            .open(path(&*self.descriptor(number)?))?;
-        Ok(Arc::new(file))
-    }
-
-    /// Changes a name with `apply`, which gets its directory.
-    fn change<T>(
-        &self,
-        request: &Request,
-        (operation, change): (Operation, Change),
-        parent: INodeNo,
-        name: &OsStr,
-        apply: impl Fn(&File) -> rustix::io::Result<T>,
-    ) -> io::Result<T> {
-        let entry = Entry::new(self.descriptor(parent)?, name);
-        self.disk
-            .change(request.pid(), operation, &entry, change, || Ok(apply(&entry.0)?))
-    }
-
-    /// Creates a file with `create`, which gets its directory. A kill at the next failpoint finds its owner and mode set.
-    fn create_entry<T>(
-        &self,
-        request: &Request,
-        parent: INodeNo,
-        name: &OsStr,
-        (mode, owner): (Option<u32>, Owner),
-        create: impl Fn(&File) -> rustix::io::Result<T>,
-    ) -> io::Result<(FileAttr, T)> {
-        let created = self.change(
-            request,
-            (Operation::Create, Change::Create),
-            parent,
-            name,
-            |directory| {
-                let created = create(directory)?;
-                set_owner_and_mode(directory, name, mode, (owner.uid, owner.gid)).map(|()| created)
-            },
-        )?;
-        Ok((self.find(parent, name)?, created))
-    }
-
-    fn list(&self, directory: INodeNo) -> io::Result<Vec<(u64, FileType, Box<OsStr>)>> {
-        let mut listed = Vec::new();
-        for name in [".", ".."] {
-            listed.push((directory.0, FileType::Directory, OsStr::new(name).into()));
-        }
-        for entry in std::fs::read_dir(path(&*self.descriptor(directory)?))? {
-            let entry = entry?;
-            if let Some(kind) = FileType::from_std(entry.file_type()?) {
-                listed.push((entry.ino(), kind, entry.file_name().into_boxed_os_str()));
+    fn reply_created(&self, reply: ReplyCreate, flags: i32, result: io::Result<Metadata>) {
+        match result.and_then(|metadata| FileAttr::try_from(&metadata)) {
+            Ok(found) => {
+                let handle = self.new_handle(found.ino, flags);
+                reply.created(
+                    &KERNEL_CACHE_TTL,
+                    &found,
+                    Generation(0),
+                    handle,
+                    FopenFlags::empty(),
+                );
             }
+            Err(error) => reply.error(to_errno("create", &error)),
         }
-        Ok(listed)
     }
 }
 
 impl Filesystem for Files {
-    fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        if name == super::SYNC_NAME {
-            return self.disk.sync(|result| {
-                reply_entry(reply, result.and(Err(io::Error::from_raw_os_error(libc::ENOENT))))
-            });
-        }
-        reply_entry(reply, self.find(parent, name));
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        // Without this, as before Linux 5.11, the kernel asks for an extended attribute before each write.
+        let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+        Ok(())
     }
 
-    fn forget(&self, _: &Request, number: INodeNo, times: u64) {
-        let mut tables = self.tables();
-        if let Some(known) = tables.known.get_mut(&number.0) {
-            known.lookup_count = known.lookup_count.saturating_sub(times);
-            if known.lookup_count == 0 {
-                tables.known.remove(&number.0);
-            }
+    fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        if name == super::SYNC_NAME {
+            return self
+                .disk
+                .sync(|result| reply_entry("sync", reply, result.and(Err(Errno::NOENT.into()))));
         }
+        reply_entry("lookup", reply, self.disk.lookup((parent.0, name)));
+    }
+
+    fn forget(&self, _: &Request, number: INodeNo, lookups: u64) {
+        self.disk.forget(number.0, lookups);
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         match self.describe(number) {
             Ok(found) => reply.attr(&KERNEL_CACHE_TTL, &found),
-            Err(error) => reply.error(error.into()),
+            Err(error) => reply.error(to_errno("stat", &error)),
+        }
+    }
+
+    fn statx(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        _: Option<FileHandle>,
+        _: u32,
+        _: StatxMask,
+        reply: ReplyStatx,
+    ) {
+        match self.describe(number) {
+            Ok(found) => {
+                let btime = Some(found.crtime).filter(|time| *time != SystemTime::UNIX_EPOCH);
+                reply.statx(
+                    &KERNEL_CACHE_TTL,
+                    &StatxAttr {
+                        btime,
+                        ..found.into()
+                    },
+                );
+            }
+            Err(error) => reply.error(to_errno("statx", &error)),
         }
     }
 
@@ -200,7 +130,7 @@ impl Filesystem for Files {
         &self,
         _: &Request,
         number: INodeNo,
-        wanted: Option<u32>,
+        mode: Option<u32>,
         user: Option<u32>,
         group: Option<u32>,
         size: Option<u64>,
@@ -212,43 +142,38 @@ impl Filesystem for Files {
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<BsdFileFlags>,
-        _: bool,
+        drops_privileges: bool,
         reply: ReplyAttr,
     ) {
         let change = || {
-            if let Some(size) = size {
-                self.disk.resize(&self.to_write(number)?, size)?;
-            }
-            let path = path(&*self.descriptor(number)?);
-            if let Some(wanted) = wanted {
-                unix::chmodat(unix::CWD, &path, to_mode(wanted), AtFlags::empty())?;
-            }
-            if user.is_some() || group.is_some() {
-                let (user, group) = (user.map(Uid::from_raw), group.map(Gid::from_raw));
-                unix::chownat(unix::CWD, &path, user, group, AtFlags::empty())?;
-            }
-            if accessed.is_some() || modified.is_some() {
-                let times = Timestamps {
-                    last_access: to_timespec(accessed),
-                    last_modification: to_timespec(modified),
-                };
-                unix::utimensat(unix::CWD, &path, &times, AtFlags::empty())?;
+            size.map_or(Ok(()), |size| self.disk.resize(number.0, size))?;
+            // A truncation has set that time.
+            let modified = modified.filter(|_| size.is_none());
+            let new = NewAttributes {
+                mode,
+                user,
+                group,
+                accessed,
+                modified,
+            };
+            self.disk.set_attributes(number.0, &new)?;
+            // An empty request precedes an unprivileged write to a setuid file.
+            if drops_privileges || size.is_none() && new == NewAttributes::default() {
+                self.disk.drop_privileges(number.0)?;
             }
             self.describe(number)
         };
         match change() {
             Ok(found) => reply.attr(&KERNEL_CACHE_TTL, &found),
-            Err(error) => reply.error(error.into()),
+            Err(error) => reply.error(to_errno("setattr", &error)),
         }
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
-        let target = self
-            .descriptor(number)
-            .and_then(|descriptor| Ok(unix::readlinkat(&descriptor, "", Vec::new())?));
-        match target {
+        let link = self.disk.descriptor(number.0);
+        match link.and_then(|link| Ok(unix::readlinkat(&link, "", Vec::new())?)) {
             Ok(target) => reply.data(target.as_bytes()),
-            Err(error) => reply.error(error.into()),
+            Err(error) => reply.error(to_errno("readlink", &error)),
         }
     }
 
@@ -257,21 +182,18 @@ impl Filesystem for Files {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        wanted: u32,
+        mode: u32,
         _: u32,
         device: u32,
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let make = || {
-            let kind = unix::FileType::from_raw_mode(wanted);
-            let create =
-                |directory: &File| unix::mknodat(directory, name, kind, to_mode(wanted), device.into());
-            Ok(self
-                .create_entry(request, parent, name, (Some(wanted), owner), create)?
-                .0)
-        };
-        reply_entry(reply, make());
+        let kind = FileType::from_raw_mode(mode);
+        let create = |path: &Path| unix::mknodat(unix::CWD, path, kind, to_mode(mode), device.into());
+        let result = self
+            .disk
+            .create(request.pid(), (parent.0, name), (mode, owner), create);
+        reply_entry("mknod", reply, result);
     }
 
     fn mkdir(
@@ -279,35 +201,14 @@ impl Filesystem for Files {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        wanted: u32,
+        mode: u32,
         _: u32,
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let make = || {
-            self.disk.allocate()?;
-            let create = |directory: &File| unix::mkdirat(directory, name, to_mode(wanted));
-            Ok(self
-                .create_entry(request, parent, name, (Some(wanted), owner), create)?
-                .0)
-        };
-        reply_entry(reply, make());
-    }
-
-    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let remove = |directory: &File| unix::unlinkat(directory, name, AtFlags::empty());
-        reply_empty(
-            reply,
-            self.change(request, (Operation::Unlink, Change::Unlink), parent, name, remove),
-        );
-    }
-
-    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let remove = |directory: &File| unix::unlinkat(directory, name, AtFlags::REMOVEDIR);
-        reply_empty(
-            reply,
-            self.change(request, (Operation::Unlink, Change::Other), parent, name, remove),
-        );
+        let (disk, create) = (&self.disk, |path: &Path| unix::mkdir(path, to_mode(mode)));
+        let create = |()| disk.create(request.pid(), (parent.0, name), (mode, owner), create);
+        reply_entry("mkdir", reply, disk.space.allocate().and_then(create));
     }
 
     fn symlink(
@@ -319,11 +220,63 @@ impl Filesystem for Files {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let make = || {
-            let create = |directory: &File| unix::symlinkat(target, directory, name);
-            Ok(self.create_entry(request, parent, name, (None, owner), create)?.0)
-        };
-        reply_entry(reply, make());
+        let create = |path: &Path| unix::symlink(target, path);
+        let result = self
+            .disk
+            .create(request.pid(), (parent.0, name), (0o777, owner), create);
+        reply_entry("symlink", reply, result);
+    }
+
+    fn create(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        flags: i32,
+        _: bool,
+        owner: Owner,
+        reply: ReplyCreate,
+    ) {
+        let create = |path: &Path| unix::mknodat(unix::CWD, path, FileType::RegularFile, to_mode(mode), 0);
+        let result = self
+            .disk
+            .create(request.pid(), (parent.0, name), (mode, owner), create);
+        self.reply_created(reply, flags, result);
+    }
+
+    fn tmpfile(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        mode: u32,
+        _: u32,
+        flags: i32,
+        _: bool,
+        owner: Owner,
+        reply: ReplyCreate,
+    ) {
+        self.reply_created(reply, flags, self.disk.create_unnamed(parent.0, (mode, owner)));
+    }
+
+    fn link(&self, request: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        let result = self.disk.link(request.pid(), number.0, (parent.0, name));
+        reply_entry("link", reply, result);
+    }
+
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let result = self
+            .disk
+            .unlink(request.pid(), (parent.0, name), AtFlags::empty());
+        reply_empty("unlink", reply, result);
+    }
+
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let result = self
+            .disk
+            .unlink(request.pid(), (parent.0, name), AtFlags::REMOVEDIR);
+        reply_empty("rmdir", reply, result);
     }
 
     fn rename(
@@ -337,102 +290,30 @@ impl Filesystem for Files {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        let rename = || {
-            let (from, flags) = (
-                self.descriptor(parent)?,
-                unix::RenameFlags::from_bits_retain(flags.bits()),
-            );
-            let change = match unix::RenameFlags::NOREPLACE.contains(flags) {
-                true => Change::RenameFrom(Entry::new(Arc::clone(&from), name)),
-                false => Change::Other,
-            };
-            let rename = |to: &File| unix::renameat_with(&from, name, to, new_name, flags);
-            self.change(request, (Operation::Rename, change), new_parent, new_name, rename)
-        };
-        reply_empty(reply, rename());
-    }
-
-    fn link(&self, request: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let link = || {
-            let from = path(&*self.descriptor(number)?);
-            let link = |to: &File| unix::linkat(unix::CWD, &from, to, name, AtFlags::SYMLINK_FOLLOW);
-            self.change(request, (Operation::Create, Change::Create), parent, name, link)?;
-            self.find(parent, name)
-        };
-        reply_entry(reply, link());
+        let (from, to) = ((parent.0, name), (new_parent.0, new_name));
+        let flags = unix::RenameFlags::from_bits_retain(flags.bits());
+        reply_empty("rename", reply, self.disk.rename(request.pid(), from, to, flags));
     }
 
     fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
-        let open = || {
-            if flags.0 & libc::O_ACCMODE == libc::O_RDONLY {
-                return File::open(path(&*self.descriptor(number)?));
-            }
-            let mut options = OpenOptions::new();
-            options
-                .read(true)
-                .write(true)
-                .open(path(&*self.descriptor(number)?))
-        };
-        match open() {
-            Ok(file) => reply.opened(self.keep_open(file), FopenFlags::FOPEN_KEEP_CACHE),
-            Err(error) => reply.error(error.into()),
-        }
-    }
-
-    fn create(
-        &self,
-        request: &Request,
-        parent: INodeNo,
-        name: &OsStr,
-        wanted: u32,
-        _: u32,
-        flags: i32,
-        _: bool,
-        owner: Owner,
-        reply: ReplyCreate,
-    ) {
-        let create = || {
-            let only_new = OFlags::from_bits_retain(flags as u32) & OFlags::EXCL;
-            let flags = OFlags::CREATE | OFlags::RDWR | OFlags::CLOEXEC | only_new;
-            let open =
-                |directory: &File| unix::openat(directory, name, flags, to_mode(wanted)).map(File::from);
-            self.create_entry(request, parent, name, (Some(wanted), owner), open)
-        };
-        match create() {
-            Ok((found, file)) => {
-                // The inode number may have belonged to a deleted file.
-                self.disk.reserved.release(found.ino.0, 0..u64::MAX);
-                let handle = self.keep_open(file);
-                reply.created(
-                    &KERNEL_CACHE_TTL,
-                    &found,
-                    Generation(0),
-                    handle,
-                    FopenFlags::empty(),
-                );
-            }
-            Err(error) => reply.error(error.into()),
-        }
+        reply.opened(self.new_handle(number, flags.0), FopenFlags::FOPEN_KEEP_CACHE);
     }
 
     fn read(
         &self,
         _: &Request,
-        _: INodeNo,
-        handle: FileHandle,
+        number: INodeNo,
+        _: FileHandle,
         offset: u64,
         size: u32,
         _: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let mut bytes = vec![0; size as usize];
-        match self
-            .opened(handle)
-            .and_then(|file| read_at(&file, &mut bytes, offset))
-        {
+        let (file, mut bytes) = (self.disk.descriptor(number.0), vec![0; size as usize]);
+        match file.and_then(|file| read_at(&file, &mut bytes, offset)) {
             Ok(length) => reply.data(&bytes[..length]),
-            Err(error) => reply.error(error.into()),
+            Err(error) => reply.error(to_errno("read", &error)),
         }
     }
 
@@ -448,31 +329,48 @@ impl Filesystem for Files {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let is_mapped = origin.contains(WriteFlags::FUSE_WRITE_CACHE);
-        let write = || {
-            let file = self.opened(handle)?;
-            let bytes = self.disk.fitting(&file, offset, bytes)?;
-            let end = offset + bytes.len() as u64;
-            self.disk
-                .unsynced
-                .before_change(number.0, &file, offset..end, Instant::now())?;
-            file.write_all_at(bytes, offset)?;
-            // `O_SYNC` includes the `O_DSYNC` bit.
-            if flags.0 & libc::O_DSYNC != 0 || is_mapped && self.disk.was_just_synced(handle.0) {
-                self.disk.make_durable(number.0);
-            }
-            io::Result::Ok(bytes.len())
-        };
-        // The kernel writes mapped pages in the background, so no thread of the program is at that point.
-        let result = match is_mapped {
-            true => write(),
+        let result = match origin.contains(WriteFlags::FUSE_WRITE_CACHE) {
+            true => self.disk.write_mapped(number.0, offset, bytes),
             false => self
-                .opened(handle)
-                .and_then(|file| self.disk.write(request.pid(), &file, write)),
+                .disk
+                .write(access(request, number, handle), offset, bytes, flags.0),
         };
         match result {
-            Ok(written) => reply.written(written as u32),
-            Err(error) => reply.error(error.into()),
+            Ok((length, _stored_after_reply)) => reply.written(length as u32),
+            Err(error) => reply.error(to_errno("write", &error)),
+        }
+    }
+
+    fn fallocate(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        length: u64,
+        mode: i32,
+        reply: ReplyEmpty,
+    ) {
+        let flags = unix::FallocateFlags::from_bits_retain(mode.cast_unsigned());
+        let result = self.disk.fallocate(number.0, offset..offset + length, flags);
+        reply_empty("fallocate", reply, result);
+    }
+
+    fn lseek(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        _: FileHandle,
+        offset: i64,
+        whence: i32,
+        reply: ReplyLseek,
+    ) {
+        match self
+            .disk
+            .seek(number.0, offset.cast_unsigned(), whence == libc::SEEK_HOLE)
+        {
+            Ok(offset) => reply.offset(offset.cast_signed()),
+            Err(error) => reply.error(to_errno("lseek", &error)),
         }
     }
 
@@ -490,35 +388,21 @@ impl Filesystem for Files {
         _: bool,
         reply: ReplyEmpty,
     ) {
-        self.tables().open.remove(&handle.0);
-        self.disk.handles().remove(&handle.0);
+        lock(&self.disk.handles).close(handle.0);
         reply.ok();
     }
 
     fn fsync(&self, request: &Request, number: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
-        match self.descriptor(number) {
-            Ok(file) => self.disk.fsync(request.pid(), file, handle.0, move |result| {
-                reply_empty(reply, result)
-            }),
-            Err(error) => reply.error(error.into()),
-        }
+        let reply = |result| reply_empty("fsync", reply, result);
+        self.disk.fsync(access(request, number, handle), reply);
     }
 
-    fn fsyncdir(
-        &self,
-        request: &Request,
-        number: INodeNo,
-        handle: FileHandle,
-        data_only: bool,
-        reply: ReplyEmpty,
-    ) {
-        self.fsync(request, number, handle, data_only, reply);
+    fn fsyncdir(&self, request: &Request, number: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.fsync(request, number, handle, false, reply);
     }
 
-    fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        let mut tables = self.tables();
-        tables.last += 1;
-        reply.opened(FileHandle(tables.last), FopenFlags::empty());
+    fn opendir(&self, _: &Request, number: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+        reply.opened(self.new_handle(number, flags.0), FopenFlags::empty());
     }
 
     fn readdir(
@@ -530,33 +414,33 @@ impl Filesystem for Files {
         mut reply: ReplyDirectory,
     ) {
         // Continue from a snapshot, so that concurrent changes do not shift the offsets.
-        let before = self.tables().listed.remove(&handle.0);
-        let listed = match (offset, before) {
-            (1.., Some(listed)) => Ok(listed),
-            _ => self.list(number),
-        };
-        match listed {
-            Ok(listed) => {
-                for (index, (number, kind, name)) in listed.iter().enumerate().skip(offset as usize) {
+        let before = lock(&self.listings).remove(&handle.0).filter(|_| offset > 0);
+        match before.map_or_else(|| self.disk.list(number.0), Ok) {
+            Ok(listing) => {
+                for (index, (number, kind, name)) in listing.iter().enumerate().skip(offset as usize) {
                     if reply.add(INodeNo(*number), index as u64 + 1, *kind, name) {
                         break;
                     }
                 }
-                self.tables().listed.insert(handle.0, listed);
+                lock(&self.listings).insert(handle.0, listing);
                 reply.ok();
             }
-            Err(error) => reply.error(error.into()),
+            Err(error) => reply.error(to_errno("readdir", &error)),
         }
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        self.tables().listed.remove(&handle.0);
+        lock(&self.listings).remove(&handle.0);
+        lock(&self.disk.handles).close(handle.0);
         reply.ok();
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        let free = u64::from(!self.disk.is_full());
-        match File::open(path(&self.root)).and_then(|root| Ok(unix::fstatvfs(root)?)) {
+        let (root, free) = (
+            self.disk.descriptor(inodes::ROOT),
+            u64::from(!self.disk.space.is_full()),
+        );
+        match root.and_then(|root| Ok(unix::fstatvfs(root)?)) {
             Ok(all) => reply.statfs(
                 all.f_blocks,
                 all.f_bfree * free,
@@ -567,25 +451,56 @@ impl Filesystem for Files {
                 all.f_namemax as u32,
                 all.f_frsize as u32,
             ),
-            Err(error) => reply.error(error.into()),
+            Err(error) => reply.error(to_errno("statfs", &error)),
         }
     }
 
-    fn fallocate(
+    fn getxattr(&self, _: &Request, number: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
+        let file = self.disk.descriptor(number.0);
+        reply_xattr(reply, size, |bytes| {
+            file.and_then(|file| Ok(unix::getxattr(path(&file), name, bytes)?))
+        });
+    }
+
+    fn listxattr(&self, _: &Request, number: INodeNo, size: u32, reply: ReplyXattr) {
+        let file = self.disk.descriptor(number.0);
+        reply_xattr(reply, size, |bytes| {
+            file.and_then(|file| Ok(unix::listxattr(path(&file), bytes)?))
+        });
+    }
+
+    fn setxattr(
         &self,
         _: &Request,
-        _: INodeNo,
-        handle: FileHandle,
-        offset: u64,
-        length: u64,
-        how: i32,
+        number: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: i32,
+        _: u32,
         reply: ReplyEmpty,
     ) {
-        let flags = unix::FallocateFlags::from_bits_retain(how as u32);
-        let allocate = || {
-            self.disk
-                .fallocate(&self.opened(handle)?, offset..offset + length, flags)
-        };
-        reply_empty(reply, allocate());
+        let value = Some((value, XattrFlags::from_bits_retain(flags.cast_unsigned())));
+        reply_empty("setxattr", reply, self.disk.set_xattr(number.0, name, value));
+    }
+
+    fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        reply_empty("removexattr", reply, self.disk.set_xattr(number.0, name, None));
+    }
+
+    fn ioctl(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        _: FileHandle,
+        _: IoctlFlags,
+        command: u32,
+        input: &[u8],
+        _: u32,
+        reply: ReplyIoctl,
+    ) {
+        match self.disk.ioctl(number.0, command, input) {
+            Ok(output) => reply.ioctl(0, &output),
+            Err(error) => reply.error(to_errno("ioctl", &error)),
+        }
     }
 }

@@ -127,10 +127,16 @@ impl fmt::Display for LostWrites {
                 last.escape_debug()
             )?;
         }
+        if self.stalled > 0 {
+            write!(f, "stalled the disk (operations: {}); ", self.stalled)?;
+        }
+        if self.overlapped > 0 {
+            f.write_str("an fsync returned without the writes that arrived during it; ")?;
+        }
         if !self.was_written {
             return f.write_str("nothing was written to the data directory (`{{ data }}`, or `{{ shared }}` with `shared_disk`), so nothing could be lost");
         }
-        if self.bytes == 0 {
+        if self.bytes == 0 && self.kept == 0 {
             return f.write_str("lost 0 bytes, all writes were durable");
         }
         let files = if self.files == 1 { "file" } else { "files" };
@@ -141,6 +147,9 @@ impl fmt::Display for LostWrites {
                 1..MAX_NAMED_FILES => write!(f, ", {} ({bytes})", path.escape_debug())?,
                 _ => f.write_str(", …")?,
             }
+        }
+        if self.kept > 0 {
+            write!(f, "; kept {} unsynced bytes", self.kept)?;
         }
         if self.sync_unseen {
             f.write_str("; sync() and syncfs() cannot be observed on this machine and were ignored")?;

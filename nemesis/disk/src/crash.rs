@@ -1,0 +1,145 @@
+//! The kinds of crashes, and the image that each leaves.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+
+use crate::cache::{ALL, CachedFile};
+use crate::image::{Image, Name};
+use crate::journal::{Journal, Operation};
+use crate::replay::{Position, Replay};
+use crate::{PAGE, SECTOR};
+
+/// The probabilities with which a page survives. Some bugs need all pages but one, others only one.
+const PAGE_SURVIVAL: [f64; 4] = [0.2, 0.5, 0.5, 0.8];
+
+/// A kind of crash. All but the first are power failures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Crash {
+    /// The processes die. Only the pages that a failed fsync dropped are lost.
+    Kill,
+    /// All unsynced data is lost. Metadata survives up to the last change of a name or of attributes.
+    LoseData,
+    /// All unsynced data and all uncommitted metadata is lost.
+    LoseEntries,
+    /// Each file keeps the first half of its unsynced range, up to a sector boundary.
+    TearInHalf,
+    /// Each file keeps its unsynced data up to a random sector boundary. The rest of that page may be zeros.
+    TearAtSector,
+    /// Each file keeps a random subset of its unsynced pages.
+    LosePages,
+}
+
+/// The result of a crash.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    /// The disk after the crash.
+    pub image: Image,
+    /// What programs saw just before it.
+    pub before: Image,
+    /// The names whose creation, replacement or removal was lost, the latest first.
+    pub lost_names: Vec<Name>,
+    /// The number of unsynced bytes that survived.
+    pub kept_bytes: u64,
+}
+
+/// The disk after a crash at an instant. Records with exactly that time precede the crash.
+pub fn crash(journal: &Journal, at: Duration, kind: Crash, seed: u64) -> Outcome {
+    let records = &journal.records[..journal.records.partition_point(|record| record.at <= at)];
+    let ended = BTreeSet::from_iter(records.iter().filter_map(|record| match record.operation {
+        Operation::SyncEnd(id) => Some(id),
+        _ => None,
+    }));
+    let mut committed = Position {
+        records: records.len(),
+        at,
+    };
+    let mut replay = Replay::until(journal, committed, &ended);
+    let before = replay.image(|file| &file.cached);
+
+    // Every write-back is also a commit, so nothing after the last commit is durable.
+    if matches!(kind, Crash::LoseData | Crash::LoseEntries) {
+        committed = replay.last_commit;
+        if kind == Crash::LoseData
+            && let Some(last) = records
+                .iter()
+                .rposition(|record| record.operation.changes_name_or_attributes())
+        {
+            committed = committed.max(Position {
+                records: last + 1,
+                at: records[last].at,
+            });
+        }
+        replay = Replay::until(journal, committed, &ended);
+        replay.commit();
+    }
+
+    let mut kept_bytes = 0;
+    for (id, file) in replay.cache.iter_mut() {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        rng.set_stream(id.0);
+        kept_bytes += match kind {
+            Crash::Kill => {
+                file.extend_to(u64::MAX);
+                file.write_back(&ALL)
+            }
+            Crash::LoseData | Crash::LoseEntries => 0,
+            Crash::TearInHalf => keep_half(file),
+            Crash::TearAtSector => keep_sectors(file, &mut rng),
+            Crash::LosePages => keep_pages(file, &mut rng),
+        };
+    }
+    let lost = records[committed.records..].iter().rev();
+    Outcome {
+        image: replay.image(|file| &file.durable),
+        before,
+        lost_names: lost
+            .filter_map(|record| record.operation.name().cloned())
+            .collect(),
+        kept_bytes,
+    }
+}
+
+fn keep_half(file: &mut CachedFile) -> u64 {
+    let Some((first, last)) = file.dirty.first().zip(file.dirty.last()) else {
+        return 0;
+    };
+    file.write_back(&(0..first.start.midpoint(last.end) / SECTOR * SECTOR))
+}
+
+fn keep_sectors(file: &mut CachedFile, rng: &mut ChaCha8Rng) -> u64 {
+    let Some(last) = file.dirty.last() else { return 0 };
+    // The sectors that start in the middle of unsynced bytes.
+    let mut inner = file
+        .dirty
+        .iter()
+        .flat_map(|bytes| bytes.start / SECTOR + 1..bytes.end.div_ceil(SECTOR));
+    let count: u64 = file
+        .dirty
+        .iter()
+        .map(|bytes| (bytes.end - 1) / SECTOR - bytes.start / SECTOR)
+        .sum();
+    let sector = inner.nth(rng.random_range(0..count.max(1)) as usize);
+    let cut = sector.unwrap_or(last.start / SECTOR) * SECTOR;
+    if rng.random_bool(0.5) {
+        file.extend_to((cut + 1).next_multiple_of(PAGE));
+    }
+    file.write_back(&(0..cut))
+}
+
+fn keep_pages(file: &mut CachedFile, rng: &mut ChaCha8Rng) -> u64 {
+    let survival = PAGE_SURVIVAL[rng.random_range(0..PAGE_SURVIVAL.len())];
+    let mut pages = Vec::from_iter(
+        file.dirty
+            .iter()
+            .flat_map(|bytes| bytes.start / PAGE..bytes.end.div_ceil(PAGE)),
+    );
+    pages.dedup();
+    pages.retain(|_| rng.random_bool(survival));
+    pages
+        .into_iter()
+        .map(|page| file.write_back(&(page * PAGE..(page + 1) * PAGE)))
+        .sum()
+}

@@ -1,0 +1,25 @@
+//! What a crash leaves on a disk, as a function without I/O.
+//!
+//! A [`Journal`] is a base image and the file operations since. [`crash`] takes one, an instant, a kind of crash and a seed, and
+//! returns the disk's [`Image`]. An image holds no file data: it gives the [`Source`] of each range of bytes.
+//!
+//! The model is ext4 with `data=ordered,noauto_da_alloc`. Changes of metadata become durable in order, at a *commit*. File data
+//! becomes durable separately, at its *write-back*. `docs/concepts/disk.md` has the rules.
+
+mod cache;
+mod content;
+mod crash;
+mod image;
+mod journal;
+mod replay;
+
+pub use content::{Content, Source};
+pub use crash::{Crash, Outcome, crash};
+pub use image::{Attributes, File, FileId, Image, Name};
+pub use journal::{Journal, Operation, Record, Scope};
+
+/// The unit in which the kernel writes data back, in bytes.
+pub const PAGE: u64 = 4096;
+
+/// The unit that a device writes atomically, in bytes.
+pub const SECTOR: u64 = 512;

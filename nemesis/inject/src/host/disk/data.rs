@@ -1,0 +1,188 @@
+//! Operations on the content and length of files.
+
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
+use std::sync::atomic::Ordering;
+
+use nix::libc;
+use perjury_disk::{Operation, Scope};
+use rustix::fs::{self as unix, FallocateFlags, SeekFrom};
+use rustix::io::Errno;
+
+use super::errors::intended;
+use super::journal::PendingData;
+use super::{Disk, lock};
+use crate::host::failpoints::{Action, Operation as Call};
+
+/// A thread's use of an open file.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Access {
+    pub thread: u32,
+    pub inode: u64,
+    pub handle: u64,
+}
+
+/// The number of bytes written, and their copy for the journal, which can wait until after the reply.
+pub(super) type Written<'a> = (usize, Option<PendingData<'a>>);
+
+impl Disk {
+    /// Executes a write with these flags of `open`.
+    pub(super) fn write<'a>(
+        &'a self,
+        access: Access,
+        offset: u64,
+        data: &'a [u8],
+        flags: i32,
+    ) -> io::Result<Written<'a>> {
+        let Access {
+            thread,
+            inode,
+            handle,
+        } = access;
+        let is_direct = flags & libc::O_DIRECT != 0;
+        let [before, after] = self.points(Call::Write, inode, None);
+        self.pass_or_fail(thread, before)?;
+        let (length, mut pending) = self.change(|| self.store(inode, offset, data, is_direct))?;
+        if after.is_some() {
+            pending = None;
+        }
+        if self.pass(thread, after) != Action::Continue {
+            if is_direct {
+                return Err(intended(Errno::IO));
+            }
+            // A buffered write that has stored its bytes cannot fail any more. Its write-back can.
+            lock(&self.handles).fail_write_back(inode);
+        }
+        // `O_SYNC` includes the `O_DSYNC` bit.
+        if flags & libc::O_DSYNC != 0 {
+            lock(&self.handles).add_sync_write(handle, thread, offset..offset + length as u64);
+        }
+        Ok((length, pending))
+    }
+
+    /// Stores pages that were changed through `mmap`. They come from the kernel, so neither failpoints nor a stall apply.
+    pub(super) fn write_mapped<'a>(
+        &'a self,
+        inode: u64,
+        offset: u64,
+        data: &'a [u8],
+    ) -> io::Result<Written<'a>> {
+        let _mounted = self.keep_mounted()?;
+        let (length, pending) = self.store(inode, offset, data, false)?;
+        if !self.delays.is_syncing_disk() && !lock(&self.handles).was_just_synced(inode) {
+            return Ok((length, pending));
+        }
+        drop(pending);
+        let id = lock(&self.inodes).id(inode)?;
+        self.journal
+            .record(Operation::Sync(Scope::Bytes(id, offset..offset + length as u64)));
+        Ok((length, None))
+    }
+
+    fn store<'a>(
+        &'a self,
+        inode: u64,
+        offset: u64,
+        data: &'a [u8],
+        is_direct: bool,
+    ) -> io::Result<Written<'a>> {
+        let (id, file) = self.file(inode)?;
+        let data = self.space.fitting(&file, offset, data)?;
+        let bytes = offset..offset + data.len() as u64;
+        self.journal.preserve(id, &file, bytes.clone())?;
+        file.write_all_at(data, offset)?;
+        self.was_written.store(true, Ordering::Relaxed);
+        self.delays.note_write(id, &bytes);
+        let operation = |position| Operation::Write {
+            file: id,
+            bytes,
+            position,
+            is_direct,
+        };
+        Ok((data.len(), self.journal.record_with(data, operation)))
+    }
+
+    /// Sets the length of a file. Unless it grows, the space beyond its end is freed.
+    pub(super) fn resize(&self, inode: u64, length: u64) -> io::Result<()> {
+        self.change(|| {
+            let (id, file) = self.file(inode)?;
+            let before = file.metadata()?.len();
+            self.journal.preserve(id, &file, length..before)?;
+            file.set_len(length)?;
+            if length <= before {
+                self.space.release(inode, length..u64::MAX);
+            }
+            self.was_written.fetch_or(length < before, Ordering::Relaxed);
+            self.journal.record(Operation::Resize(id, length));
+            Ok(())
+        })
+    }
+
+    pub(super) fn fallocate(&self, inode: u64, bytes: Range<u64>, flags: FallocateFlags) -> io::Result<()> {
+        let zeroing = FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE;
+        if !(zeroing | FallocateFlags::KEEP_SIZE).contains(flags) {
+            return Err(io::Error::other(format!(
+                "the mode {:#x} is not supported",
+                flags.bits()
+            )));
+        }
+        self.change(|| {
+            let (id, file) = self.file(inode)?;
+            let zeros = if flags.intersects(zeroing) {
+                bytes.clone()
+            } else {
+                0..0
+            };
+            let min_length = if flags.contains(FallocateFlags::KEEP_SIZE) {
+                0
+            } else {
+                bytes.end
+            };
+            self.journal.preserve(id, &file, zeros.clone())?;
+            self.space.fallocate(&file, bytes, flags)?;
+            self.was_written.fetch_or(!zeros.is_empty(), Ordering::Relaxed);
+            self.journal.record(Operation::Allocate {
+                file: id,
+                zeros,
+                min_length,
+            });
+            Ok(())
+        })
+    }
+
+    /// Executes `SEEK_HOLE` or `SEEK_DATA`.
+    pub(super) fn seek(&self, inode: u64, offset: u64, is_for_hole: bool) -> io::Result<u64> {
+        let file = self.descriptor(inode)?;
+        let length = file.metadata()?.len();
+        let (target, without_holes) = match is_for_hole {
+            true => (SeekFrom::Hole(offset), length),
+            false => (SeekFrom::Data(offset), offset),
+        };
+        // A hole of the underlying file may have dirty mapped pages. `lseek` may always report a hole as data.
+        if offset < length
+            && unix::seek(&file, target) != Ok(without_holes)
+            && lock(&self.handles).mappable().any(|other| other == inode)
+            && is_mapped(inode)?
+        {
+            return Ok(without_holes);
+        }
+        Ok(unix::seek(&file, target)?)
+    }
+}
+
+/// Whether a process in the disk's mount namespace has a shared mapping of this inode.
+fn is_mapped(inode: u64) -> io::Result<bool> {
+    let (namespace, inode) = (std::fs::read_link("/proc/self/ns/mnt")?, inode.to_string());
+    let is_match = |line: &str| {
+        let mut fields = line.split(' ');
+        fields.nth(1).is_some_and(|mode| mode.ends_with('s')) && fields.nth(2) == Some(&inode)
+    };
+    Ok(std::fs::read_dir("/proc")?
+        .flatten()
+        .filter(|process| {
+            std::fs::read_link(process.path().join("ns/mnt")).is_ok_and(|other| other == namespace)
+        })
+        .filter_map(|process| std::fs::read(process.path().join("maps")).ok())
+        .any(|maps| String::from_utf8_lossy(&maps).lines().any(is_match)))
+}

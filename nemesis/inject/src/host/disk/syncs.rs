@@ -1,0 +1,101 @@
+//! Executes fsyncs and `sync`, which only add records to the journal.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use perjury_disk::{Operation, Scope};
+use rustix::io::Errno;
+
+use super::data::Access;
+use super::errors::intended;
+use super::{Disk, lock};
+use crate::host::failpoints::{Action, Operation as Call};
+
+impl Disk {
+    /// Makes everything durable that has reached the file system.
+    pub fn write_back(&self) {
+        self.record(Operation::Sync(Scope::Disk));
+    }
+
+    /// Executes a `sync` or `syncfs`, which is delayed and blocked like an fsync.
+    pub fn sync(self: &Arc<Self>, done: impl FnOnce(io::Result<()>) + Send + 'static) {
+        lock(&self.handles).note_sync();
+        let Some(id) = self.start_sync(Scope::Disk) else {
+            return done(Ok(()));
+        };
+        let disk = Arc::clone(self);
+        std::thread::spawn(move || done(disk.end_sync(id, || lock(&disk.handles).note_sync())));
+    }
+
+    /// Syncs a file or a directory, and calls `reply` with the result.
+    pub(super) fn fsync(
+        self: &Arc<Self>,
+        access: Access,
+        reply: impl FnOnce(io::Result<()>) + Send + 'static,
+    ) {
+        let Access {
+            thread,
+            inode,
+            handle,
+        } = access;
+        let bytes = lock(&self.handles).take_sync_write(handle, thread);
+        let file = lock(&self.inodes).id(inode);
+        let file = match file {
+            Ok(file) => file,
+            Err(error) => return reply(Err(error)),
+        };
+        let [before, after] = self.points(Call::Fsync, inode, None);
+        let action = self.pass(thread, before);
+        if action == Action::DropPages {
+            lock(&self.handles).fail_write_back(inode);
+            self.has_dropped_pages.store(true, Ordering::Relaxed);
+            self.record(Operation::DropPages(file));
+        }
+        if lock(&self.handles).take_error(handle) || action != Action::Continue {
+            return reply(Err(intended(Errno::IO)));
+        }
+        let Some(id) = self.start_sync(bytes.map_or(Scope::File(file), |bytes| Scope::Bytes(file, bytes)))
+        else {
+            return reply(self.pass_or_fail(thread, after));
+        };
+        let disk = Arc::clone(self);
+        std::thread::spawn(move || {
+            // FUSE blocks writes to the file until the reply, which ext4 does not. So reply at once and hold the thread
+            // instead, unless a failpoint may still change the result.
+            let is_decided = !disk
+                .failpoints
+                .as_ref()
+                .is_some_and(|failpoints| failpoints.is_armed());
+            let Some(held) = is_decided.then(|| disk.returns.hold(thread)).flatten() else {
+                return reply(
+                    disk.end_sync(id, || ())
+                        .and_then(|()| disk.pass_or_fail(thread, after)),
+                );
+            };
+            reply(Ok(()));
+            if disk.end_sync(id, || ()).is_err() {
+                // The thread must never see that success.
+                std::mem::forget(held);
+            }
+        });
+    }
+
+    /// Records a sync. If it is slow, returns the id for [`Disk::end_sync`].
+    fn start_sync(&self, scope: Scope) -> Option<u64> {
+        let id = self.delays.start_sync(&scope);
+        self.record(match id {
+            Some(id) => Operation::SyncStart(id, scope),
+            None => Operation::Sync(scope),
+        });
+        id
+    }
+
+    /// Waits until a slow sync ends. `on_end` runs while it still counts as pending.
+    fn end_sync(&self, id: u64, on_end: impl FnOnce()) -> io::Result<()> {
+        self.delays.wait_for_sync(id, on_end)?;
+        let _mounted = self.keep_mounted()?;
+        self.journal.record(Operation::SyncEnd(id));
+        Ok(())
+    }
+}
