@@ -2,7 +2,7 @@
 
 use std::io;
 use std::os::fd::{AsFd as _, BorrowedFd};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use super::disk::Disk;
 use super::failpoints::{Failpoints, Instrumentation};
 use super::returns::Returns;
 use super::supervisor::{KILL_LIMIT, LostWrites, Report, SupervisorCommand, kill_all, send_report};
-use super::system_calls::{self, SharedOffset, UsedDisk};
+use super::system_calls::{self, DiskCalls, SharedOffset, UsedDisk};
 use super::tracer::Tracer;
 use super::{namespaces, processes};
 
@@ -31,11 +31,11 @@ pub(super) struct Faults {
     skew: Option<ClockOffset>,
     offset: SharedOffset,
     disk: Option<Arc<Disk>>,
-    /// The directory of another supervisor's disk, if the program uses that.
-    shared_disk: Option<PathBuf>,
+    /// That disk, or another supervisor's.
+    used_disk: Option<UsedDisk>,
     /// The supervisors whose programs use this one's disk.
     guests: Vec<u32>,
-    intercepting: bool,
+    disk_calls: Option<DiskCalls>,
     failpoints: Arc<Failpoints>,
     reported_at: Instant,
     /// Readable when a traced thread has stopped; set if functions are failpoints.
@@ -94,14 +94,19 @@ impl Faults {
                 Returns::new(functions),
             )
         });
+        let disk = disk.transpose()?;
+        let own = disk
+            .clone()
+            .zip(directory)
+            .map(|(disk, directory)| UsedDisk::Own(disk, directory.to_owned()));
         Ok(Faults {
             clocks: None,
             skew: None,
             offset: SharedOffset::default(),
-            disk: disk.transpose()?,
-            shared_disk: shared_disk.map(|(_, directory)| directory),
+            disk,
+            used_disk: own.or(shared_disk.map(|(_, directory)| UsedDisk::Shared(directory))),
             guests: Vec::new(),
-            intercepting: false,
+            disk_calls: None,
             failpoints,
             reported_at: Instant::now(),
             child_signals: child_signals.transpose()?,
@@ -123,6 +128,9 @@ impl Faults {
     }
 
     pub fn on_status(&mut self, thread: i32, status: i32) -> io::Result<()> {
+        if let Some(calls) = &mut self.disk_calls {
+            calls.on_status(status);
+        }
         match &mut self.tracer {
             Some(tracer) => tracer.on_status(thread, status)?,
             None => clocks::resume_late(thread, status),
@@ -159,9 +167,8 @@ impl Faults {
 
     /// Intercepts the system calls that the faults concern in the program that this thread starts next, if the kernel allows it.
     pub fn intercept_system_calls(&mut self, timed_waits: bool) {
-        let own = self.disk.clone().map(UsedDisk::Own);
-        let disk = own.or_else(|| self.shared_disk.clone().map(UsedDisk::Shared));
-        self.intercepting = system_calls::intercept(disk, timed_waits.then(|| self.offset.clone())).is_ok();
+        let clock = timed_waits.then(|| self.offset.clone());
+        self.disk_calls = system_calls::intercept(self.used_disk.clone(), clock).unwrap_or_default();
     }
 
     /// Executes a command, and returns its report if it has one.
@@ -201,8 +208,12 @@ impl Faults {
                 .map(|disk| Report::Slowed(disk.slow_down(Duration::from_millis(fsync_ms)))),
             SupervisorCommand::Crash(tail) => self.disk().and_then(|disk| {
                 Ok(Report::Crashed(LostWrites {
-                    sync_unseen: !self.intercepting,
-                    ..disk.cut_power(tail, || self.kill_users(&disk))?
+                    sync_unseen: self.disk_calls.is_none(),
+                    ..disk.cut_power(tail, || {
+                        self.kill_users(&disk)?;
+                        self.disk_calls.iter_mut().for_each(DiskCalls::settle);
+                        Ok(())
+                    })?
                 }))
             }),
         };
@@ -252,6 +263,7 @@ impl Faults {
                 send_report(&Report::Passed(points));
             }
         }
+        self.disk_calls.iter_mut().for_each(DiskCalls::tick);
         self.update_clocks();
     }
 

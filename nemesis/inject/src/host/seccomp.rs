@@ -6,11 +6,9 @@
 use std::io;
 use std::mem::offset_of;
 use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
-use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::libc::{self, seccomp_data, sock_filter};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// This program's `AUDIT_ARCH_*`. Calls of other architectures have other numbers, and are not intercepted.
 const ARCHITECTURE: Option<u32> = match () {
@@ -18,6 +16,12 @@ const ARCHITECTURE: Option<u32> = match () {
     () if cfg!(all(target_arch = "aarch64", target_endian = "little")) => Some(0xc000_00b7),
     () => None,
 };
+
+/// The kernel's internal error for a call that fails with EINTR if a signal handler runs, and otherwise restarts.
+const ERESTARTNOHAND: i32 = 514;
+
+/// `SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP`: the listener wakes up on the caller's processor.
+const SYNC_WAKE_UP: u64 = 1;
 
 /// A test of 32 bits of a system call.
 #[derive(Clone, Copy, Debug)]
@@ -63,7 +67,7 @@ impl Condition {
 /// A call is intercepted if all conditions of a rule hold.
 pub type Rule = Vec<Condition>;
 
-/// An intercepted call. Its thread waits until it gets a [`Reply`] or a signal.
+/// An intercepted call. Its thread waits until it gets a [`Reply`]; see also [`Listener::defers_signals`].
 #[derive(Clone, Copy, Debug)]
 pub struct Call {
     id: u64,
@@ -81,11 +85,25 @@ pub enum Reply {
     Succeed,
     /// It fails without being executed.
     Fail(Errno),
+    /// The thread handles its signal, as in a timed wait. It must have one pending.
+    Interrupt,
+}
+
+/// What a [`Listener`] receives.
+#[derive(Clone, Copy, Debug)]
+pub enum Event {
+    Call(Call),
+    /// Signals have interrupted one or more calls before they were received.
+    Withdrawal,
 }
 
 /// Receives the intercepted calls. They fail once it is dropped.
 #[derive(Debug)]
-pub struct Listener(OwnedFd);
+pub struct Listener {
+    descriptor: OwnedFd,
+    /// Whether only a fatal signal interrupts a call that was received, as since Linux 5.19.
+    pub defers_signals: bool,
+}
 
 impl Listener {
     /// Intercepts calls of this thread, and of all threads and processes that it starts from now on.
@@ -103,37 +121,72 @@ impl Listener {
         let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER
             | libc::SECCOMP_FILTER_FLAG_TSYNC_ESRCH
             | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
-        let install = || {
+        let try_install = |flags: libc::c_ulong| {
             let mode = libc::SECCOMP_SET_MODE_FILTER;
             // SAFETY: `program` and the instructions that it points to outlive the call, which copies them.
             Errno::result(unsafe { libc::syscall(libc::SYS_seccomp, mode, flags, &raw const program) })
         };
-        let descriptor = match install() {
+        let install = |flags| match try_install(flags) {
             // Without CAP_SYS_ADMIN, a process has to give up setuid programs first.
-            Err(Errno::EACCES) => nix::sys::prctl::set_no_new_privs().and_then(|()| install()),
+            Err(Errno::EACCES) => nix::sys::prctl::set_no_new_privs().and_then(|()| try_install(flags)),
             result => result,
-        }?;
+        };
+        let (descriptor, defers_signals) = match install(flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
+        {
+            Err(Errno::EINVAL) => (install(flags)?, false),
+            result => (result?, true),
+        };
         // SAFETY: the call returned a new descriptor, which nothing else owns.
-        Ok(Listener(unsafe { OwnedFd::from_raw_fd(descriptor as i32) }))
+        let descriptor = unsafe { OwnedFd::from_raw_fd(descriptor as i32) };
+        // SAFETY: this ioctl takes no pointer. It fails before Linux 6.6, where calls are then received a little later.
+        unsafe {
+            libc::ioctl(
+                descriptor.as_raw_fd(),
+                libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS,
+                SYNC_WAKE_UP,
+            )
+        };
+        Ok(Listener {
+            descriptor,
+            defers_signals,
+        })
     }
 
-    /// The next call, if one arrives within the timeout.
-    pub fn receive(&self, timeout: Option<Duration>) -> Option<Call> {
-        let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
-        poll(&mut [PollFd::new(&self.0, PollFlags::IN)], timeout.as_ref())
-            .ok()
-            .filter(|ready| *ready > 0)?;
+    /// Passes on all events. After the first call, a withdrawal precedes the calls that were made after it.
+    pub fn listen(&self, mut on_event: impl FnMut(Event)) -> ! {
+        // Each withdrawal shows twice, in either order: as an ENOENT, and as a gap in the consecutive ids.
+        let (mut errors, mut gaps, mut next_id) = (0, 0, None);
+        loop {
+            let (known, result) = (u64::max(errors, gaps), self.receive());
+            match result {
+                Ok(call) => {
+                    gaps += next_id.map_or(0, |next| call.id.wrapping_sub(next));
+                    next_id = Some(call.id.wrapping_add(1));
+                }
+                Err(error) => errors += u64::from(error == Errno::ENOENT),
+            }
+            if errors.max(gaps) > known {
+                on_event(Event::Withdrawal);
+            }
+            if let Ok(call) = result {
+                on_event(Event::Call(call));
+            }
+        }
+    }
+
+    /// Waits for the next call. `poll` would not show a withdrawn one.
+    fn receive(&self) -> nix::Result<Call> {
         // SAFETY: the structure consists of integers. The kernel requires it to be zeroed.
         let mut request: libc::seccomp_notif = unsafe { std::mem::zeroed() };
-        // SAFETY: this ioctl writes one `seccomp_notif`. It fails if a signal has interrupted the call since the poll.
+        // SAFETY: this ioctl writes one `seccomp_notif`.
         let result = unsafe {
             libc::ioctl(
-                self.0.as_raw_fd(),
+                self.descriptor.as_raw_fd(),
                 libc::SECCOMP_IOCTL_NOTIF_RECV,
                 &raw mut request,
             )
         };
-        (result == 0).then_some(Call {
+        Errno::result(result).map(|_| Call {
             id: request.id,
             thread: request.pid,
             number: request.data.nr.into(),
@@ -147,6 +200,7 @@ impl Listener {
             Reply::Continue => (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
             Reply::Succeed => (0, 0),
             Reply::Fail(error) => (-(error as i32), 0),
+            Reply::Interrupt => (-ERESTARTNOHAND, 0),
         };
         let mut response = libc::seccomp_notif_resp {
             id: call.id,
@@ -158,7 +212,7 @@ impl Listener {
         let send = || {
             Errno::result(unsafe {
                 libc::ioctl(
-                    self.0.as_raw_fd(),
+                    self.descriptor.as_raw_fd(),
                     libc::SECCOMP_IOCTL_NOTIF_SEND,
                     &raw mut response,
                 )

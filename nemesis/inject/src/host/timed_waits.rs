@@ -21,6 +21,9 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The longest time for which a futex wait is held.
 const SPURIOUS_WAKE_UP: Duration = Duration::from_millis(50);
 
+/// The numbers of the calls in [`rules`].
+pub const CALLS: [libc::c_long; 2] = [libc::SYS_futex, libc::SYS_clock_nanosleep];
+
 /// The calls that wait until a time of `CLOCK_REALTIME`.
 pub fn rules() -> Vec<Rule> {
     let operation = libc::FUTEX_WAIT_BITSET | libc::FUTEX_CLOCK_REALTIME;
@@ -44,6 +47,8 @@ pub fn rules() -> Vec<Rule> {
 pub struct TimedWait {
     pub call: Call,
     memory: File,
+    /// The thread's `stat` in `/proc`.
+    stat: File,
     /// Nanoseconds since 1970.
     deadline: i128,
     since: Instant,
@@ -53,6 +58,7 @@ impl TimedWait {
     /// None if the deadline is unreadable or invalid: such a call is left to the kernel.
     pub fn new(call: Call) -> Option<Self> {
         let memory = File::open(format!("/proc/{}/mem", call.thread)).ok()?;
+        let stat = File::open(format!("/proc/{0}/task/{0}/stat", call.thread)).ok()?;
         let address = call.arguments[if call.number == libc::SYS_futex { 3 } else { 2 }];
         let mut fields = [[0; 8]; 2];
         memory.read_exact_at(fields.as_flattened_mut(), address).ok()?;
@@ -60,6 +66,7 @@ impl TimedWait {
         (seconds >= 0 && (0..1_000_000_000).contains(&nanos)).then(|| TimedWait {
             call,
             memory,
+            stat,
             deadline: seconds * 1_000_000_000 + nanos,
             since: Instant::now(),
         })
@@ -67,6 +74,19 @@ impl TimedWait {
 
     /// The reply, once the wait is over. `offset_ms` is the clock's current skew, or none after it was healed.
     pub fn poll(&self, offset_ms: Option<i64>) -> Option<Reply> {
+        self.result(offset_ms)
+            .or_else(|| self.has_signal().then_some(Reply::Interrupt))
+    }
+
+    /// Whether a signal, a pause or a tracer waits for the thread. To defer those, the kernel changes its state from `S` to `D`.
+    fn has_signal(&self) -> bool {
+        // `ID (NAME) STATE`, followed by numbers.
+        let mut start = [0; 64];
+        self.stat.read_at(&mut start, 0).is_ok()
+            && memchr::memrchr(b')', &start).is_some_and(|end| start[end..].starts_with(b") D"))
+    }
+
+    fn result(&self, offset_ms: Option<i64>) -> Option<Reply> {
         let Some(offset_ms) = offset_ms else {
             return Some(Reply::Continue);
         };

@@ -11,7 +11,7 @@ use perjury_inject::host::supervisor::{self, Report, SupervisorCommand, Supervis
 use perjury_inject::host::{Supervised, allowed, processes};
 use tempfile::TempDir;
 
-const LIMIT: Duration = Duration::from_secs(60);
+pub const LIMIT: Duration = Duration::from_secs(60);
 
 const FUNCTIONS: [&str; 5] = [
     "in_thread",
@@ -69,7 +69,7 @@ struct Busy {
     folder: TempDir,
 }
 
-fn eventually(mut holds: impl FnMut() -> bool) {
+pub fn eventually(mut holds: impl FnMut() -> bool) {
     let began = Instant::now();
     while !holds() {
         assert!(began.elapsed() < LIMIT, "timed out");

@@ -7,6 +7,8 @@ mod host_faults;
 mod peer;
 #[cfg(target_os = "linux")]
 mod scenes;
+#[cfg(target_os = "linux")]
+mod syncs;
 
 use std::process::ExitCode;
 
@@ -27,10 +29,15 @@ fn main() -> ExitCode {
     // The tests mostly wait, so there are more of them than cores.
     arguments.test_threads.get_or_insert(4);
     #[cfg(target_os = "linux")]
-    let trials = [scenes::trials(), holds::trials(), host_faults::trials()]
-        .into_iter()
-        .flatten()
-        .collect();
+    let trials = [
+        scenes::trials(),
+        holds::trials(),
+        host_faults::trials(),
+        syncs::trials(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
     #[cfg(not(target_os = "linux"))]
     let trials = Vec::new();
     libtest_mimic::run(&arguments, trials).exit_code()
