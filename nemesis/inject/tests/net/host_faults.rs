@@ -26,6 +26,32 @@ pub fn trials() -> Vec<Trial> {
             disks,
             sync_and_syncfs_make_earlier_writes_durable,
         ),
+        where_allowed(
+            "files_need_no_descriptors_of_the_supervisor",
+            disks,
+            files_need_no_descriptors_of_the_supervisor,
+        ),
+        where_allowed(
+            "an_error_that_no_fault_asked_for_is_reported",
+            disks,
+            an_error_that_no_fault_asked_for_is_reported,
+        ),
+        where_allowed(
+            "a_synchronous_write_covers_only_its_pages",
+            disks,
+            a_synchronous_write_covers_only_its_pages,
+        ),
+        where_allowed(
+            "a_buffered_write_that_fails_has_stored_nothing",
+            disks,
+            a_buffered_write_that_fails_has_stored_nothing,
+        ),
+        where_allowed("a_stall_blocks_writes", disks, a_stall_blocks_writes),
+        where_allowed(
+            "seek_data_finds_dirty_mapped_pages",
+            disks,
+            seek_data_finds_dirty_mapped_pages,
+        ),
         where_allowed("setup_can_be_made_durable", disks, setup_can_be_made_durable),
         where_allowed(
             "a_crash_reports_whether_the_data_directory_was_written",
@@ -347,4 +373,100 @@ fn a_crash_is_reported_while_a_write_is_held() {
     script.reach("held");
     script.resume("held");
     script.await_report(|report| matches!(report, Report::Ended { code: Some(3), .. }));
+}
+
+fn files_need_no_descriptors_of_the_supervisor() {
+    let script = "
+for index in range(1500):
+    os.close(write(str(index), 1))
+    file = write('temporary', 1); os.unlink('temporary'); os.write(file, b'x'); os.close(file)
+os.rename('0', 'first'); os.fsync(write('first', 1))";
+    let mut script = Script::start(script, true);
+    script.reach("end");
+    let open = std::fs::read_dir(format!("/proc/{}/fd", script.supervisor.id()));
+    assert!(open.expect("its descriptors").count() < 1100);
+    assert_eq!((script.crash().files, script.read("first").len()), (1499, 2));
+}
+
+fn an_error_that_no_fault_asked_for_is_reported() {
+    let script = "
+import resource
+resource.prlimit(os.getppid(), resource.RLIMIT_NOFILE, (40, 40))
+try:
+    for _ in range(50): write('file'); os.unlink('file')
+except OSError: pass";
+    let (exhausted, bypassed) = (
+        Script::start(script, true),
+        Script::start("step('ready'); libc.unlink(b'file')", true),
+    );
+    bypassed.reach("ready");
+    std::fs::write(bypassed.directory.path().join("data/file"), "").expect("written");
+    bypassed.resume("ready");
+    for (mut script, cause) in [
+        (exhausted, "os error 24"),
+        (bypassed, "does not use the simulated disk"),
+    ] {
+        script.reach("end");
+        let report = script.order(SupervisorCommand::FullDisk(false));
+        assert!(
+            matches!(&report, Report::DiskError(why) if why.contains(cause)),
+            "{report:?}"
+        );
+    }
+}
+
+fn a_synchronous_write_covers_only_its_pages() {
+    for (then, length) in [("", 4096), ("os.fsync(file)", 9000)] {
+        let script =
+            "write('db', 9000); file = os.open('db', os.O_WRONLY | os.O_DSYNC); os.write(file, b'x')";
+        let mut script = Script::start(&format!("{script}\n{then}"), true);
+        script.crash();
+        assert_eq!(script.read("db").len(), length);
+    }
+}
+
+fn a_buffered_write_that_fails_has_stored_nothing() {
+    // The results of the write and of an fsync, and the file's length.
+    for (point, flags, expected) in [
+        ("before write log", "0", "[-1, 0, 0]"),
+        ("after write log", "0", "[1, -1, 1]"),
+        ("after write log", "os.O_DSYNC", "[-1, 0, 1]"),
+    ] {
+        let script = format!(
+            "
+file = os.open('log', os.O_CREAT | os.O_RDWR | {flags})
+open('results', 'w').write(str([libc.write(file, b'x', 1), libc.fsync(file), os.fstat(file).st_size]))"
+        );
+        let mut script = Script::held_at(&script, point);
+        script
+            .supervisor
+            .send_command(SupervisorCommand::Release(1, Action::Fail))
+            .expect("sent");
+        script.reach("end");
+        assert_eq!(script.read("results"), expected, "{point} with {flags}");
+    }
+}
+
+fn a_stall_blocks_writes() {
+    let script = "
+file = write('log'); os.fsync(file); open('../ready', 'w')
+while libc.write(file, b'y', 1) == 1: pass";
+    // On a busy machine, the program may not run during a stall.
+    assert!((0..10).any(|_| {
+        let mut script = Script::start(script, true);
+        script.reach("ready");
+        let report = script.order(SupervisorCommand::Crash(Tail::LostAfterStall));
+        assert!(script.read("log").len() == 4096 && !script.directory.path().join("end").exists());
+        matches!(report, Report::Crashed(lost) if lost.stalled == 1)
+    }));
+}
+
+fn seek_data_finds_dirty_mapped_pages() {
+    let script = "
+file = write('sparse', 0); os.ftruncate(file, 1 << 20)
+pages = mmap.mmap(file, 0); pages[0] = 1
+open('results', 'w').write(str(libc.lseek(file, 0, os.SEEK_DATA)))";
+    let script = Script::start(script, true);
+    script.reach("end");
+    assert_eq!(script.read("results"), "0");
 }

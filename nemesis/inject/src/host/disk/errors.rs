@@ -60,6 +60,13 @@ pub(super) fn report(operation: &str, error: &io::Error) {
     FIRST.call_once(|| send_report(&Report::DiskError(format!("{operation} failed: {error}"))));
 }
 
+/// A request whose handler panics fails with EIO, so panics are reported too.
+pub(super) fn report_panics() {
+    std::panic::set_hook(Box::new(|panic| {
+        report("the supervisor", &io::Error::other(panic.to_string()))
+    }));
+}
+
 /// The error number for the program. If nothing asked for the error, it is reported before the program can react to it.
 pub(super) fn to_errno(operation: &str, error: &io::Error) -> fuser::Errno {
     let errno = match (

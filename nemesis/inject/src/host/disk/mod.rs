@@ -126,6 +126,7 @@ impl Disk {
             has_dropped_pages: AtomicBool::new(false),
             is_mounted: RwLock::new(true),
         });
+        errors::report_panics();
         disk.serve(directory, device)?;
         Ok(disk)
     }
