@@ -217,7 +217,8 @@ fn writes_complete_during_a_slow_fsync_and_are_lost() {
         store.create("more");
         store.await_progress();
         store.crash();
-        assert_eq!(store.length("data/log"), 0);
+        // The power failure lets the fsync end, which covers only the write before it.
+        assert_eq!(store.length("data/log"), 1);
     }
 }
 
