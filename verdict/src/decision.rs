@@ -190,7 +190,7 @@ impl SummaryFields {
 
     fn add_finding(&mut self, run: &Observations, finding: Finding, all_anomalies: &[Anomaly]) {
         let anomalies = anomalies_of([&finding], all_anomalies);
-        let class = Class::of_finding(&finding, &anomalies).filter(|_| finding.verdict == Verdict::Invalid);
+        let class = (finding.verdict == Verdict::Invalid).then(|| Class::of_finding(&finding, &anomalies));
         let Some((rule, reason)) = class.and_then(|class| find_excuse(&Suspect::new(run, class))) else {
             self.anomalies.extend(anomalies);
             return self.findings.push(finding);
@@ -212,7 +212,7 @@ impl SummaryFields {
     /// Records what an excused failure becomes.
     fn apply(&mut self, rule: &Excuse, reason: &str, failure: String) {
         match rule.effect {
-            Effect::Ignored => {}
+            Effect::Ignored | Effect::RecordedHarnessError => {}
             Effect::Gap(kind) => self
                 .coverage
                 .add_gaps([Gap::new(kind, format!("{failure}; {reason}"))]),

@@ -51,6 +51,8 @@ pub enum HarnessErrorKind {
     HostLost,
     /// A disk of the control node is full.
     DiskFull,
+    /// A simulated disk gave an error that no fault asked for, or could not apply a power failure.
+    DiskFailed,
     /// The run's files could not be written or read.
     Storage,
     /// Any other error, or a kind that a later version wrote.

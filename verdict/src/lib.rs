@@ -36,7 +36,9 @@ pub use harness_error::{HarnessError, HarnessErrorKind};
 pub use messages::{Fate, Message, Messages};
 pub use migration::{migrate_verdict, redecide};
 pub use notice::{ClusterView, FaultEffect, FaultRecord, Notice, Phase};
-pub use observations::{Migrated, Observations, TestFacts, UnreadableResponses};
+pub use observations::{
+    DiskConflict, DiskConflictKind, Migrated, Observations, TestFacts, UnreadableResponses,
+};
 pub use record::{
     ExcuseKind, Excused, LIVENESS, PROTOCOL, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure,
     SystemFailureKind, VerdictFields, VerdictRecord,

@@ -71,6 +71,9 @@ pub struct Observations {
     pub extension_ns: u64,
     /// A folder of the control node whose file system was full.
     pub full_disk: Option<String>,
+    /// How simulated disks interfered with other processes than their nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disk_conflicts: Vec<DiskConflict>,
     /// The nodes' logs, assertions and exits.
     pub output: NodeOutput,
     /// The checks of their data.
@@ -119,6 +122,27 @@ pub struct UnreadableResponses {
     pub example: String,
     /// Whether that shows a mistake in the system file or the driver.
     pub is_systematic: bool,
+}
+
+/// Something that happened to a process only because a node's disk is simulated.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskConflict {
+    /// What happened.
+    pub kind: DiskConflictKind,
+    /// The same for the user.
+    pub message: String,
+}
+
+/// The kind of a [`DiskConflict`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DiskConflictKind {
+    /// It was given a node's data, but shared neither locks nor cache with the node.
+    OutsideDisk,
+    /// A command may have made only a part of its changes to the data.
+    CommandInterrupted,
+    /// A process that a command had left running died with the disk.
+    DaemonKilled,
 }
 
 /// The conclusions that an earlier version stored in place of observations.

@@ -296,7 +296,11 @@ impl Excused {
 #[allow(missing_docs, reason = "the table of rules explains them")]
 pub enum ExcuseKind {
     SafetyOnly,
+    DiskFailed,
     FullDisk,
+    OutsideDisk,
+    CommandInterrupted,
+    DaemonKilled,
     DriverSilent,
     FaultNotUndone,
     LostQuorum,

@@ -4,7 +4,8 @@
 use perjury_nemesis::{Node, list_nodes};
 use perjury_workloads::GapKind;
 
-use crate::observations::Observations;
+use crate::harness_error::HarnessErrorKind;
+use crate::observations::{DiskConflictKind, Observations};
 use crate::record::ExcuseKind;
 use crate::requests::{Contact, Ending, Exchange, Stage};
 use crate::suspect::Class::{self, *};
@@ -26,6 +27,8 @@ pub(crate) enum Effect {
     /// An unknown verdict, reported as the property `liveness`.
     UnknownLiveness,
     HarnessError,
+    /// The run already has the harness error that explains it.
+    RecordedHarnessError,
 }
 
 pub(crate) struct Excuse {
@@ -40,14 +43,31 @@ pub(crate) struct Excuse {
 
 const NOT_SHOWN: Effect = Effect::Gap(GapKind::RecoveryNotShown);
 
+const ANY_FAILURE: &[Class] = &[
+    Anomaly, Crash, Output, NotReady, Probe, FinalReads, LastWrite, Outage, Divergence,
+];
+
 /// The first that applies is used.
-static EXCUSES: [Excuse; 17] = [
+static EXCUSES: [Excuse; 21] = [
     Excuse {
         kind: ExcuseKind::SafetyOnly,
         covers: &[NotReady, Probe, FinalReads, LastWrite],
         when: "A simulation does not check liveness.",
         effect: Effect::Ignored,
         applies: |it| reason(it.run.test.is_safety_only, "liveness is not checked"),
+    },
+    Excuse {
+        kind: ExcuseKind::DiskFailed,
+        covers: ANY_FAILURE,
+        when: "A simulated disk gave an error that no fault asked for, or could not apply a power failure.",
+        effect: Effect::RecordedHarnessError,
+        applies: |it| {
+            let mut errors = it.run.harness_errors.iter();
+            reason(
+                errors.any(|error| error.kind == HarnessErrorKind::DiskFailed),
+                "a simulated disk failed",
+            )
+        },
     },
     Excuse {
         kind: ExcuseKind::FullDisk,
@@ -57,6 +77,29 @@ static EXCUSES: [Excuse; 17] = [
         when: "The control node's disk was full.",
         effect: Effect::HarnessError,
         applies: |it| reason(it.run.full_disk.is_some(), "the control node's disk was full"),
+    },
+    Excuse {
+        kind: ExcuseKind::OutsideDisk,
+        covers: ANY_FAILURE,
+        when: "A process was given a node's data, but ran outside its simulated disk.",
+        effect: Effect::Gap(GapKind::DiskConflict),
+        applies: |it| disk_conflict(it.run, DiskConflictKind::OutsideDisk),
+    },
+    Excuse {
+        kind: ExcuseKind::CommandInterrupted,
+        covers: ANY_FAILURE,
+        when: "A command that may have been changing a node's data died with its simulated disk, or failed during a disk fault.",
+        effect: Effect::Gap(GapKind::DiskConflict),
+        applies: |it| disk_conflict(it.run, DiskConflictKind::CommandInterrupted),
+    },
+    Excuse {
+        kind: ExcuseKind::DaemonKilled,
+        covers: &[
+            Crash, Output, NotReady, Probe, FinalReads, LastWrite, Outage, Divergence,
+        ],
+        when: "A process that a command had left running died with a simulated disk.",
+        effect: Effect::Gap(GapKind::DiskConflict),
+        applies: |it| disk_conflict(it.run, DiskConflictKind::DaemonKilled),
     },
     Excuse {
         kind: ExcuseKind::DriverSilent,
@@ -364,6 +407,11 @@ fn reason(holds: bool, text: &str) -> Option<String> {
     holds.then(|| text.to_owned())
 }
 
+fn disk_conflict(run: &Observations, kind: DiskConflictKind) -> Option<String> {
+    let conflict = run.disk_conflicts.iter().find(|one| one.kind == kind)?;
+    Some(conflict.message.clone())
+}
+
 /// The nodes that have to recover.
 fn nodes_of(run: &Observations) -> impl Iterator<Item = Node> {
     (1..=run.test.nodes)
@@ -384,7 +432,7 @@ pub fn describe_rules() -> [String; 2] {
         let result = match rule.effect {
             Effect::Ignored => "ignored",
             Effect::Gap(_) | Effect::UnknownLiveness => "unknown",
-            Effect::HarnessError => "harness error",
+            Effect::HarnessError | Effect::RecordedHarnessError => "harness error",
         };
         let name = serde_json::json!(rule.kind).to_string().replace('"', "`");
         format!("| {name} | {} | {covers} | {result} |\n", rule.when)

@@ -13,9 +13,11 @@ use crate::traces::INVARIANTS;
 /// The properties that rest on a deadline.
 const TIMED_PROPERTIES: [&str; 3] = ["convergence", REPLICA_STATE, "failure detection"];
 
-/// The classes of failures that a rule can cover. An anomaly that the history proves without a deadline is in none.
+/// The classes of failures that a rule can cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Class {
+    /// A violation that needs no deadline. Only damage that the harness did to the data can explain it.
+    Anomaly,
     Crash,
     /// A log line, an assertion or an invariant.
     Output,
@@ -30,17 +32,21 @@ pub(crate) enum Class {
 }
 
 impl Class {
-    pub fn of_finding(finding: &Finding, anomalies: &[Anomaly]) -> Option<Class> {
+    pub fn of_finding(finding: &Finding, anomalies: &[Anomaly]) -> Class {
         let all_are = |kind| !anomalies.is_empty() && anomalies.iter().all(|one| one.kind == kind);
         if TIMED_PROPERTIES.contains(&&*finding.property) || all_are(AnomalyKind::Divergence) {
-            return Some(Class::Divergence);
+            return Class::Divergence;
         }
         let is_output = all_are(AnomalyKind::LogMatch) || all_are(AnomalyKind::FailedAssertion);
-        (is_output || finding.property == INVARIANTS).then_some(Class::Output)
+        match is_output || finding.property == INVARIANTS {
+            true => Class::Output,
+            false => Class::Anomaly,
+        }
     }
 
     pub fn name(self) -> &'static str {
         match self {
+            Class::Anomaly => "anomaly",
             Class::Crash => "crash",
             Class::Output => "output",
             Class::NotReady => "not ready",

@@ -57,6 +57,8 @@ pub enum GapKind {
     AssertionNotReached,
     /// A check of the nodes' data found a violation, and could not decide about the rest.
     DataNotChecked,
+    /// A simulated disk interfered with a command or a driver, which may explain a failure.
+    DiskConflict,
     /// A kind that a later version wrote.
     #[serde(other)]
     Other,

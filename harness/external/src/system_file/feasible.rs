@@ -56,6 +56,11 @@ fn needs_disk(sort: FaultSort) -> bool {
     power_failure::ALL.contains(&sort) || sort.failpoint().is_some() && !needs_tracer(sort)
 }
 
+/// Whether a sort of faults puts the nodes' data on simulated disks.
+pub fn uses_disk(sort: FaultSort) -> bool {
+    sort.kind() == kinds::DISK || needs_disk(sort)
+}
+
 /// Connects to the hosts of a system file, and copies its files there.
 fn connect(system_file: &SystemFile, nodes: u16, events: &Events) -> io::Result<Hosts> {
     let targets = system_file
@@ -201,7 +206,7 @@ impl ProbeCache {
             remote: true,
             ..ProbeCache::default()
         };
-        let wants_disks = wants(kinds::DISK) || nemesis.parts().into_iter().any(needs_disk);
+        let wants_disks = nemesis.parts().into_iter().any(uses_disk);
         let wants_holds = nemesis.parts().into_iter().any(needs_tracer);
         if wants(kinds::CLOCK) || wants_disks || wants_holds {
             let hosts = Hosts::connect(targets, folder)?;

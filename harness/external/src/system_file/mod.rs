@@ -2,6 +2,7 @@
 
 mod checker;
 pub mod credentials;
+pub mod data_paths;
 pub mod driver;
 pub mod environment;
 pub mod failed_writes;

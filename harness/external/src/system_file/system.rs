@@ -137,7 +137,9 @@ impl ExternalSystem {
         let (mut finished, mut cluster) = context.drive(runner, cluster.interrupter(), |step, listener| {
             cluster.run(step, listener)
         });
-        if let Some((failure, problem)) = &finished.key_problem {
+        if let Some((failure, problem)) = &finished.key_problem
+            && cluster.disk_error().is_none()
+        {
             drop(cluster);
             return self.start_over(record, *failure, problem, context);
         }

@@ -18,12 +18,16 @@ use nix::sys::wait::{WaitStatus, wait};
 use nix::unistd::{AccessFlags, Pid, access};
 use serde::{Deserialize, Serialize};
 
+use super::disk_users::DiskUser;
 use super::launch::Launch;
 use super::{spawn, supervisor};
 use crate::subprocess;
 
 /// The exit code of a command that could not be started, as in a shell.
 const NOT_STARTED: i32 = 127;
+
+/// What a supervisor writes in place of an exit code if the command died with its disk.
+const INTERRUPTED: &str = "interrupted\n";
 
 /// The result of a command.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -32,14 +36,14 @@ pub struct Output {
     pub code: Option<i32>,
     /// Whether it was killed because of its timeout.
     pub timed_out: bool,
+    /// Whether it was killed because its simulated disk was mounted or unmounted.
+    #[serde(default)]
+    pub interrupted: bool,
     /// Its standard output.
     pub stdout: String,
     /// Its standard error.
     pub stderr: String,
 }
-
-/// An environment variable for a command's supervisor: the id of a node's supervisor, whose simulated disk the command uses.
-pub const MOUNTS_OF: &str = "PERJURY_MOUNTS_OF";
 
 /// A receiver of a command's result.
 pub type OnExit = Box<dyn FnOnce(Output) + Send>;
@@ -86,9 +90,11 @@ impl Commands {
         on_exit: OnExit,
     ) -> io::Result<Running> {
         let mut command = spawn::this_program(self.program.as_deref())?;
-        let (count, words) = (words.len(), Launch::hand_over(words, &mut command));
-        // A launch may change where the program is looked up.
-        if words.len() == count {
+        let (changes_lookup, words) = (
+            Launch::changes_lookup(words),
+            Launch::hand_over(words, &mut command),
+        );
+        if !changes_lookup {
             check_executable(&words[0], folder)?;
         }
         self.supervisors
@@ -123,6 +129,7 @@ impl Commands {
             on_exit(Output {
                 code: code.trim().parse().ok(),
                 timed_out,
+                interrupted: code == INTERRUPTED,
                 stdout: read_back(&stdout),
                 stderr: read_back(&stderr),
             });
@@ -166,36 +173,46 @@ fn supervise() -> io::Result<()> {
     let words: Vec<String> =
         serde_json::from_str(&io::stdin().lines().next().transpose()?.unwrap_or_default())?;
     let program = words.first().ok_or(io::ErrorKind::InvalidInput)?;
-    #[cfg(target_os = "linux")]
-    if let Some(process) = std::env::var(MOUNTS_OF).ok().and_then(|id| id.parse().ok()) {
-        super::namespaces::join_mounts(process)?;
-    }
-    let child = Launch::command(words.iter().map(Into::into).collect()).and_then(|mut command| {
-        command.stdin(Stdio::null()).env_remove(MOUNTS_OF);
+    let disk = Launch::received()?.disk.as_ref().map(DiskUser::enter).transpose();
+    let user = disk.as_ref().ok().cloned().flatten();
+    let is_interrupted = || user.as_ref().is_some_and(|user| user.is_interrupted());
+    let child = disk.and_then(|_| {
+        let mut command = Launch::command(words.iter().map(Into::into).collect())?;
+        command.stdin(Stdio::null());
+        if is_interrupted() {
+            return Err(io::ErrorKind::Interrupted.into());
+        }
         spawn::spawn(command)
     });
     let child = match child {
         Ok(child) => Pid::from_raw(child.id().cast_signed()),
+        Err(_) if is_interrupted() => return socket.write_all(INTERRUPTED.as_bytes()),
         Err(error) => {
             writeln!(io::stderr(), "cannot run {program}: {error}")?;
             return socket.write_all(format!("{NOT_STARTED}\n").as_bytes());
         }
     };
-    std::thread::spawn(|| {
+    let leaving = user.clone();
+    std::thread::spawn(move || {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         supervisor::kill_all();
+        leaving.iter().for_each(|user| user.leave());
         std::process::exit(0);
     });
     loop {
         let line = match wait() {
             Ok(WaitStatus::Exited(ended, code)) if ended == child => format!("{code}\n"),
             Ok(WaitStatus::Signaled(ended, ..)) if ended == child => "killed\n".to_owned(),
-            Err(nix::Error::ECHILD) => return Ok(()),
+            Err(nix::Error::ECHILD) => break,
             _ => continue,
         };
+        user.iter().for_each(|user| user.finish());
+        let line = if is_interrupted() { INTERRUPTED } else { &line };
         // If the control node is gone, the other thread still has to kill the rest.
         let _ = socket.write_all(line.as_bytes());
     }
+    user.iter().for_each(|user| user.leave());
+    Ok(())
 }
 
 /// Waits for a process that leads a group; after the limit, kills the group and returns none.

@@ -11,6 +11,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 
 use super::clocks::{self, Clocks};
 use super::disk::Disk;
+use super::disk_users::DiskUsers;
 use super::failpoints::{Failpoints, Instrumentation};
 use super::returns::Returns;
 use super::supervisor::{KILL_LIMIT, LostWrites, Report, SupervisorCommand, kill_all, send_report};
@@ -35,6 +36,8 @@ pub(super) struct Faults {
     used_disk: Option<UsedDisk>,
     /// The supervisors whose programs use this one's disk.
     guests: Vec<u32>,
+    /// The commands that use it.
+    disk_users: Option<DiskUsers>,
     disk_calls: Option<DiskCalls>,
     failpoints: Arc<Failpoints>,
     reported_at: Instant,
@@ -106,12 +109,17 @@ impl Faults {
             disk,
             used_disk: own.or(shared_disk.map(|(_, directory)| UsedDisk::Shared(directory))),
             guests: Vec::new(),
+            disk_users: None,
             disk_calls: None,
             failpoints,
             reported_at: Instant::now(),
             child_signals: child_signals.transpose()?,
             tracer: None,
         })
+    }
+
+    pub fn set_disk_users(&mut self, users: Option<DiskUsers>) {
+        self.disk_users = users;
     }
 
     /// Traces the program that has just started, if functions are failpoints.
@@ -154,6 +162,7 @@ impl Faults {
         let kill = |supervisor: &u32| processes::signal_descendants(*supervisor, Signal::SIGKILL);
         let kill_guests = || self.guests.iter().map(kill).sum::<io::Result<usize>>();
         // Kill first: a process blocked in a file operation must not continue when that fails.
+        let commands = self.disk_users.as_ref().map(DiskUsers::end);
         kill_guests()?;
         kill(&std::process::id())?;
         disk.fail_fsyncs();
@@ -162,7 +171,7 @@ impl Faults {
         while kill_guests()? > 0 && began.elapsed() < KILL_LIMIT {
             std::thread::sleep(Duration::from_millis(2));
         }
-        Ok(())
+        commands.map_or(Ok(()), |killed| killed?.wait())
     }
 
     /// Intercepts the system calls that the faults concern in the program that this thread starts next, if the kernel allows it.

@@ -8,6 +8,8 @@ use std::process::Command;
 
 use serde::{Deserialize, Serialize};
 
+use super::disk_users::DiskUse;
+
 /// The word that precedes a [`Launch`] as JSON, at the start of a command.
 const OPTION: &str = "--launch";
 
@@ -23,6 +25,8 @@ pub struct Launch {
     pub creates_cwd: bool,
     /// Further environment variables.
     pub env: BTreeMap<String, String>,
+    /// The simulated disk of a short command.
+    pub disk: Option<DiskUse>,
 }
 
 impl Launch {
@@ -32,6 +36,12 @@ impl Launch {
             Ok(json) if *self != Self::default() => vec![OPTION.to_owned(), json],
             _ => Vec::new(),
         }
+    }
+
+    /// Whether a launch at the start of `words` may change where their program is looked up.
+    pub(super) fn changes_lookup(words: &[String]) -> bool {
+        matches!(words, [option, json, ..] if option == OPTION
+            && serde_json::from_str(json).is_ok_and(|launch: Launch| launch.cwd.is_some() || !launch.env.is_empty()))
     }
 
     /// Passes the launch at the start of `words`, if there is one, to a supervisor. Returns the remaining words.
@@ -45,13 +55,18 @@ impl Launch {
         }
     }
 
+    /// In a supervisor, the launch that it was handed.
+    pub(super) fn received() -> io::Result<Launch> {
+        match std::env::var(VARIABLE) {
+            Ok(json) => Ok(serde_json::from_str(&json)?),
+            Err(_) => Ok(Launch::default()),
+        }
+    }
+
     /// In a supervisor, builds the command for these words. The directory is entered only when it is spawned, so that it can be
     /// on a disk that is mounted later.
     pub(super) fn command(mut words: Vec<OsString>) -> io::Result<Command> {
-        let launch: Launch = match std::env::var(VARIABLE) {
-            Ok(json) => serde_json::from_str(&json)?,
-            Err(_) => Launch::default(),
-        };
+        let launch = Launch::received()?;
         let cwd = launch.cwd.map(std::path::absolute).transpose()?;
         if let Some(cwd) = &cwd {
             if launch.creates_cwd {

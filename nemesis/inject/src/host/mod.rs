@@ -11,6 +11,7 @@ pub mod command;
 pub mod corruption;
 #[cfg(target_os = "linux")]
 mod disk;
+pub mod disk_users;
 pub mod failpoints;
 #[cfg(target_os = "linux")]
 mod faults;

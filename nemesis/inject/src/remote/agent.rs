@@ -21,8 +21,8 @@ use super::protocol::{
 };
 use crate::host::command::Commands;
 use crate::host::guard::Guard;
-use crate::host::supervisor::{self, SupervisorHandle};
-use crate::host::{Supervised, allowed, processes, spawn};
+use crate::host::supervisor::{self, Report, SupervisorHandle};
+use crate::host::{Supervised, allowed, disk_users, processes, spawn};
 use crate::net::{Net, Proxies, ports};
 
 /// How often logs are sent and the lease is checked. A line's time is that of its arrival at the control node.
@@ -222,10 +222,15 @@ impl Agent {
         let mut command = supervisor::command(None, disk)?;
         let words = crate::host::launch::Launch::hand_over(words, &mut command);
         command.args(words).stderr(file.try_clone()?);
+        disk.map(disk_users::announce_mount).transpose()?;
         let mut kept = SupervisorHandle::new(spawn_on_node(&mut self.proxies, command)?);
-        let inputs = self.inputs.clone();
-        kept.forward_reports(Box::new(move |report| {
-            drop(inputs.send(AgentInput::Event(id, AgentEvent::Report(report))))
+        let (inputs, output) = (self.inputs.clone(), self.output.clone());
+        kept.forward_reports(Box::new(move |report| match report {
+            // These must precede the reply to a kill, after which the control node drops the program's reports.
+            Report::DiskError(_) | Report::Conflict(..) | Report::WrittenOutside => {
+                send(&output, id, &AgentEvent::Report(report))
+            }
+            _ => drop(inputs.send(AgentInput::Event(id, AgentEvent::Report(report)))),
         }));
         self.programs.insert(
             id,

@@ -30,6 +30,15 @@ const USER_SWITCHES: &[&str] = &[
 /// Larger files are not read as scripts.
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
+/// The content of the scripts that a command names.
+pub(super) fn scripts_in(command: &str, folder: &Path) -> impl Iterator<Item = String> {
+    command
+        .split_whitespace()
+        .map(|word| folder.join(word.trim_matches(['"', '\''])))
+        .filter(|path| fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() < MAX_SCRIPT_BYTES))
+        .filter_map(|path| fs::read_to_string(path).ok())
+}
+
 /// The modes of a cluster's directories. No other user can list any of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Modes {
@@ -49,13 +58,8 @@ impl Modes {
             .groups
             .iter()
             .flat_map(|group| group.init.iter().chain([&group.start]));
-        let mut scripts = commands
-            .flat_map(|command| command.template.source().split_whitespace())
-            .map(|word| system_file.folder.join(word.trim_matches(['"', '\''])))
-            .filter(|path| {
-                fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() < MAX_SCRIPT_BYTES)
-            })
-            .filter_map(|path| fs::read_to_string(path).ok());
+        let mut scripts =
+            commands.flat_map(|command| scripts_in(command.template.source(), &system_file.folder));
         let other_user = switches(&system_file.text) || scripts.any(|script| switches(&script));
         let mode = |traversable| if traversable { 0o711 } else { 0o700 };
         Modes {

@@ -3,7 +3,9 @@
 //! One thread owns the runner and the programs. Other threads read the output of drivers and programs, and put it into one queue.
 
 mod calls;
+mod command_disk;
 mod directories;
+mod disk_log;
 mod drivers;
 mod exits;
 mod failpoints;
@@ -35,7 +37,9 @@ use std::time::Duration;
 use perjury_nemesis::Node;
 use perjury_results::failpoints::HitsByKind;
 use perjury_runner::HarnessErrorKind;
+use perjury_verdict::DiskConflictKind;
 
+use super::data_paths;
 use super::driver::message::{DriverConfig, Hello, Response};
 use super::driver::{Driver, DriverOutput, EmbeddedDriver, SendRequest};
 use super::layout::Layout;
@@ -245,6 +249,14 @@ impl ExternalCluster {
         )
         .map_err(failed)?;
         programs.instrumentation = instrumentation;
+        if disks && let Some(problem) = data_paths::outside_user(&system_file) {
+            progress.note(format_args!(
+                "warning: a failure of this run will count as unknown, because {problem}"
+            ));
+            programs
+                .disk_log
+                .add_conflict(DiskConflictKind::OutsideDisk, problem);
+        }
         programs.failpoints.note_earlier(tried_failpoints);
         for index in (0..layout.processes.len()).filter(|_| upgrades) {
             programs.use_release(&system_file, index, 0).map_err(failed)?;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use perjury_engine::NodeData;
+use perjury_inject::host::disk_users;
 use perjury_inject::host::guard::Guard;
 
 use super::ExternalCluster;
@@ -16,6 +17,9 @@ const DEFAULT_LIMIT_MB: u32 = 256;
 
 /// Lists the files that were not kept.
 const OMITTED: &str = "omitted.txt";
+
+/// What a simulated disk keeps beside a data directory.
+const DISK_SUFFIXES: [&str; 2] = [".journal", disk_users::FOLDER_SUFFIX];
 
 const BLOCK_BYTES: usize = 64 << 10;
 
@@ -63,6 +67,10 @@ impl NodeData for StoppedCluster {
                 let entry = entry?;
                 let path = directory.join(entry.file_name());
                 match entry.metadata()? {
+                    _ if directory.as_os_str().is_empty()
+                        && DISK_SUFFIXES
+                            .iter()
+                            .any(|suffix| path.to_string_lossy().ends_with(suffix)) => {}
                     file if file.is_dir() => pending.push(path),
                     file if file.is_file() => files.push((file.len(), path)),
                     _ => omit(&path, &"not a regular file"),

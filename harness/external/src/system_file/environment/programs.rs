@@ -10,18 +10,20 @@ use minijinja::Value;
 use perjury_nemesis::Node;
 
 use super::LoopEvent;
+use super::disk_log::DiskLog;
 use super::failpoints::Failpoints;
 use super::inspection::Evidence;
 use super::logs::Log;
 use super::responses::Kills;
 use super::shared_disk::{FIRST_PROGRAM, SharedDisk};
+use crate::system_file::data_paths::ConfigFiles;
 use crate::system_file::layout::{Layout, Process};
 use crate::system_file::protocol::secrets::Secrets;
 use crate::system_file::schema::{SystemFile, protect, split_command};
-use perjury_inject::host::Supervised;
 use perjury_inject::host::failpoints::{Instrumentation, Trigger};
 use perjury_inject::host::launch::Launch;
 use perjury_inject::host::supervisor::{self, LostWrites, Report, SupervisorCommand, SupervisorHandle, Tail};
+use perjury_inject::host::{Supervised, disk_users};
 use perjury_inject::net::Net;
 
 /// A program of a node.
@@ -66,7 +68,9 @@ pub(super) struct Programs {
     all: Vec<Program>,
     folder: PathBuf,
     /// Whether disk faults will be injected.
-    disks: bool,
+    pub disks: bool,
+    pub disk_log: DiskLog,
+    pub config_files: ConfigFiles,
     /// The directory of those faults, if all programs share it.
     shared_folder: Option<PathBuf>,
     shared_disk: Option<SharedDisk>,
@@ -122,6 +126,8 @@ impl Programs {
             all,
             folder: system_file.folder.clone(),
             disks,
+            disk_log: DiskLog::default(),
+            config_files: ConfigFiles::of(system_file, layout),
             shared_folder: (disks && system_file.shared_disk).then(|| layout.shared.clone()),
             shared_disk: None,
             clocks,
@@ -208,11 +214,9 @@ impl Programs {
         self.all[index].is_running()
     }
 
-    /// The local process that has a running program's simulated disk mounted, if there is one.
-    pub fn disk_owner(&self, index: usize) -> Option<u32> {
-        self.all[index]
-            .supervisor_id
-            .filter(|_| self.disks && self.is_running(index))
+    /// The directory of the shared disk, if there is one, and whether it is mounted.
+    pub fn shared_mount(&self) -> Option<(&Path, bool)> {
+        Some((self.shared_folder.as_deref()?, self.shared_disk.is_some()))
     }
 
     /// Whether a fault allows any running program to exit by itself.
@@ -268,6 +272,7 @@ impl Programs {
                     &instrumentation,
                     net,
                     self.failpoints.clone(),
+                    self.disk_log.clone(),
                     sender,
                 )
             };
@@ -286,8 +291,10 @@ impl Programs {
         let (sender, start) = (sender.clone(), program.starts + 1);
         let failpoints = self.failpoints.clone();
         failpoints.note_start(index);
+        let (disk_log, owner) = (self.disk_log.clone(), name.clone());
         let on_report = Box::new(move |report| {
-            if let Some(report) = failpoints.on_report(index, report) {
+            let report = disk_log.on_report(&owner, report, &sender);
+            if let Some(report) = report.and_then(|report| failpoints.on_report(index, report)) {
                 // Sending fails only if the run is over.
                 let _ = sender.send(LoopEvent::Reported { index, start, report });
             }
@@ -298,6 +305,7 @@ impl Programs {
                 let mut command = supervisor::command(self.this.as_deref(), disk).map_err(cannot)?;
                 let words = Launch::hand_over(&words, &mut command);
                 command.args(words).current_dir(&self.folder).stderr(log);
+                disk.map(disk_users::announce_mount).transpose().map_err(cannot)?;
                 let mut handle =
                     SupervisorHandle::new(net.spawn(program.process.node, command).map_err(cannot)?);
                 program.supervisor_id = Some(handle.id());
@@ -376,6 +384,7 @@ impl Programs {
 
     /// Sends a command to a program's supervisor; returns whether it has one.
     pub fn command_supervisor(&mut self, index: usize, command: SupervisorCommand) -> bool {
+        self.disk_log.note_fault(index, &command);
         if self.shared_folder.is_some() && self.command_shared_disk(index, &command) {
             return self.is_running(index);
         }

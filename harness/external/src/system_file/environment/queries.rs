@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
-use perjury_inject::host::command::{Commands, MOUNTS_OF, Output, Running};
+use perjury_inject::host::command::{Commands, Output, Running};
+use perjury_inject::host::launch::Launch;
 use perjury_inject::net::Net;
+use perjury_verdict::DiskConflictKind;
 
 use super::LoopEvent;
 use super::programs::Programs;
@@ -32,6 +34,9 @@ const FIRST_PROCEDURE_CLIENT: usize = 1 << 22;
 /// The minimum timeout of a query command: some programs take a second just to start.
 const PROGRAM_LIMIT: Duration = Duration::from_secs(10);
 
+/// The result of a command that died with its simulated disk.
+pub(super) const KILLED_WITH_DISK: &str = "the command was killed, because its node stopped or started";
+
 /// The purpose of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum QueryPurpose {
@@ -45,7 +50,7 @@ pub(super) enum QueryPurpose {
     Listens { index: usize },
     /// A procedure's thread waits for the response.
     Procedure,
-    /// The same for a check of a node's data. Its command sees the node's simulated disk, since locks work only within one mount.
+    /// The same for a check of a node's data.
     DataCheck,
 }
 
@@ -205,6 +210,18 @@ impl Querier<'_> {
         limit: Duration,
         purpose: QueryPurpose,
     ) -> Result<u64, String> {
+        self.send_line_or_check(index, line, limit, purpose, purpose == QueryPurpose::DataCheck)
+    }
+
+    /// A check does not change the node's data.
+    fn send_line_or_check(
+        &mut self,
+        index: usize,
+        line: &str,
+        limit: Duration,
+        purpose: QueryPurpose,
+        is_check: bool,
+    ) -> Result<u64, String> {
         let process = &self.programs.get(index).process;
         if is_http(line) {
             let port = self.system_file.groups[process.group].main_port();
@@ -233,7 +250,7 @@ impl Querier<'_> {
         } else {
             PROGRAM_LIMIT
         };
-        self.send_command_query(index, line, limit.max(least), purpose)
+        self.send_command_query(index, line, limit.max(least), purpose, is_check)
     }
 
     /// Runs a command on a program's node. Its exit code and output are the response.
@@ -243,18 +260,33 @@ impl Querier<'_> {
         line: &str,
         limit: Duration,
         purpose: QueryPurpose,
+        is_check: bool,
     ) -> Result<u64, String> {
         let command = split_command(line)?;
-        let words = [self.programs.get(index).launch.to_words(), command.clone()].concat();
+        let launch = Launch {
+            disk: self
+                .programs
+                .choose_disk(self.system_file, index, &command, is_check),
+            ..self.programs.get(index).launch.clone()
+        };
+        let words = [launch.to_words(), command.clone()].concat();
+        let writer = launch.disk.filter(|disk| disk.has_path && !is_check);
+        let disk_log = self.programs.disk_log.clone();
+        let has_met_fault = disk_log.watch_faults();
         let id = self.queries.register(purpose);
         let (sender, line) = (self.event_sender.clone(), unprotect(line));
         let on_exit = Box::new(
             move |Output {
                       code,
                       timed_out,
+                      interrupted,
                       stdout: text,
                       stderr,
                   }| {
+                if let Some(writer) = writer.filter(|_| code != Some(0) && has_met_fault()) {
+                    let message = format!("the command `{}` failed during a disk fault", writer.program);
+                    disk_log.add_conflict(DiskConflictKind::CommandInterrupted, message);
+                }
                 let got = match code {
                     Some(code) => Exchange::Answered(Reply {
                         status: i64::from(code),
@@ -263,6 +295,7 @@ impl Querier<'_> {
                         text,
                         ..Reply::default()
                     }),
+                    None if interrupted => Exchange::Unknown(KILLED_WITH_DISK.to_owned()),
                     None if !timed_out => Exchange::Unknown("the command was killed".to_owned()),
                     None => Exchange::Unknown(format!(
                         "the command was still running after {} s",
@@ -278,14 +311,7 @@ impl Querier<'_> {
             Some(host) => host.run(&words, limit, on_exit),
             None => {
                 let folder = &self.system_file.folder;
-                let disk = self
-                    .programs
-                    .disk_owner(index)
-                    .filter(|_| purpose == QueryPurpose::DataCheck);
-                let spawn = &mut |mut command: std::process::Command| {
-                    command.envs(disk.map(|id| (MOUNTS_OF, id.to_string())));
-                    self.net.spawn(node, command)
-                };
+                let spawn = &mut |command| self.net.spawn(node, command);
                 self.queries
                     .commands
                     .start(&words, folder, limit, spawn, on_exit)
@@ -332,7 +358,7 @@ impl Querier<'_> {
                 request.leader = Some(node.to_string());
                 (request.f, request.key) = (READ_ALL.to_owned(), unprotect(statement.trim()));
             }
-            None => return self.send_line(index, line.trim(), limit, purpose),
+            None => return self.send_line_or_check(index, line.trim(), limit, purpose, true),
         }
         Ok(self.send_query(index, purpose, request))
     }

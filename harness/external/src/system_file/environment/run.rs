@@ -9,6 +9,7 @@ use perjury_nemesis::ResolvedFault;
 use perjury_runner::{
     Attempt, ClusterView, DRIVER_TIMEOUT, FinishedTest, HarnessError, HarnessErrorKind, Input, Notice, Phase,
 };
+use perjury_verdict::DiskConflictKind;
 
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::{ExternalCluster, LoopEvent, calls};
@@ -38,10 +39,21 @@ impl ExternalCluster {
     pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
         let data = self.finish_data_checks(finished);
         self.responses.finish(finished);
+        let earlier = self.disk_conflicts();
+        let (failpoints, output) = (self.programs.failpoints.hits(), self.inspect());
+        finished.disk_conflicts = self.disk_conflicts();
+        // The commands that are killed at the end have no effect on the result.
+        finished
+            .disk_conflicts
+            .retain(|one| earlier.contains(one) || one.kind == DiskConflictKind::OutsideDisk);
+        if let Some(error) = self.disk_error() {
+            finished.harness_errors.retain(|other| *other != error);
+            finished.harness_errors.insert(0, error);
+        }
         Inspection {
+            failpoints,
+            output,
             data,
-            failpoints: self.programs.failpoints.hits(),
-            output: self.inspect(),
         }
     }
 
@@ -93,7 +105,12 @@ impl ExternalCluster {
             } => {
                 self.on_listens(index);
                 self.kill_program(index);
-                let message = format!("{}: {why}", self.programs.get(index).process.name);
+                let name = &self.programs.get(index).process.name;
+                if self.programs.disks {
+                    // It may have stopped in the middle of a write or a power failure.
+                    self.programs.disk_log.add_error(name, &why);
+                }
+                let message = format!("{name}: {why}");
                 return Some(Input::HarnessError(HarnessError::new(
                     HarnessErrorKind::SupervisorFailed,
                     message,

@@ -9,17 +9,21 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 
-use perjury_inject::host::Supervised as _;
 use perjury_inject::host::failpoints::Instrumentation;
 use perjury_inject::host::supervisor::{self, Report, SupervisorCommand, SupervisorHandle, Tail};
+use perjury_inject::host::{Supervised as _, disk_users};
 use perjury_inject::net::Net;
 use perjury_nemesis::Node;
 
 use super::LoopEvent;
+use super::disk_log::DiskLog;
 use super::failpoints::Failpoints;
 
 /// The program under whose index the disk's failpoints are armed and reported.
 pub(super) const FIRST_PROGRAM: usize = 0;
+
+/// Whose disk it is, in messages.
+pub(super) const OWNER: &str = "the cluster";
 
 /// A supervisor lives as long as its program.
 const IDLE_PROGRAM: [&str; 2] = ["sleep", "2147483647"];
@@ -41,6 +45,7 @@ impl SharedDisk {
         instrumentation: &Instrumentation,
         net: &mut dyn Net,
         failpoints: Failpoints,
+        disk_log: DiskLog,
         events: &Sender<LoopEvent>,
     ) -> io::Result<Self> {
         let mut command = supervisor::command(this, Some(folder))?;
@@ -52,12 +57,15 @@ impl SharedDisk {
             .args(instrumentation.to_arguments())
             .args(IDLE_PROGRAM)
             .stderr(Stdio::null());
+        disk_users::announce_mount(folder)?;
         let mut supervisor = SupervisorHandle::new(net.spawn(Node(1), command)?);
         let (in_use, (sender, reports)) = (Arc::new(()), mpsc::channel());
         let (user, failures) = (Arc::downgrade(&in_use), events.clone());
         supervisor.forward_reports(Box::new(move |report| {
-            match failpoints.on_report(FIRST_PROGRAM, report) {
+            let report = disk_log.on_report(OWNER, report, &failures);
+            match report.and_then(|report| failpoints.on_report(FIRST_PROGRAM, report)) {
                 Some(Report::Failed(why)) if user.strong_count() > 0 => {
+                    disk_log.add_error(OWNER, &why);
                     let _ = failures.send(LoopEvent::Call(Box::new(move |cluster| {
                         cluster.on_shared_disk_lost(&why)
                     })));

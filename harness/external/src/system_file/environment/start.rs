@@ -22,6 +22,9 @@ const QUIET_PERIOD: Duration = Duration::from_secs(5);
 /// The timeout of a `setup` request.
 pub(super) const REQUEST_LIMIT: Duration = Duration::from_secs(10);
 
+/// A script that moves the content of `$0` to `$1`.
+const INSTALL_FILE: &str = r#"mkdir -p "${1%/*}" && cat "$0" > "$1" && rm "$0""#;
+
 fn cannot(path: &Path, error: std::io::Error) -> StartError {
     StartError::new(format!("{}: {error}", path.display()))
 }
@@ -32,8 +35,11 @@ impl ExternalCluster {
     /// # Errors
     /// If the system does not start. The message names the likely error in the system file.
     pub fn bring_up(&mut self) -> Result<(), StartError> {
-        self.start_groups()
-            .map_err(|error| error.reword(|message| self.secrets.redact(message)))
+        let started = self.start_groups();
+        if let Some(error) = self.disk_error() {
+            return Err(StartError::new(error.message));
+        }
+        started.map_err(|error| error.reword(|message| self.secrets.redact(message)))
     }
 
     fn start_groups(&mut self) -> Result<(), StartError> {
@@ -134,17 +140,44 @@ impl ExternalCluster {
                 return Err(StartError::new(format!("{}: {line}: {why}", process.name)));
             }
         }
-        self.write_configuration(index)
+        for line in self.write_configuration(index)? {
+            self.run_startup_line(index, &line, "file")?
+                .map_err(|why| StartError::new(format!("`file` of {}: {why}", process.name)))?;
+        }
+        Ok(())
     }
 
-    /// Writes a program's `file` entries.
-    pub(super) fn write_configuration(&self, index: usize) -> Result<(), StartError> {
+    /// Writes a program's `file` entries. Those on a mounted disk are only prepared, and the returned commands put them there.
+    pub(super) fn write_configuration(&self, index: usize) -> Result<Vec<String>, StartError> {
         let host = self.net.remote_host(self.programs.get(index).process.node);
         let create_dir = |path: &Path| match &host {
             Some(host) => host.create_dir(path),
             None => std::fs::create_dir_all(path),
         };
+        let mut commands = Vec::new();
         for (file, content) in self.fill_files(index)? {
+            if self.programs.is_on_disk(&self.system_file, index, &file) {
+                let data = &self.programs.get(index).process.data;
+                let copy = data.with_extension(format!("file-{}", commands.len()));
+                let written = match &host {
+                    Some(host) => host.write_file(&copy, content.as_bytes(), 0o600),
+                    // An earlier attempt may have left it.
+                    None => {
+                        let _ = std::fs::remove_file(&copy);
+                        directories::write_private(&copy, &content)
+                    }
+                };
+                written.map_err(|error| cannot(&copy, error))?;
+                let words = [
+                    "sh",
+                    "-c",
+                    INSTALL_FILE,
+                    &copy.to_string_lossy(),
+                    &file.to_string_lossy(),
+                ];
+                commands.push(shlex::try_join(words).unwrap_or_default());
+                continue;
+            }
             if let Some(folder) = file.parent() {
                 create_dir(folder).map_err(|error| cannot(folder, error))?;
             }
@@ -154,7 +187,7 @@ impl ExternalCluster {
             };
             written.map_err(|error| cannot(&file, error))?;
         }
-        Ok(())
+        Ok(commands)
     }
 
     /// The rendered paths and contents of a program's files.

@@ -164,6 +164,7 @@ impl SystemFile {
                 .zip(data.parent())
                 .is_some_and(|(cwd, root)| cwd.starts_with(root)),
             cwd,
+            disk: None,
             env: env.collect::<Result<_, String>>()?,
         })
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use perjury_engine::{Environment, Error, Events, Result, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
-use perjury_external::system_file::{feasible, load, repertoire, targets};
+use perjury_external::system_file::{data_paths, feasible, load, repertoire, targets};
 use perjury_nemesis::faults::failpoint::Effect;
 use perjury_nemesis::faults::graceful_restart;
 use perjury_nemesis::paced::MIN_PACED_LIMIT_MS;
@@ -210,6 +210,7 @@ impl Choices {
         let (mut faults, mut unavailable) = (Vec::new(), BTreeMap::new());
         let wanted = parse(&names.join(","))?;
         let mut unsupported = environment.unsupported_faults(&planned, &wanted)?;
+        let outside_user = data_paths::outside_user(system_file);
         for (nemesis, obstacle) in repertoire::nemeses(&unsupported, &planned, &wanted) {
             let is_skipped = !named.contains(&nemesis.name)
                 && (nemesis.parts.iter().any(|part| skipped.contains(part))
@@ -218,6 +219,10 @@ impl Choices {
             let is_unwanted =
                 |part: &FaultSort| is_skipped || *part == FaultSort::DiskFull && nemesis.parts.len() > 1;
             unsupported.retain(|part, _| !(nemesis.parts.contains(part) && is_unwanted(part)));
+            // No failure of such a run would count.
+            let is_useless =
+                !named.contains(&nemesis.name) && nemesis.parts.iter().any(|part| feasible::uses_disk(*part));
+            let obstacle = obstacle.or_else(|| outside_user.clone().filter(|_| is_useless));
             match is_skipped
                 .then(|| "`skip` under [hunt] lists it, or a part of it".to_owned())
                 .or(obstacle)

@@ -158,6 +158,18 @@ impl fmt::Display for LostWrites {
     }
 }
 
+/// How mounting or unmounting a disk has affected a command that uses its directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CommandConflict {
+    /// It was killed, and may have made only a part of its changes.
+    WriterKilled,
+    /// The processes that it had left were killed.
+    DaemonKilled,
+    /// The processes that it has left stay below the mount.
+    DaemonOutside,
+}
+
 /// A supervisor's report: one line of JSON on its standard output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -189,6 +201,10 @@ pub enum Report {
     Reached(u64, Point),
     /// The disk has given the program an error that no fault asked for, or its state cannot be trusted. This responds to no command.
     DiskError(String),
+    /// The disk has affected a command with this program. This responds to no command.
+    Conflict(CommandConflict, String),
+    /// Another process has changed the directory below the disk's mount. This responds to no command.
+    WrittenOutside,
     /// The supervisor has failed or is gone, which ends the program.
     Failed(String),
 }
@@ -207,6 +223,21 @@ impl fmt::Display for Report {
             Report::Refused(writes) => write!(f, "rejected {writes} writes"),
             Report::Crashed(lost) => lost.fmt(f),
             Report::NotDone(why) | Report::DiskError(why) | Report::Failed(why) => f.write_str(why),
+            Report::Conflict(CommandConflict::WriterKilled, program) => write!(
+                f,
+                "the command `{program}` was killed while it may have been changing the data"
+            ),
+            Report::Conflict(CommandConflict::DaemonKilled, program) => write!(
+                f,
+                "a process that the command `{program}` left running was killed with the simulated disk"
+            ),
+            Report::Conflict(CommandConflict::DaemonOutside, program) => write!(
+                f,
+                "a process that the command `{program}` left running was outside the simulated disk"
+            ),
+            Report::WrittenOutside => {
+                f.write_str("a process outside the simulated disk changed the data directory")
+            }
             Report::Passed(points) => write!(f, "passed {} failpoints", points.len()),
             Report::Reached(_, point) => write!(f, "reached {}", point.name),
         }

@@ -20,13 +20,14 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
+use super::disk_users::DiskUsers;
 use super::failpoints::Instrumentation;
 #[cfg(target_os = "linux")]
 use super::faults::Faults;
 use super::launch::Launch;
 use super::{Supervised, listeners, processes, spawn, sys};
 use crate::subprocess;
-pub use messages::{LostWrites, Report, SupervisorCommand, Tail};
+pub use messages::{CommandConflict, LostWrites, Report, SupervisorCommand, Tail};
 
 /// The option that precedes the directory for disk faults.
 const DISK: &str = "--disk";
@@ -83,6 +84,8 @@ pub type OnReport = Box<dyn Fn(Report) + Send>;
 pub struct SupervisorHandle {
     supervisor: Child,
     input: Option<ChildStdin>,
+    /// Disconnects when all reports have been forwarded.
+    forwarding: Option<mpsc::Receiver<()>>,
 }
 
 impl SupervisorHandle {
@@ -90,7 +93,11 @@ impl SupervisorHandle {
     pub fn new(mut supervisor: Child) -> Self {
         // `Child::wait` would close it, and that ends the program.
         let input = supervisor.stdin.take();
-        SupervisorHandle { supervisor, input }
+        SupervisorHandle {
+            supervisor,
+            input,
+            forwarding: None,
+        }
     }
 
     /// The supervisor's process ID.
@@ -115,7 +122,12 @@ impl SupervisorHandle {
             .map_while(Result::ok)
             .filter_map(|line| Report::parse(&line));
         let gone = Report::Failed("its supervisor has died".to_owned());
-        std::thread::spawn(move || reports.chain([gone]).for_each(on_report));
+        let (done, forwarding) = mpsc::channel();
+        self.forwarding = Some(forwarding);
+        std::thread::spawn(move || {
+            reports.chain([gone]).for_each(on_report);
+            drop(done);
+        });
     }
 
     /// Kills the program and its descendants, and waits for them to exit.
@@ -123,6 +135,10 @@ impl SupervisorHandle {
         drop(self.input.take());
         // The supervisor exits immediately.
         let _ = self.supervisor.wait();
+        // Its last report may be an error of the disk.
+        if let Some(forwarding) = self.forwarding.take() {
+            let _ = forwarding.recv_timeout(KILL_LIMIT);
+        }
     }
 }
 
@@ -179,8 +195,24 @@ fn run_supervisor(arguments: impl Iterator<Item = OsString>) -> io::Result<()> {
         None => Instrumentation::default(),
     };
     let is_clock_steady = arguments.next_if(|word| word == STEADY_CLOCK).is_some();
-    let mut command = Launch::command(arguments.collect())?;
-    let mut faults = Faults::new(disk.as_deref().map(Path::new), instrumentation)?;
+    let (words, disk) = (Vec::from_iter(arguments), disk.as_deref().map(Path::new));
+    let users = disk.and_then(DiskUsers::of);
+    let has_disk = disk.is_some() || instrumentation.shared_disk.is_some();
+    let report_error = |error: &io::Error| {
+        if has_disk {
+            send_report(&Report::DiskError(error.to_string()));
+        }
+    };
+    // This may create the working directory, which must not happen below a shared disk.
+    let early = instrumentation
+        .shared_disk
+        .is_none()
+        .then(|| Launch::command(words.clone()))
+        .transpose()?;
+    // A fault may have removed it, which is not the disk's error.
+    disk.map(std::fs::metadata).transpose()?;
+    let mut faults = prepare_faults(disk, instrumentation, users).inspect_err(report_error)?;
+    let mut command = early.map_or_else(|| Launch::command(words), Ok)?;
     faults.intercept_system_calls(!is_clock_steady);
     let output = io::stderr().as_fd().try_clone_to_owned()?;
     command.stdin(Stdio::null()).stdout(output);
@@ -190,7 +222,20 @@ fn run_supervisor(arguments: impl Iterator<Item = OsString>) -> io::Result<()> {
     if let Err(error) = result {
         send_report(&Report::Failed(format!("its supervisor has failed: {error}")));
     }
-    faults.shut_down()
+    faults.shut_down().inspect_err(report_error)
+}
+
+/// Mounts the disk, if there is one, while no command works in its directory.
+fn prepare_faults(
+    disk: Option<&Path>,
+    instrumentation: Instrumentation,
+    mut users: Option<DiskUsers>,
+) -> io::Result<Faults> {
+    users.iter_mut().try_for_each(DiskUsers::before_mount)?;
+    let mut faults = Faults::new(disk, instrumentation)?;
+    users.iter().try_for_each(DiskUsers::after_mount)?;
+    faults.set_disk_users(users);
+    Ok(faults)
 }
 
 /// Executes commands until the input closes or no process is left.
@@ -205,7 +250,11 @@ fn supervise(program: u32, commands: &mut Commands, faults: &mut Faults) -> io::
             }
             Next::SupervisorCommand(command) => {
                 let is_last = matches!(command, SupervisorCommand::Crash(_));
-                faults.execute(command).iter().for_each(send_report);
+                let report = faults.execute(command);
+                if is_last && let Some(Report::NotDone(why)) = &report {
+                    send_report(&Report::DiskError(format!("cannot apply a power failure: {why}")));
+                }
+                report.iter().for_each(send_report);
                 if is_last {
                     return Ok(());
                 }
@@ -376,6 +425,8 @@ impl Faults {
         (command != SupervisorCommand::WriteBack)
             .then(|| Report::NotDone("clock and disk faults require Linux".to_owned()))
     }
+
+    fn set_disk_users(&mut self, _: Option<DiskUsers>) {}
 
     fn tick(&mut self) {}
 

@@ -26,6 +26,8 @@ pub(super) struct Defined {
     index: Option<usize>,
     /// Why `do` did not succeed.
     error: Option<LineError>,
+    /// How many daemons had died with a disk before `do`.
+    killed_daemons: u64,
 }
 
 impl Defined {
@@ -35,6 +37,7 @@ impl Defined {
             table,
             index: None,
             error: None,
+            killed_daemons: 0,
         }
     }
 
@@ -47,6 +50,16 @@ impl Defined {
     /// Runs `undo`, and reports to the runner if a part of the fault may remain.
     fn undo(&self, steps: &Steps, index: usize) -> Result<(), String> {
         let failure = self.try_undo(steps, index)?;
+        let was_interrupted = self.error.as_ref().is_some_and(|error| error.is_interrupted);
+        let was_killed = was_interrupted || killed_daemons(steps)? > self.killed_daemons;
+        match &failure {
+            // There may be nothing left to undo.
+            Some(undo) if was_killed => {
+                return steps.report(Input::HealUnconfirmed(format!("{} on {}", undo.why, self.node)));
+            }
+            None if was_interrupted => return Ok(()),
+            _ => {}
+        }
         let Some(action) = self.error.as_ref().filter(|_| !self.table.undo.is_empty()) else {
             return failure.map_or(Ok(()), |error| Err(error.why));
         };
@@ -71,7 +84,7 @@ impl Defined {
             .error
             .as_ref()
             .is_some_and(|error| !error.may_still_act && error.lines_done == 0);
-        let mut calm_since = None;
+        let (mut calm_since, mut was_interrupted) = (None, false);
         loop {
             let was_calm = steps.is_calm()?;
             let Err(error) = self.run(steps, &self.table.undo, index) else {
@@ -80,6 +93,10 @@ impl Defined {
             // A node that has exited has forgotten the request.
             if needs_node && steps.exit_within(self.node, Duration::ZERO)?.is_some() {
                 return Ok(None);
+            }
+            // Only once, since `undo` itself may be what stops the node.
+            if error.is_interrupted && !std::mem::replace(&mut was_interrupted, true) {
+                continue;
             }
             calm_since = calm_since.or(Some(Instant::now())).filter(|_| was_calm);
             if was_rejected
@@ -142,6 +159,10 @@ impl Defined {
     }
 }
 
+fn killed_daemons(steps: &Steps) -> Result<u64, String> {
+    steps.call(|cluster| cluster.programs.disk_log.killed_daemons())
+}
+
 impl Procedure for Defined {
     fn inject(&mut self, steps: &Steps) -> Outcome {
         std::thread::sleep(steps.call(|cluster| cluster.programs.failpoints.note_action())?);
@@ -150,6 +171,7 @@ impl Procedure for Defined {
             steps.program_of(self.node, self.table.role.as_deref())?,
         );
         self.index = Some(index);
+        self.killed_daemons = killed_daemons(steps)?;
         if self.table.stopped {
             steps.kill(node)?;
         }
@@ -166,9 +188,15 @@ impl Procedure for Defined {
             // The command may have left the data in any state.
             steps.mark_damaged(node)?;
         }
-        let why = format!("{} on {node}", error.why);
+        let outcome = match error.is_interrupted {
+            true => Ok(FaultEffect::new(
+                true,
+                format!("`do` ran on {node} until its node stopped or started"),
+            )),
+            false => Err(format!("{} on {node}", error.why)),
+        };
         self.error = Some(error);
-        Err(why)
+        outcome
     }
 
     fn heal(&mut self, steps: &Steps) -> Outcome {

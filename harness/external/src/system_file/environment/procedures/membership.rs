@@ -278,10 +278,12 @@ impl Removal {
                 "find {} -mindepth 1 -delete",
                 shlex::try_quote(&data.to_string_lossy()).unwrap_or_default()
             ))?;
-            steps
+            let files = steps
                 .call(move |cluster| cluster.write_configuration(index))?
                 .map_err(|error| error.message)?;
-            init.map(run).transpose()?;
+            for line in files.into_iter().chain(init) {
+                run(line)?;
+            }
         }
         Ok(())
     }

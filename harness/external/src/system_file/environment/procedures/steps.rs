@@ -12,7 +12,9 @@ use perjury_workloads::Gap;
 
 use crate::system_file::driver::meaning::{answer_context, reports_error};
 use crate::system_file::driver::message::{Request, Response, SETUP};
-use crate::system_file::environment::queries::{QueryPurpose, is_affirmative, run_exchange};
+use crate::system_file::environment::queries::{
+    KILLED_WITH_DISK, QueryPurpose, is_affirmative, run_exchange,
+};
 use crate::system_file::environment::{ExternalCluster, LoopEvent};
 use crate::system_file::protocol::{Exchange, Reply, abbreviate};
 use crate::system_file::schema::{
@@ -45,6 +47,8 @@ pub(super) struct LineError {
     pub may_still_act: bool,
     /// Whether it is a command that ran, and so may have done a part of its work.
     pub may_have_acted: bool,
+    /// Whether it is a command that died with its simulated disk.
+    pub is_interrupted: bool,
     /// The number of lines before it that succeeded.
     pub lines_done: usize,
 }
@@ -55,6 +59,7 @@ impl From<String> for LineError {
             why,
             may_still_act: false,
             may_have_acted: false,
+            is_interrupted: false,
             lines_done: 0,
         }
     }
@@ -471,6 +476,7 @@ impl Steps {
             Exchange::NotDone(why) => Err(why.clone().into()),
             Exchange::Unknown(why) => Err(LineError {
                 may_still_act: true,
+                is_interrupted: why == KILLED_WITH_DISK,
                 ..response.fail.clone().unwrap_or_else(|| why.clone()).into()
             }),
         }

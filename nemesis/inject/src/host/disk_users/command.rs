@@ -1,0 +1,136 @@
+//! The side of a command's supervisor.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Once};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use super::{CHANGED, DiskUse, EXITED, OWNER, create_folder, lock, pause};
+
+/// A command that the disk's supervisor knows of.
+#[derive(Debug)]
+pub struct DiskUser {
+    entry: File,
+    path: PathBuf,
+    /// Looking up this path syncs the disk, if it is mounted.
+    sync_path: Option<PathBuf>,
+    /// Readable once the directory has changed. It is set for a command that may write there.
+    changes: Option<io::Result<OwnedFd>>,
+    finished: Once,
+}
+
+impl DiskUser {
+    /// Moves this process, which must be single-threaded, to the disk if its node runs.
+    pub fn enter(disk: &DiskUse) -> io::Result<Arc<Self>> {
+        let folder = create_folder(&disk.directory)?;
+        let (locked, owner) = loop {
+            let locked = lock(File::open(&folder)?)?;
+            match fs::read_to_string(folder.join(OWNER)).map(|id| id.parse::<u32>()) {
+                Ok(Ok(id)) => break (locked, Some(id)),
+                Ok(Err(_)) => drop(locked),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => break (locked, None),
+                Err(error) => return Err(error),
+            }
+            if !pause() {
+                return Err(io::Error::other("its node's disk was not mounted in time"));
+            }
+        };
+        let sync_path = owner.map(|id| join(id, &disk.directory)).transpose()?;
+        let path = folder.join(std::process::id().to_string());
+        let mut entry = lock(File::create(&path)?)?;
+        writeln!(entry, "{}", serde_json::to_string(disk)?)?;
+        // From here on, a fault of the disk can block this process.
+        drop(locked);
+        let user = Arc::new(DiskUser {
+            entry,
+            path,
+            sync_path,
+            changes: (disk.has_path && !disk.is_check).then(|| watch(&disk.directory)),
+            finished: Once::new(),
+        });
+        let watcher = Arc::clone(&user);
+        std::thread::spawn(move || watcher.has_changed(None).then(|| watcher.record(CHANGED)));
+        Ok(user)
+    }
+
+    /// Whether the command may have changed a file within the limit. The node's own changes can look the same.
+    fn has_changed(&self, limit: Option<&Timespec>) -> bool {
+        match &self.changes {
+            Some(Ok(events)) => poll(&mut [PollFd::new(events, PollFlags::IN)], limit) != Ok(0),
+            Some(Err(_)) => true,
+            None => false,
+        }
+    }
+
+    fn record(&self, line: &str) {
+        // This fails only on a full disk, which is a harness error of its own.
+        let _ = (&self.entry).write_all(format!("{line}\n").as_bytes());
+    }
+
+    /// Whether the disk's supervisor is killing the command.
+    pub fn is_interrupted(&self) -> bool {
+        !self.path.exists()
+    }
+
+    /// Makes the changes of a command that has ended durable. `cp` does not sync, and no node could survive the loss of its
+    /// configuration or of a restored backup.
+    pub fn finish(&self) {
+        self.finished.call_once(|| {
+            if !self.is_interrupted() && self.has_changed(Some(&Timespec::default())) {
+                drop(self.sync_path.as_ref().map(fs::metadata));
+            }
+            self.record(EXITED);
+        });
+    }
+
+    /// Removes the entry once no process is left.
+    pub fn leave(&self) {
+        self.finish();
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+/// Enters the mount namespace of a disk's supervisor, and returns the path that syncs the disk.
+#[cfg(target_os = "linux")]
+fn join(owner: u32, directory: &Path) -> io::Result<PathBuf> {
+    use crate::host::system_calls::{self, UsedDisk};
+
+    crate::host::namespaces::join_mounts(owner)?;
+    // If this machine does not allow it, the node's supervisor reports that with each power failure.
+    let _ = system_calls::intercept(Some(UsedDisk::Shared(directory.to_owned())), None);
+    Ok(directory.join(crate::host::disk::SYNC_NAME))
+}
+
+/// Watches a tree for what any command that writes must do. Mere writes are left out, since the node makes them all the time.
+#[cfg(target_os = "linux")]
+fn watch(root: &Path) -> io::Result<OwnedFd> {
+    use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
+
+    let changes = WatchFlags::CLOSE_WRITE
+        | WatchFlags::CREATE
+        | WatchFlags::DELETE
+        | WatchFlags::MOVE
+        | WatchFlags::ATTRIB;
+    let (events, mut pending) = (inotify::init(CreateFlags::CLOEXEC)?, vec![root.to_owned()]);
+    while let Some(directory) = pending.pop() {
+        inotify::add_watch(&events, &directory, changes)?;
+        for entry in fs::read_dir(directory)? {
+            let entry = entry?;
+            pending.extend(entry.file_type()?.is_dir().then(|| entry.path()));
+        }
+    }
+    Ok(events)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn join(_: u32, _: &Path) -> io::Result<PathBuf> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn watch(_: &Path) -> io::Result<OwnedFd> {
+    Err(io::ErrorKind::Unsupported.into())
+}

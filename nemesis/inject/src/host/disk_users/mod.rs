@@ -1,0 +1,85 @@
+//! Lets commands use a node's simulated disk, since locks, mapped files and the page cache work only within one mount.
+//!
+//! The supervisors of the disk and of the commands meet in the folder `DIRECTORY.commands`, locally and on remote hosts alike.
+//! Its file `owner` is missing while the node is down, empty while it starts, and then has the id of the disk's supervisor. Each
+//! command has an entry there, which its supervisor keeps locked. The lock of the folder keeps commands from entering a disk
+//! that is ending.
+
+mod command;
+#[cfg(target_os = "linux")]
+mod outside;
+mod owner;
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+
+pub(super) use command::DiskUser;
+pub(super) use owner::DiskUsers;
+
+/// What the name of that folder adds to the disk's directory.
+pub const FOLDER_SUFFIX: &str = ".commands";
+
+const OWNER: &str = "owner";
+
+/// The lines that a command's supervisor appends to its entry.
+const CHANGED: &str = "changed";
+const EXITED: &str = "exited";
+
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// How a command uses a simulated disk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskUse {
+    /// The directory on which the disk is mounted while its node runs.
+    pub directory: PathBuf,
+    /// The command's program, for messages.
+    pub program: String,
+    /// Whether the command was given a path in that directory. If not, it dies with the disk only if it has a file open there.
+    pub has_path: bool,
+    /// Whether it only queries the node, so that it can be killed at any time.
+    pub is_check: bool,
+}
+
+fn folder_of(directory: &Path) -> PathBuf {
+    let mut name = directory.as_os_str().to_owned();
+    name.push(FOLDER_SUFFIX);
+    name.into()
+}
+
+fn create_folder(directory: &Path) -> io::Result<PathBuf> {
+    let folder = folder_of(directory);
+    let mut builder = fs::DirBuilder::new();
+    builder.recursive(true).mode(0o700).create(&folder)?;
+    Ok(folder)
+}
+
+fn lock(file: File) -> io::Result<File> {
+    rustix::io::retry_on_intr(|| flock(&file, FlockOperation::LockExclusive))?;
+    Ok(file)
+}
+
+/// Makes new commands wait for the disk that a supervisor is about to mount on this directory.
+///
+/// # Errors
+/// If the folder beside it cannot be written.
+pub fn announce_mount(directory: &Path) -> io::Result<()> {
+    fs::write(create_folder(directory)?.join(OWNER), "")
+}
+
+/// Waits for one [`POLL_INTERVAL`]. Returns false if the standard input has ended, which asks a supervisor to exit.
+fn pause() -> bool {
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+    #[cfg(target_os = "linux")]
+    let ended = PollFlags::RDHUP;
+    #[cfg(not(target_os = "linux"))]
+    let ended = PollFlags::HUP;
+    let limit = Timespec::try_from(POLL_INTERVAL).unwrap_or_default();
+    poll(&mut [PollFd::new(&io::stdin(), ended)], Some(&limit)) != Ok(1)
+}
