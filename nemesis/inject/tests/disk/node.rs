@@ -51,11 +51,13 @@ pub fn run(operations: &[Operation], entries: bool, crash: Option<Tail>) -> Resu
         .lines()
         .map_while(Result::ok);
     let mut supervisor = SupervisorHandle::new(child);
-    let reports = BufReader::new(supervisor.reports().unwrap());
+    let mut reports = BufReader::new(supervisor.reports().unwrap());
     let line = output.next().unwrap_or_default();
     if let Some(tail) = crash {
         // If the supervisor is gone, its reports say why.
         let _ = supervisor.send_command(SupervisorCommand::Crash(tail));
+        // It may skip the command if its input is closed before it responds.
+        reports.fill_buf().unwrap();
     }
     supervisor.kill();
     let reports: Vec<_> = reports

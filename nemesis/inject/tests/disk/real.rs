@@ -11,7 +11,7 @@ use rustix::fs::{Advice, fadvise};
 use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_change, unmount};
 
 use crate::history::{History, Inodes, SECTOR, extends, part};
-use crate::operations::{self, Executor, Operation, PAGE};
+use crate::operations::{self, Executor, Operation, PAGE, Via};
 use crate::tree::{self, Tree};
 
 struct FileSystem {
@@ -74,22 +74,42 @@ pub fn reproduce(operations: &[Operation], tail: Tail, image: &Tree) -> Result<S
         }
         Tail::Torn | Tail::Pages(_) | Tail::Sectors(_) => operations.len(),
     };
-    if !history.possible_commits(image)?.contains(&commit) {
-        return Err(format!("the names are not those of step {commit}:{image}"));
-    }
-    // A loop device tears no page, so a torn one is compared with the states before and after its write-back.
+    // For some seconds after a `syncfs`, the disk takes each mapped page for a part of it, and commits again.
+    let may_be_later = operations
+        .iter()
+        .any(|operation| matches!(operation, Operation::Syncfs))
+        && operations
+            .iter()
+            .any(|operation| matches!(operation, Operation::Write(_, _, Via::Mmap | Via::Munmap, _)));
     let tears = matches!(tail, Tail::Torn | Tail::Sectors(_));
-    let mut schedules = vec![schedule(&history, image, commit, PAGE)];
+    let mut result = Err(format!("the names are not those of step {commit}:{image}"));
+    for step in history.possible_commits(image)? {
+        if result.is_err() && (step == commit || step > commit && may_be_later) {
+            // No later operation flushes the device's cache, so none needs to leave a trace.
+            result = commit_after(&operations[..step], &history, image, tears);
+        }
+    }
+    result
+}
+
+fn commit_after(
+    operations: &[Operation],
+    history: &History,
+    image: &Tree,
+    tears: bool,
+) -> Result<String, String> {
+    let commit = operations.len();
+    // A loop device tears no page, so a torn one is compared with the states before and after its write-back.
+    let mut schedules = vec![schedule(history, image, commit, PAGE)];
     if tears {
-        schedules.extend([schedule(&history, image, commit, SECTOR), Vec::new()]);
+        schedules.extend([schedule(history, image, commit, SECTOR), Vec::new()]);
         schedules.dedup();
     }
     let mut results = Vec::new();
     for system in &SYSTEMS {
         let label = format!("{} ({})", system.name, system.options);
         for schedule in &schedules {
-            // No later operation flushes the device's cache, so none needs to leave a trace.
-            let found = Device::new(system)?.crash(&operations[..commit], schedule)?;
+            let found = Device::new(system)?.crash(operations, schedule)?;
             if found == *image {
                 return Ok(format!("the whole image on {label}"));
             } else if found.names != image.names {
