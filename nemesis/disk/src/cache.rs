@@ -22,7 +22,7 @@ pub(crate) struct CachedFile {
 }
 
 /// Extends a range to page boundaries.
-pub(crate) fn whole_pages(bytes: &Range<u64>) -> Range<u64> {
+pub fn whole_pages(bytes: &Range<u64>) -> Range<u64> {
     bytes.start / PAGE * PAGE..bytes.end.div_ceil(PAGE).saturating_mul(PAGE)
 }
 

@@ -13,6 +13,7 @@ mod image;
 mod journal;
 mod replay;
 
+pub use cache::whole_pages;
 pub use content::{Content, Source};
 pub use crash::{Crash, Outcome, crash};
 pub use image::{Attributes, File, FileId, Image, Name};

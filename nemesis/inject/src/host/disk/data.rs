@@ -90,7 +90,7 @@ impl Disk {
         let (id, file) = self.file(inode)?;
         let data = self.space.fitting(&file, offset, data)?;
         let bytes = offset..offset + data.len() as u64;
-        self.journal.preserve(id, &file, bytes.clone())?;
+        let _change = self.journal.base().begin_change(id, &file, bytes.clone())?;
         file.write_all_at(data, offset)?;
         self.was_written.store(true, Ordering::Relaxed);
         self.delays.note_write(id, &bytes);
@@ -108,7 +108,7 @@ impl Disk {
         self.change(|| {
             let (id, file) = self.file(inode)?;
             let before = file.metadata()?.len();
-            self.journal.preserve(id, &file, length..before)?;
+            let _change = self.journal.base().begin_change(id, &file, length..before)?;
             file.set_len(length)?;
             if length <= before {
                 self.space.release(inode, length..u64::MAX);
@@ -139,7 +139,7 @@ impl Disk {
             } else {
                 bytes.end
             };
-            self.journal.preserve(id, &file, zeros.clone())?;
+            let _change = self.journal.base().begin_change(id, &file, zeros.clone())?;
             self.space.fallocate(&file, bytes, flags)?;
             self.was_written.fetch_or(!zeros.is_empty(), Ordering::Relaxed);
             self.journal.record(Operation::Allocate {

@@ -5,14 +5,12 @@
 //! | `records.N` | the records of segment N |
 //! | `data` | the bytes of their writes, in a ring with one slot for each segment |
 //! | `base` | the base image |
-//! | `base.ID` | the content of a file of the base image |
+//! | `base.ID` | pages of a file of the base image; see [`Base`] |
 //!
 //! When the ring is full, its oldest segment is folded into the base. That equals a `sync` at the segment's end.
-//!
-//! A mount copies no data. Bytes that the data directory had then are copied into the base just before they first change.
 
-use std::collections::HashMap;
-use std::fs::{self, File, OpenOptions};
+use std::borrow::Cow;
+use std::fs::{self, File};
 use std::io::{self, BufWriter, Write as _};
 use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _};
@@ -25,11 +23,12 @@ use nix::time::{ClockId, clock_gettime};
 use perjury_disk::{Content, Crash, FileId, Image, Journal, Operation, Record, Source};
 use rangemap::RangeSet;
 
-use super::errors::{internal, report};
+use super::base::Base;
+use super::errors::report;
 use super::{lock, native};
 
-/// The unit in which a file's original bytes are copied into the base.
-const CHUNK_BYTES: u64 = 1 << 16;
+/// Smaller writes are collected until they have this size together.
+const BATCH_BYTES: usize = 1 << 16;
 
 /// The size of a journal.
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +56,7 @@ pub(super) fn now() -> Duration {
 #[derive(Debug)]
 pub(super) struct Storage {
     directory: PathBuf,
+    base: Base,
     data: File,
     limits: Limits,
     epoch: Duration,
@@ -69,8 +69,6 @@ pub(super) struct Storage {
 pub(super) struct Recorder {
     pub storage: Arc<Storage>,
     head: Mutex<Head>,
-    /// The bytes of the base that are only in the data directory so far.
-    uncopied: HashMap<FileId, Mutex<RangeSet<u64>>>,
 }
 
 /// The newest segment.
@@ -78,29 +76,27 @@ pub(super) struct Recorder {
 struct Head {
     number: u64,
     file: BufWriter<File>,
+    /// The end of its data, which is not stored yet.
+    batch: Vec<u8>,
     data_bytes: u64,
     record_bytes: u64,
     records: u64,
     folding: Option<JoinHandle<io::Result<()>>>,
 }
 
-/// The data of a recorded write, which is stored when this is dropped. The program need not wait for that, but this thread must
+/// The data of recorded writes, which is stored when this is dropped. The program need not wait for that, but this thread must
 /// record nothing else meanwhile.
 #[derive(Debug)]
 pub(super) struct PendingData<'a> {
     storage: &'a Storage,
     position: u64,
-    data: &'a [u8],
+    data: Cow<'a, [u8]>,
     _guard: RwLockReadGuard<'a, ()>,
 }
 
 impl Drop for PendingData<'_> {
     fn drop(&mut self) {
-        if let Err(error) = self
-            .storage
-            .data
-            .write_all_at(self.data, self.position % self.storage.ring_bytes())
-        {
+        if let Err(error) = self.storage.write(self.position, &self.data) {
             report("writing the journal", &error);
         }
     }
@@ -112,6 +108,7 @@ impl Head {
         Ok(Head {
             number,
             file,
+            batch: Vec::new(),
             data_bytes: 0,
             record_bytes: 0,
             records: 0,
@@ -119,13 +116,24 @@ impl Head {
         })
     }
 
-    /// Stores the buffered records, and waits for the fold that is in progress.
-    fn settle(&mut self) -> io::Result<()> {
+    /// The position of the next write's data.
+    fn position(&self, storage: &Storage) -> u64 {
+        self.number * storage.limits.bytes + self.data_bytes
+    }
+
+    fn store_batch(&mut self, storage: &Storage) -> io::Result<()> {
+        let batch = std::mem::take(&mut self.batch);
+        storage.write(self.position(storage) - batch.len() as u64, &batch)
+    }
+
+    /// Waits for the fold that is in progress, and stores what is buffered.
+    fn settle(&mut self, storage: &Storage) -> io::Result<()> {
         if let Some(folding) = self.folding.take() {
             folding
                 .join()
                 .map_err(|_| io::Error::other("the fold panicked"))??;
         }
+        self.store_batch(storage)?;
         self.file.flush()
     }
 }
@@ -138,6 +146,7 @@ impl Recorder {
         }
         fs::DirBuilder::new().mode(0o700).create(&directory)?;
         let storage = Storage {
+            base: Base::new(directory.clone(), base),
             data: File::create_new(directory.join("data"))?,
             directory,
             limits,
@@ -148,37 +157,14 @@ impl Recorder {
             pending: RwLock::default(),
         };
         storage.save_base(base)?;
-        let contents = base
-            .files
-            .iter()
-            .map(|(id, file)| (*id, 0..file.content.length()));
-        let contents = contents.filter(|(_, bytes)| !bytes.is_empty());
         Ok(Recorder {
             head: Mutex::new(Head::new(&storage, 0)?),
             storage: Arc::new(storage),
-            uncopied: contents
-                .map(|(id, bytes)| (id, Mutex::new(RangeSet::from([bytes]))))
-                .collect(),
         })
     }
 
-    /// Call this before these bytes of a file change or disappear.
-    pub fn preserve(&self, id: FileId, file: &File, bytes: Range<u64>) -> io::Result<()> {
-        let Some(uncopied) = self.uncopied.get(&id).filter(|_| !bytes.is_empty()) else {
-            return Ok(());
-        };
-        let mut uncopied = lock(uncopied);
-        let chunks = bytes.start / CHUNK_BYTES * CHUNK_BYTES
-            ..bytes.end.div_ceil(CHUNK_BYTES).saturating_mul(CHUNK_BYTES);
-        for part in uncopied.overlapping(&chunks) {
-            let part = part.start.max(chunks.start)..part.end.min(chunks.end);
-            self.storage
-                .open_base(id)
-                .and_then(|base| native::copy_sparse(file, &base, part))
-                .map_err(|error| internal("cannot write the journal", error))?;
-        }
-        uncopied.remove(chunks);
-        Ok(())
+    pub fn base(&self) -> &Base {
+        &self.storage.base
     }
 
     /// Records an operation that has succeeded, before the program learns of that.
@@ -199,24 +185,38 @@ impl Recorder {
             {
                 self.start_segment(&mut head)?;
             }
-            let position = head.number * limits.bytes + head.data_bytes;
+            if data.len() >= BATCH_BYTES {
+                head.store_batch(&self.storage)?;
+            }
             let record = Record {
                 at: now(),
-                operation: operation(position),
+                operation: operation(head.position(&self.storage)),
             };
             let encoded = postcard::to_extend(&record, Vec::with_capacity(64)).map_err(io::Error::other)?;
             head.file.write_all(&encoded)?;
             head.records += 1;
             head.record_bytes += encoded.len() as u64;
             head.data_bytes += data.len() as u64;
-            Ok(position)
+            Ok(())
         };
-        let position = append()
+        append()
             .inspect_err(|error| report("writing the journal", error))
             .ok()?;
-        (!data.is_empty()).then(|| PendingData {
+        let data = if data.len() >= BATCH_BYTES {
+            Cow::Borrowed(data)
+        } else {
+            head.batch.extend_from_slice(data);
+            if head.batch.len() < BATCH_BYTES {
+                return None;
+            }
+            Cow::Owned(std::mem::replace(
+                &mut head.batch,
+                Vec::with_capacity(BATCH_BYTES),
+            ))
+        };
+        Some(PendingData {
             storage: &self.storage,
-            position,
+            position: head.position(&self.storage) - data.len() as u64,
             data,
             _guard: self
                 .storage
@@ -227,8 +227,9 @@ impl Recorder {
     }
 
     fn start_segment(&self, head: &mut Head) -> io::Result<()> {
-        head.settle()?;
+        head.settle(&self.storage)?;
         *head = Head::new(&self.storage, head.number + 1)?;
+        self.base().set_segment(head.number);
         // The segment after this one needs the oldest one's slot.
         if let Some(oldest) = (head.number + 1).checked_sub(self.storage.limits.segments) {
             let storage = Arc::clone(&self.storage);
@@ -240,7 +241,7 @@ impl Recorder {
     /// Reads the journal. Its sources are valid until more is recorded.
     pub fn load(&self) -> io::Result<Journal> {
         let mut head = lock(&self.head);
-        head.settle()?;
+        head.settle(&self.storage)?;
         self.storage
             .load((head.number + 2).saturating_sub(self.storage.limits.segments)..head.number + 1)
     }
@@ -248,7 +249,7 @@ impl Recorder {
     /// Deletes the journal. Nothing may be recorded afterwards.
     pub fn remove(&self) -> io::Result<()> {
         // An incomplete journal no longer matters.
-        let _ = lock(&self.head).settle();
+        let _ = lock(&self.head).settle(&self.storage);
         match fs::remove_dir_all(&self.storage.directory) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             result => result,
@@ -265,16 +266,8 @@ impl Storage {
         self.directory.join(format!("records.{segment}"))
     }
 
-    fn base_path(&self, file: FileId) -> PathBuf {
-        self.directory.join(format!("base.{}", file.0))
-    }
-
-    fn open_base(&self, file: FileId) -> io::Result<File> {
-        OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(self.base_path(file))
+    fn write(&self, position: u64, data: &[u8]) -> io::Result<()> {
+        self.data.write_all_at(data, position % self.ring_bytes())
     }
 
     fn save_base(&self, base: &Image) -> io::Result<()> {
@@ -312,8 +305,16 @@ impl Storage {
         );
         for (id, file) in &mut image.files {
             let old = journal.base.files.get(id).map_or(&empty, |old| &old.content);
+            let changed_later = self.base.advance(*id, segment, file.content.length());
             if file.content != *old {
-                self.rewrite(*id, &self.open_base(*id)?, old, &file.content)?;
+                let copy = self.base.open(*id)?;
+                copy.set_len(file.content.length())?;
+                self.fill(
+                    *id,
+                    &copy,
+                    &file.content,
+                    &old.difference(&file.content) & &changed_later,
+                )?;
                 file.content = Content::base(file.content.length());
             }
         }
@@ -323,8 +324,7 @@ impl Storage {
             .keys()
             .filter(|id| !image.files.contains_key(id))
         {
-            // It is absent if the file's content never changed.
-            let _ = fs::remove_file(self.base_path(*id));
+            self.base.remove_copy(*id);
         }
         self.save_base(&image)?;
         fs::remove_file(self.records_path(segment))
@@ -336,18 +336,16 @@ impl Storage {
         if from.length() != to.length() {
             file.set_len(to.length())?;
         }
-        for changed in from
-            .difference(to)
-            .into_iter()
-            .filter(|changed| changed.start < to.length())
-        {
+        self.fill(id, file, to, from.difference(to))
+    }
+
+    /// Writes some ranges of a content to a file that already has its length.
+    fn fill(&self, id: FileId, file: &File, to: &Content, ranges: RangeSet<u64>) -> io::Result<()> {
+        for changed in ranges.into_iter().filter(|changed| changed.start < to.length()) {
             for (bytes, source) in to.parts(&(changed.start..changed.end.min(to.length()))) {
                 match source {
                     None => native::zero(file, bytes)?,
-                    Some(Source::Base) => {
-                        native::zero(file, bytes.clone())?;
-                        native::copy_sparse(&File::open(self.base_path(id))?, file, bytes)?;
-                    }
+                    Some(Source::Base) => native::copy_sparse(&*self.base.open(id)?, file, bytes)?,
                     // No slot is filled to its end, so these bytes do not wrap around.
                     Some(Source::Journal(shift)) => {
                         native::copy(
@@ -374,7 +372,7 @@ mod tests {
     const ID: FileId = FileId(1);
     const SMALL: Limits = Limits {
         segments: 3,
-        bytes: 60_000,
+        bytes: 200_000,
         records: 7,
     };
 
@@ -385,7 +383,7 @@ mod tests {
     #[test]
     fn a_file_returns_to_its_last_sync_or_fold() {
         let mut ended_by_fold = 0;
-        for seed in 0..100 {
+        for seed in 0..200 {
             let rng = &mut perjury_nemesis::stream(seed, "journal");
             let (folder, file) = (tempfile::tempdir().unwrap(), tempfile::tempfile().unwrap());
             file.write_all_at(&[255; 100_000], 90_000).unwrap();
@@ -402,14 +400,25 @@ mod tests {
                         synced = states.len();
                     }
                     1..3 => {
-                        recorder.preserve(ID, &file, offset..u64::MAX).unwrap();
+                        let _change = recorder.base().begin_change(ID, &file, offset..u64::MAX).unwrap();
                         file.set_len(offset).unwrap();
                         recorder.record(Operation::Resize(ID, offset));
                     }
+                    3..6 => {
+                        let zeros = offset..offset + 80_000;
+                        let _change = recorder.base().begin_change(ID, &file, zeros.clone()).unwrap();
+                        native::zero(&file, zeros.clone()).unwrap();
+                        recorder.record(Operation::Allocate {
+                            file: ID,
+                            zeros,
+                            min_length: 0,
+                        });
+                    }
                     _ => {
-                        let data = [step, 200, step + 100].repeat(rng.random_range(1..7000));
+                        let data = [step, 200, step + 100]
+                            .repeat(rng.random_range(1..[100, 9000, 30_000][usize::from(step % 3)]));
                         let bytes = offset..offset + data.len() as u64;
-                        recorder.preserve(ID, &file, bytes.clone()).unwrap();
+                        let _change = recorder.base().begin_change(ID, &file, bytes.clone()).unwrap();
                         file.write_all_at(&data, offset).unwrap();
                         recorder.record_with(&data, |position| Operation::Write {
                             file: ID,
@@ -433,10 +442,10 @@ mod tests {
             let folded = states.len() - 1 - journal.records.len();
             assert!(read() == states[synced.max(folded)], "seed {seed}");
             assert!(journal.records.len() <= 14 && count_files(&recorder) <= 5);
-            assert!(recorder.storage.data.metadata().unwrap().len() <= 180_000);
+            assert!(recorder.storage.data.metadata().unwrap().len() <= 600_000);
             ended_by_fold += usize::from(folded > synced);
         }
-        assert!((20..80).contains(&ended_by_fold), "{ended_by_fold}");
+        assert!((40..160).contains(&ended_by_fold), "{ended_by_fold}");
     }
 
     #[test]

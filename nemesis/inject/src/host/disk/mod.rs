@@ -5,6 +5,7 @@
 //! FUSE does not receive `sync` and `syncfs`, so the supervisor intercepts them and calls [`Disk::sync`].
 
 mod attributes;
+mod base;
 mod data;
 mod delays;
 mod errors;
@@ -69,7 +70,7 @@ pub struct Disk {
     delays: Delays,
     returns: Returns,
     failpoints: Option<Arc<Failpoints>>,
-    /// Whether a crash can undo deletions, for which files that predate the mount have to be copied.
+    /// Whether a crash can undo deletions, for which old files have to be copied into the base.
     loses_entries: bool,
     was_written: AtomicBool,
     has_dropped_pages: AtomicBool,

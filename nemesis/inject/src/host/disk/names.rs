@@ -12,6 +12,7 @@ use nix::libc;
 use perjury_disk::Operation;
 use rustix::fs::{self as unix, AtFlags, OFlags, RenameFlags};
 
+use super::base::Change;
 use super::fuse::to_mode;
 use super::inodes::Entry;
 use super::{Disk, lock, native};
@@ -38,6 +39,7 @@ impl Disk {
         if let Some((id, _descriptor)) = deleted {
             self.space.release(number, 0..u64::MAX);
             lock(&self.handles).forget(number);
+            self.journal.base().forget(id);
             self.record(Operation::Release(id));
         }
     }
@@ -138,18 +140,21 @@ impl Disk {
     }
 
     /// The file that has a name, with its number. If it is about to lose that name, its content is preserved.
-    fn occupant(&self, entry: Entry<'_>, is_removed: bool) -> io::Result<(u64, Arc<File>)> {
+    fn occupant(
+        &self,
+        entry: Entry<'_>,
+        is_removed: bool,
+    ) -> io::Result<(u64, Arc<File>, Option<Change<'_>>)> {
         let number = lock(&self.inodes).locate(entry)?.0.symlink_metadata()?.ino();
         let (id, file) = self.file(number)?;
-        if is_removed && self.loses_entries && lock(&self.inodes).has_one_name(number) {
-            self.journal.preserve(id, &file, 0..u64::MAX)?;
-        }
-        Ok((number, file))
+        let can_return = is_removed && self.loses_entries && lock(&self.inodes).has_one_name(number);
+        let change = can_return.then(|| self.journal.base().begin_change(id, &file, 0..u64::MAX));
+        Ok((number, file, change.transpose()?))
     }
 
     pub(super) fn unlink(&self, thread: u32, entry: Entry<'_>, flags: AtFlags) -> io::Result<()> {
         self.change_entry(thread, Call::Unlink, entry, || {
-            let (number, file) = self.occupant(entry, true)?;
+            let (number, file, _change) = self.occupant(entry, true)?;
             let mut inodes = lock(&self.inodes);
             let name = inodes.name(entry)?;
             unix::unlinkat(inodes.descriptor(entry.0)?, entry.1, flags)?;
@@ -171,7 +176,7 @@ impl Disk {
         }
         let is_exchange = flags.contains(RenameFlags::EXCHANGE);
         self.change_entry(thread, Call::Rename, to, || {
-            let (moved, file) = self.occupant(from, false)?;
+            let (moved, file, _) = self.occupant(from, false)?;
             let replaced = match self.occupant(to, !is_exchange) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => None,
                 result => Some(result?),
@@ -192,8 +197,8 @@ impl Disk {
             )?;
             inodes.remove_name(moved, from, file);
             inodes.add_name(moved, to);
-            if let Some((replaced, file)) = replaced {
-                inodes.remove_name(replaced, to, file);
+            if let Some((replaced, ref file, _)) = replaced {
+                inodes.remove_name(replaced, to, Arc::clone(file));
                 if is_exchange {
                     inodes.add_name(replaced, from);
                 }

@@ -66,26 +66,33 @@ pub(super) fn copy(from: &File, mut offset: u64, to: &File, mut bytes: Range<u64
     Ok(())
 }
 
-/// Copies a range to the same offset of another file, and skips its holes.
+/// Copies a range to the same offset of another file. Large holes stay holes, as does what is beyond the end of `from`.
 pub(super) fn copy_sparse(from: &File, to: &File, mut bytes: Range<u64>) -> io::Result<()> {
+    // Searching for the next hole can scan the whole file, which a short range is not worth.
+    if bytes.end - bytes.start <= BUFFER_BYTES {
+        let mut buffer = vec![0; (bytes.end - bytes.start) as usize];
+        read_at(from, &mut buffer, bytes.start)?;
+        return to.write_all_at(&buffer, bytes.start);
+    }
     while !bytes.is_empty() {
         let start = match unix::seek(from, SeekFrom::Data(bytes.start)) {
-            Err(Errno::NXIO) => break,
-            start => start?,
+            Ok(start) if start < bytes.end => start,
+            Ok(_) | Err(Errno::NXIO) => return zero(to, bytes),
+            Err(error) => return Err(error.into()),
         };
-        // Searching for the next hole can scan the whole file, which a short range is not worth.
-        let end = match bytes.end.saturating_sub(start) {
-            ..=BUFFER_BYTES => from.metadata()?.len(),
-            _ => unix::seek(from, SeekFrom::Hole(start))?,
-        };
-        copy(from, start, to, start..end.min(bytes.end))?;
-        bytes.start = end;
+        zero(to, bytes.start..start)?;
+        bytes.start = unix::seek(from, SeekFrom::Hole(start))?.min(bytes.end);
+        copy(from, start, to, start..bytes.start)?;
     }
     Ok(())
 }
 
-/// Makes a range within a file read as zeros.
+/// Replaces a range by zeros, without changing the file's length.
 pub(super) fn zero(file: &File, bytes: Range<u64>) -> io::Result<()> {
+    let bytes = bytes.start..bytes.end.min(file.metadata()?.len());
+    if bytes.is_empty() {
+        return Ok(());
+    }
     let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
     match unix::fallocate(file, hole, bytes.start, bytes.end - bytes.start) {
         Err(Errno::OPNOTSUPP) => copy(&File::open("/dev/zero")?, 0, file, bytes),
