@@ -247,6 +247,10 @@ impl ExternalCluster {
         let (_, id) = self.faults.commands.remove(oldest);
         if let Report::Crashed(lost) = &report {
             self.programs.get_mut(index).lost = lost.clone();
+            // A supervisor may wait for a write to tear, but all targets have to stop together.
+            for (other, _) in self.faults.commands.iter().filter(|(_, fault)| *fault == id) {
+                let _ = self.programs.pause(*other);
+            }
             // The supervisor has exited too.
             self.kill_program(index);
         }

@@ -250,6 +250,7 @@ impl Programs {
         net: &mut dyn Net,
         sender: &Sender<LoopEvent>,
     ) -> Result<(), String> {
+        self.finish_unmount();
         let program = &mut self.all[index];
         let name = &program.process.name;
         let cannot = |error: std::io::Error| format!("cannot start {name}: {error}");
@@ -331,23 +332,35 @@ impl Programs {
     }
 
     /// Kills all processes that use the shared disk. Their programs count as running until [`Programs::kill`].
-    pub fn unmount_shared_disk(&mut self, tail: Option<Tail>) {
-        let Some(disk) = self.shared_disk.take() else {
+    pub fn unmount_shared_disk(&mut self) {
+        self.begin_unmount(None);
+        self.finish_unmount();
+    }
+
+    fn begin_unmount(&mut self, tail: Option<Tail>) {
+        let running = self.indexes_where(Program::is_running);
+        let Some(disk) = self.shared_disk.as_mut().filter(|disk| !disk.is_ending()) else {
             return;
         };
         self.all.iter_mut().for_each(Program::save_buffers);
-        let (running, events) = (self.indexes_where(Program::is_running), disk.events.clone());
-        running.iter().for_each(|index| self.kills.begin(*index));
-        let mut lost = disk.unmount(
-            running
-                .iter()
-                .filter_map(|index| self.all[*index].supervisor_id)
-                .collect(),
-            tail,
-        );
-        for index in running {
+        let mut guests = Vec::new();
+        for &index in &running {
+            self.kills.begin(index);
             // Its own supervisor reports the kill as an exit, which is ignored like that of an earlier start.
             self.all[index].starts += 1;
+            guests.extend(self.all[index].supervisor_id);
+        }
+        disk.begin_unmount(running, guests, tail);
+    }
+
+    /// If the shared disk is being unmounted, waits for that and reports the end of its programs.
+    pub fn finish_unmount(&mut self) {
+        let Some(disk) = self.shared_disk.take_if(|disk| disk.is_ending()) else {
+            return;
+        };
+        let events = disk.events.clone();
+        let (killed, mut lost) = disk.finish_unmount();
+        for index in killed {
             let report = lost.take().unwrap_or(Report::Crashed(LostWrites::default()));
             let _ = events.send(LoopEvent::Reported {
                 index,
@@ -361,7 +374,9 @@ impl Programs {
     fn command_shared_disk(&mut self, index: usize, command: &SupervisorCommand) -> bool {
         use SupervisorCommand::{Arm, Crash, FullDisk, Release, SlowDisk, Survey, WriteBack};
         match (command, &mut self.shared_disk) {
-            (Crash(tail), _) => self.unmount_shared_disk(Some(*tail)),
+            (Crash(tail), _) => self.begin_unmount(Some(*tail)),
+            // The end of the programs also ends the wait for a report.
+            (SlowDisk { .. } | FullDisk(_), Some(disk)) if disk.is_ending() => {}
             (SlowDisk { .. } | FullDisk(_), Some(disk)) => {
                 let (start, report) = (self.all[index].starts, disk.request(command.clone()));
                 let _ = disk.events.send(LoopEvent::Reported { index, start, report });
@@ -376,7 +391,7 @@ impl Programs {
     }
 
     pub fn kill_all(&mut self) {
-        self.unmount_shared_disk(None);
+        self.unmount_shared_disk();
         for index in 0..self.all.len() {
             self.kill(index);
         }

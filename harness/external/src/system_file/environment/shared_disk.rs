@@ -34,6 +34,8 @@ pub(super) struct SharedDisk {
     in_use: Option<Arc<()>>,
     supervisor: SupervisorHandle,
     reports: Receiver<Report>,
+    /// Once it is being unmounted: the programs that die with it, and the power failure, if any.
+    ending: Option<(Vec<usize>, Option<Tail>)>,
     /// Where its reports go as those of a program.
     pub events: Sender<LoopEvent>,
 }
@@ -70,7 +72,14 @@ impl SharedDisk {
                         cluster.on_shared_disk_lost(&why)
                     })));
                 }
-                Some(report) => drop(sender.send(report)),
+                Some(report) => {
+                    let is_last = user.strong_count() == 0;
+                    if sender.send(report).is_ok() && is_last {
+                        let _ = failures.send(LoopEvent::Call(Box::new(|cluster| {
+                            cluster.programs.finish_unmount()
+                        })));
+                    }
+                }
                 None => {}
             }
         }));
@@ -78,6 +87,7 @@ impl SharedDisk {
             in_use: Some(in_use),
             supervisor,
             reports,
+            ending: None,
             events: events.clone(),
         };
         match disk.request(SupervisorCommand::SlowDisk { fsync_ms: 0 }) {
@@ -97,18 +107,37 @@ impl SharedDisk {
 
     pub fn request(&mut self, command: SupervisorCommand) -> Report {
         self.send(command);
+        self.receive()
+    }
+
+    fn receive(&self) -> Report {
         self.reports
             .recv()
             .unwrap_or_else(|_| Report::Failed("the shared disk is gone".to_owned()))
     }
 
-    /// Kills the programs of these supervisors and unmounts the disk. With a `tail`, that is a power failure.
-    pub fn unmount(mut self, guests: Vec<u32>, tail: Option<Tail>) -> Option<Report> {
+    /// Begins to kill these programs, given their supervisors. With a `tail`, that is a power failure. It does not wait,
+    /// because clients have to keep sending requests while the disk stalls.
+    pub fn begin_unmount(&mut self, programs: Vec<usize>, guests: Vec<u32>, tail: Option<Tail>) {
         self.in_use = None;
+        self.ending = Some((programs, tail));
         self.send(SupervisorCommand::Guests(guests));
-        tail.map(|tail| match self.request(SupervisorCommand::Crash(tail)) {
+        if let Some(tail) = tail {
+            self.send(SupervisorCommand::Crash(tail));
+        }
+    }
+
+    pub fn is_ending(&self) -> bool {
+        self.ending.is_some()
+    }
+
+    /// Returns the killed programs, and the report of a power failure.
+    pub fn finish_unmount(mut self) -> (Vec<usize>, Option<Report>) {
+        let (programs, tail) = self.ending.take().unwrap_or_default();
+        let report = tail.map(|_| match self.receive() {
             Report::NotDone(why) => Report::Failed(why),
             report => report,
-        })
+        });
+        (programs, report)
     }
 }

@@ -187,7 +187,7 @@ impl Steps {
         let spans_all_nodes = self.spans_all_nodes;
         self.for_each(node, move |cluster, index| {
             if spans_all_nodes {
-                cluster.programs.unmount_shared_disk(None);
+                cluster.programs.unmount_shared_disk();
             }
             cluster.kill_program(index);
             cluster.programs.get(index).log.complete_path();
