@@ -9,6 +9,7 @@ import sys
 import tempfile
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -27,15 +28,18 @@ MAX_RARITY = 20
 # A run is unknown if one of its kinds never took effect. Such runs do not count.
 MAX_UNKNOWN_RUNS = 2
 MAX_SEEDS = 100
+RUNS_AT_ONCE = 2
 ROUNDS = 4
 COMMON = "--rate 40 --concurrency 5"
 ENGINES = {
     "sqlite": "--system .ci/engines/sqlite.toml",
     "lmdb": "--system examples/lmdb/lmdb.toml",
     # Small buffers make it write data pages between checkpoints, and checksums show if one is torn.
-    "postgres": "--system postgres --workload txn-append --set limits=small",
+    "postgres": "--system postgres --workload txn-append --keys 8 --set limits=small",
 }
 CHECKPOINTED = ["sqlite", "postgres"]
+# From a restart to the next power failure.
+UPTIME_MS = {"sqlite": 1500, "lmdb": 1500, "postgres": 2200}
 
 
 def fault_of(kind: str, rng: random.Random) -> dict[str, object]:
@@ -57,18 +61,18 @@ def fault_of(kind: str, rng: random.Random) -> dict[str, object]:
     return {"kind": "external", "target": target, "action": action}
 
 
-def write_plan(path: Path, seed: int, has_checkpoints: bool) -> int:
+def write_plan(path: Path, seed: int, engine: str) -> int:
     """Returns its length in milliseconds. A generated plan would have few checkpoints, and long downtimes."""
     rng, spans, now = random.Random(seed), [], 0
     for kind in rng.sample(KINDS * ROUNDS, len(KINDS) * ROUNDS):
-        now += 1300
-        if has_checkpoints and rng.random() < 0.7:
+        now += UPTIME_MS[engine]
+        if engine in CHECKPOINTED and rng.random() < 0.7:
             # Some are over when the power fails, and some are not.
             spans.append((now - rng.randrange(10, 800), now, "checkpoint"))
-        duration = {"file-power-failure": 500, "disk-write-during-fsync": 1200}.get(kind, 100)
+        duration = {"file-power-failure": 500, "disk-write-during-fsync": 500}.get(kind, 100)
         spans.append((now, now + duration, kind))
         now += duration
-    steps = []
+    steps: list[tuple[int, dict[str, object]]] = []
     for number, (start, end, kind) in enumerate(spans, 1):
         steps += [(start, {"id": number, "inject": fault_of(kind, rng)}), (end, {"id": number, "heal": True})]
     steps.sort(key=lambda step: step[0])
@@ -76,9 +80,30 @@ def write_plan(path: Path, seed: int, has_checkpoints: bool) -> int:
     return now + 1000
 
 
+def write_times(run: Path) -> list[int]:
+    events = map(json.loads, (run / "history.jsonl").read_text().splitlines())
+    return [
+        event["time"]
+        for event in events
+        if event.get("type") == "ok"
+        and (event["f"] == "add" or event["f"] == "txn" and "append" in str(event["value"]))
+    ]
+
+
 def effective_faults(run: Path) -> Counter[str]:
-    faults = [fault for fault in json.loads((run / "faults.json").read_text()) if fault["bite"]["bit"]]
-    return Counter(f"disk-{fault['fault']['crash']}" if fault["kind"] == "disk" else fault["kind"] for fault in faults)
+    """A power failure counts only if a write was acknowledged since the previous one."""
+    counts: Counter[str] = Counter()
+    writes, previous = write_times(run), 0
+    for fault in json.loads((run / "faults.json").read_text()):
+        if not fault["bite"]["bit"]:
+            continue
+        kind = f"disk-{fault['fault']['crash']}" if fault["kind"] == "disk" else fault["kind"]
+        if kind in KINDS:
+            counts[kind] += any(previous < time < fault["injected_at"] for time in writes)
+            previous = fault["healed_at"]
+        else:
+            counts[kind] += 1
+    return counts
 
 
 def has_only_valid_findings(run: Path) -> bool:
@@ -87,27 +112,36 @@ def has_only_valid_findings(run: Path) -> bool:
     return has_integrity and all(finding["verdict"] == "valid" for finding in findings)
 
 
-def survives(engine: str, options: argparse.Namespace, store: Path) -> bool:
-    command = [options.perjury.resolve(), "test", *ENGINES[engine].split(), *COMMON.split(), "--store", store / engine]
+def run_seed(engine: str, options: argparse.Namespace, store: Path, seed: int) -> tuple[int, Path]:
+    folder = store / f"{engine}.{seed}"
+    folder.mkdir(parents=True, exist_ok=True)
+    length = write_plan(folder / "plan.json", seed, engine)
+    arguments = f"test {ENGINES[engine]} {COMMON} --time-limit {length}ms --seed {seed}".split()
+    command = [options.perjury.resolve(), *arguments, "--plan", folder / "plan.json", "--store", folder]
     if engine == "sqlite":
         command += ["--set", f"library={options.libsqlite}"]
+    with (folder / "output").open("w") as output:
+        return subprocess.call(command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=output, stderr=output), folder
+
+
+def survives(engine: str, options: argparse.Namespace, store: Path) -> bool:
     required = [*KINDS, "checkpoint"] if engine in CHECKPOINTED else KINDS
     counts: Counter[str] = Counter()
-    run, unknown_runs = store / engine / "latest", 0
-    for seed in range(options.seed, options.seed + MAX_SEEDS):
-        log, plan = store / f"{engine}.{seed}.log", store / f"{engine}.{seed}.json"
-        length = write_plan(plan, seed, engine in CHECKPOINTED)
-        faults = ["--plan", plan, "--time-limit", f"{length}ms", "--seed", str(seed)]
-        with log.open("w") as output:
-            status = subprocess.call([*command, *faults], cwd=ROOT, stdout=output, stderr=output)
-        unknown_runs += status == 2
-        if status not in (0, 2) or unknown_runs > MAX_UNKNOWN_RUNS or not has_only_valid_findings(run):
-            print(f"FAIL  {engine}: exit {status}, seed {seed}", *log.read_text().splitlines()[-40:], sep="\n")
-            return False
-        if status == 0:
-            counts += effective_faults(run)
-        total = sum(counts[kind] for kind in KINDS)
-        print(f"      {engine}: exit {status}, seed {seed}, {total} power failures so far", flush=True)
+    unknown_runs = 0
+    for seed in range(options.seed, options.seed + MAX_SEEDS, RUNS_AT_ONCE):
+        with ThreadPoolExecutor() as pool:
+            runs = list(pool.map(partial(run_seed, engine, options, store), range(seed, seed + RUNS_AT_ONCE)))
+        for status, folder in runs:
+            unknown_runs += status == 2
+            is_tolerated = status in (0, 2) and unknown_runs <= MAX_UNKNOWN_RUNS
+            if not is_tolerated or not has_only_valid_findings(folder / "latest"):
+                lines = (folder / "output").read_text().splitlines()
+                print(f"FAIL  {folder.name}: exit {status}", *lines[-40:], sep="\n", flush=True)
+                return False
+            if status == 0:
+                counts += effective_faults(folder / "latest")
+            total = sum(counts[kind] for kind in KINDS)
+            print(f"      {folder.name}: exit {status}, {total} power failures so far", flush=True)
         if total >= options.failures and all(counts[kind] * MAX_RARITY >= options.failures for kind in required):
             print(f"ok    {engine}: {total} power failures;", ", ".join(f"{counts[kind]} {kind}" for kind in required))
             return True
@@ -127,7 +161,6 @@ def main() -> None:
     for engine in set(options.engines) - set(ENGINES):
         parser.error(f"unknown engine '{engine}'; expected one of: {', '.join(ENGINES)}")
     store = Path(options.store or tempfile.mkdtemp()).resolve()
-    store.mkdir(parents=True, exist_ok=True)
     with ThreadPoolExecutor() as pool:
         results = list(pool.map(lambda engine: survives(engine, options, store), set(options.engines)))
     if not all(results):
