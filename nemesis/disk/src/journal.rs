@@ -58,6 +58,8 @@ pub enum Operation {
         /// Whether it used `O_DIRECT`.
         is_direct: bool,
     },
+    /// A read with `O_DIRECT`, before which the kernel writes the dirty pages of its range to the device.
+    DirectRead(FileId, Range<u64>),
     /// A truncation to this length, which may be greater.
     Resize(FileId, u64),
     /// An `fallocate`, which includes punching holes.

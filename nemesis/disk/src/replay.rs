@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::cache::{CachedFile, whole_pages};
-use crate::content::Content;
+use crate::content::{Content, intersection};
 use crate::image::{FileId, Image, Name};
 use crate::journal::{Journal, Operation, Record, Scope};
 
@@ -91,6 +91,13 @@ impl Replay {
         }
     }
 
+    /// Puts the pages of a range into the device's cache. The length that they need is a change of metadata.
+    fn send_to_device(&mut self, file: FileId, bytes: &Range<u64>) {
+        let pages = whole_pages(bytes);
+        self.cached(file).extend_to(pages.end);
+        self.direct.push((file, pages));
+    }
+
     fn sync(&mut self, scope: &Scope) {
         match scope {
             Scope::Disk => {
@@ -170,14 +177,19 @@ impl Replay {
                 self.touch(*file);
                 self.cached(*file).write(bytes, *position);
                 if *is_direct {
-                    // The kernel first writes the dirty pages that it overlaps.
-                    self.direct.push((*file, whole_pages(bytes)));
+                    self.send_to_device(*file, bytes);
                 }
                 self.deadlines.entry(*file).or_insert_with(|| {
                     let deadline = self.now.at + WRITE_BACK_AGE;
                     self.queue.push_back((*file, deadline));
                     deadline
                 });
+            }
+            Operation::DirectRead(file, bytes) => {
+                let pages = whole_pages(bytes);
+                for part in Vec::from_iter(self.cached(*file).dirty.overlapping(&pages).cloned()) {
+                    self.send_to_device(*file, &intersection(&part, &pages));
+                }
             }
             Operation::Resize(file, length) => {
                 self.touch(*file);
@@ -190,6 +202,8 @@ impl Replay {
             } => {
                 self.touch(*file);
                 self.cached(*file).allocate(zeros, *min_length);
+                // Appended bytes that become zeros need no write-back to count for the length.
+                self.cached(*file).extend_to(zeros.end);
             }
             Operation::Sync(scope) => self.sync(scope),
             Operation::SyncStart(id, scope) if ended.contains(id) => self.sync(scope),

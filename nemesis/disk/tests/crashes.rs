@@ -226,6 +226,22 @@ fn any_sync_flushes_direct_writes() {
 }
 
 #[test]
+fn direct_reads_and_holes_let_a_commit_keep_a_part_of_an_append() {
+    let hole = Operation::Allocate {
+        file: FILE,
+        zeros: 0..PAGE,
+        min_length: 0,
+    };
+    for (operation, value) in [(Operation::DirectRead(FILE, 0..SECTOR), 1), (hole, 0)] {
+        let journal = journal((0..).zip([write(0..2 * PAGE, 1), operation, COMMIT]));
+        assert_eq!(
+            [1, 2].map(|at| left(&journal, at, Crash::LoseData, 0)),
+            [vec![], vec![value; 4096]]
+        );
+    }
+}
+
+#[test]
 fn seeds_reach_every_subset_of_pages_and_every_tear() {
     let results = |journal, kind| BTreeSet::from_iter((0..200).map(|seed| left(&journal, 9, kind, seed)));
     assert_eq!(

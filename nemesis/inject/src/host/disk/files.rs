@@ -306,10 +306,14 @@ impl Filesystem for Files {
         _: FileHandle,
         offset: u64,
         size: u32,
-        _: OpenFlags,
+        flags: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
+        if flags.0 & libc::O_DIRECT != 0 {
+            self.disk
+                .note_direct_read(number.0, offset..offset + u64::from(size));
+        }
         let (file, mut bytes) = (self.disk.descriptor(number.0), vec![0; size as usize]);
         match file.and_then(|file| read_at(&file, &mut bytes, offset)) {
             Ok(length) => reply.data(&bytes[..length]),
@@ -329,6 +333,9 @@ impl Filesystem for Files {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
+        if flags.0 & libc::O_DIRECT == 0 {
+            lock(&self.disk.handles).buffered.insert(number.0);
+        }
         let result = match origin.contains(WriteFlags::FUSE_WRITE_CACHE) {
             true => self.disk.write_mapped(number.0, offset, bytes),
             false => self

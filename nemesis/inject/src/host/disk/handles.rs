@@ -24,6 +24,8 @@ pub(super) struct Handles {
     last: u64,
     /// The inodes with a write-back error that no fsync has returned.
     unseen_errors: HashSet<u64>,
+    /// The inodes that were written without `O_DIRECT`.
+    pub buffered: HashSet<u64>,
     /// The time of the last `sync`, and the inodes that may have been mapped then.
     last_sync: Option<(Instant, HashSet<u64>)>,
 }
@@ -51,6 +53,7 @@ impl Handles {
     /// Call this when a file is deleted, since its number can be reused.
     pub fn forget(&mut self, inode: u64) {
         self.unseen_errors.remove(&inode);
+        self.buffered.remove(&inode);
     }
 
     /// The inodes that may have dirty pages which only the kernel knows.

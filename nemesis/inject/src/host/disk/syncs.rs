@@ -1,6 +1,7 @@
 //! Executes fsyncs and `sync`, which only add records to the journal.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -16,6 +17,17 @@ impl Disk {
     /// Makes everything durable that has reached the file system.
     pub fn write_back(&self) {
         self.record(Operation::Sync(Scope::Disk));
+    }
+
+    /// Records a read with `O_DIRECT`, if the file may have dirty pages for it to write back.
+    pub(super) fn note_direct_read(&self, inode: u64, bytes: Range<u64>) {
+        if !lock(&self.handles).buffered.contains(&inode) {
+            return;
+        }
+        let file = lock(&self.inodes).id(inode);
+        if let Ok(file) = file {
+            self.record(Operation::DirectRead(file, bytes));
+        }
     }
 
     /// Executes a `sync` or `syncfs`, which is delayed and blocked like an fsync.
