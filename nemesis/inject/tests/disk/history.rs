@@ -44,6 +44,8 @@ pub struct State {
 pub struct History {
     /// By step, which is the number of operations executed.
     pub states: Vec<State>,
+    /// The steps whose operation failed.
+    pub failed: Vec<usize>,
     /// The step of the last sync of any kind.
     pub last_sync: usize,
     /// The step of the last change of a name or a mode.
@@ -74,6 +76,8 @@ impl History {
                     history.last_entry_change = history.states.len() - 1;
                 }
                 history.add_guarantee(operation, &executor, &inodes);
+            } else {
+                history.failed.push(history.states.len() - 1);
             }
         }
         history
@@ -108,7 +112,7 @@ impl History {
                     Via::Dsync | Via::Sync | Via::RwfDsync | Via::DirectDsync | Via::Msync => {
                         offset..end.min(offset + length)
                     }
-                    Via::Pwrite | Via::Append | Via::Direct | Via::Mmap | Via::Munmap => return,
+                    _ => return,
                 };
                 (vec![file(slot)], bytes)
             }

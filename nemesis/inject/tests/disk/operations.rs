@@ -39,6 +39,7 @@ pub enum Open {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Via {
     Pwrite,
+    Reopened,
     Append,
     AppendDsync,
     Dsync,
@@ -185,6 +186,11 @@ impl Executor {
                 self.has_exact_holes = false;
                 unix::fallocate(&slots[slot], flags, offset as u64, length as u64)?;
             }
+            Operation::CopyRange(from, (offset, length), to, target) if self.small_folios => {
+                let mut bytes = vec![0; length];
+                let length = slots[from].read_at(&mut bytes, offset as u64)?;
+                self.write(to, target, &bytes[..length], Via::Pwrite)?;
+            }
             Operation::CopyRange(from, (offset, length), to, target) => {
                 let (mut offset, mut target) = (offset as u64, target as u64);
                 let copied = unix::copy_file_range(
@@ -246,6 +252,7 @@ impl Executor {
         let dsync = OFlags::from_bits_retain(libc::O_DSYNC.cast_unsigned());
         let flags = match via {
             Via::Pwrite | Via::RwfDsync => None,
+            Via::Reopened => Some(OFlags::empty()),
             Via::Append => Some(OFlags::APPEND),
             Via::AppendDsync => Some(OFlags::APPEND | dsync),
             Via::Dsync => Some(dsync),

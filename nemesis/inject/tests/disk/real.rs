@@ -19,15 +19,12 @@ struct FileSystem {
     /// The options of `mkfs`.
     format: &'static str,
     options: &'static str,
-    /// A command that commits the metadata, and writes no data back.
-    commit: &'static str,
 }
 
 const EXT4: FileSystem = FileSystem {
     name: "ext4",
     format: "-b 4096 -I 256 -N 256 -J size=4 -O ^fast_commit",
     options: "data=ordered,noauto_da_alloc",
-    commit: "sync live/commit",
 };
 
 static SYSTEMS: [FileSystem; 4] = [
@@ -40,14 +37,19 @@ static SYSTEMS: [FileSystem; 4] = [
         name: "xfs",
         format: "-m reflink=0",
         options: "defaults",
-        ..EXT4
     },
     FileSystem {
-        name: "btrfs",
-        format: "-m single",
-        options: "defaults",
-        commit: "btrfs filesystem label live committed",
+        options: "data=writeback,noauto_da_alloc,nodelalloc",
+        ..EXT4
     },
+];
+
+/// What can be shown about an image that no single file system has reached, the strongest first.
+const INEXACT: [&str; 4] = [
+    "each file on some file system",
+    "each sector on some file system",
+    "each sector on some file system, after a crash that tears pages",
+    "each sector, if the device keeps a commit but loses earlier direct I/O",
 ];
 
 /// A step, a file and a page.
@@ -81,12 +83,12 @@ pub fn reproduce(operations: &[Operation], tail: Tail, image: &Tree) -> Result<S
         && operations
             .iter()
             .any(|operation| matches!(operation, Operation::Write(_, _, Via::Mmap | Via::Munmap, _)));
-    let tears = matches!(tail, Tail::Torn | Tail::Sectors(_));
+
     let mut result = Err(format!("the names are not those of step {commit}:{image}"));
     for step in history.possible_commits(image)? {
         if result.is_err() && (step == commit || step > commit && may_be_later) {
             // No later operation flushes the device's cache, so none needs to leave a trace.
-            result = commit_after(&operations[..step], &history, image, tears);
+            result = commit_after(&operations[..step], &history, image, tail);
         }
     }
     result
@@ -96,9 +98,9 @@ fn commit_after(
     operations: &[Operation],
     history: &History,
     image: &Tree,
-    tears: bool,
+    tail: Tail,
 ) -> Result<String, String> {
-    let commit = operations.len();
+    let (commit, tears) = (operations.len(), matches!(tail, Tail::Torn | Tail::Sectors(_)));
     // A loop device tears no page, so a torn one is compared with the states before and after its write-back.
     let mut schedules = vec![schedule(history, image, commit, PAGE)];
     if tears {
@@ -109,7 +111,7 @@ fn commit_after(
     for system in &SYSTEMS {
         let label = format!("{} ({})", system.name, system.options);
         for schedule in &schedules {
-            let found = Device::new(system)?.crash(operations, schedule)?;
+            let found = Device::new(system)?.crash(operations, history, schedule)?;
             if found == *image {
                 return Ok(format!("the whole image on {label}"));
             } else if found.names != image.names {
@@ -118,28 +120,43 @@ fn commit_after(
             results.push((label.clone(), found));
         }
     }
-    let mut closeness = "each file on some file system";
+    // A loop device has no volatile cache either, so the page cache stands in for it.
+    let mut cached = Vec::new();
+    if let Some(operations) =
+        without_direct_io(operations, history.last_sync).filter(|_| tears || matches!(tail, Tail::Pages(_)))
+    {
+        for schedule in &schedules {
+            cached.push(Device::new(&SYSTEMS[3])?.crash(&operations, history, schedule)?);
+        }
+    }
+    let mut closeness = 0;
     for (name, ours) in &image.files {
         let real = || results.iter().map(|(_, tree)| &tree.files[name].0);
         if real().any(|bytes| *bytes == ours.0) {
             continue;
         }
-        closeness = if tears {
-            "each sector on some file system, in a crash that tears pages"
-        } else {
-            "each sector on some file system"
-        };
         let length = ours.0.len();
         let is_cut = tears
             && length % SECTOR == 0
             && real().any(|bytes| bytes.len() < length)
             && real().any(|bytes| bytes.len() > length);
-        let mut sectors = (0..length)
-            .step_by(SECTOR)
-            .map(|start| start..length.min(start + SECTOR));
-        let missing = match sectors
-            .find(|sector| !real().any(|bytes| extends(part(&ours.0, sector), part(bytes, sector))))
-        {
+        let mut sectors = Vec::from_iter(
+            (0..length)
+                .step_by(SECTOR)
+                .map(|start| start..length.min(start + SECTOR)),
+        );
+        sectors.retain(|sector| !real().any(|bytes| part(&ours.0, sector) == part(bytes, sector)));
+        closeness = closeness.max(if sectors.is_empty() {
+            1 + usize::from(tears)
+        } else {
+            3
+        });
+        sectors.retain(|sector| {
+            !cached
+                .iter()
+                .any(|tree| part(&ours.0, sector) == part(&tree.files[name].0, sector))
+        });
+        let missing = match sectors.first() {
             Some(sector) => format!("bytes {sector:?}"),
             None if is_cut || real().any(|bytes| bytes.len() == length) => continue,
             None => "length".to_owned(),
@@ -154,7 +171,23 @@ fn commit_after(
             lines.concat()
         ));
     }
-    Ok(closeness.to_owned())
+    Ok(INEXACT[closeness].to_owned())
+}
+
+/// Makes the direct I/O after a step buffered. Returns `None` if there is none.
+fn without_direct_io(operations: &[Operation], step: usize) -> Option<Vec<Operation>> {
+    let (mut operations, mut is_changed) = (operations.to_vec(), false);
+    for operation in &mut operations[step..] {
+        *operation = match *operation {
+            Operation::Write(slot, span, Via::Direct, tag) => {
+                Operation::Write(slot, span, Via::Reopened, tag)
+            }
+            Operation::ReadDirect(slot, _) => Operation::Stat(slot),
+            _ => continue,
+        };
+        is_changed = true;
+    }
+    is_changed.then_some(operations)
 }
 
 /// Writes each page back whenever its first `prefix` bytes have the content of the image.
@@ -212,7 +245,12 @@ impl Device {
     }
 
     /// Executes the operations and write-backs, commits, and returns the folder as recovered from a copy of the device.
-    fn crash(&self, operations: &[Operation], schedule: &[WriteBack]) -> Result<Tree, String> {
+    fn crash(
+        &self,
+        operations: &[Operation],
+        history: &History,
+        schedule: &[WriteBack],
+    ) -> Result<Tree, String> {
         let live = self.0.path().join("live");
         let (mut executor, mut inodes) = (Executor::new(&operations::prepare(&live)), Inodes::default());
         executor.small_folios = true;
@@ -226,18 +264,19 @@ impl Device {
             for file in &executor.slots {
                 fadvise(file, 0, None, Advice::Random).unwrap();
             }
-            if !matches!(operation, Operation::ReadTree | Operation::ReadSparse(_)) {
-                let _ = executor.execute(operation);
+            if !history.failed.contains(&step)
+                && !matches!(operation, Operation::ReadTree | Operation::ReadSparse(_))
+            {
+                executor.execute(operation)?;
             }
             inodes.add_open_files(&executor);
             for (_, file, page) in schedule.iter().filter(|page| page.0 == step) {
                 operations::write_back(&inodes.0[*file], *page);
             }
         }
-        File::create(live.join("commit")).unwrap();
-        self.run(self.1.commit)?;
+        File::create(live.join("commit")).unwrap().sync_all().unwrap();
         self.run("cp live.img crashed.img")?;
-        // XFS and btrfs do not mount a copy beside its original.
+        // XFS does not mount a copy beside its original.
         drop((executor, inodes));
         while unmount(&live, UnmountFlags::empty()) == Err(rustix::io::Errno::BUSY) {
             // A child of another thread has the files open until its `exec`.
