@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import os
 import random
 import shutil
 import subprocess
@@ -25,10 +26,7 @@ KINDS = [
 ]
 # Each kind, and the checkpoints, must take effect once in this many power failures.
 MAX_RARITY = 20
-# A run is unknown if one of its kinds never took effect. Such runs do not count.
-MAX_UNKNOWN_RUNS = 2
-MAX_SEEDS = 100
-RUNS_AT_ONCE = 2
+MAX_SEEDS = 40
 ROUNDS = 4
 COMMON = "--rate 40 --concurrency 5"
 ENGINES = {
@@ -102,14 +100,20 @@ def effective_faults(run: Path) -> Counter[str]:
             counts[kind] += any(previous < time < fault["injected_at"] for time in writes)
             previous = fault["healed_at"]
         else:
-            counts[kind] += 1
+            # An interrupted checkpoint may not have begun.
+            counts[kind] += "succeeded" in fault["bite"]["evidence"]
     return counts
 
 
-def has_only_valid_findings(run: Path) -> bool:
-    findings = json.loads((run / "verdict.json").read_text())["findings"]
-    has_integrity = any(finding["property"] == "integrity" for finding in findings)
-    return has_integrity and all(finding["verdict"] == "valid" for finding in findings)
+def is_clean(run: Path) -> bool:
+    """Whether all checks passed. On a slow machine, a run can still be unknown for lack of some fault."""
+    verdict = json.loads((run / "verdict.json").read_text())
+    return (
+        any(finding["property"] == "integrity" for finding in verdict["findings"])
+        and all(finding["verdict"] == "valid" for finding in verdict["findings"])
+        and not verdict.get("excused")
+        and set(verdict["coverage"].get("gap_kinds", [])) <= {"fault-not-injected", "fault-without-effect"}
+    )
 
 
 def run_seed(engine: str, options: argparse.Namespace, store: Path, seed: int) -> tuple[int, Path]:
@@ -127,14 +131,11 @@ def run_seed(engine: str, options: argparse.Namespace, store: Path, seed: int) -
 def survives(engine: str, options: argparse.Namespace, store: Path) -> bool:
     required = [*KINDS, "checkpoint"] if engine in CHECKPOINTED else KINDS
     counts: Counter[str] = Counter()
-    unknown_runs = 0
-    for seed in range(options.seed, options.seed + MAX_SEEDS, RUNS_AT_ONCE):
+    for seed in range(options.seed, options.seed + MAX_SEEDS, options.jobs):
         with ThreadPoolExecutor() as pool:
-            runs = list(pool.map(partial(run_seed, engine, options, store), range(seed, seed + RUNS_AT_ONCE)))
+            runs = list(pool.map(partial(run_seed, engine, options, store), range(seed, seed + options.jobs)))
         for status, folder in runs:
-            unknown_runs += status == 2
-            is_tolerated = status in (0, 2) and unknown_runs <= MAX_UNKNOWN_RUNS
-            if not is_tolerated or not has_only_valid_findings(folder / "latest"):
+            if status not in (0, 2) or not is_clean(folder / "latest"):
                 lines = (folder / "output").read_text().splitlines()
                 print(f"FAIL  {folder.name}: exit {status}", *lines[-40:], sep="\n", flush=True)
                 return False
@@ -155,11 +156,14 @@ def main() -> None:
     parser.add_argument("engines", nargs="*", default=list(ENGINES))
     parser.add_argument("--libsqlite", required=True)
     parser.add_argument("--failures", type=int, default=200)
+    parser.add_argument("--jobs", type=int, default=2, help="the runs of each engine that go at once")
     parser.add_argument("--seed", type=int, default=1, help="the first seed")
     parser.add_argument("--store", type=Path, help="keeps the runs; by default they are kept only after a failure")
     options = parser.parse_args()
     for engine in set(options.engines) - set(ENGINES):
         parser.error(f"unknown engine '{engine}'; expected one of: {', '.join(ENGINES)}")
+    # A version manager's wrapper would slow down every restart.
+    os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     store = Path(options.store or tempfile.mkdtemp()).resolve()
     with ThreadPoolExecutor() as pool:
         results = list(pool.map(lambda engine: survives(engine, options, store), set(options.engines)))
