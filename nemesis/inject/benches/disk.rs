@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
 use std::time::Instant;
 
+use perjury_inject::host::disk_users;
 use perjury_inject::host::supervisor::{self, SupervisorHandle};
 
 const ROUNDS: usize = 5;
@@ -88,6 +89,7 @@ fn measure(program: &Path, case: usize) -> io::Result<Vec<f64>> {
         0
     };
     fs::write(data.join("file"), vec![2; length as usize])?;
+    disk_users::announce_mount(&data)?;
     let mut command = supervisor::command(Some(program), Some(&data))?;
     command
         .arg(std::env::current_exe()?)
