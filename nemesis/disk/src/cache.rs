@@ -59,6 +59,10 @@ impl CachedFile {
     /// The new length does not wait for dirty data before it.
     pub fn resize(&mut self, length: u64) {
         self.discard(&(length..u64::MAX));
+        if length < self.cached.length() {
+            // A cut within a page fills the rest with zeros, and ext4 writes that page before it commits.
+            self.write_back(&whole_pages(&(length..length)));
+        }
         self.cached.resize(length);
         self.durable.resize(length);
     }

@@ -107,8 +107,13 @@ impl Oracle {
                 Operation::Link(FILE, name(&value.to_string()))
             }
             4 | 5 => {
+                let shrinks = (start as usize) < self.cache.len();
                 self.cache.resize(start as usize, 0);
                 self.device.resize(start as usize, 0);
+                if shrinks {
+                    let page = (start / PAGE * PAGE) as usize;
+                    self.device[page..].copy_from_slice(&self.cache[page..]);
+                }
                 self.dirty.retain(|page| page * PAGE < start);
                 Operation::Resize(FILE, start)
             }

@@ -2,6 +2,7 @@
 //! that the kernel may take by itself: it writes single pages back, and commits its journal.
 
 use std::fs::{self, File};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -27,7 +28,13 @@ const EXT4: FileSystem = FileSystem {
     options: "data=ordered,noauto_da_alloc",
 };
 
-static SYSTEMS: [FileSystem; 4] = [
+/// It commits lengths without waiting for any data.
+const IN_PLACE: FileSystem = FileSystem {
+    options: "data=writeback,noauto_da_alloc,nodelalloc",
+    ..EXT4
+};
+
+static SYSTEMS: [FileSystem; 5] = [
     EXT4,
     FileSystem {
         options: "data=writeback,noauto_da_alloc",
@@ -38,9 +45,11 @@ static SYSTEMS: [FileSystem; 4] = [
         format: "-m reflink=0",
         options: "defaults",
     },
+    IN_PLACE,
     FileSystem {
-        options: "data=writeback,noauto_da_alloc,nodelalloc",
-        ..EXT4
+        name: "btrfs",
+        format: "-m single",
+        options: "defaults",
     },
 ];
 
@@ -102,9 +111,15 @@ fn commit_after(
 ) -> Result<String, String> {
     let (commit, tears) = (operations.len(), matches!(tail, Tail::Torn | Tail::Sectors(_)));
     // A loop device tears no page, so a torn one is compared with the states before and after its write-back.
-    let mut schedules = vec![schedule(history, image, commit, PAGE)];
+    let mut schedules = vec![schedule(history, image, commit, |_| 0..PAGE)];
     if tears {
-        schedules.extend([schedule(history, image, commit, SECTOR), Vec::new()]);
+        schedules.extend([
+            schedule(history, image, commit, |_| 0..SECTOR),
+            schedule(history, image, commit, |length| {
+                (length - 1) / SECTOR * SECTOR..length
+            }),
+            Vec::new(),
+        ]);
         schedules.dedup();
     }
     let mut results = Vec::new();
@@ -126,7 +141,7 @@ fn commit_after(
         without_direct_io(operations, history.last_sync).filter(|_| tears || matches!(tail, Tail::Pages(_)))
     {
         for schedule in &schedules {
-            cached.push(Device::new(&SYSTEMS[3])?.crash(&operations, history, schedule)?);
+            cached.push(Device::new(&IN_PLACE)?.crash(&operations, history, schedule)?);
         }
     }
     let mut closeness = 0;
@@ -190,17 +205,23 @@ fn without_direct_io(operations: &[Operation], step: usize) -> Option<Vec<Operat
     is_changed.then_some(operations)
 }
 
-/// Writes each page back whenever its first `prefix` bytes have the content of the image.
-fn schedule(history: &History, image: &Tree, commit: usize, prefix: usize) -> Vec<WriteBack> {
+/// Writes each page back whenever a part of it has the content of the image. `within` gets the page's length.
+fn schedule(
+    history: &History,
+    image: &Tree,
+    commit: usize,
+    within: fn(usize) -> Range<usize>,
+) -> Vec<WriteBack> {
     let mut schedule = Vec::new();
     for (name, content) in &image.files {
         let file = history.states[commit].numbers[name];
         for (page, wanted) in content.0.chunks(PAGE).enumerate() {
-            let bytes = page * PAGE..page * PAGE + wanted.len();
-            let at = |step| part(history.content(step, file), &bytes);
-            let steps = (1..=commit).filter(|step| {
-                at(*step) != at(step - 1)
-                    && extends(part(wanted, &(0..prefix)), part(at(*step), &(0..prefix)))
+            let within = within(wanted.len());
+            let at = |step, length| part(history.content(step, file), &(page * PAGE..page * PAGE + length));
+            let steps = (1..=commit).filter(|&step| {
+                let (now, before) = (at(step, wanted.len()), at(step - 1, wanted.len()));
+                let is_cut = at(step, PAGE).len() < at(step - 1, PAGE).len();
+                (now != before || is_cut) && extends(part(wanted, &within), part(now, &within))
             });
             schedule.extend(steps.map(|step| (step, file, page)));
         }
@@ -274,9 +295,13 @@ impl Device {
                 operations::write_back(&inodes.0[*file], *page);
             }
         }
-        File::create(live.join("commit")).unwrap().sync_all().unwrap();
+        match self.1.name {
+            // Its fsync commits only that file.
+            "btrfs" => self.run("btrfs filesystem label live committed")?,
+            _ => File::create(live.join("commit")).unwrap().sync_all().unwrap(),
+        }
         self.run("cp live.img crashed.img")?;
-        // XFS does not mount a copy beside its original.
+        // XFS and btrfs do not mount a copy beside its original.
         drop((executor, inodes));
         while unmount(&live, UnmountFlags::empty()) == Err(rustix::io::Errno::BUSY) {
             // A child of another thread has the files open until its `exec`.
