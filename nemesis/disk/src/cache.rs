@@ -68,7 +68,9 @@ impl CachedFile {
     }
 
     pub fn allocate(&mut self, zeros: &Range<u64>, min_length: u64) {
-        if !zeros.is_empty() {
+        if !zeros.is_empty() && zeros.start < self.cached.length() {
+            // Appended bytes that become zeros need no write-back to count for the length.
+            self.extend_to(zeros.end);
             self.discard(zeros);
             // Zeros in a part of a page reach the device together with the rest of it.
             self.write_back(&whole_pages(zeros));

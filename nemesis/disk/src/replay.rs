@@ -202,8 +202,6 @@ impl Replay {
             } => {
                 self.touch(*file);
                 self.cached(*file).allocate(zeros, *min_length);
-                // Appended bytes that become zeros need no write-back to count for the length.
-                self.cached(*file).extend_to(zeros.end);
             }
             Operation::Sync(scope) => self.sync(scope),
             Operation::SyncStart(id, scope) if ended.contains(id) => self.sync(scope),

@@ -54,9 +54,8 @@ static SYSTEMS: [FileSystem; 5] = [
 ];
 
 /// What can be shown about an image that no single file system has reached, the strongest first.
-const INEXACT: [&str; 4] = [
+const INEXACT: [&str; 3] = [
     "each file on some file system",
-    "each sector on some file system",
     "each sector on some file system, after a crash that tears pages",
     "each sector, if the device keeps a commit but loses earlier direct I/O",
 ];
@@ -75,7 +74,8 @@ pub fn allowed() -> Result<(), String> {
     .unwrap()
 }
 
-/// Returns how closely the image was reproduced. Each sector and each length must occur on one of the file systems.
+/// Returns how closely the image was reproduced. Each file must occur on one of the file systems. Where the device causes the
+/// loss, each sector and each length must.
 pub fn reproduce(operations: &[Operation], tail: Tail, image: &Tree) -> Result<String, String> {
     let history = History::record(operations);
     let commit = match tail {
@@ -161,11 +161,7 @@ fn commit_after(
                 .map(|start| start..length.min(start + SECTOR)),
         );
         sectors.retain(|sector| !real().any(|bytes| part(&ours.0, sector) == part(bytes, sector)));
-        closeness = closeness.max(if sectors.is_empty() {
-            1 + usize::from(tears)
-        } else {
-            3
-        });
+        closeness = closeness.max(if tears && sectors.is_empty() { 1 } else { 2 });
         sectors.retain(|sector| {
             !cached
                 .iter()
@@ -173,6 +169,7 @@ fn commit_after(
         });
         let missing = match sectors.first() {
             Some(sector) => format!("bytes {sector:?}"),
+            None if !tears && cached.is_empty() => "content".to_owned(),
             None if is_cut || real().any(|bytes| bytes.len() == length) => continue,
             None => "length".to_owned(),
         };
