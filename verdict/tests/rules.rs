@@ -5,8 +5,8 @@ use perjury_nemesis::{Node, stream};
 use perjury_verdict::load::LoadSample;
 use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
 use perjury_verdict::{
-    ExcuseKind, Failure, HarnessError, HarnessErrorKind, Observations, Outage, RunOutcome, Summary,
-    UnreadableResponses, decide, describe_rules,
+    DiskConflict, DiskConflictKind, ExcuseKind, Failure, HarnessError, HarnessErrorKind, Observations,
+    Outage, RunOutcome, Summary, UnreadableResponses, decide, describe_rules,
 };
 use rand::seq::IndexedRandom;
 use serde_json::json;
@@ -203,15 +203,67 @@ const CASES: &[(ExcuseKind, Change, Change)] = {
     ]
 };
 
+fn anomaly(run: &mut Observations) {
+    violate(run, "durability");
+}
+
+fn disk_error(run: &mut Observations) {
+    run.harness_errors
+        .push(HarnessError::new(HarnessErrorKind::DiskFailed, "EMFILE"));
+}
+
+fn conflict(run: &mut Observations, kind: DiskConflictKind) {
+    let message = String::new();
+    run.disk_conflicts.push(DiskConflict { kind, message });
+}
+
+/// The rules for a simulated disk, which can explain more than a missed deadline.
+const DISK_CASES: &[(ExcuseKind, Change, Change)] = &[
+    (ExcuseKind::DiskFailed, anomaly, disk_error),
+    (ExcuseKind::OutsideDisk, anomaly, |run| {
+        conflict(run, DiskConflictKind::OutsideDisk)
+    }),
+    (ExcuseKind::CommandInterrupted, anomaly, |run| {
+        conflict(run, DiskConflictKind::CommandInterrupted)
+    }),
+    (ExcuseKind::DaemonKilled, crash, |run| {
+        conflict(run, DiskConflictKind::DaemonKilled)
+    }),
+];
+
+#[test]
+fn a_disk_error_is_a_harness_error_whatever_else_failed() {
+    for (kind, failure, _) in CASES.iter().chain(DISK_CASES) {
+        let summary = verdict(&[*failure, disk_error]);
+        assert_eq!(
+            (summary.exit_code, &*summary.harness_errors[0].message),
+            (255, "EMFILE"),
+            "{kind:?}"
+        );
+    }
+    assert_eq!(verdict(&[disk_error]).exit_code, 255);
+}
+
+#[test]
+fn a_disk_conflict_matters_only_for_a_failure_that_it_can_explain() {
+    for (_, _, fact) in &DISK_CASES[1..] {
+        assert_eq!(verdict(&[*fact]).outcome, RunOutcome::Valid);
+    }
+    assert_eq!(
+        verdict(&[anomaly, |run| conflict(run, DiskConflictKind::DaemonKilled)]).outcome,
+        RunOutcome::Invalid
+    );
+}
+
 #[test]
 fn each_excuse_applies_and_keeps_the_kind_and_counterexample_of_its_failure() {
-    for &(kind, failure, fact) in CASES {
+    for &(kind, failure, fact) in CASES.iter().chain(DISK_CASES) {
         let record =
             |changes: &[Change]| verdict(changes).to_record(&observe(changes), "", Default::default());
         let (plain, excused) = (record(&[failure]), record(&[failure, fact]));
         let expected = match kind {
             ExcuseKind::SafetyOnly => RunOutcome::Valid,
-            ExcuseKind::FullDisk => RunOutcome::HarnessFailed,
+            ExcuseKind::FullDisk | ExcuseKind::DiskFailed => RunOutcome::HarnessFailed,
             _ => RunOutcome::Unknown,
         };
         assert_eq!(
@@ -226,7 +278,7 @@ fn each_excuse_applies_and_keeps_the_kind_and_counterexample_of_its_failure() {
     for row in describe_rules()[0].lines().skip(2) {
         let name = row.split('`').nth(1).unwrap();
         assert!(
-            CASES.iter().any(|case| json!(case.0) == name),
+            CASES.iter().chain(DISK_CASES).any(|case| json!(case.0) == name),
             "{name} has no case"
         );
     }

@@ -46,7 +46,7 @@ fn corrupt(damage: &str) -> String {
     once(external("n1", json!({"corrupt": {"damage": damage, "seed": 1}})))
 }
 
-fn full_disk() -> serde_json::Value {
+pub fn full_disk() -> serde_json::Value {
     fault("disk", "n1", json!({"defect": "full"}))
 }
 

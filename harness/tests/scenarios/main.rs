@@ -10,6 +10,7 @@ mod commands;
 mod failpoints;
 mod fresh_keys;
 mod needs;
+mod one_mount;
 mod plans;
 mod rates;
 mod row;
@@ -42,6 +43,7 @@ fn main() -> ExitCode {
         .into_iter()
         .chain(rows.map(Row::into_trial))
         .chain(fresh_keys::trials())
+        .chain(one_mount::trials())
         .chain(commands::trials());
     libtest_mimic::run(&arguments, trials.collect()).exit_code()
 }

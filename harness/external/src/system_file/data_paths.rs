@@ -147,8 +147,8 @@ mod tests {
                 "",
                 false,
             ),
-            ("start = 'b'", "{{ data }}/db", true),
-            ("start = 'b'", "{{ data }}/settings", false),
+            ("start = 'b'", "{{ store[0].data }}/db", true),
+            ("start = 'b'", "{{ store[0].data }}/settings", false),
         ] {
             let text = format!(
                 "[node.store]\nstart = 'a {{{{ http.listen }}}} {{{{ data }}}}'\nfile.settings = ''\n[node.second]\n{second}\n[client]\ndriver = 'd {driver}'"

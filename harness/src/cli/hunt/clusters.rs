@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use perjury_checker::words::sanitize_lines;
 use perjury_engine::{Bundled, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
-use perjury_external::system_file::{credentials, systems};
+use perjury_external::system_file::{credentials, data_paths, systems};
 use perjury_results::hunt::{HuntCoverage, HuntRecord, KINDS_VERSION};
 use perjury_results::{LATEST, MachineLimits, plural};
 use perjury_runner::exit;
@@ -97,6 +97,11 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         choices.describe()
     );
     warn_of(&choices.machine_limits);
+    if let Some(problem) = data_paths::outside_user(&system_file)
+        && choices.unavailable.values().any(|reason| *reason == problem)
+    {
+        say!("warning: disk faults are left out, because {problem}");
+    }
     ignored::warn_for_workloads(&choices.workloads);
     if base.nemesis == "none" {
         ignored::warn_without_faults();

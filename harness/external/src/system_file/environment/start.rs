@@ -36,10 +36,13 @@ impl ExternalCluster {
     /// If the system does not start. The message names the likely error in the system file.
     pub fn bring_up(&mut self) -> Result<(), StartError> {
         let started = self.start_groups();
-        if let Some(error) = self.disk_error() {
-            return Err(StartError::new(error.message));
-        }
+        self.require_working_disks()?;
         started.map_err(|error| error.reword(|message| self.secrets.redact(message)))
+    }
+
+    fn require_working_disks(&self) -> Result<(), StartError> {
+        self.disk_error()
+            .map_or(Ok(()), |error| Err(StartError::new(error.message)))
     }
 
     fn start_groups(&mut self) -> Result<(), StartError> {
@@ -280,6 +283,7 @@ impl ExternalCluster {
         deadline: Instant,
         why: impl FnOnce(&Self) -> String,
     ) -> Result<(), StartError> {
+        self.require_working_disks()?;
         let timeout = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
         let left = deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {

@@ -179,13 +179,7 @@ impl Killed {
     pub fn wait(self) -> io::Result<()> {
         let began = Instant::now();
         for entry in self.0 {
-            while is_locked(&entry.file) {
-                if began.elapsed() >= KILL_LIMIT {
-                    return Err(io::Error::other(format!(
-                        "the command `{}` cannot be killed",
-                        entry.command.program
-                    )));
-                }
+            while is_locked(&entry.file) && began.elapsed() < KILL_LIMIT {
                 // Its supervisor may have been about to start it.
                 processes::signal_descendants(entry.supervisor, Signal::SIGKILL)?;
                 std::thread::sleep(POLL_INTERVAL);
