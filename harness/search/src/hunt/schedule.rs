@@ -32,7 +32,7 @@ impl Schedule {
     pub(super) fn weight(self) -> u64 {
         match self {
             Schedule::FunctionKills => 4,
-            Schedule::Plain | Schedule::FileErrors | Schedule::Interruptions => 1,
+            Schedule::Plain | Schedule::FileErrors | Schedule::Interruptions | Schedule::PowerFailures => 1,
             _ => 2,
         }
     }

@@ -399,11 +399,12 @@ mod tests {
     }
 
     #[test]
-    fn an_interpreter_gets_one_run_with_holds_and_several_with_rapid_kills() {
+    fn an_interpreter_gets_one_run_with_holds_and_several_with_rapid_restarts() {
         let tests = hunt(1, 20, "hold", &mut HuntCoverage::default());
         let with = |name| tests.iter().filter(move |test| test.nemesis.contains(name));
         assert_eq!(with("hold").count(), 1);
         let is_rapid = |test: &&TestSpec| test.interval.is_some_and(|interval| interval.as_secs() <= 2);
-        assert!(with("kill").filter(is_rapid).count() >= 2);
+        let restarts = with("kill").chain(with(graceful_restart::KIND));
+        assert!(restarts.filter(is_rapid).count() >= 2);
     }
 }

@@ -480,7 +480,7 @@ impl Choices {
     fn test_of_one_size(&self, seed: u64) -> (Schedule, TestSpec) {
         let rng = &mut stream(seed, "hunt");
         let (schedule, faults) =
-            match power_failures::choose(&self.first_faults(Schedule::PowerFailures), seed) {
+            match power_failures::choose(self.first_faults(Schedule::PowerFailures), seed) {
                 Some(faults) => (Schedule::PowerFailures, faults),
                 None => self.choose_faults(rng),
             };

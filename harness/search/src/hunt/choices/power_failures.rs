@@ -3,13 +3,9 @@
 use perjury_nemesis::faults::power_failure::Effect;
 use perjury_nemesis::{ExternalSort, FaultSort, NamedNemesis, stream};
 use rand::RngExt;
-use rand::seq::SliceRandom;
 
 /// The share of the seeds that get such a run.
 const SHARE: f64 = 0.08;
-
-/// With all of them in every run, a known failure under one would hide the others.
-const KINDS_PER_RUN: usize = 2;
 
 pub(super) fn effect_of(nemesis: &NamedNemesis) -> Option<Effect> {
     match nemesis.parts {
@@ -23,13 +19,7 @@ pub(super) fn is_ruled_out(nemesis: &NamedNemesis, skipped: &[FaultSort]) -> boo
     effect_of(nemesis).is_some_and(|effect| skipped.iter().any(|sort| effect.includes(*sort)))
 }
 
-/// The faults of a seed, if it gets such a run.
-pub(super) fn choose(available: &[NamedNemesis], seed: u64) -> Option<Vec<NamedNemesis>> {
-    let rng = &mut stream(seed, "hunt/power-failures");
-    (!available.is_empty() && rng.random_bool(SHARE)).then(|| {
-        let mut faults = available.to_vec();
-        faults.shuffle(rng);
-        faults.truncate(KINDS_PER_RUN);
-        faults
-    })
+/// The faults of a seed, if it gets such a run. It has all of them, so that they take few runs from other faults.
+pub(super) fn choose(available: Vec<NamedNemesis>, seed: u64) -> Option<Vec<NamedNemesis>> {
+    (!available.is_empty() && stream(seed, "hunt/power-failures").random_bool(SHARE)).then_some(available)
 }
