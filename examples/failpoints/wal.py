@@ -4,7 +4,7 @@ BUG                  nemesis that exposes it
 counts-after-fsync   disk-write-during-fsync
 write-timeout        disk-stall-crash
 expects-prefix       disk-lose-pages
-keeps-torn-record    disk-torn-append
+expects-atomic-page  disk-torn-append
 """
 
 import json
@@ -35,8 +35,9 @@ class Log:
         count = [*intact, False].index(False)
         if bug == "expects-prefix" and any(intact[count:]):
             sys.exit("the log is corrupt: an intact record follows a damaged one")
-        if bug != "keeps-torn-record":
-            os.ftruncate(self.file, count * RECORD_SIZE)
+        if bug == "expects-atomic-page" and count < len(blocks) and any(blocks[count]):
+            sys.exit("the log is corrupt: a record is incomplete")
+        os.ftruncate(self.file, count * RECORD_SIZE)
         os.fsync(self.file)
         os.fsync(os.open(directory, os.O_RDONLY))
         return [block[8:].decode().strip() for block in blocks[:count]]

@@ -65,7 +65,7 @@ fn each_power_failure() -> impl Iterator<Item = Row> {
         ("disk-write-during-fsync", false, "counts-after-fsync", "^set"),
         ("disk-stall-crash", false, "write-timeout", "^set"),
         ("disk-lose-pages", true, "expects-prefix", "node crashed"),
-        ("disk-torn-append", true, "keeps-torn-record", "^set"),
+        ("disk-torn-append", true, "expects-atomic-page", "node crashed"),
     ];
     faults.into_iter().flat_map(|(nemesis, is_seeded, bug, kinds)| {
         let fault = |seed: u64| external("n1", json!({"power-failure": {"effect": nemesis, "seed": is_seeded.then_some(seed)}}));
