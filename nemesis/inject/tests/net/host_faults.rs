@@ -52,6 +52,21 @@ pub fn trials() -> Vec<Trial> {
             disks,
             seek_data_finds_dirty_mapped_pages,
         ),
+        where_allowed(
+            "a_failed_overwrite_is_never_read",
+            disks,
+            a_failed_overwrite_is_never_read,
+        ),
+        where_allowed(
+            "setup_through_a_mapping_can_be_made_durable",
+            disks,
+            setup_through_a_mapping_can_be_made_durable,
+        ),
+        where_allowed(
+            "some_changes_are_committed_at_once",
+            disks,
+            some_changes_are_committed_at_once,
+        ),
         where_allowed("setup_can_be_made_durable", disks, setup_can_be_made_durable),
         where_allowed(
             "a_crash_reports_whether_the_data_directory_was_written",
@@ -469,4 +484,51 @@ open('results', 'w').write(str(libc.lseek(file, 0, os.SEEK_DATA)))";
     let script = Script::start(script, true);
     script.reach("end");
     assert_eq!(script.read("results"), "0");
+}
+
+fn a_failed_overwrite_is_never_read() {
+    for (flags, expected) in [("os.O_WRONLY", "[-1, 0, 'x']"), ("os.O_RDWR", "[1, -1, 'y']")] {
+        let script = format!(
+            "
+file = os.open('new', os.O_CREAT | {flags}); os.pwrite(file, b'x' * 4096, 0); os.rename('new', 'db')
+open('results', 'w').write(str([libc.write(file, b'y', 1), libc.fsync(file), open('db').read(1)]))"
+        );
+        let mut script = Script::held_at(&script, "before write db");
+        script
+            .supervisor
+            .send_command(SupervisorCommand::Release(1, Action::Fail))
+            .expect("sent");
+        script.reach("end");
+        assert_eq!(script.read("results"), expected);
+    }
+}
+
+fn setup_through_a_mapping_can_be_made_durable() {
+    let mut script = Script::start("pages = mmap.mmap(write('setup', 1), 0); pages.write(b'y')", true);
+    script.reach("end");
+    script
+        .supervisor
+        .send_command(SupervisorCommand::WriteBack)
+        .expect("sent");
+    while script.read("setup") != "y" {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    script.crash();
+    assert_eq!(script.read("setup"), "y");
+}
+
+fn some_changes_are_committed_at_once() {
+    let instrumentation = Instrumentation {
+        entries: true,
+        ..Instrumentation::default()
+    };
+    for script in [
+        "os.posix_fallocate(os.open('log', os.O_CREAT | os.O_WRONLY | os.O_DSYNC), 0, 1)",
+        "os.fsync(write('log', 33 << 20)); os.fsync(write('new', 1)); os.rename('new', 'log')",
+    ] {
+        let mut script = Script::instrumented(script, true, &instrumentation);
+        script.reach("end");
+        script.order(SupervisorCommand::Crash(Tail::LostWithEntries));
+        assert_eq!(script.read("log").len(), 1);
+    }
 }

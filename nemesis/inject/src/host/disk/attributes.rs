@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt as _, chown};
 use fuser::TimeOrNow;
 use nix::libc;
 use perjury_disk::Operation;
-use rustix::fs::{self as unix, AtFlags, Timestamps, XattrFlags};
+use rustix::fs::{self as unix, AtFlags, IFlags, Timestamps, XattrFlags};
 use rustix::io::Errno;
 
 use super::errors::intended;
@@ -85,7 +85,15 @@ impl Disk {
             Ok(unix::ioctl_getflags(open()?)?.bits().to_ne_bytes().to_vec())
         } else if command == libc::FS_IOC_SETFLAGS as u32 {
             let flags = u32::from_ne_bytes(*input.first_chunk().ok_or(Errno::INVAL)?);
-            unix::ioctl_setflags(open()?, unix::IFlags::from_bits_retain(flags))?;
+            let flags = IFlags::from_bits_retain(flags);
+            if flags.intersects(
+                IFlags::SYNC | IFlags::DIRSYNC | IFlags::JOURNALING | IFlags::APPEND | IFlags::IMMUTABLE,
+            ) {
+                return Err(io::Error::other(
+                    "the file attributes S, D, j, a and i are not supported",
+                ));
+            }
+            unix::ioctl_setflags(open()?, flags)?;
             Ok(Vec::new())
         } else if command == FS_IOC_FSGETXATTR {
             // The kernel asks for the project and the extent hints before it sets flags. This disk has none.

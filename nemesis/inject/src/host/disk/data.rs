@@ -3,6 +3,7 @@
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use nix::libc;
@@ -14,6 +15,7 @@ use super::errors::intended;
 use super::journal::PendingData;
 use super::{Disk, lock};
 use crate::host::failpoints::{Action, Operation as Call};
+use crate::host::processes;
 
 /// A thread's use of an open file.
 #[derive(Clone, Copy, Debug)]
@@ -42,12 +44,15 @@ impl Disk {
         } = access;
         let is_direct = flags & libc::O_DIRECT != 0;
         let [before, after] = self.points(Call::Write, inode, None);
-        self.pass_or_fail(thread, before)?;
+        let fails = self.pass(thread, before) != Action::Continue;
+        if fails && (is_direct || self.try_withdraw(access, offset)?) {
+            return Err(intended(Errno::IO));
+        }
         let (length, mut pending) = self.change(|| self.store(inode, offset, data, is_direct))?;
         if after.is_some() {
             pending = None;
         }
-        if self.pass(thread, after) != Action::Continue {
+        if fails || self.pass(thread, after) != Action::Continue {
             if is_direct {
                 return Err(intended(Errno::IO));
             }
@@ -59,6 +64,21 @@ impl Disk {
             lock(&self.handles).add_sync_write(handle, thread, offset..offset + length as u64);
         }
         Ok((length, pending))
+    }
+
+    /// Whether a buffered write can still fail without effect. The kernel has already put its bytes into the page cache.
+    fn try_withdraw(&self, access: Access, offset: u64) -> io::Result<bool> {
+        if processes::is_dying(access.thread.cast_signed()) {
+            // The cache ends with the node, but other threads may have read a mapping without a lock.
+            return Ok(!has_mapping(
+                format!("/proc/{}", access.thread).as_ref(),
+                access.inode,
+            ));
+        }
+        let is_append = offset >= self.descriptor(access.inode)?.metadata()?.len();
+        let mut handles = lock(&self.handles);
+        handles.stale.insert(access.inode);
+        Ok(is_append || !handles.has_reader(access.inode))
     }
 
     /// Stores pages that were changed through `mmap`. They come from the kernel, so neither failpoints nor a stall apply.
@@ -119,7 +139,12 @@ impl Disk {
         })
     }
 
-    pub(super) fn fallocate(&self, inode: u64, bytes: Range<u64>, flags: FallocateFlags) -> io::Result<()> {
+    pub(super) fn fallocate(
+        &self,
+        access: Access,
+        bytes: Range<u64>,
+        flags: FallocateFlags,
+    ) -> io::Result<()> {
         let zeroing = FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE;
         if !(zeroing | FallocateFlags::KEEP_SIZE).contains(flags) {
             return Err(io::Error::other(format!(
@@ -128,7 +153,7 @@ impl Disk {
             )));
         }
         self.change(|| {
-            let (id, file) = self.file(inode)?;
+            let (id, file) = self.file(access.inode)?;
             let zeros = if flags.intersects(zeroing) {
                 bytes.clone()
             } else {
@@ -147,6 +172,9 @@ impl Disk {
                 zeros,
                 min_length,
             });
+            if lock(&self.handles).is_synchronous(access.handle) {
+                self.commit();
+            }
             Ok(())
         })
     }
@@ -173,16 +201,21 @@ impl Disk {
 
 /// Whether a process in the disk's mount namespace has a shared mapping of this inode.
 fn is_mapped(inode: u64) -> io::Result<bool> {
-    let (namespace, inode) = (std::fs::read_link("/proc/self/ns/mnt")?, inode.to_string());
-    let is_match = |line: &str| {
+    let namespace = std::fs::read_link("/proc/self/ns/mnt")?;
+    let is_inside =
+        |process: &Path| std::fs::read_link(process.join("ns/mnt")).is_ok_and(|own| own == namespace);
+    let mut all = std::fs::read_dir("/proc")?.flatten().map(|entry| entry.path());
+    Ok(all.any(|process| is_inside(&process) && has_mapping(&process, inode)))
+}
+
+/// `process` is a directory in `/proc`.
+fn has_mapping(process: &Path, inode: u64) -> bool {
+    let (maps, inode) = (
+        std::fs::read(process.join("maps")).unwrap_or_default(),
+        inode.to_string(),
+    );
+    String::from_utf8_lossy(&maps).lines().any(|line| {
         let mut fields = line.split(' ');
         fields.nth(1).is_some_and(|mode| mode.ends_with('s')) && fields.nth(2) == Some(&inode)
-    };
-    Ok(std::fs::read_dir("/proc")?
-        .flatten()
-        .filter(|process| {
-            std::fs::read_link(process.path().join("ns/mnt")).is_ok_and(|other| other == namespace)
-        })
-        .filter_map(|process| std::fs::read(process.path().join("maps")).ok())
-        .any(|maps| String::from_utf8_lossy(&maps).lines().any(is_match)))
+    })
 }

@@ -55,7 +55,7 @@ impl Files {
     }
 
     fn new_handle(&self, number: INodeNo, flags: i32) -> FileHandle {
-        FileHandle(lock(&self.disk.handles).open(number.0, flags & libc::O_ACCMODE == libc::O_RDWR))
+        FileHandle(lock(&self.disk.handles).open(number.0, flags))
     }
 
     fn reply_created(&self, reply: ReplyCreate, flags: i32, result: io::Result<Metadata>) {
@@ -296,7 +296,12 @@ impl Filesystem for Files {
     }
 
     fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
-        reply.opened(self.new_handle(number, flags.0), FopenFlags::FOPEN_KEEP_CACHE);
+        let (handle, mut options) = (self.new_handle(number, flags.0), FopenFlags::empty());
+        options.set(
+            FopenFlags::FOPEN_KEEP_CACHE,
+            !lock(&self.disk.handles).stale.contains(&number.0),
+        );
+        reply.opened(handle, options);
     }
 
     fn read(
@@ -350,16 +355,18 @@ impl Filesystem for Files {
 
     fn fallocate(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         offset: u64,
         length: u64,
         mode: i32,
         reply: ReplyEmpty,
     ) {
         let flags = unix::FallocateFlags::from_bits_retain(mode.cast_unsigned());
-        let result = self.disk.fallocate(number.0, offset..offset + length, flags);
+        let result = self
+            .disk
+            .fallocate(access(request, number, handle), offset..offset + length, flags);
         reply_empty("fallocate", reply, result);
     }
 
@@ -372,13 +379,14 @@ impl Filesystem for Files {
         whence: i32,
         reply: ReplyLseek,
     ) {
-        match self
-            .disk
-            .seek(number.0, offset.cast_unsigned(), whence == libc::SEEK_HOLE)
-        {
-            Ok(offset) => reply.offset(offset.cast_signed()),
-            Err(error) => reply.error(to_errno("lseek", &error)),
-        }
+        let (disk, is_for_hole) = (Arc::clone(&self.disk), whence == libc::SEEK_HOLE);
+        // It may wait for an `munmap`, which needs the threads that serve requests.
+        std::thread::spawn(
+            move || match disk.seek(number.0, offset.cast_unsigned(), is_for_hole) {
+                Ok(offset) => reply.offset(offset.cast_signed()),
+                Err(error) => reply.error(to_errno("lseek", &error)),
+            },
+        );
     }
 
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {

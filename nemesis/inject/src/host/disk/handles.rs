@@ -4,14 +4,16 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use nix::libc;
+
 /// How long after a `sync` the dirty pages of a mapped file may still arrive: the kernel does not wait for FUSE to store them.
 const MAPPED_PAGES_GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 struct Handle {
     inode: u64,
-    /// Whether it is open for reading and writing, which a writable shared mapping needs.
-    is_mappable: bool,
+    /// Those of `open`.
+    flags: i32,
     has_error: bool,
     /// By thread, the range of its `O_SYNC` or `O_DSYNC` write. The kernel sends an fsync next, but not that range.
     sync_writes: HashMap<u32, Range<u64>>,
@@ -26,19 +28,21 @@ pub(super) struct Handles {
     unseen_errors: HashSet<u64>,
     /// The inodes that were written without `O_DIRECT`.
     pub buffered: HashSet<u64>,
+    /// The inodes whose cached pages may have the bytes of a failed write.
+    pub stale: HashSet<u64>,
     /// The time of the last `sync`, and the inodes that may have been mapped then.
     last_sync: Option<(Instant, HashSet<u64>)>,
 }
 
 impl Handles {
-    pub fn open(&mut self, inode: u64, is_mappable: bool) -> u64 {
+    pub fn open(&mut self, inode: u64, flags: i32) -> u64 {
         self.last += 1;
         let has_error = self.unseen_errors.contains(&inode);
         self.open.insert(
             self.last,
             Handle {
                 inode,
-                is_mappable,
+                flags,
                 has_error,
                 ..Handle::default()
             },
@@ -54,14 +58,26 @@ impl Handles {
     pub fn forget(&mut self, inode: u64) {
         self.unseen_errors.remove(&inode);
         self.buffered.remove(&inode);
+        self.stale.remove(&inode);
     }
 
     /// The inodes that may have dirty pages which only the kernel knows.
     pub fn mappable(&self) -> impl Iterator<Item = u64> {
         self.open
             .values()
-            .filter(|handle| handle.is_mappable)
+            .filter(|handle| handle.flags & libc::O_ACCMODE == libc::O_RDWR)
             .map(|handle| handle.inode)
+    }
+
+    pub fn has_reader(&self, inode: u64) -> bool {
+        let mut handles = self.open.values();
+        handles.any(|handle| handle.inode == inode && handle.flags & libc::O_ACCMODE != libc::O_WRONLY)
+    }
+
+    pub fn is_synchronous(&self, handle: u64) -> bool {
+        self.open
+            .get(&handle)
+            .is_some_and(|handle| handle.flags & libc::O_DSYNC != 0)
     }
 
     /// As in Linux, the next fsync of each open handle fails, and so does that of a later one if none has reported the error.

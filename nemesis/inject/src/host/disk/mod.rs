@@ -10,6 +10,7 @@ mod data;
 mod delays;
 mod errors;
 mod files;
+mod flusher;
 mod fuse;
 mod handles;
 mod inodes;
@@ -45,6 +46,7 @@ use super::{namespaces, spawn};
 use crate::subprocess;
 use delays::Delays;
 use files::Files;
+use flusher::Flusher;
 use handles::Handles;
 use inodes::Inodes;
 use journal::Recorder;
@@ -68,6 +70,7 @@ pub struct Disk {
     journal: Recorder,
     space: Space,
     delays: Delays,
+    flusher: Flusher,
     returns: Returns,
     failpoints: Option<Arc<Failpoints>>,
     /// Whether a crash can undo deletions, for which old files have to be copied into the base.
@@ -100,6 +103,7 @@ impl Disk {
         namespaces::enter(CloneFlags::CLONE_NEWNS)?;
         // Keep the mount from propagating to other namespaces.
         mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?;
+        let flusher = Flusher::start(root.clone())?;
         let device = OpenOptions::new()
             .read(true)
             .write(true)
@@ -120,6 +124,7 @@ impl Disk {
             journal,
             space: Space::load(&root),
             delays: Delays::default(),
+            flusher,
             returns,
             failpoints,
             loses_entries,

@@ -18,6 +18,17 @@ use super::inodes::Entry;
 use super::{Disk, lock, native};
 use crate::host::failpoints::Operation as Call;
 
+/// Copying a larger file into the base would block its directory for too long, so its deletion is committed at once.
+const MAX_RESTORED_BYTES: u64 = 32 << 20;
+
+/// The file that has a name which is about to change.
+struct Occupant<'a> {
+    number: u64,
+    file: Arc<File>,
+    needs_commit: bool,
+    _deletion: Option<Change<'a>>,
+}
+
 /// The inode number, type and name of each entry of a directory.
 pub(super) type Listing = Vec<(u64, FileType, OsString)>;
 
@@ -139,27 +150,33 @@ impl Disk {
         })
     }
 
-    /// The file that has a name, with its number. If it is about to lose that name, its content is preserved.
-    fn occupant(
-        &self,
-        entry: Entry<'_>,
-        is_removed: bool,
-    ) -> io::Result<(u64, Arc<File>, Option<Change<'_>>)> {
+    /// If the file is about to lose its last name, its content is preserved.
+    fn occupant(&self, entry: Entry<'_>, is_removed: bool) -> io::Result<Occupant<'_>> {
         let number = lock(&self.inodes).locate(entry)?.0.symlink_metadata()?.ino();
         let (id, file) = self.file(number)?;
         let can_return = is_removed && self.loses_entries && lock(&self.inodes).has_one_name(number);
-        let change = can_return.then(|| self.journal.base().begin_change(id, &file, 0..u64::MAX));
-        Ok((number, file, change.transpose()?))
+        let needs_commit = can_return && file.metadata()?.blocks() * 512 > MAX_RESTORED_BYTES;
+        let change =
+            (can_return && !needs_commit).then(|| self.journal.base().begin_change(id, &file, 0..u64::MAX));
+        Ok(Occupant {
+            number,
+            file,
+            needs_commit,
+            _deletion: change.transpose()?,
+        })
     }
 
     pub(super) fn unlink(&self, thread: u32, entry: Entry<'_>, flags: AtFlags) -> io::Result<()> {
         self.change_entry(thread, Call::Unlink, entry, || {
-            let (number, file, _change) = self.occupant(entry, true)?;
+            let removed = self.occupant(entry, true)?;
             let mut inodes = lock(&self.inodes);
             let name = inodes.name(entry)?;
             unix::unlinkat(inodes.descriptor(entry.0)?, entry.1, flags)?;
-            inodes.remove_name(number, entry, file);
+            inodes.remove_name(removed.number, entry, removed.file);
             self.journal.record(Operation::Unlink(name));
+            if removed.needs_commit {
+                self.commit();
+            }
             Ok(())
         })
     }
@@ -176,7 +193,7 @@ impl Disk {
         }
         let is_exchange = flags.contains(RenameFlags::EXCHANGE);
         self.change_entry(thread, Call::Rename, to, || {
-            let (moved, file, _) = self.occupant(from, false)?;
+            let moved = self.occupant(from, false)?;
             let replaced = match self.occupant(to, !is_exchange) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => None,
                 result => Some(result?),
@@ -195,15 +212,18 @@ impl Disk {
                 to.1,
                 flags,
             )?;
-            inodes.remove_name(moved, from, file);
-            inodes.add_name(moved, to);
-            if let Some((replaced, ref file, _)) = replaced {
-                inodes.remove_name(replaced, to, Arc::clone(file));
+            inodes.remove_name(moved.number, from, moved.file);
+            inodes.add_name(moved.number, to);
+            if let Some(replaced) = &replaced {
+                inodes.remove_name(replaced.number, to, Arc::clone(&replaced.file));
                 if is_exchange {
-                    inodes.add_name(replaced, from);
+                    inodes.add_name(replaced.number, from);
                 }
             }
             self.journal.record(operation);
+            if replaced.is_some_and(|replaced| replaced.needs_commit) {
+                self.commit();
+            }
             Ok(())
         })
     }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use perjury_disk::{Operation, Scope};
+use perjury_disk::{FileId, Operation, Scope};
 use rustix::io::Errno;
 
 use super::data::Access;
@@ -14,9 +14,23 @@ use super::{Disk, lock};
 use crate::host::failpoints::{Action, Operation as Call};
 
 impl Disk {
-    /// Makes everything durable that has reached the file system.
+    /// Makes everything durable at once.
     pub fn write_back(&self) {
+        self.sync_mapped_pages();
         self.record(Operation::Sync(Scope::Disk));
+    }
+
+    fn sync_mapped_pages(&self) {
+        let mut handles = lock(&self.handles);
+        handles.note_sync();
+        if handles.mappable().next().is_some() {
+            self.flusher.flush();
+        }
+    }
+
+    /// Makes all changes of metadata durable, as the kernel may at any time. Call it within [`Disk::change`].
+    pub(super) fn commit(&self) {
+        self.journal.record(Operation::Sync(Scope::File(FileId::ROOT)));
     }
 
     /// Records a read with `O_DIRECT`, if the file may have dirty pages for it to write back.
@@ -32,7 +46,7 @@ impl Disk {
 
     /// Executes a `sync` or `syncfs`, which is delayed and blocked like an fsync.
     pub fn sync(self: &Arc<Self>, done: impl FnOnce(io::Result<()>) + Send + 'static) {
-        lock(&self.handles).note_sync();
+        self.sync_mapped_pages();
         let Some(id) = self.start_sync(Scope::Disk) else {
             return done(Ok(()));
         };
