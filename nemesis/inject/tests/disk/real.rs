@@ -115,8 +115,11 @@ fn commit_after(
     if tears {
         schedules.extend([
             schedule(history, image, commit, |_| 0..SECTOR),
-            schedule(history, image, commit, |length| {
-                (length - 1) / SECTOR * SECTOR..length
+            schedule(history, image, commit, |page| {
+                (page.len() - 1) / SECTOR * SECTOR..PAGE
+            }),
+            schedule(history, image, commit, |page| {
+                page.iter().rposition(|byte| *byte != 0).unwrap_or(0)..PAGE
             }),
             Vec::new(),
         ]);
@@ -202,18 +205,18 @@ fn without_direct_io(operations: &[Operation], step: usize) -> Option<Vec<Operat
     is_changed.then_some(operations)
 }
 
-/// Writes each page back whenever a part of it has the content of the image. `within` gets the page's length.
+/// Writes each page back whenever a part of it has the content of the image. `within` chooses that part.
 fn schedule(
     history: &History,
     image: &Tree,
     commit: usize,
-    within: fn(usize) -> Range<usize>,
+    within: fn(&[u8]) -> Range<usize>,
 ) -> Vec<WriteBack> {
     let mut schedule = Vec::new();
     for (name, content) in &image.files {
         let file = history.states[commit].numbers[name];
         for (page, wanted) in content.0.chunks(PAGE).enumerate() {
-            let within = within(wanted.len());
+            let within = within(wanted);
             let at = |step, length| part(history.content(step, file), &(page * PAGE..page * PAGE + length));
             let steps = (1..=commit).filter(|&step| {
                 let (now, before) = (at(step, wanted.len()), at(step - 1, wanted.len()));
