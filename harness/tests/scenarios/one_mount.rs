@@ -24,6 +24,9 @@ case $1 in
   daemon) sh tool.sh read "$2" & echo $! > daemon ;;
   helper) sleep 100 & echo $! > daemon ;;
   stop-daemon) kill "$(cat daemon)" ;;
+  empty) : > "$2/settings" ;;
+  replace) kill -9 "$(cat node)"; cp -a "$2" backup; rm -r "$2"; mv backup "$2" ;;
+  fail-once) [ -e tried ] || { touch tried; false; } ;;
   stop-disk) kill -9 "$(cat disk)" ;;
 esac
 "#;
@@ -31,10 +34,15 @@ esac
 /// The node never syncs its `id`, and does not start if that or its settings are empty.
 const START: &str = r#"
 echo $PPID > disk
+echo $$ > node
 [ -z "$WRITES_ID" ] || [ -e "$4/id" ] || echo 1 > "$4/id"
 for name in id settings; do [ -s "$4/$name" ] || [ ! -e "$4/$name" ] || exit 3; done
 [ ! -e saw-error ] && exec "$@"
 "#;
+
+/// A second process of the node, which changes none of its files.
+const IDLE: &str =
+    "[node.idle]\ncount = 1\nstart = 'sh start.sh sh -c \"sleep 100\" {{ data }}'\nfile.settings = '1'";
 
 fn power_failure() -> Json {
     fault("kill", "n1", json!({"crash": "lose-unsynced"}))
@@ -102,6 +110,9 @@ pub fn trials() -> Vec<Trial> {
         row("unrelated-daemon", 0, None, "setup = '@helper'\n[fault.x]\ndo = 'true'\nundo = '@stop-daemon'"),
         row("outside-process", 2, Some("outside-disk"), "env.WRITES_ID = 1\n[node.other]\ncount = 1\nstart = '@read {{ ledger[0].data }}'"),
         row("hidden-writer", 2, Some("outside-disk"), "env.WRITES_ID = 1\n[node.other]\ncount = 1\nstart = '@create {{ shared }}/../ledger1'"),
+        scenario("one-mount::replaced-directory", &[Fuse], replaced_directory),
+        scenario("one-mount::killed-second-line", &[Fuse], killed_second_line),
+        scenario("one-mount::reader-on-a-full-disk", &[Fuse], reader_on_a_full_disk),
         scenario("one-mount::undo-spans-a-restart", &[Fuse], undo_spans_a_restart),
         scenario("one-mount::full-disk", &[Fuse], full_disk),
         scenario("one-mount::disk-error", &[Fuse], disk_error),
@@ -120,6 +131,28 @@ fn undo_spans_a_restart(sandbox: &Sandbox) -> Result<(), Failed> {
     .expect(0, &[])
 }
 
+/// `rm` cannot remove a mount point, so `mv` puts the backup inside it.
+fn replaced_directory(sandbox: &Sandbox) -> Result<(), Failed> {
+    let lines = "[fault.x]\ncrashes = true\ndo = '@replace {{ data }}'";
+    let faults = plan([(2000, 2500, custom("x", false)), (3500, 3800, power_failure())]);
+    run_plan(sandbox, lines, faults)?.expect(2, &["stopped = true"])
+}
+
+fn killed_second_line(sandbox: &Sandbox) -> Result<(), Failed> {
+    let own = "[fault.x]\ndo = '''@empty {{ idle[0].data }}\n@read {{ idle[0].data }}'''";
+    run(sandbox, &format!("{IDLE}\n{own}"))?.expect(2, &["an earlier line"])
+}
+
+/// A command that has changed nothing does not excuse a failed restart.
+fn reader_on_a_full_disk(sandbox: &Sandbox) -> Result<(), Failed> {
+    let faults = plan([
+        (300, 2000, custom("x", false)),
+        (1000, 3000, crate::broker::full_disk()),
+    ]);
+    let own = "[fault.x]\ndo = 'touch saw-error'\nundo = '@fail-once {{ idle[0].data }}'";
+    run_plan(sandbox, &format!("{IDLE}\n{own}"), faults)?.expect(1, &[])
+}
+
 /// The command truncates the settings, and then has no space for them.
 fn full_disk(sandbox: &Sandbox) -> Result<(), Failed> {
     let faults = plan([
@@ -127,9 +160,8 @@ fn full_disk(sandbox: &Sandbox) -> Result<(), Failed> {
         (1000, 3000, crate::broker::full_disk()),
     ]);
     // The ledger exits on a full disk, which unmounts it.
-    let lines = "[node.idle]\ncount = 1\nstart = 'sh start.sh sh -c \"sleep 100\" {{ data }}'\nfile.settings = '1'\n\
-                 [fault.x]\ndo = 'true'\nundo = '@configure-once {{ idle[0].data }}'";
-    run_plan(sandbox, lines, faults)?.expect(2, &["failed during a disk fault"])
+    let own = "[fault.x]\ndo = 'true'\nundo = '@configure-once {{ idle[0].data }}'";
+    run_plan(sandbox, &format!("{IDLE}\n{own}"), faults)?.expect(2, &["failed during a disk fault"])
 }
 
 /// The disk cannot write to a file that was created below it.

@@ -27,7 +27,10 @@ use crate::subprocess;
 const NOT_STARTED: i32 = 127;
 
 /// What a supervisor writes in place of an exit code if the command died with its disk.
-const INTERRUPTED: &str = "interrupted\n";
+const INTERRUPTED: &str = "interrupted";
+
+/// What it adds to that line if the command may have changed a file on its disk.
+const CHANGED: &str = " changed";
 
 /// The result of a command.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -39,6 +42,9 @@ pub struct Output {
     /// Whether it was killed because its simulated disk was mounted or unmounted.
     #[serde(default)]
     pub interrupted: bool,
+    /// Whether it may have changed a file on its simulated disk. After a timeout, that is not known.
+    #[serde(default)]
+    pub changed_disk: bool,
     /// Its standard output.
     pub stdout: String,
     /// Its standard error.
@@ -126,10 +132,12 @@ impl Commands {
                     .set_read_timeout(None)
                     .and_then(|()| io::copy(&mut &*socket, &mut io::sink()));
             }
+            let (changed_disk, code) = (code.contains(CHANGED), code.trim().trim_end_matches(CHANGED));
             on_exit(Output {
-                code: code.trim().parse().ok(),
+                code: code.parse().ok(),
                 timed_out,
                 interrupted: code == INTERRUPTED,
+                changed_disk,
                 stdout: read_back(&stdout),
                 stderr: read_back(&stderr),
             });
@@ -186,7 +194,7 @@ fn supervise() -> io::Result<()> {
     });
     let child = match child {
         Ok(child) => Pid::from_raw(child.id().cast_signed()),
-        Err(_) if is_interrupted() => return socket.write_all(INTERRUPTED.as_bytes()),
+        Err(_) if is_interrupted() => return socket.write_all(format!("{INTERRUPTED}\n").as_bytes()),
         Err(error) => {
             writeln!(io::stderr(), "cannot run {program}: {error}")?;
             return socket.write_all(format!("{NOT_STARTED}\n").as_bytes());
@@ -201,13 +209,15 @@ fn supervise() -> io::Result<()> {
     });
     loop {
         let line = match wait() {
-            Ok(WaitStatus::Exited(ended, code)) if ended == child => format!("{code}\n"),
-            Ok(WaitStatus::Signaled(ended, ..)) if ended == child => "killed\n".to_owned(),
+            Ok(WaitStatus::Exited(ended, code)) if ended == child => code.to_string(),
+            Ok(WaitStatus::Signaled(ended, ..)) if ended == child => "killed".to_owned(),
             Err(nix::Error::ECHILD) => break,
             _ => continue,
         };
         user.iter().for_each(|user| user.finish());
         let line = if is_interrupted() { INTERRUPTED } else { &line };
+        let has_written = user.as_ref().is_some_and(|user| user.may_have_written());
+        let line = format!("{line}{}\n", if has_written { CHANGED } else { "" });
         // If the control node is gone, the other thread still has to kill the rest.
         let _ = socket.write_all(line.as_bytes());
     }

@@ -2,15 +2,20 @@
 //!
 //! Supervisors report both at any time, also while they are being killed, so this does not depend on the event loop.
 
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use perjury_inject::host::command::Output;
+use perjury_inject::host::disk_users::DiskUse;
 use perjury_inject::host::failpoints::Action;
 use perjury_inject::host::supervisor::{CommandConflict, Report, SupervisorCommand};
 use perjury_runner::{HarnessError, HarnessErrorKind, Input};
 use perjury_verdict::{DiskConflict, DiskConflictKind};
 
 use super::{ExternalCluster, LoopEvent};
+use crate::system_file::data_paths::paths_in;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct DiskLog(Arc<Mutex<State>>);
@@ -21,9 +26,15 @@ struct State {
     error: Option<String>,
     conflicts: Vec<DiskConflict>,
     killed_daemons: u64,
-    /// The programs whose disks are full.
-    full: Vec<usize>,
-    injected_errors: u64,
+    writers: u64,
+    faults: BTreeMap<PathBuf, Faults>,
+}
+
+/// The faults that make the file operations of one disk fail.
+#[derive(Clone, Copy, Debug, Default)]
+struct Faults {
+    is_full: bool,
+    count: u64,
 }
 
 impl DiskLog {
@@ -79,26 +90,55 @@ impl DiskLog {
         self.state().killed_daemons
     }
 
-    /// Notes a command for a program's supervisor, which may make file operations fail.
-    pub fn note_fault(&self, index: usize, command: &SupervisorCommand) {
+    /// How many commands may have changed a node's data.
+    pub fn writers(&self) -> u64 {
+        self.state().writers
+    }
+
+    /// Notes a command for a supervisor, which may make file operations in this directory fail.
+    pub fn note_fault(&self, directory: &Path, command: &SupervisorCommand) {
         let mut state = self.state();
+        let faults = state.faults.entry(directory.to_owned()).or_default();
         match command {
-            SupervisorCommand::FullDisk(true) => state.full.push(index),
-            SupervisorCommand::FullDisk(false) => state.full.retain(|other| *other != index),
+            SupervisorCommand::FullDisk(is_full) => faults.is_full = *is_full,
             SupervisorCommand::Release(_, action) if *action != Action::Continue => {}
             _ => return,
         }
-        state.injected_errors += 1;
+        faults.count += 1;
     }
 
-    /// Returns a test of whether a fault may have made a file operation fail since this call.
-    pub fn watch_faults(&self) -> impl Fn() -> bool + use<> {
-        let (log, before) = (self.clone(), self.state().injected_errors);
-        move || {
-            let state = log.state();
-            state.injected_errors > before || !state.full.is_empty()
+    fn faults_in(&self, directory: &Path) -> Faults {
+        self.state().faults.get(directory).copied().unwrap_or_default()
+    }
+
+    /// For a command that is about to start, returns a function that records whether the disk has disturbed its changes.
+    pub fn watch_command(&self, disk: DiskUse) -> impl Fn(&Output) + use<> {
+        let (log, before) = (self.clone(), self.faults_in(&disk.directory));
+        move |output| {
+            let may_have_written = output.changed_disk || output.timed_out;
+            log.state().writers += u64::from(may_have_written);
+            let has_met_fault = before.is_full || log.faults_in(&disk.directory).count > before.count;
+            let problem = if is_about_mount_point(&output.stderr, &disk.directory) {
+                "could not remove or rename the data directory, which is a mount point; set `stopped = true` for such a fault"
+            } else if may_have_written && has_met_fault && output.code != Some(0) {
+                "failed during a disk fault"
+            } else {
+                return;
+            };
+            let message = format!("the command `{}` {problem}", disk.program);
+            log.add_conflict(DiskConflictKind::CommandInterrupted, message);
         }
     }
+}
+
+/// Whether a command's errors include EBUSY for this directory. The kernel returns that without a request to the disk.
+fn is_about_mount_point(stderr: &str, directory: &Path) -> bool {
+    let is_busy = |line: &&str| line.to_lowercase().contains("resource busy");
+    let mut paths = stderr
+        .lines()
+        .filter(is_busy)
+        .flat_map(|line| paths_in(line, directory));
+    paths.any(|path| Path::new(path) == directory)
 }
 
 impl ExternalCluster {

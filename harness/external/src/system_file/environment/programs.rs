@@ -399,7 +399,11 @@ impl Programs {
 
     /// Sends a command to a program's supervisor; returns whether it has one.
     pub fn command_supervisor(&mut self, index: usize, command: SupervisorCommand) -> bool {
-        self.disk_log.note_fault(index, &command);
+        let directory = self
+            .shared_folder
+            .as_ref()
+            .unwrap_or(&self.all[index].process.data);
+        self.disk_log.note_fault(directory, &command);
         if self.shared_folder.is_some() && self.command_shared_disk(index, &command) {
             return self.is_running(index);
         }

@@ -8,7 +8,6 @@ use std::time::Duration;
 use perjury_inject::host::command::{Commands, Output, Running};
 use perjury_inject::host::launch::Launch;
 use perjury_inject::net::Net;
-use perjury_verdict::DiskConflictKind;
 
 use super::LoopEvent;
 use super::programs::Programs;
@@ -271,41 +270,37 @@ impl Querier<'_> {
         };
         let words = [launch.to_words(), command.clone()].concat();
         let writer = launch.disk.filter(|disk| disk.has_path && !is_check);
-        let disk_log = self.programs.disk_log.clone();
-        let has_met_fault = disk_log.watch_faults();
+        let record_result = writer.map(|disk| self.programs.disk_log.watch_command(disk));
         let id = self.queries.register(purpose);
         let (sender, line) = (self.event_sender.clone(), unprotect(line));
-        let on_exit = Box::new(
-            move |Output {
-                      code,
-                      timed_out,
-                      interrupted,
-                      stdout: text,
-                      stderr,
-                  }| {
-                if let Some(writer) = writer.filter(|_| code != Some(0) && has_met_fault()) {
-                    let message = format!("the command `{}` failed during a disk fault", writer.program);
-                    disk_log.add_conflict(DiskConflictKind::CommandInterrupted, message);
-                }
-                let got = match code {
-                    Some(code) => Exchange::Answered(Reply {
-                        status: i64::from(code),
-                        json: serde_json::from_str(&text).unwrap_or_default(),
-                        error: (code != 0).then(|| stderr.trim().to_owned()),
-                        text,
-                        ..Reply::default()
-                    }),
-                    None if interrupted => Exchange::Unknown(KILLED_WITH_DISK.to_owned()),
-                    None if !timed_out => Exchange::Unknown("the command was killed".to_owned()),
-                    None => Exchange::Unknown(format!(
-                        "the command was still running after {} s",
-                        limit.as_secs()
-                    )),
-                };
-                // The receiver lives as long as the cluster.
-                let _ = sender.send(LoopEvent::Answered(to_response(id, line, got)));
-            },
-        );
+        let on_exit = Box::new(move |output: Output| {
+            record_result.inspect(|record| record(&output));
+            let Output {
+                code,
+                timed_out,
+                interrupted,
+                stdout: text,
+                stderr,
+                ..
+            } = output;
+            let got = match code {
+                Some(code) => Exchange::Answered(Reply {
+                    status: i64::from(code),
+                    json: serde_json::from_str(&text).unwrap_or_default(),
+                    error: (code != 0).then(|| stderr.trim().to_owned()),
+                    text,
+                    ..Reply::default()
+                }),
+                None if interrupted => Exchange::Unknown(KILLED_WITH_DISK.to_owned()),
+                None if !timed_out => Exchange::Unknown("the command was killed".to_owned()),
+                None => Exchange::Unknown(format!(
+                    "the command was still running after {} s",
+                    limit.as_secs()
+                )),
+            };
+            // The receiver lives as long as the cluster.
+            let _ = sender.send(LoopEvent::Answered(to_response(id, line, got)));
+        });
         let node = self.programs.get(index).process.node;
         let started = match self.net.remote_host(node) {
             Some(host) => host.run(&words, limit, on_exit),

@@ -65,6 +65,11 @@ impl DiskUser {
         }
     }
 
+    /// Whether the command may have changed a file so far.
+    pub fn may_have_written(&self) -> bool {
+        self.has_changed(Some(&Timespec::default()))
+    }
+
     fn record(&self, line: &str) {
         // This fails only on a full disk, which is a harness error of its own.
         let _ = (&self.entry).write_all(format!("{line}\n").as_bytes());
@@ -79,7 +84,7 @@ impl DiskUser {
     /// configuration or of a restored backup.
     pub fn finish(&self) {
         self.finished.call_once(|| {
-            if !self.is_interrupted() && self.has_changed(Some(&Timespec::default())) {
+            if !self.is_interrupted() && self.may_have_written() {
                 drop(self.sync_path.as_ref().map(fs::metadata));
             }
             self.record(EXITED);

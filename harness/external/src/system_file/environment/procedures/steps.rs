@@ -8,6 +8,7 @@ use minijinja::{Value, context};
 use perjury_inject::host::supervisor::{LostWrites, Tail};
 use perjury_nemesis::Node;
 use perjury_runner::Input;
+use perjury_verdict::DiskConflictKind;
 use perjury_workloads::Gap;
 
 use crate::system_file::driver::meaning::{answer_context, reports_error};
@@ -370,7 +371,8 @@ impl Steps {
         limit: Duration,
     ) -> Result<Reply, LineError> {
         let own = self.call(move |cluster| cluster.programs.get(subject).context.clone())?;
-        let mut reply = Reply::default();
+        let disk_log = self.call(|cluster| cluster.programs.disk_log.clone())?;
+        let (mut reply, writers) = (Reply::default(), disk_log.writers());
         for (position, template) in script.iter().enumerate() {
             let previous = if position == 0 {
                 context! {}
@@ -384,7 +386,16 @@ impl Steps {
                     lines_done: position,
                     ..why.into()
                 })?;
-            reply = self.run_line(via, line, limit).map_err(|error| LineError {
+            let follows_change = position > 0 && disk_log.writers() > writers;
+            let result = self.run_line(via, line, limit);
+            if follows_change && result.as_ref().is_err_and(|error| error.is_interrupted) {
+                let message = format!(
+                    "`{}` was killed after an earlier line had changed the data",
+                    template.key
+                );
+                disk_log.add_conflict(DiskConflictKind::CommandInterrupted, message);
+            }
+            reply = result.map_err(|error| LineError {
                 why: format!(
                     "`{}` at {}:{} failed ({})",
                     template.key,
