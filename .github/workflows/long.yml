@@ -13,7 +13,7 @@ jobs:
       matrix:
         parts:
           - tests
-          - rates conformance systems engines hosts unprivileged overloaded
+          - disk rates conformance systems engines hosts unprivileged overloaded
           - manual builds
           - libraries
     runs-on: ubuntu-24.04
