@@ -24,6 +24,7 @@ case $1 in
   daemon) sh tool.sh read "$2" & echo $! > daemon ;;
   helper) sleep 100 & echo $! > daemon ;;
   stop-daemon) kill "$(cat daemon)" ;;
+  look) sleep 0.5; ls "$2" ;;
   empty) : > "$2/settings" ;;
   replace) kill -9 "$(cat node)"; cp -a "$2" backup; rm -r "$2"; mv backup "$2" ;;
   fail-once) [ -e tried ] || { touch tried; false; } ;;
@@ -104,6 +105,9 @@ pub fn trials() -> Vec<Trial> {
         row("sync", 0, None, "env.WRITES_ID = 1\n[fault.x]\ndo = 'sync'"),
         row("no-sync", 1, None, "env.WRITES_ID = 1\n[fault.x]\ndo = 'true'"),
         row("killed-reader", 0, None, "[fault.x]\ndo = '@read {{ data }}'"),
+        row("reader-does-not-sync", 1, None, "env.WRITES_ID = 1\n[fault.x]\ndo = '@look {{ data }}'"),
+        row("writer-syncs-only-its-files", 1, None, "env.WRITES_ID = 1\n[fault.x]\ndo = '@configure {{ data }}'"),
+        row("killed-reader-is-no-excuse", 1, None, "env.WRITES_ID = 1\n[fault.x]\ndo = '@read {{ data }}'"),
         row("killed-writer", 2, Some("command-interrupted"), "[fault.x]\ndo = '@half {{ data }}'"),
         row("killed-daemon", 0, None, "[fault.x]\ndo = '@daemon {{ data }}'\nundo = '@stop-daemon'"),
         row("crash-after-a-killed-daemon", 2, Some("daemon-killed"), "setup = '@daemon {{ data }}'\n[fault.x]\ndo = 'touch saw-error'"),

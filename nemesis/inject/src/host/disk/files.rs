@@ -25,6 +25,7 @@ use super::fuse::{KERNEL_CACHE_TTL, reply_empty, reply_entry, reply_xattr, to_mo
 use super::names::Listing;
 use super::native::{path, read_at};
 use super::{Disk, inodes, lock};
+use crate::host::disk_users::note_change;
 
 #[derive(Debug)]
 pub(super) struct Files {
@@ -54,14 +55,16 @@ impl Files {
         Ok(FileAttr { ino: number, ..found })
     }
 
-    fn new_handle(&self, number: INodeNo, flags: i32) -> FileHandle {
-        FileHandle(lock(&self.disk.handles).open(number.0, flags))
+    fn new_handle(&self, number: INodeNo, flags: i32, is_writing_command: bool) -> FileHandle {
+        let mut handles = lock(&self.disk.handles);
+        handles.of_commands.extend(is_writing_command.then_some(number.0));
+        FileHandle(handles.open(number.0, flags))
     }
 
-    fn reply_created(&self, reply: ReplyCreate, flags: i32, result: io::Result<Metadata>) {
+    fn reply_created(&self, reply: ReplyCreate, flags: i32, is_command: bool, result: io::Result<Metadata>) {
         match result.and_then(|metadata| FileAttr::try_from(&metadata)) {
             Ok(found) => {
-                let handle = self.new_handle(found.ino, flags);
+                let handle = self.new_handle(found.ino, flags, is_command);
                 reply.created(
                     &KERNEL_CACHE_TTL,
                     &found,
@@ -87,6 +90,9 @@ impl Filesystem for Files {
             return self
                 .disk
                 .sync(|result| reply_entry("sync", reply, result.and(Err(Errno::NOENT.into()))));
+        }
+        if name == super::SYNC_COMMANDS_NAME {
+            self.disk.sync_files_of_commands();
         }
         reply_entry("lookup", reply, self.disk.lookup((parent.0, name)));
     }
@@ -128,7 +134,7 @@ impl Filesystem for Files {
 
     fn setattr(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         mode: Option<u32>,
         user: Option<u32>,
@@ -145,6 +151,7 @@ impl Filesystem for Files {
         drops_privileges: bool,
         reply: ReplyAttr,
     ) {
+        note_change(request.pid());
         let change = || {
             size.map_or(Ok(()), |size| self.disk.resize(number.0, size))?;
             // A truncation has set that time.
@@ -188,6 +195,7 @@ impl Filesystem for Files {
         owner: Owner,
         reply: ReplyEntry,
     ) {
+        note_change(request.pid());
         let kind = FileType::from_raw_mode(mode);
         let create = |path: &Path| unix::mknodat(unix::CWD, path, kind, to_mode(mode), device.into());
         let result = self
@@ -206,6 +214,7 @@ impl Filesystem for Files {
         owner: Owner,
         reply: ReplyEntry,
     ) {
+        note_change(request.pid());
         let (disk, create) = (&self.disk, |path: &Path| unix::mkdir(path, to_mode(mode)));
         let create = |()| disk.create(request.pid(), (parent.0, name), (mode, owner), create);
         reply_entry("mkdir", reply, disk.space.allocate().and_then(create));
@@ -220,6 +229,7 @@ impl Filesystem for Files {
         owner: Owner,
         reply: ReplyEntry,
     ) {
+        note_change(request.pid());
         let create = |path: &Path| unix::symlink(target, path);
         let result = self
             .disk
@@ -239,16 +249,17 @@ impl Filesystem for Files {
         owner: Owner,
         reply: ReplyCreate,
     ) {
+        let is_command = note_change(request.pid());
         let create = |path: &Path| unix::mknodat(unix::CWD, path, FileType::RegularFile, to_mode(mode), 0);
         let result = self
             .disk
             .create(request.pid(), (parent.0, name), (mode, owner), create);
-        self.reply_created(reply, flags, result);
+        self.reply_created(reply, flags, is_command, result);
     }
 
     fn tmpfile(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         mode: u32,
         _: u32,
@@ -257,15 +268,23 @@ impl Filesystem for Files {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        self.reply_created(reply, flags, self.disk.create_unnamed(parent.0, (mode, owner)));
+        let is_command = note_change(request.pid());
+        self.reply_created(
+            reply,
+            flags,
+            is_command,
+            self.disk.create_unnamed(parent.0, (mode, owner)),
+        );
     }
 
     fn link(&self, request: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        note_change(request.pid());
         let result = self.disk.link(request.pid(), number.0, (parent.0, name));
         reply_entry("link", reply, result);
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        note_change(request.pid());
         let result = self
             .disk
             .unlink(request.pid(), (parent.0, name), AtFlags::empty());
@@ -273,6 +292,7 @@ impl Filesystem for Files {
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        note_change(request.pid());
         let result = self
             .disk
             .unlink(request.pid(), (parent.0, name), AtFlags::REMOVEDIR);
@@ -290,13 +310,15 @@ impl Filesystem for Files {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
+        note_change(request.pid());
         let (from, to) = ((parent.0, name), (new_parent.0, new_name));
         let flags = unix::RenameFlags::from_bits_retain(flags.bits());
         reply_empty("rename", reply, self.disk.rename(request.pid(), from, to, flags));
     }
 
-    fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
-        let (handle, mut options) = (self.new_handle(number, flags.0), FopenFlags::empty());
+    fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
+        let is_command = flags.0 & libc::O_ACCMODE != libc::O_RDONLY && note_change(request.pid());
+        let (handle, mut options) = (self.new_handle(number, flags.0, is_command), FopenFlags::empty());
         options.set(
             FopenFlags::FOPEN_KEEP_CACHE,
             !lock(&self.disk.handles).stale.contains(&number.0),
@@ -417,7 +439,7 @@ impl Filesystem for Files {
     }
 
     fn opendir(&self, _: &Request, number: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
-        reply.opened(self.new_handle(number, flags.0), FopenFlags::empty());
+        reply.opened(self.new_handle(number, flags.0, false), FopenFlags::empty());
     }
 
     fn readdir(
@@ -486,7 +508,7 @@ impl Filesystem for Files {
 
     fn setxattr(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         name: &OsStr,
         value: &[u8],
@@ -494,11 +516,13 @@ impl Filesystem for Files {
         _: u32,
         reply: ReplyEmpty,
     ) {
+        note_change(request.pid());
         let value = Some((value, XattrFlags::from_bits_retain(flags.cast_unsigned())));
         reply_empty("setxattr", reply, self.disk.set_xattr(number.0, name, value));
     }
 
-    fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+    fn removexattr(&self, request: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        note_change(request.pid());
         reply_empty("removexattr", reply, self.disk.set_xattr(number.0, name, None));
     }
 

@@ -30,6 +30,8 @@ pub(super) struct Handles {
     pub buffered: HashSet<u64>,
     /// The inodes whose cached pages may have the bytes of a failed write.
     pub stale: HashSet<u64>,
+    /// The inodes that commands have opened for writing.
+    pub of_commands: HashSet<u64>,
     /// The time of the last `sync`, and the inodes that may have been mapped then.
     last_sync: Option<(Instant, HashSet<u64>)>,
 }
@@ -59,6 +61,7 @@ impl Handles {
         self.unseen_errors.remove(&inode);
         self.buffered.remove(&inode);
         self.stale.remove(&inode);
+        self.of_commands.remove(&inode);
     }
 
     /// The inodes that may have dirty pages which only the kernel knows.

@@ -55,6 +55,9 @@ use space::Space;
 /// Looking up this name syncs the disk. That is how another supervisor passes on the `sync` of its program.
 pub const SYNC_NAME: &str = ".perjury-sync";
 
+/// Looking up this name syncs the files that commands have opened for writing, without a delay.
+pub const SYNC_COMMANDS_NAME: &str = ".perjury-sync-commands";
+
 /// How many requests are served at once.
 const THREADS: usize = 4;
 

@@ -20,6 +20,15 @@ impl Disk {
         self.record(Operation::Sync(Scope::Disk));
     }
 
+    /// Syncing the node's other files too would hide a missing fsync.
+    pub(super) fn sync_files_of_commands(&self) {
+        let inodes = lock(&self.handles).of_commands.clone();
+        let files = inodes.into_iter().flat_map(|inode| lock(&self.inodes).id(inode));
+        for file in files.chain([FileId::ROOT]) {
+            self.record(Operation::Sync(Scope::File(file)));
+        }
+    }
+
     fn sync_mapped_pages(&self) {
         let mut handles = lock(&self.handles);
         handles.note_sync();

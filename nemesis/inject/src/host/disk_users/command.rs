@@ -8,16 +8,16 @@ use std::sync::{Arc, Once};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::{CHANGED, DiskUse, EXITED, OWNER, create_folder, lock, pause};
+use super::{CHANGED, DiskUse, EXITED, OWNER, append_line, create_folder, is_marked_changed, lock, pause};
 
 /// A command that the disk's supervisor knows of.
 #[derive(Debug)]
 pub struct DiskUser {
     entry: File,
     path: PathBuf,
-    /// Looking up this path syncs the disk, if it is mounted.
+    /// Looking up this path syncs the command's files, if the disk is mounted and the command is not a check.
     sync_path: Option<PathBuf>,
-    /// Readable once the directory has changed. It is set for a command that may write there.
+    /// Readable once the directory has changed. It is set only while the node is down: a mounted disk marks the entry instead.
     changes: Option<io::Result<OwnedFd>>,
     finished: Once,
 }
@@ -40,23 +40,28 @@ impl DiskUser {
         };
         let sync_path = owner.map(|id| join(id, &disk.directory)).transpose()?;
         let path = folder.join(std::process::id().to_string());
-        let mut entry = lock(File::create(&path)?)?;
+        let mut entry = lock(File::options().read(true).append(true).create(true).open(&path)?)?;
+        entry.set_len(0)?;
         writeln!(entry, "{}", serde_json::to_string(disk)?)?;
         // From here on, a fault of the disk can block this process.
         drop(locked);
         let user = Arc::new(DiskUser {
             entry,
             path,
-            sync_path,
-            changes: (disk.has_path && !disk.is_check).then(|| watch(&disk.directory)),
+            sync_path: sync_path.filter(|_| !disk.is_check),
+            changes: (owner.is_none() && disk.has_path && !disk.is_check).then(|| watch(&disk.directory)),
             finished: Once::new(),
         });
         let watcher = Arc::clone(&user);
-        std::thread::spawn(move || watcher.has_changed(None).then(|| watcher.record(CHANGED)));
+        std::thread::spawn(move || {
+            watcher
+                .has_changed(None)
+                .then(|| append_line(&watcher.entry, CHANGED))
+        });
         Ok(user)
     }
 
-    /// Whether the command may have changed a file within the limit. The node's own changes can look the same.
+    /// Whether the unmounted directory may have changed within the limit.
     fn has_changed(&self, limit: Option<&Timespec>) -> bool {
         match &self.changes {
             Some(Ok(events)) => poll(&mut [PollFd::new(events, PollFlags::IN)], limit) != Ok(0),
@@ -67,12 +72,7 @@ impl DiskUser {
 
     /// Whether the command may have changed a file so far.
     pub fn may_have_written(&self) -> bool {
-        self.has_changed(Some(&Timespec::default()))
-    }
-
-    fn record(&self, line: &str) {
-        // This fails only on a full disk, which is a harness error of its own.
-        let _ = (&self.entry).write_all(format!("{line}\n").as_bytes());
+        is_marked_changed(&self.entry) || self.has_changed(Some(&Timespec::default()))
     }
 
     /// Whether the disk's supervisor is killing the command.
@@ -87,7 +87,7 @@ impl DiskUser {
             if !self.is_interrupted() && self.may_have_written() {
                 drop(self.sync_path.as_ref().map(fs::metadata));
             }
-            self.record(EXITED);
+            append_line(&self.entry, EXITED);
         });
     }
 
@@ -98,7 +98,7 @@ impl DiskUser {
     }
 }
 
-/// Enters the mount namespace of a disk's supervisor, and returns the path that syncs the disk.
+/// Enters the mount namespace of a disk's supervisor, and returns the path that syncs the files of commands.
 #[cfg(target_os = "linux")]
 fn join(owner: u32, directory: &Path) -> io::Result<PathBuf> {
     use crate::host::system_calls::{self, UsedDisk};
@@ -106,10 +106,10 @@ fn join(owner: u32, directory: &Path) -> io::Result<PathBuf> {
     crate::host::namespaces::join_mounts(owner)?;
     // If this machine does not allow it, the node's supervisor reports that with each power failure.
     let _ = system_calls::intercept(Some(UsedDisk::Shared(directory.to_owned())), None);
-    Ok(directory.join(crate::host::disk::SYNC_NAME))
+    Ok(directory.join(crate::host::disk::SYNC_COMMANDS_NAME))
 }
 
-/// Watches a tree for what any command that writes must do. Mere writes are left out, since the node makes them all the time.
+/// Watches a tree for what any command that writes must do.
 #[cfg(target_os = "linux")]
 fn watch(root: &Path) -> io::Result<OwnedFd> {
     use rustix::fs::inotify::{self, CreateFlags, WatchFlags};

@@ -11,8 +11,8 @@ mod outside;
 mod owner;
 
 use std::fs::{self, File};
-use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -21,13 +21,15 @@ use serde::{Deserialize, Serialize};
 
 pub(super) use command::DiskUser;
 pub(super) use owner::DiskUsers;
+#[cfg(target_os = "linux")]
+pub(super) use owner::note_change;
 
 /// What the name of that folder adds to the disk's directory.
 pub const FOLDER_SUFFIX: &str = ".commands";
 
 const OWNER: &str = "owner";
 
-/// The lines that a command's supervisor appends to its entry.
+/// The lines that are appended to a command's entry.
 const CHANGED: &str = "changed";
 const EXITED: &str = "exited";
 
@@ -62,6 +64,19 @@ fn create_folder(directory: &Path) -> io::Result<PathBuf> {
 fn lock(file: File) -> io::Result<File> {
     rustix::io::retry_on_intr(|| flock(&file, FlockOperation::LockExclusive))?;
     Ok(file)
+}
+
+fn append_line(mut entry: &File, line: &str) {
+    // This fails only on a full disk, which is a harness error of its own.
+    let _ = entry.write_all(format!("{line}\n").as_bytes());
+}
+
+fn is_marked_changed(entry: &File) -> bool {
+    let mut bytes = vec![0; entry.metadata().map_or(0, |file| file.len() as usize)];
+    entry.read_exact_at(&mut bytes, 0).is_ok()
+        && String::from_utf8_lossy(&bytes)
+            .lines()
+            .any(|line| line == CHANGED)
 }
 
 /// Makes new commands wait for the disk that a supervisor is about to mount on this directory.

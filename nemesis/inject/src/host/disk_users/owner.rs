@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
@@ -17,6 +18,35 @@ use crate::host::supervisor::{CommandConflict, KILL_LIMIT, Report, send_report};
 
 /// How long a command may still run when its node has exited by itself, or is about to start.
 const GRACE: Duration = Duration::from_secs(2);
+
+/// The folder of this supervisor's disk, once commands can enter it.
+static FOLDER: OnceLock<PathBuf> = OnceLock::new();
+
+/// Marks the command that a thread belongs to, if any, before the thread changes a file or opens it for writing.
+/// Returns whether there is one.
+#[cfg(target_os = "linux")]
+pub fn note_change(thread: u32) -> bool {
+    let files = FOLDER
+        .get()
+        .into_iter()
+        .flat_map(fs::read_dir)
+        .flatten()
+        .flatten();
+    for listed in files.filter(|listed| listed.file_name() != OWNER) {
+        let parent = |child: &u32| processes::status_field(child.cast_signed(), "PPid");
+        let mut ancestors =
+            std::iter::successors(Some(thread), parent).take_while(|id| *id != std::process::id());
+        if ancestors.any(|id| listed.file_name() == *id.to_string())
+            && let Ok(entry) = File::options().read(true).append(true).open(listed.path())
+        {
+            if !super::is_marked_changed(&entry) {
+                super::append_line(&entry, CHANGED);
+            }
+            return true;
+        }
+    }
+    false
+}
 
 /// The commands of one disk.
 #[derive(Debug)]
@@ -80,6 +110,7 @@ impl DiskUsers {
     pub fn after_mount(&self) -> io::Result<()> {
         #[cfg(target_os = "linux")]
         self.outside.iter().cloned().for_each(OutsideWrites::start);
+        FOLDER.get_or_init(|| self.folder.clone());
         let _locked = lock(File::open(&self.folder)?)?;
         fs::write(self.folder.join(OWNER), std::process::id().to_string())
     }
