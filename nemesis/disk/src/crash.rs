@@ -26,7 +26,7 @@ pub enum Crash {
     LoseEntries,
     /// Each file keeps the first half of its unsynced range, up to a sector boundary.
     TearInHalf,
-    /// Each file keeps its unsynced data up to a random sector boundary. The rest of that page may be zeros.
+    /// Each file keeps its unsynced data up to a random sector boundary. The rest of that page is old or zeros.
     TearAtSector,
     /// Each file keeps a random subset of its unsynced pages.
     LosePages,
@@ -123,7 +123,8 @@ fn keep_sectors(file: &mut CachedFile, rng: &mut ChaCha8Rng) -> u64 {
         .sum();
     let sector = inner.nth(rng.random_range(0..count.max(1)) as usize);
     let cut = sector.unwrap_or(last.start / SECTOR) * SECTOR;
-    if rng.random_bool(0.5) {
+    // ext4 does not end a file in the middle of a page that it was writing.
+    if !cut.is_multiple_of(PAGE) || rng.random_bool(0.5) {
         file.extend_to((cut + 1).next_multiple_of(PAGE));
     }
     file.write_back(&(0..cut))

@@ -254,11 +254,8 @@ fn seeds_reach_every_subset_of_pages_and_every_tear() {
         8
     );
     let append = journal((0..).zip([write(0..500, 1), FSYNC, write(500..530, 2)]));
-    let torn = [vec![1; 500], vec![2; 12]].concat();
-    assert_eq!(
-        results(append, Crash::TearAtSector),
-        [[&torn[..], &[0; 18]].concat(), torn].into()
-    );
+    let torn = [vec![1; 500], vec![2; 12], vec![0; 18]].concat();
+    assert_eq!(results(append, Crash::TearAtSector), [torn].into());
 }
 
 #[test]

@@ -28,13 +28,13 @@ enum Pattern {
 
 /// The pattern, the size and number of its writes, and the number of writes for each fsync.
 const CASES: [(Pattern, u64, u64, u64); 7] = [
-    (Pattern::Append, 100, 40_000, 1),
-    (Pattern::Append, 4096, 40_000, 1),
-    (Pattern::Append, 4096, 1 << 18, 1 << 18),
+    (Pattern::Append, 100, 8_000, 1),
+    (Pattern::Append, 4096, 8_000, 1),
+    (Pattern::Append, 4096, 16_000, 16_000),
     (Pattern::Append, 1 << 16, 1 << 14, 16),
     (Pattern::Append, 1 << 20, 1 << 10, 1),
-    (Pattern::Overwrite, 4096, 40_000, 8),
-    (Pattern::Replace, 4096, 5_000, 1),
+    (Pattern::Overwrite, 4096, 8_000, 8),
+    (Pattern::Replace, 4096, 1_000, 1),
 ];
 
 /// Runs under the supervisor. Prints the writes per second, and the supervisor's peak memory in kB halfway and at the end.
