@@ -89,6 +89,9 @@ fn measure(program: &Path, case: usize) -> io::Result<Vec<f64>> {
         0
     };
     fs::write(data.join("file"), vec![2; length as usize])?;
+    // A virtual machine returns free memory to its host, and getting it back can cost more than the writes.
+    let (_, size, count, _) = CASES[case];
+    drop(std::hint::black_box(vec![1_u8; (3 * size * count) as usize]));
     disk_users::announce_mount(&data)?;
     let mut command = supervisor::command(Some(program), Some(&data))?;
     command

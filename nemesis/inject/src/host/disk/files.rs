@@ -411,10 +411,6 @@ impl Filesystem for Files {
         );
     }
 
-    fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        reply.ok();
-    }
-
     fn release(
         &self,
         _: &Request,
