@@ -1,5 +1,7 @@
 //! What a crash leaves on a disk, as a function without I/O.
 //!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
 //! A [`Journal`] is a base image and the file operations since. [`crash`] takes one, an instant, a kind of crash and a seed, and
 //! returns the disk's [`Image`]. An image holds no file data: it gives the [`Source`] of each range of bytes.
 //!
