@@ -14,6 +14,7 @@ pub mod bug_report;
 mod causes;
 pub mod console;
 mod counterexample;
+pub mod crash_states;
 mod elections;
 mod error;
 mod evidence;

@@ -93,6 +93,12 @@ pub struct TestRecord {
     /// The points that earlier runs of a hunt have tried. The stored plan has the points that were chosen.
     #[serde(skip)]
     pub tried_failpoints: crate::failpoints::HitsByKind,
+    /// How long the crash states of the run are searched, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash_states_ms: Option<u64>,
+    /// What earlier runs of a hunt have shown about crash states.
+    #[serde(skip)]
+    pub earlier_crashes: crate::crash_states::EarlierCrashes,
     /// How the control node was overloaded at the end of the run, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overload: Option<String>,

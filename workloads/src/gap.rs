@@ -59,6 +59,8 @@ pub enum GapKind {
     DataNotChecked,
     /// A simulated disk interfered with a command or a driver, which may explain a failure.
     DiskConflict,
+    /// Crash states were requested, but none could be checked, or a failure on one could not be confirmed.
+    CrashStatesNotChecked,
     /// A kind that a later version wrote.
     #[serde(other)]
     Other,

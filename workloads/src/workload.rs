@@ -179,6 +179,9 @@ pub struct Coverage {
     /// For a run with failpoints: how many there were.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failpoints: Option<FailpointCounts>,
+    /// For a run with crash states: how many were checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash_states: Option<CrashStateCounts>,
     /// The coverage gaps, one sentence each; empty if coverage is sufficient.
     pub missing: Vec<String>,
     /// The kind of each gap, in the same order. Runs of earlier versions have none.
@@ -207,6 +210,28 @@ pub struct FailpointCounts {
     pub functions_tried: u64,
     pub file_points_seen: u64,
     pub file_points_tried: u64,
+}
+
+/// The extent of a search of crash states.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CrashStateCounts {
+    /// The images on which the whole system was started, without controls and repeats.
+    pub images: u64,
+    /// Of these, how many were crashes of a recovery.
+    pub during_recovery: u64,
+    /// Of these, how many have no verdict.
+    pub unknown: u64,
+    /// The further images on which only one node was started.
+    pub single_node: u64,
+    /// The different sequences of file operations in the recording.
+    pub shapes_seen: u64,
+    /// Those in which an image was tried.
+    pub shapes_tried: u64,
+    /// The time that all images took, in milliseconds.
+    pub took_ms: u64,
+    /// Which images could not be trusted and why, one sentence each.
+    pub skipped: Vec<String>,
 }
 
 /// The failovers of an external cluster.

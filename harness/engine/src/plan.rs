@@ -105,6 +105,7 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
 fn validate_external_options(spec: &TestSpec, nemesis: &Nemesis, external: bool) -> Result<()> {
     let options = [
         ("--overlap", spec.overlap),
+        ("--crash-states", spec.crash_states.is_some()),
         ("--restart-crashed", spec.restart_crashed),
         (
             "--keep-data",
@@ -192,6 +193,7 @@ fn resolve(spec: &TestSpec, record: &TestRecord) -> TestSpec {
         time_limit: spec.time_limit.or(default_limit),
         recovery_limit: Some(Duration::from_millis(record.recovery_limit_ms)),
         tried_failpoints: Default::default(),
+        earlier_crashes: Default::default(),
         ..spec.clone()
     }
 }

@@ -54,6 +54,8 @@ pub fn of_spec(spec: &TestSpec) -> Result<TestRecord> {
         time_limit_ms: timing::time_limit_ms(spec),
         request_timeout_ms: spec.request_timeout.as_millis() as u64,
         recovery_limit_ms: timing::recovery_limit_ms(spec, 0),
+        crash_states_ms: spec.crash_states.map(|limit| limit.as_millis() as u64),
+        earlier_crashes: spec.earlier_crashes.clone(),
         stop_on_violation: spec.stop_on_violation,
         expected_by: spec.expected_by.clone(),
         ..begin(spec.seed)

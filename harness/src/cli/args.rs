@@ -158,6 +158,9 @@ pub struct TestArgs {
     /// Restart a node that crashes, and continue. The crash is still a failure. For system files only.
     #[arg(long, env = "PERJURY_RESTART_CRASHED")]
     pub restart_crashed: bool,
+    /// Record a short run, then restart the system on the disks that crashes would have left. TIME limits these restarts.
+    #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "60s", value_parser = duration)]
+    pub crash_states: Option<Duration>,
     /// Megabytes of the nodes' data that a failed run keeps. Default: 256, or 0 if the variable CI is set. For system files only.
     #[arg(long, env = "PERJURY_KEEP_DATA", value_name = "MB")]
     pub keep_data: Option<u32>,

@@ -95,6 +95,8 @@ pub fn with_target(args: &TestArgs, target: Target, seed: u64) -> TestSpec {
         fault_role: args.target.as_ref().and_then(|target| target.role.clone()),
         failpoints: args.failpoints.clone(),
         tried_failpoints: Default::default(),
+        crash_states: args.crash_states,
+        earlier_crashes: Default::default(),
         overlap: args.overlap,
         restart_crashed: args.restart_crashed,
         keep_data_mb: args.keep_data,

@@ -22,11 +22,11 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 18] = [
     ("results", "checker nemesis verdict workloads"),
     (
         "harness/engine",
-        "checker nemesis results runner verdict workloads",
+        "checker disk nemesis results runner verdict workloads",
     ),
     (
         "harness/external",
-        "checker engine inject nemesis results runner verdict workloads",
+        "checker disk engine inject nemesis results runner verdict workloads",
     ),
     (
         "harness/search",

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
 
 use crate::cache::{ALL, CachedFile};
 use crate::image::{Image, Name};
@@ -16,7 +17,8 @@ use crate::{PAGE, SECTOR};
 const PAGE_SURVIVAL: [f64; 4] = [0.2, 0.5, 0.5, 0.8];
 
 /// A kind of crash. All but the first are power failures.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Crash {
     /// The processes die. Only the pages that a failed fsync dropped are lost.
     Kill,

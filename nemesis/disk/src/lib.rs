@@ -13,6 +13,7 @@ mod content;
 mod crash;
 mod image;
 mod journal;
+mod recording;
 mod replay;
 
 pub use cache::whole_pages;
@@ -20,6 +21,7 @@ pub use content::{Content, Source};
 pub use crash::{Crash, Outcome, crash};
 pub use image::{Attributes, File, FileId, Image, Name};
 pub use journal::{Journal, Operation, Record, Scope};
+pub use recording::{CrashState, Page, Period, RecordedDisk};
 
 /// The unit in which the kernel writes data back, in bytes.
 pub const PAGE: u64 = 4096;

@@ -67,6 +67,7 @@ impl TestSpec {
             option("plan", self.plan.as_ref().map(|path| path.display())),
             option("expect", self.expect),
             option("isolation", self.isolation),
+            option("crash-states", self.crash_states.map(duration_arg)),
             flag("overlap", self.overlap),
             flag("restart-crashed", self.restart_crashed),
             option("keep-data", self.keep_data_mb),

@@ -12,6 +12,7 @@ use std::time::Duration;
 use perjury_checker::transactions::IsolationLevel;
 use perjury_nemesis::{Node, TargetClass};
 use perjury_results::TestRecord;
+use perjury_results::crash_states::EarlierCrashes;
 use perjury_results::failpoints::HitsByKind;
 use perjury_workloads::Load;
 use serde::{Deserialize, Serialize};
@@ -123,6 +124,12 @@ pub struct TestSpec {
     /// The points that a hunt has tried, so that others are preferred. They are not stored with a run.
     #[serde(default, skip_serializing_if = "HitsByKind::is_empty")]
     pub tried_failpoints: HitsByKind,
+    /// How long to restart the system on the crash states of the run, which is then recorded.
+    #[serde(default, with = "text::optional", skip_serializing_if = "Option::is_none")]
+    pub crash_states: Option<Duration>,
+    /// What a hunt knows from the crash states of earlier runs. It is not stored with a run.
+    #[serde(default, skip_serializing_if = "EarlierCrashes::is_empty")]
+    pub earlier_crashes: EarlierCrashes,
     /// Whether faults come in pairs, one inside the other.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overlap: bool,
@@ -189,6 +196,8 @@ impl TestSpec {
             fault_role: None,
             failpoints: Vec::new(),
             tried_failpoints: HitsByKind::new(),
+            crash_states: None,
+            earlier_crashes: EarlierCrashes::default(),
             overlap: false,
             restart_crashed: false,
             keep_data_mb: None,

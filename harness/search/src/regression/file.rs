@@ -233,6 +233,8 @@ mod tests {
         let mut spec = TestSpec {
             keys: Some(rng.random_range(1..99)),
             time_limit: Some(Duration::from_millis(rng.random_range(1..99_000))),
+            crash_states: None,
+            earlier_crashes: Default::default(),
             restart_crashed: rng.random_bool(0.5),
             stop_on_violation: rng.random_bool(0.5),
             ..TestSpec::new(target, 0)
