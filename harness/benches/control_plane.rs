@@ -179,6 +179,8 @@ impl RunStats {
 fn record(case: &Case, options: &Options) -> TestRecord {
     let started_at = Timestamp::now();
     TestRecord {
+        crash_states_ms: None,
+        earlier_crashes: Default::default(),
         awaits_leader: false,
         schema: SCHEMA,
         id: run_id(options.seed, started_at),
