@@ -1,6 +1,7 @@
 //! External systems: a system file defines how to run them, and drivers send their client operations.
 
 mod checker;
+pub mod crash_states;
 pub mod credentials;
 pub mod data_paths;
 pub mod driver;

@@ -1,0 +1,111 @@
+//! Which files, workloads, faults and kinds of crashes can have crash states.
+
+use std::sync::LazyLock;
+
+use perjury_disk::Crash;
+use perjury_inject::host::allowed;
+use perjury_nemesis::faults::power_failure;
+use perjury_nemesis::{CATALOGUE, ExternalSort, FaultSort, kinds};
+use perjury_workloads::lock::ACQUIRE;
+
+use crate::system_file::data_paths;
+use crate::system_file::schema::{FaultTable, SystemFile, required_keys};
+
+/// The live faults that any crash at an arbitrary instant includes.
+const KILLS: &[&str] = &["kill", "file-kill"];
+
+/// The same for any power failure.
+const POWER_FAILURES: &[&str] = &[
+    "disk-lose-unsynced",
+    "file-power-failure",
+    "disk-write-during-fsync",
+    "disk-stall-crash",
+];
+
+/// Each kind of crash, with the further live faults that it includes.
+const CRASHES: [(Crash, &[&str]); 6] = [
+    (Crash::Kill, &[]),
+    (Crash::LoseData, &[]),
+    (Crash::LoseEntries, &["disk-lose-entries"]),
+    (Crash::TearInHalf, &["disk-torn-write"]),
+    (Crash::TearAtSector, &["disk-torn-write", "disk-torn-append"]),
+    (Crash::LosePages, &["disk-torn-write", "disk-lose-pages"]),
+];
+
+fn parts_of(name: &str) -> &'static [FaultSort] {
+    let nemesis = CATALOGUE.iter().find(|nemesis| nemesis.name == name);
+    nemesis.map_or(&[], |nemesis| nemesis.parts)
+}
+
+/// The kinds of crashes that include no fault of `skip` under `[hunt]`.
+pub fn crash_kinds(system_file: &SystemFile) -> Vec<Crash> {
+    let is_built_in = |name: &&String| system_file.faults.iter().all(|table| *table.name != ***name);
+    let names = system_file.hunt.skip.iter().filter(is_built_in);
+    let skipped = Vec::from_iter(names.flat_map(|name| parts_of(name)));
+    let allows = |names: &[&str]| {
+        let mut parts = names.iter().flat_map(|name| parts_of(name));
+        parts.all(|part| !skipped.contains(&part))
+    };
+    let allowed = CRASHES.into_iter().filter(|(kind, further)| {
+        allows(KILLS) && (*kind == Crash::Kill || allows(POWER_FAILURES)) && allows(further)
+    });
+    allowed.map(|(kind, _)| kind).collect()
+}
+
+/// Why this file, workload or machine can have no crash states.
+pub fn obstacle(system_file: &SystemFile, workload: Option<&str>) -> Option<String> {
+    static DISKS: LazyLock<Result<(), String>> = LazyLock::new(allowed::disks);
+    file_obstacle(system_file, workload).or_else(|| DISKS.clone().err())
+}
+
+fn file_obstacle(system_file: &SystemFile, workload: Option<&str>) -> Option<String> {
+    let uses = |name| {
+        let mut templates = system_file.groups.iter().flat_map(|group| group.templates());
+        templates.any(|text| text.template.uses(name))
+    };
+    let reason = if system_file.is_remote() {
+        "the nodes are on other hosts"
+    } else if !system_file.shared_disk && !uses("data") && uses("shared") {
+        "the nodes use only {{ shared }}, which is not recorded without `shared_disk = true`"
+    } else if !system_file.shared_disk && !uses("data") {
+        "no node is given {{ data }}, so there is no disk to record"
+    } else if crash_kinds(system_file).is_empty() {
+        "`skip` under [hunt] lists kill or file-kill"
+    } else if workload.is_some_and(|name| required_keys(name).contains(&ACQUIRE)) {
+        "the leases of locks expire between a recording and its restarts"
+    } else {
+        return data_paths::outside_user(system_file);
+    };
+    Some(reason.to_owned())
+}
+
+/// Whether a recording may have this sort of faults. A restart has the original configuration and the right time, undoes
+/// nothing, and excuses no node.
+pub fn allows_fault(system_file: &SystemFile, sort: FaultSort) -> bool {
+    match sort {
+        FaultSort::External(ExternalSort::Defined(name)) => {
+            let mut tables = system_file.faults.iter();
+            tables.any(|table| table.name == name && is_maintenance(table))
+        }
+        FaultSort::External(ExternalSort::Failpoint(effect)) => !effect.is_error(),
+        FaultSort::External(ExternalSort::Corrupt(_) | ExternalSort::Upgrade(())) => false,
+        FaultSort::DiskSlow => true,
+        _ if power_failure::ALL.contains(&sort) => true,
+        _ => ![kinds::CLOCK, kinds::DISK, kinds::MEMBERSHIP].contains(&sort.kind()),
+    }
+}
+
+fn is_maintenance(table: &FaultTable) -> bool {
+    table.undo.is_empty() && !table.stopped && !table.crashes
+}
+
+/// The file's faults that leave a node running and need no `undo`, unless they are skipped or lack a program.
+pub fn maintenance_faults(system_file: &SystemFile) -> Vec<&str> {
+    let can_run = |table: &&FaultTable| {
+        is_maintenance(table)
+            && system_file.hunt.skip.iter().all(|name| **name != *table.name)
+            && table.lines().all(|line| system_file.missing_in_script(line).is_none())
+    };
+    let tables = system_file.faults.iter().filter(can_run);
+    tables.map(|table| &*table.name).collect()
+}
