@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::disk_users::DiskUser;
 use super::launch::Launch;
-use super::{spawn, supervisor};
+use super::{processes, spawn, supervisor};
 use crate::subprocess;
 
 /// The exit code of a command that could not be started, as in a shell.
@@ -231,7 +231,7 @@ pub fn wait_or_kill(child: &mut Child, limit: Duration) -> Option<ExitStatus> {
     loop {
         match child.try_wait() {
             Ok(Some(status)) => return Some(status),
-            Ok(None) if began.elapsed() < limit => std::thread::sleep(Duration::from_millis(5)),
+            Ok(None) if began.elapsed() < limit => std::thread::sleep(processes::poll_interval(began)),
             _ => {
                 // If it ended just now, there is nothing to kill.
                 let _ = killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL);

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io;
+use std::io::{self, Read as _};
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{self, Signal};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, getsid};
 
 /// Enough for any run; some systems reject an unlimited value.
 const MAX_DESCRIPTORS: u64 = 1 << 16;
@@ -27,6 +28,11 @@ pub fn raise_descriptor_limit() {
 ///
 /// If both `/proc` and `ps` fail.
 pub fn read_parents() -> io::Result<BTreeMap<u32, u32>> {
+    read_parents_of(|_| true)
+}
+
+/// May omit the processes that `matters` rejects.
+fn read_parents_of(matters: impl Fn(&u32) -> bool) -> io::Result<BTreeMap<u32, u32>> {
     if !cfg!(target_os = "linux") {
         let ps = Command::new("ps")
             .args(["-A", "-o", "pid=,ppid="])
@@ -49,12 +55,14 @@ pub fn read_parents() -> io::Result<BTreeMap<u32, u32>> {
     let mut parents = BTreeMap::new();
     for entry in fs::read_dir("/proc")? {
         let name = entry?.file_name();
-        let Some(process) = name.to_str().and_then(|name| name.parse().ok()) else {
+        let Some(process) = name.to_str().and_then(|name| name.parse().ok()).filter(&matters) else {
             continue;
         };
+        let mut stat = [0; 128];
         // It may have ended since.
-        if let Ok(stat) = fs::read_to_string(format!("/proc/{process}/stat"))
-            && let Some(parent) = parse_parent(&stat)
+        if let Ok(length) =
+            fs::File::open(format!("/proc/{process}/stat")).and_then(|mut file| file.read(&mut stat))
+            && let Some(parent) = parse_parent(&String::from_utf8_lossy(&stat[..length]))
         {
             parents.insert(process, parent);
         }
@@ -73,7 +81,10 @@ fn parse_parent(stat: &str) -> Option<u32> {
 /// # Errors
 /// See [`read_parents`].
 pub fn list_descendants(process: u32) -> io::Result<BTreeSet<u32>> {
-    let parents = read_parents()?;
+    // Most processes are kernel threads. They have no session, which is much quicker to learn than a parent.
+    let lacks_session = |id: u32| getsid(Some(Pid::from_raw(id.cast_signed()))) == Ok(Pid::from_raw(0));
+    let needs_all = lacks_session(process);
+    let parents = read_parents_of(|other| needs_all || !lacks_session(*other))?;
     let descends = |child: &u32| {
         let mut above = parents.get(child);
         while above.is_some_and(|above| *above != process) {
@@ -101,6 +112,11 @@ pub fn signal_descendants(process: u32, signal: Signal) -> io::Result<usize> {
             sent.insert(child);
         }
     }
+}
+
+/// The time until the next check in a wait that has lasted since `began`. Most waits for a process are short.
+pub(super) fn poll_interval(began: Instant) -> Duration {
+    (began.elapsed() / 4).clamp(Duration::from_micros(100), Duration::from_millis(5))
 }
 
 /// The ids of a process's threads.
@@ -148,7 +164,7 @@ pub(super) fn await_blocked(thread: i32) -> Option<(nix::libc::c_long, u64)> {
                 u64::from_str_radix(counter, 16).ok()?,
             ));
         }
-        std::thread::sleep(std::time::Duration::from_micros(200));
+        std::thread::sleep(Duration::from_micros(200));
     }
 }
 

@@ -65,6 +65,21 @@ pub(super) fn poll_children() -> nix::Result<Option<(i32, i32)>> {
     Ok((child != 0).then_some((child, status)))
 }
 
+/// A descriptor that becomes readable when a child has exited, from Linux 5.3.
+#[cfg(target_os = "linux")]
+pub(super) fn watch_exit(child: u32) -> Option<std::os::fd::OwnedFd> {
+    // SAFETY: the call takes no pointer, and returns a new descriptor, which nothing else owns.
+    unsafe {
+        let descriptor = nix::libc::syscall(nix::libc::SYS_pidfd_open, child, 0);
+        (descriptor >= 0).then(|| std::os::fd::FromRawFd::from_raw_fd(descriptor as i32))
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn watch_exit(_: u32) -> Option<std::os::fd::OwnedFd> {
+    None
+}
+
 /// Keeps the process that `command` starts from inheriting a blocked SIGCHLD.
 pub(super) fn unblock_child_signal(command: &mut Command) {
     use std::os::unix::process::CommandExt as _;

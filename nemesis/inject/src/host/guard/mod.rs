@@ -11,13 +11,17 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ExitCode, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
 
+use super::processes::poll_interval;
 use super::spawn;
 use crate::subprocess;
+
+/// How long killed processes are waited for.
+const EXIT_LIMIT: Duration = Duration::from_secs(1);
 
 /// The control node's handle to the guard. Dropping it triggers the cleanup.
 #[derive(Debug)]
@@ -100,14 +104,11 @@ pub fn main() -> ExitCode {
         // Each node leads its own process group, so a reused PID is unlikely to name a group.
         let _ = signal::killpg(Pid::from_raw(pid), Signal::SIGKILL);
     }
-    for _ in 0..100 {
-        if processes
-            .iter()
-            .all(|pid| signal::killpg(Pid::from_raw(*pid), None).is_err())
-        {
-            break;
-        }
-        std::thread::sleep(Duration::from_millis(10));
+    let (began, lives) = (Instant::now(), |pid: &i32| {
+        signal::killpg(Pid::from_raw(*pid), None).is_ok()
+    });
+    while processes.iter().any(lives) && began.elapsed() < EXIT_LIMIT {
+        std::thread::sleep(poll_interval(began));
     }
     shared_memory.remove_leftovers();
     for directory in directories {

@@ -109,7 +109,7 @@ impl Watcher {
                 }
                 false
             });
-            if Instant::now() >= deadline {
+            if ours.is_empty() || Instant::now() >= deadline {
                 return;
             }
             std::thread::sleep(POLL_INTERVAL);

@@ -41,7 +41,7 @@ const INSTRUMENT: &str = "--instrument";
 /// How many wait statuses are handled before the input is read again.
 const MAX_STATUSES: usize = 64;
 
-/// How often the supervisor checks whether its program has exited.
+/// How often the supervisor checks its descendants.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long killed processes are waited for.
@@ -241,9 +241,10 @@ fn prepare_faults(
 /// Executes commands until the input closes or no process is left.
 fn supervise(program: u32, commands: &mut Commands, faults: &mut Faults) -> io::Result<()> {
     faults.attach()?;
-    let mut wait = Duration::ZERO;
+    let (mut wait, mut exit) = (Duration::ZERO, sys::watch_exit(program));
     loop {
-        match commands.next(faults.wait(wait), faults.wake_up())? {
+        let wake_up = faults.wake_up().or(exit.as_ref().map(|exit| exit.as_fd()));
+        match commands.next(faults.wait(wait), wake_up)? {
             // If it has just ended, its report follows.
             Next::SupervisorCommand(SupervisorCommand::Terminate) => {
                 _ = kill(Pid::from_raw(program.cast_signed()), Signal::SIGTERM)
@@ -263,6 +264,13 @@ fn supervise(program: u32, commands: &mut Commands, faults: &mut Faults) -> io::
             Next::End => return Ok(()),
         }
         faults.tick();
+        // It would stay readable while a daemon runs on.
+        exit.take_if(|exit| {
+            poll(
+                &mut [PollFd::new(exit, PollFlags::IN)],
+                Some(&Timespec::default()),
+            ) == Ok(1)
+        });
         match reap(program, faults)? {
             Some(next) => wait = next,
             None => return Ok(()),
@@ -313,7 +321,10 @@ fn reap(program: u32, faults: &mut Faults) -> io::Result<Option<Duration>> {
         }
     };
     if let Some((code, signal)) = end {
-        let left = processes::list_descendants(std::process::id())?.len();
+        let left = match next {
+            Some(_) => processes::list_descendants(std::process::id())?.len(),
+            None => 0,
+        };
         send_report(&Report::Ended { code, signal, left });
     }
     Ok(next)
@@ -322,10 +333,8 @@ fn reap(program: u32, faults: &mut Faults) -> io::Result<Option<Duration>> {
 /// Kills all descendants, and waits for them to exit. One that is blocked on this process's FUSE disk exits when this
 /// process does.
 pub(super) fn kill_all() {
-    let begun = Instant::now();
+    let (begun, mut next_scan) = (Instant::now(), Duration::ZERO);
     while begun.elapsed() < KILL_LIMIT {
-        // If the descendants cannot be listed, just wait for them.
-        let _ = processes::signal_descendants(std::process::id(), Signal::SIGKILL);
         loop {
             match sys::poll_children() {
                 Ok(None) => break,
@@ -333,7 +342,13 @@ pub(super) fn kill_all() {
                 Err(_) => return,
             }
         }
-        std::thread::sleep(Duration::from_millis(2));
+        if begun.elapsed() < next_scan {
+            std::thread::sleep(processes::poll_interval(begun));
+        } else {
+            // If the descendants cannot be listed, just wait for them.
+            let _ = processes::signal_descendants(std::process::id(), Signal::SIGKILL);
+            next_scan = begun.elapsed() + POLL_INTERVAL;
+        }
     }
 }
 
