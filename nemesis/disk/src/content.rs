@@ -57,7 +57,8 @@ impl Content {
         ranges
     }
 
-    pub(crate) fn write(&mut self, bytes: Range<u64>, source: Source) {
+    /// Sets the source of a range, and grows to include it.
+    pub fn write(&mut self, bytes: Range<u64>, source: Source) {
         if !bytes.is_empty() {
             self.grow(bytes.end);
             self.extents.insert(bytes, source);
@@ -70,7 +71,8 @@ impl Content {
         }
     }
 
-    pub(crate) fn resize(&mut self, length: u64) {
+    /// Cuts it, or extends it with zeros.
+    pub fn resize(&mut self, length: u64) {
         self.zero(length..self.length);
         self.length = length;
     }

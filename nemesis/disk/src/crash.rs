@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use crate::cache::{ALL, CachedFile};
-use crate::image::{Image, Name};
+use crate::image::{FileId, Image, Name};
 use crate::journal::{Journal, Operation};
 use crate::replay::{Position, Replay};
 use crate::{PAGE, SECTOR};
@@ -49,6 +49,17 @@ pub struct Outcome {
 
 /// The disk after a crash at an instant. Records with exactly that time precede the crash.
 pub fn crash(journal: &Journal, at: Duration, kind: Crash, seed: u64) -> Outcome {
+    crash_with_pages(journal, at, kind, seed, &mut |_, _| None)
+}
+
+/// With [`Crash::LosePages`], `survives` gets each unsynced page, and can replace the random choice.
+pub(crate) fn crash_with_pages(
+    journal: &Journal,
+    at: Duration,
+    kind: Crash,
+    seed: u64,
+    survives: &mut dyn FnMut(FileId, u64) -> Option<bool>,
+) -> Outcome {
     let records = &journal.records[..journal.records.partition_point(|record| record.at <= at)];
     let ended = BTreeSet::from_iter(records.iter().filter_map(|record| match record.operation {
         Operation::SyncEnd(id) => Some(id),
@@ -90,7 +101,7 @@ pub fn crash(journal: &Journal, at: Duration, kind: Crash, seed: u64) -> Outcome
             Crash::LoseData | Crash::LoseEntries => 0,
             Crash::TearInHalf => keep_half(file),
             Crash::TearAtSector => keep_sectors(file, &mut rng),
-            Crash::LosePages => keep_pages(file, &mut rng),
+            Crash::LosePages => keep_pages(file, &mut rng, |page| survives(*id, page)),
         };
     }
     let lost = records[committed.records..].iter().rev();
@@ -132,7 +143,11 @@ fn keep_sectors(file: &mut CachedFile, rng: &mut ChaCha8Rng) -> u64 {
     file.write_back(&(0..cut))
 }
 
-fn keep_pages(file: &mut CachedFile, rng: &mut ChaCha8Rng) -> u64 {
+fn keep_pages(
+    file: &mut CachedFile,
+    rng: &mut ChaCha8Rng,
+    mut survives: impl FnMut(u64) -> Option<bool>,
+) -> u64 {
     let survival = PAGE_SURVIVAL[rng.random_range(0..PAGE_SURVIVAL.len())];
     let mut pages = Vec::from_iter(
         file.dirty
@@ -140,7 +155,7 @@ fn keep_pages(file: &mut CachedFile, rng: &mut ChaCha8Rng) -> u64 {
             .flat_map(|bytes| bytes.start / PAGE..bytes.end.div_ceil(PAGE)),
     );
     pages.dedup();
-    pages.retain(|_| rng.random_bool(survival));
+    pages.retain(|page| survives(*page).unwrap_or_else(|| rng.random_bool(survival)));
     pages
         .into_iter()
         .map(|page| file.write_back(&(page * PAGE..(page + 1) * PAGE)))

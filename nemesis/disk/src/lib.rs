@@ -21,7 +21,7 @@ pub use content::{Content, Source};
 pub use crash::{Crash, Outcome, crash};
 pub use image::{Attributes, File, FileId, Image, Name};
 pub use journal::{Journal, Operation, Record, Scope};
-pub use recording::{CrashState, Page, Period, RecordedDisk};
+pub use recording::{CrashState, Page, Period, RecordedDisk, UnsyncedPages};
 
 /// The unit in which the kernel writes data back, in bytes.
 pub const PAGE: u64 = 4096;

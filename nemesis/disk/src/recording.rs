@@ -4,7 +4,13 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::crash::Crash;
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+use rangemap::RangeSet;
+
+use crate::PAGE;
+use crate::content::{Content, Source};
+use crate::crash::{Crash, Outcome, crash_with_pages};
 use crate::image::FileId;
 use crate::journal::Journal;
 
@@ -24,10 +30,12 @@ pub struct Period {
     pub span: Range<Duration>,
     /// All of its sources are in `data`, also those of its base.
     pub journal: Journal,
-    /// The bytes that the journal refers to.
+    /// The bytes that the journal refers to. The periods of a disk share them.
     pub data: std::sync::Arc<Vec<u8>>,
-    /// Whether a file had a writable shared mapping. A kill keeps changes to one that the journal lacks.
+    /// Whether a file may have been changed through a shared mapping. A kill keeps such changes that the journal lacks.
     pub has_mapped_writes: bool,
+    /// When readers may have seen an overwrite that had not reached the journal yet. A kill would keep it.
+    pub unrecorded_writes: RangeSet<Duration>,
 }
 
 /// A page of a file.
@@ -37,7 +45,7 @@ pub struct Page {
     pub disk: usize,
     /// Its file.
     pub file: FileId,
-    /// Its offset, divided by [`PAGE`](crate::PAGE).
+    /// Its offset, divided by [`PAGE`].
     pub number: u64,
 }
 
@@ -52,4 +60,88 @@ pub struct CrashState {
     pub seed: u64,
     /// With [`Crash::LosePages`]: exactly the unsynced pages that are lost, instead of random ones.
     pub lost_pages: Option<BTreeSet<Page>>,
+}
+
+/// The pages of named files that await their write-back at a crash.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnsyncedPages {
+    /// All of them.
+    pub all: BTreeSet<Page>,
+    /// Those that the crash loses, whole or in part.
+    pub lost: BTreeSet<Page>,
+}
+
+impl RecordedDisk {
+    /// The period that has the images of an instant.
+    pub fn period_at(&self, at: Duration) -> Option<&Period> {
+        self.periods.iter().find(|period| period.span.contains(&at))
+    }
+}
+
+impl Period {
+    /// The bytes of one of the [parts](Content::parts) of a file.
+    ///
+    /// # Panics
+    /// If the file is not from an image of this period.
+    pub fn bytes(&self, part: &Range<u64>, source: Source) -> &[u8] {
+        let Source::Journal(shift) = source else {
+            panic!("a period's base must be in its data");
+        };
+        &self.data[part.start.wrapping_add(shift) as usize..part.end.wrapping_add(shift) as usize]
+    }
+}
+
+impl CrashState {
+    /// What it leaves of one disk, if that has a period at its instant.
+    pub fn outcome<'a>(&self, disks: &'a [RecordedDisk], disk: usize) -> Option<(&'a Period, Outcome)> {
+        let period = disks.get(disk)?.period_at(self.at)?;
+        // Replicas have the same file ids, but must not lose the same pages.
+        let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
+        rng.set_stream(disk as u64);
+        let mut survives =
+            |file, number| Some(!self.lost_pages.as_ref()?.contains(&Page { disk, file, number }));
+        let outcome = crash_with_pages(&period.journal, self.at, self.kind, rng.random(), &mut survives);
+        Some((period, outcome))
+    }
+
+    /// Whether every disk has an image that a real crash of this kind can leave at this instant.
+    pub fn is_trusted(&self, disks: &[RecordedDisk]) -> bool {
+        let lacks_writes =
+            |period: &Period| period.has_mapped_writes || period.unrecorded_writes.contains(&self.at);
+        disks.iter().all(|disk| {
+            disk.period_at(self.at)
+                .is_some_and(|period| self.kind != Crash::Kill || !lacks_writes(period))
+        })
+    }
+
+    /// The unsynced pages of all disks.
+    pub fn pages(&self, disks: &[RecordedDisk]) -> UnsyncedPages {
+        let (mut pages, empty) = (UnsyncedPages::default(), Content::default());
+        for disk in 0..disks.len() {
+            let Some((period, Outcome { image, before, .. })) = self.outcome(disks, disk) else {
+                continue;
+            };
+            let (named, mut unsynced) = (before.paths(), Vec::new());
+            crash_with_pages(
+                &period.journal,
+                self.at,
+                Crash::LosePages,
+                0,
+                &mut |file, number| {
+                    unsynced.extend(named.contains_key(&file).then_some(Page { disk, file, number }));
+                    Some(false)
+                },
+            );
+            for of_file in unsynced.chunk_by(|one, other| one.file == other.file) {
+                let file = &of_file[0].file;
+                let left = image.files.get(file).map_or(&empty, |left| &left.content);
+                let changed = before.files[file].content.difference(left);
+                let is_lost =
+                    |page: &&Page| changed.overlaps(&(page.number * PAGE..(page.number + 1) * PAGE));
+                pages.lost.extend(of_file.iter().filter(is_lost));
+            }
+            pages.all.extend(unsynced);
+        }
+        pages
+    }
 }

@@ -5,7 +5,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use perjury_disk::{
-    Crash, FileId, Image, Journal, Name, Operation, PAGE, Record, SECTOR, Scope, Source, crash,
+    Crash, CrashState, FileId, Image, Journal, Name, Operation, PAGE, Period, Record, RecordedDisk, SECTOR,
+    Scope, Source, crash,
 };
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -265,4 +266,45 @@ fn a_hole_of_an_exabyte_is_one_range() {
     let image = crash(&journal, Duration::from_secs(1), Crash::LoseData, 0).image;
     let parts = Vec::from_iter(image.files[&FILE].content.parts(&(0..far + 1)));
     assert_eq!(parts, [(far..far + 1, Some(Source::Journal(1))), (0..far, None)]);
+}
+
+#[test]
+fn a_crash_state_loses_exactly_its_lost_pages() {
+    let mut differing = 0;
+    for seed in 0..200 {
+        let (mut rng, mut oracle) = (ChaCha8Rng::seed_from_u64(seed), Oracle::default());
+        let period = Period {
+            span: Duration::ZERO..Duration::MAX,
+            journal: journal((1..12).map(|value| (0, oracle.step(&mut rng, value)))),
+            ..Period::default()
+        };
+        let disks = vec![
+            RecordedDisk {
+                name: String::new(),
+                periods: vec![period]
+            };
+            2
+        ];
+        let images =
+            |state: &CrashState| [0, 1].map(|disk| bytes_of(&state.outcome(&disks, disk).unwrap().1.image));
+        let mut state = CrashState {
+            at: Duration::ZERO,
+            kind: Crash::LosePages,
+            seed,
+            lost_pages: None,
+        };
+        let (random, mut pages) = (images(&state), state.pages(&disks));
+        differing += usize::from(random[0] != random[1]);
+        (state.seed, state.lost_pages) = (seed + 1, Some(pages.lost));
+        assert!(images(&state) == random, "seed {seed}");
+
+        pages.lost = pages.all.iter().copied().filter(|_| rng.random()).collect();
+        state.lost_pages = Some(pages.lost.clone());
+        assert_eq!(state.pages(&disks), pages);
+        for page in pages.all.difference(&pages.lost).filter(|page| page.disk == 1) {
+            oracle.write_back(page.number..page.number + 1);
+        }
+        assert!(images(&state)[1] == oracle.device, "seed {seed}");
+    }
+    assert!(differing > 20, "{differing}");
 }

@@ -27,6 +27,17 @@ pub struct Instrumentation {
     pub shared_disk: Option<(u32, PathBuf)>,
     /// A trigger that is armed before the program starts.
     pub trigger: Option<Trigger>,
+    /// Whether the disk keeps a [recording](super::disk::recording).
+    pub recording: Option<RecordingOptions>,
+}
+
+/// How a disk behaves while it is recorded.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordingOptions {
+    /// The seed of the delays.
+    pub seed: u64,
+    /// One operation in four is delayed: usually by up to a tenth of this, and rarely by up to all of it.
+    pub max_delay: Duration,
 }
 
 /// Holds the first thread that reaches one of some points.

@@ -76,6 +76,7 @@ impl Faults {
             entries,
             trigger,
             shared_disk,
+            recording,
         } = instrumentation;
         if let Some((owner, _)) = shared_disk {
             namespaces::join_mounts(owner)?;
@@ -95,6 +96,7 @@ impl Faults {
                 files.then(|| Arc::clone(&failpoints)),
                 entries,
                 Returns::new(functions),
+                recording,
             )
         });
         let disk = disk.transpose()?;
@@ -169,7 +171,7 @@ impl Faults {
         kill_all();
         let began = Instant::now();
         while kill_guests()? > 0 && began.elapsed() < KILL_LIMIT {
-            std::thread::sleep(Duration::from_millis(2));
+            std::thread::sleep(processes::poll_interval(began));
         }
         commands.map_or(Ok(()), |killed| killed?.wait())
     }

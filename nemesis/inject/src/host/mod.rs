@@ -1,6 +1,7 @@
 //! Starts and supervises local processes, and ensures that none outlives the control node.
 
 pub mod allowed;
+pub mod beside;
 pub mod buffers;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod clocks;
@@ -10,7 +11,10 @@ mod clocks;
 pub mod command;
 pub mod corruption;
 #[cfg(target_os = "linux")]
-mod disk;
+pub mod disk;
+#[cfg(not(target_os = "linux"))]
+#[path = "disk/elsewhere.rs"]
+pub mod disk;
 pub mod disk_users;
 pub mod failpoints;
 #[cfg(target_os = "linux")]

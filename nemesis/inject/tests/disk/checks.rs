@@ -37,7 +37,7 @@ pub fn trials() -> Vec<Trial> {
     ]
 }
 
-fn trial(
+pub fn trial(
     name: &str,
     allowed: fn() -> Result<(), String>,
     test: impl FnOnce() -> Result<(), Failed> + Send + 'static,
@@ -53,7 +53,7 @@ fn trial(
     })
 }
 
-fn tails(seed: u64) -> [Tail; 7] {
+pub fn tails(seed: u64) -> [Tail; 7] {
     [
         Tail::Lost,
         Tail::LostWithEntries,
@@ -153,7 +153,7 @@ fn seeds(count: u64) -> Result<Range<u64>, Failed> {
         .ok_or_else(|| format!("DISK_SEEDS is {text:?}; expected a range such as 0..100").into())
 }
 
-fn run_seeds(name: &str, check: Check, count: u64) -> Result<(), Failed> {
+pub fn run_seeds(name: &str, check: Check, count: u64) -> Result<(), Failed> {
     let (seeds, results) = (Mutex::new(seeds(count)?), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
         for _ in 0..THREADS {

@@ -14,6 +14,8 @@ mod operations;
 #[cfg(target_os = "linux")]
 mod real;
 #[cfg(target_os = "linux")]
+mod recordings;
+#[cfg(target_os = "linux")]
 mod tree;
 
 use std::process::ExitCode;
@@ -26,7 +28,11 @@ fn main() -> ExitCode {
     #[cfg(target_os = "linux")]
     let trials = match &std::env::args().collect::<Vec<_>>()[..] {
         [_, role, folder, operations] if role == node::ROLE => node::main(folder.as_ref(), operations),
-        _ => checks::trials(),
+        [_, role] if role == recordings::COPY_ROLE => {
+            recordings::copy_is_faithful();
+            return ExitCode::SUCCESS;
+        }
+        _ => checks::trials().into_iter().chain(recordings::trials()).collect(),
     };
     #[cfg(not(target_os = "linux"))]
     let trials = Vec::new();

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use perjury_engine::NodeData;
-use perjury_inject::host::disk_users;
+use perjury_inject::host::beside;
 use perjury_inject::host::guard::Guard;
 
 use super::ExternalCluster;
@@ -17,9 +17,6 @@ const DEFAULT_LIMIT_MB: u32 = 256;
 
 /// Lists the files that were not kept.
 const OMITTED: &str = "omitted.txt";
-
-/// What a simulated disk keeps beside a data directory.
-const DISK_SUFFIXES: [&str; 2] = [".journal", disk_users::FOLDER_SUFFIX];
 
 const BLOCK_BYTES: usize = 64 << 10;
 
@@ -68,7 +65,7 @@ impl NodeData for StoppedCluster {
                 let path = directory.join(entry.file_name());
                 match entry.metadata()? {
                     _ if directory.as_os_str().is_empty()
-                        && DISK_SUFFIXES
+                        && beside::SUFFIXES
                             .iter()
                             .any(|suffix| path.to_string_lossy().ends_with(suffix)) => {}
                     file if file.is_dir() => pending.push(path),

@@ -13,6 +13,7 @@ use rustix::io::Errno;
 
 use super::errors::intended;
 use super::journal::PendingData;
+use super::recording::Writer;
 use super::{Disk, lock};
 use crate::host::failpoints::{Action, Operation as Call};
 use crate::host::processes;
@@ -48,7 +49,8 @@ impl Disk {
         if fails && (is_direct || self.try_withdraw(access, offset)?) {
             return Err(intended(Errno::IO));
         }
-        let (length, mut pending) = self.change(|| self.store(inode, offset, data, is_direct))?;
+        let store = || self.change(|| self.store(inode, offset, data, is_direct));
+        let (length, mut pending) = self.observe_write(access, offset, is_direct, store)?;
         if after.is_some() {
             pending = None;
         }
@@ -72,7 +74,7 @@ impl Disk {
             // The cache ends with the node, but other threads may have read a mapping without a lock.
             return Ok(!has_mapping(
                 format!("/proc/{}", access.thread).as_ref(),
-                access.inode,
+                &[access.inode],
             ));
         }
         let is_append = offset >= self.descriptor(access.inode)?.metadata()?.len();
@@ -88,6 +90,7 @@ impl Disk {
         offset: u64,
         data: &'a [u8],
     ) -> io::Result<Written<'a>> {
+        self.with_recording(Writer::note_mapped_write);
         let _mounted = self.keep_mounted()?;
         let (length, pending) = self.store(inode, offset, data, false)?;
         if !self.delays.is_syncing_disk() && !lock(&self.handles).was_just_synced(inode) {
@@ -125,9 +128,11 @@ impl Disk {
 
     /// Sets the length of a file. Unless it grows, the space beyond its end is freed.
     pub(super) fn resize(&self, inode: u64, length: u64) -> io::Result<()> {
+        self.delay_at_random();
         self.change(|| {
             let (id, file) = self.file(inode)?;
             let before = file.metadata()?.len();
+            self.look_for_mappings(|other| *other == inode && length < before);
             let _change = self.journal.base().begin_change(id, &file, length..before)?;
             file.set_len(length)?;
             if length <= before {
@@ -191,7 +196,7 @@ impl Disk {
         if offset < length
             && unix::seek(&file, target) != Ok(without_holes)
             && lock(&self.handles).mappable().any(|other| other == inode)
-            && is_mapped(inode)?
+            && is_mapped(&[inode])?
         {
             return Ok(without_holes);
         }
@@ -199,23 +204,24 @@ impl Disk {
     }
 }
 
-/// Whether a process in the disk's mount namespace has a shared mapping of this inode.
-fn is_mapped(inode: u64) -> io::Result<bool> {
+/// Whether a process in the disk's mount namespace has a shared mapping of one of these inodes.
+pub(super) fn is_mapped(inodes: &[u64]) -> io::Result<bool> {
     let namespace = std::fs::read_link("/proc/self/ns/mnt")?;
     let is_inside =
         |process: &Path| std::fs::read_link(process.join("ns/mnt")).is_ok_and(|own| own == namespace);
     let mut all = std::fs::read_dir("/proc")?.flatten().map(|entry| entry.path());
-    Ok(all.any(|process| is_inside(&process) && has_mapping(&process, inode)))
+    Ok(all.any(|process| is_inside(&process) && has_mapping(&process, inodes)))
 }
 
 /// `process` is a directory in `/proc`.
-fn has_mapping(process: &Path, inode: u64) -> bool {
-    let (maps, inode) = (
-        std::fs::read(process.join("maps")).unwrap_or_default(),
-        inode.to_string(),
-    );
+fn has_mapping(process: &Path, inodes: &[u64]) -> bool {
+    let maps = std::fs::read(process.join("maps")).unwrap_or_default();
     String::from_utf8_lossy(&maps).lines().any(|line| {
         let mut fields = line.split(' ');
-        fields.nth(1).is_some_and(|mode| mode.ends_with('s')) && fields.nth(2) == Some(&inode)
+        fields.nth(1).is_some_and(|mode| mode.ends_with('s'))
+            && fields
+                .nth(2)
+                .and_then(|inode| inode.parse().ok())
+                .is_some_and(|inode| inodes.contains(&inode))
     })
 }

@@ -25,6 +25,7 @@ use rangemap::RangeSet;
 
 use super::base::Base;
 use super::errors::report;
+use super::recording::Writer;
 use super::{lock, native};
 
 /// Smaller writes are collected until they have this size together.
@@ -48,8 +49,16 @@ pub(super) const LIMITS: Limits = Limits {
 };
 
 /// The time of records. All processes of a machine share this clock, and clock faults do not change it.
-pub(super) fn now() -> Duration {
+pub fn now() -> Duration {
     clock_gettime(ClockId::CLOCK_MONOTONIC).map_or(Duration::ZERO, Duration::from)
+}
+
+/// The Unix time at which that clock was zero.
+pub(super) fn epoch() -> Duration {
+    SystemTime::UNIX_EPOCH
+        .elapsed()
+        .unwrap_or_default()
+        .saturating_sub(now())
 }
 
 /// The journal's files.
@@ -68,6 +77,8 @@ pub(super) struct Storage {
 #[derive(Debug)]
 pub(super) struct Recorder {
     pub storage: Arc<Storage>,
+    /// Gets a copy of each record.
+    pub recording: Option<Mutex<Writer>>,
     head: Mutex<Head>,
 }
 
@@ -150,16 +161,14 @@ impl Recorder {
             data: File::create_new(directory.join("data"))?,
             directory,
             limits,
-            epoch: SystemTime::UNIX_EPOCH
-                .elapsed()
-                .unwrap_or_default()
-                .saturating_sub(now()),
+            epoch: epoch(),
             pending: RwLock::default(),
         };
         storage.save_base(base)?;
         Ok(Recorder {
             head: Mutex::new(Head::new(&storage, 0)?),
             storage: Arc::new(storage),
+            recording: None,
         })
     }
 
@@ -193,6 +202,9 @@ impl Recorder {
                 operation: operation(head.position(&self.storage)),
             };
             let encoded = postcard::to_extend(&record, Vec::with_capacity(64)).map_err(io::Error::other)?;
+            if let Some(recording) = &self.recording {
+                lock(recording).append(record, data);
+            }
             head.file.write_all(&encoded)?;
             head.records += 1;
             head.record_bytes += encoded.len() as u64;

@@ -2,7 +2,7 @@
 //! them in a journal. At a power failure, `perjury-disk` computes the image that is left, and `restore` applies it.
 //!
 //! The mount ends with the process that serves it and leaves an ordinary directory.
-//! FUSE does not receive `sync` and `syncfs`, so the supervisor intercepts them and calls [`Disk::sync`].
+//! FUSE does not receive `sync` and `syncfs`, so the supervisor intercepts them and calls `Disk::sync`.
 
 mod attributes;
 mod base;
@@ -18,6 +18,7 @@ mod journal;
 mod names;
 mod native;
 mod points;
+pub mod recording;
 mod restore;
 mod space;
 mod syncs;
@@ -39,10 +40,10 @@ use perjury_disk::{Crash, FileId, Operation};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_change};
 
-use super::failpoints::Failpoints;
+use super::failpoints::{Failpoints, RecordingOptions};
 use super::returns::Returns;
 use super::supervisor::{self, LostWrites, Report, SupervisorHandle, Tail};
-use super::{namespaces, spawn};
+use super::{beside, namespaces, spawn};
 use crate::subprocess;
 use delays::Delays;
 use files::Files;
@@ -50,13 +51,14 @@ use flusher::Flusher;
 use handles::Handles;
 use inodes::Inodes;
 use journal::Recorder;
+use recording::Writer;
 use space::Space;
 
 /// Looking up this name syncs the disk. That is how another supervisor passes on the `sync` of its program.
-pub const SYNC_NAME: &str = ".perjury-sync";
+pub(super) const SYNC_NAME: &str = ".perjury-sync";
 
 /// Looking up this name syncs the files that commands have opened for writing, without a delay.
-pub const SYNC_COMMANDS_NAME: &str = ".perjury-sync-commands";
+pub(super) const SYNC_COMMANDS_NAME: &str = ".perjury-sync-commands";
 
 /// How many requests are served at once.
 const THREADS: usize = 4;
@@ -67,7 +69,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// The disk of a node.
 #[derive(Debug)]
-pub struct Disk {
+pub(super) struct Disk {
     inodes: Mutex<Inodes>,
     handles: Mutex<Handles>,
     journal: Recorder,
@@ -95,6 +97,7 @@ impl Disk {
         failpoints: Option<Arc<Failpoints>>,
         loses_entries: bool,
         returns: Returns,
+        recording: Option<RecordingOptions>,
     ) -> io::Result<Arc<Self>> {
         let mut options = OpenOptions::new();
         // This descriptor keeps the underlying directory reachable after the mount.
@@ -116,11 +119,16 @@ impl Disk {
                     "cannot use /dev/fuse ({error}); to allow it, run `sudo modprobe fuse && sudo chmod 666 /dev/fuse`"
                 ))
             })?;
-        let (inodes, base) =
+        let (mut inodes, base) =
             Inodes::scan(below).map_err(|error| errors::internal("cannot list the data directory", error))?;
-        let journal = native::beside(&root, ".journal");
-        let journal = Recorder::create(journal.clone(), &base, journal::LIMITS)
+        let journal = beside::path(&root, beside::JOURNAL);
+        let mut journal = Recorder::create(journal.clone(), &base, journal::LIMITS)
             .map_err(|error| errors::internal(&format!("cannot create {}", journal.display()), error))?;
+        if let Some(options) = recording {
+            let writer = Writer::create(&root, inodes.descriptor(inodes::ROOT)?, &base, options)
+                .map_err(|error| errors::internal("cannot start the recording", error))?;
+            journal.recording = Some(Mutex::new(writer));
+        }
         let disk = Arc::new(Disk {
             inodes: Mutex::new(inodes),
             handles: Mutex::default(),
@@ -169,6 +177,7 @@ impl Disk {
     }
 
     fn keep_mounted(&self) -> io::Result<RwLockReadGuard<'_, bool>> {
+        self.end_full_recording();
         let guard = self.is_mounted.read().unwrap_or_else(PoisonError::into_inner);
         guard.then_some(guard).ok_or_else(|| errors::intended(Errno::IO))
     }
@@ -233,14 +242,17 @@ impl Disk {
         } else {
             Ok(())
         };
-        if let Err(error) = evicted.and(self.journal.remove()).and(self.space.save()) {
+        let saved = self.space.save().and(self.save_recording());
+        if let Err(error) = evicted.and(self.journal.remove()).and(saved) {
             errors::report("unmounting", &error);
         }
     }
 
     /// Waits for the changes in progress, and rejects later ones. Returns false if that was done before.
     fn stop_changes(&self) -> bool {
-        std::mem::take(&mut self.is_mounted.write().unwrap_or_else(PoisonError::into_inner))
+        let mut is_mounted = self.is_mounted.write().unwrap_or_else(PoisonError::into_inner);
+        self.with_recording(|writer| writer.end(None));
+        std::mem::take(&mut is_mounted)
     }
 
     fn crash(&self, kind: Crash, seed: u64) -> io::Result<LostWrites> {
@@ -251,6 +263,7 @@ impl Disk {
             // Its reservations were released with it, and too many cannot make a correct program fail.
             self.space.reserve(inode, 0..u64::MAX);
         }
+        self.with_recording(Writer::note_crash);
         Ok(restore::losses(&outcome))
     }
 }
@@ -260,7 +273,7 @@ impl Disk {
 /// # Errors
 ///
 /// If this machine or user cannot mount it. The error suggests a fix.
-pub fn try_out() -> io::Result<()> {
+pub(super) fn try_out() -> io::Result<()> {
     let directory = tempfile::tempdir()?;
     let data = directory.path().join("data");
     std::fs::create_dir(&data)?;

@@ -22,13 +22,6 @@ pub(super) fn path(descriptor: &File) -> PathBuf {
     Path::new("/proc/self/fd").join(descriptor.as_raw_fd().to_string())
 }
 
-/// The path of a file beside a directory, with the directory's name and a suffix.
-pub(super) fn beside(directory: &Path, suffix: &str) -> PathBuf {
-    let mut path = directory.as_os_str().to_owned();
-    path.push(suffix);
-    path.into()
-}
-
 /// Reads until the buffer is full or the file ends.
 pub(super) fn read_at(file: &File, bytes: &mut [u8], at: u64) -> io::Result<usize> {
     let mut length = 0;
@@ -121,6 +114,11 @@ pub(super) fn describe(path: &Path, metadata: &Metadata) -> io::Result<perjury_d
         target: target.transpose()?.unwrap_or_default().into(),
         device: metadata.rdev(),
     })
+}
+
+/// Whether an extended attribute needs no privileges, and means nothing to the kernel.
+pub(super) fn is_user_xattr(name: &OsStr) -> bool {
+    name.as_bytes().starts_with(b"user.")
 }
 
 /// The extended attributes that this process can read.

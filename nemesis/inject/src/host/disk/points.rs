@@ -54,7 +54,9 @@ impl Disk {
     ) -> io::Result<T> {
         let [before, after] = self.points(operation, directory, Some(name));
         self.pass_or_fail(thread, before)?;
+        self.delay_at_random();
         let result = self.change(apply)?;
+        self.with_recording(|writer| writer.note_waiting(thread, None));
         // If the thread was killed there, the kernel must still learn of the change: other processes share its cache.
         self.pass(thread, after);
         Ok(result)

@@ -15,7 +15,7 @@ use super::fuse::{to_mode, to_timespec};
 use super::journal::Storage;
 use crate::host::supervisor::LostWrites;
 
-fn file_type(file: &File) -> FileType {
+pub(super) fn file_type(file: &File) -> FileType {
     FileType::from_raw_mode(file.attributes.mode)
 }
 
@@ -88,16 +88,20 @@ fn restore_names(root: &Path, before: &Image, image: &Image) -> io::Result<BTree
         } else if let Some(place) = moved.get(&id) {
             fs::rename(place, &path)?;
         } else {
-            match file_type(file) {
-                FileType::Directory => fs::create_dir(&path)?,
-                FileType::Symlink => symlink(&file.target, &path)?,
-                other => unix::mknodat(unix::CWD, &path, other, Mode::RWXU, file.device)?,
-            }
+            create_empty(&path, file)?;
             created.insert(id);
         }
         placed.insert(id, path);
     }
     aside.close().map(|()| created)
+}
+
+pub(super) fn create_empty(path: &Path, file: &File) -> io::Result<()> {
+    match file_type(file) {
+        FileType::Directory => fs::create_dir(path),
+        FileType::Symlink => symlink(&file.target, path),
+        other => Ok(unix::mknodat(unix::CWD, path, other, Mode::RWXU, file.device)?),
+    }
 }
 
 fn restore_attributes(path: &Path, old: &File, new: &File) -> io::Result<()> {
@@ -122,7 +126,11 @@ fn restore_attributes(path: &Path, old: &File, new: &File) -> io::Result<()> {
     if !found.is_symlink() && path.metadata()?.mode() != new.attributes.mode {
         unix::chmod(path, to_mode(new.attributes.mode))?;
     }
-    let modified = fuser::TimeOrNow::SpecificTime(SystemTime::UNIX_EPOCH + new.attributes.modified);
+    set_modified(path, new)
+}
+
+pub(super) fn set_modified(path: &Path, file: &File) -> io::Result<()> {
+    let modified = fuser::TimeOrNow::SpecificTime(SystemTime::UNIX_EPOCH + file.attributes.modified);
     let times = Timestamps {
         last_access: to_timespec(None),
         last_modification: to_timespec(Some(modified)),

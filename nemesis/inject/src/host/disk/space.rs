@@ -14,7 +14,8 @@ use rustix::fs::{FallocateFlags, SeekFrom};
 use rustix::io::Errno;
 
 use super::errors::intended;
-use super::{lock, native};
+use super::lock;
+use crate::host::beside;
 
 /// The unit in which space is allocated: a sector, so that even a slow writer soon finds the disk full.
 const BLOCK_BYTES: u64 = 512;
@@ -32,7 +33,7 @@ pub(super) struct Space {
 impl Space {
     /// The reservations in a data directory. They are kept in a file beside it.
     pub fn load(directory: &Path) -> Self {
-        let saved_in = native::beside(directory, ".reserved");
+        let saved_in = beside::path(directory, beside::RESERVATIONS);
         let saved = std::fs::read(&saved_in)
             .ok()
             .and_then(|bytes| postcard::from_bytes(&bytes).ok());

@@ -10,6 +10,7 @@ use rustix::io::Errno;
 
 use super::data::Access;
 use super::errors::intended;
+use super::recording::Writer;
 use super::{Disk, lock};
 use crate::host::failpoints::{Action, Operation as Call};
 
@@ -55,6 +56,9 @@ impl Disk {
 
     /// Executes a `sync` or `syncfs`, which is delayed and blocked like an fsync.
     pub fn sync(self: &Arc<Self>, done: impl FnOnce(io::Result<()>) + Send + 'static) {
+        if lock(&self.handles).mappable().next().is_some() {
+            self.with_recording(Writer::note_sync);
+        }
         self.sync_mapped_pages();
         let Some(id) = self.start_sync(Scope::Disk) else {
             return done(Ok(()));
@@ -90,8 +94,10 @@ impl Disk {
         if lock(&self.handles).take_error(handle) || action != Action::Continue {
             return reply(Err(intended(Errno::IO)));
         }
+        self.delay_at_random();
         let Some(id) = self.start_sync(bytes.map_or(Scope::File(file), |bytes| Scope::Bytes(file, bytes)))
         else {
+            self.with_recording(|writer| writer.note_waiting(thread, Some(file)));
             return reply(self.pass_or_fail(thread, after));
         };
         let disk = Arc::clone(self);

@@ -5,10 +5,12 @@ use std::io::{self, Write as _};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
+use std::time::Instant;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::{CHANGED, DiskUse, EXITED, OWNER, append_line, create_folder, is_marked_changed, lock, pause};
+use crate::host::processes::poll_interval;
 
 /// A command that the disk's supervisor knows of.
 #[derive(Debug)]
@@ -26,6 +28,7 @@ impl DiskUser {
     /// Moves this process, which must be single-threaded, to the disk if its node runs.
     pub fn enter(disk: &DiskUse) -> io::Result<Arc<Self>> {
         let folder = create_folder(&disk.directory)?;
+        let began = Instant::now();
         let (locked, owner) = loop {
             let locked = lock(File::open(&folder)?)?;
             match fs::read_to_string(folder.join(OWNER)).map(|id| id.parse::<u32>()) {
@@ -34,7 +37,7 @@ impl DiskUser {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => break (locked, None),
                 Err(error) => return Err(error),
             }
-            if !pause() {
+            if !pause(poll_interval(began)) {
                 return Err(io::Error::other("its node's disk was not mounted in time"));
             }
         };

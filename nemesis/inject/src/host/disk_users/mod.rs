@@ -19,21 +19,17 @@ use std::time::Duration;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
+use super::beside;
 pub(super) use command::DiskUser;
 pub(super) use owner::DiskUsers;
 #[cfg(target_os = "linux")]
 pub(super) use owner::note_change;
-
-/// What the name of that folder adds to the disk's directory.
-pub const FOLDER_SUFFIX: &str = ".commands";
 
 const OWNER: &str = "owner";
 
 /// The lines that are appended to a command's entry.
 const CHANGED: &str = "changed";
 const EXITED: &str = "exited";
-
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How a command uses a simulated disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,14 +44,8 @@ pub struct DiskUse {
     pub is_check: bool,
 }
 
-fn folder_of(directory: &Path) -> PathBuf {
-    let mut name = directory.as_os_str().to_owned();
-    name.push(FOLDER_SUFFIX);
-    name.into()
-}
-
 fn create_folder(directory: &Path) -> io::Result<PathBuf> {
-    let folder = folder_of(directory);
+    let folder = beside::path(directory, beside::COMMANDS);
     let mut builder = fs::DirBuilder::new();
     builder.recursive(true).mode(0o700).create(&folder)?;
     Ok(folder)
@@ -87,14 +77,14 @@ pub fn announce_mount(directory: &Path) -> io::Result<()> {
     fs::write(create_folder(directory)?.join(OWNER), "")
 }
 
-/// Waits for one [`POLL_INTERVAL`]. Returns false if the standard input has ended, which asks a supervisor to exit.
-fn pause() -> bool {
+/// Waits for this time. Returns false if the standard input has ended, which asks a supervisor to exit.
+fn pause(time: Duration) -> bool {
     use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
     #[cfg(target_os = "linux")]
     let ended = PollFlags::RDHUP;
     #[cfg(not(target_os = "linux"))]
     let ended = PollFlags::HUP;
-    let limit = Timespec::try_from(POLL_INTERVAL).unwrap_or_default();
+    let limit = Timespec::try_from(time).unwrap_or_default();
     poll(&mut [PollFd::new(&io::stdin(), ended)], Some(&limit)) != Ok(1)
 }

@@ -12,9 +12,9 @@ use rustix::fs::{FlockOperation, flock};
 
 #[cfg(target_os = "linux")]
 use super::outside::OutsideWrites;
-use super::{CHANGED, DiskUse, EXITED, OWNER, POLL_INTERVAL, folder_of, lock, pause};
-use crate::host::processes;
+use super::{CHANGED, DiskUse, EXITED, OWNER, lock, pause};
 use crate::host::supervisor::{CommandConflict, KILL_LIMIT, Report, send_report};
+use crate::host::{beside, processes};
 
 /// How long a command may still run when its node has exited by itself, or is about to start.
 const GRACE: Duration = Duration::from_secs(2);
@@ -76,7 +76,7 @@ impl DiskUsers {
     /// `None` unless the mount was [announced](super::announce_mount).
     pub fn of(directory: &Path) -> Option<Self> {
         Some(DiskUsers {
-            folder: folder_of(directory).canonicalize().ok()?,
+            folder: beside::path(directory, beside::COMMANDS).canonicalize().ok()?,
             directory: directory.canonicalize().unwrap_or_else(|_| directory.to_owned()),
             has_ended: Cell::new(false),
             #[cfg(target_os = "linux")]
@@ -121,8 +121,8 @@ impl DiskUsers {
             return Ok(Killed::default());
         }
         // A command that has stopped the node may be about to finish.
-        self.wait_for_commands(|| {
-            std::thread::sleep(POLL_INTERVAL);
+        self.wait_for_commands(|time| {
+            std::thread::sleep(time);
             processes::list_descendants(std::process::id()).is_ok_and(|left| left.is_empty())
         })?;
         std::mem::forget(lock(File::open(&self.folder)?)?);
@@ -130,10 +130,13 @@ impl DiskUsers {
         self.kill(self.entries()?)
     }
 
-    fn wait_for_commands(&self, keeps_waiting: impl Fn() -> bool) -> io::Result<()> {
+    fn wait_for_commands(&self, keeps_waiting: impl Fn(Duration) -> bool) -> io::Result<()> {
         let is_working = |entry: &Entry| !entry.has_exited && !entry.command.is_check;
         let began = Instant::now();
-        while self.entries()?.iter().any(is_working) && began.elapsed() < GRACE && keeps_waiting() {}
+        while self.entries()?.iter().any(is_working)
+            && began.elapsed() < GRACE
+            && keeps_waiting(processes::poll_interval(began))
+        {}
         Ok(())
     }
 
@@ -213,7 +216,7 @@ impl Killed {
             while is_locked(&entry.file) && began.elapsed() < KILL_LIMIT {
                 // Its supervisor may have been about to start it.
                 processes::signal_descendants(entry.supervisor, Signal::SIGKILL)?;
-                std::thread::sleep(POLL_INTERVAL);
+                std::thread::sleep(processes::poll_interval(began));
             }
         }
         Ok(())

@@ -52,7 +52,7 @@ impl SharedOffset {
 
 /// The simulated disk that a program uses.
 #[derive(Clone, Debug)]
-pub enum UsedDisk {
+pub(super) enum UsedDisk {
     /// This supervisor's, and its directory.
     Own(Arc<Disk>, PathBuf),
     /// Another supervisor's, which is mounted on this directory.
@@ -63,7 +63,10 @@ pub enum UsedDisk {
 ///
 /// # Errors
 /// See [`Listener::install`].
-pub fn intercept(disk: Option<UsedDisk>, clock: Option<SharedOffset>) -> io::Result<Option<DiskCalls>> {
+pub(super) fn intercept(
+    disk: Option<UsedDisk>,
+    clock: Option<SharedOffset>,
+) -> io::Result<Option<DiskCalls>> {
     let mut rules = Vec::new();
     if clock.is_some() {
         rules.extend(timed_waits::rules());
