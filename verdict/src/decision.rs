@@ -83,6 +83,9 @@ pub fn decide(run: &Observations, mut checked: Checked) -> Summary {
         anomalies: Vec::new(),
         details: checked.details,
     };
+    checked
+        .gaps
+        .retain(|gap| !run.test.is_short || gap.kind != GapKind::AssertionNotReached);
     summary.coverage.add_gaps(checked.gaps);
     summary.require(run, false);
     summary.add_harness_errors(run);

@@ -111,6 +111,9 @@ pub struct TestFacts {
     pub has_own_operations: bool,
     /// Whether the system does not claim to recover.
     pub is_safety_only: bool,
+    /// Whether it is a recording or a restart for crash states, which is too short to reach every assertion.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_short: bool,
 }
 
 /// The responses to one function that the system file or its driver could not interpret.

@@ -114,6 +114,11 @@ pub trait Workload: Send {
         false
     }
 
+    /// Whether all its instances share one state. A resumed run then continues with that state instead of rebuilding it.
+    fn is_shared(&self) -> bool {
+        false
+    }
+
     /// How long the cluster is idle before the final calls, in milliseconds, so that replicas can converge.
     fn rests_ms(&self) -> u64 {
         0

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use perjury_checker::{EventKind, Operation, Outcome, Value};
+use perjury_checker::{Operation, Outcome, Value};
 use perjury_nemesis::{Link, Node, ResolvedFault};
 use perjury_verdict::{Failure, Outage};
 use perjury_workloads::is_write;
 
+use crate::checkpoint::begins_fault;
 use crate::finished::FinishedTest;
 use crate::options::MS;
 use crate::step::{DRIVER_TIMEOUT, FaultRecord, Phase};
@@ -78,7 +79,7 @@ impl FinishedTest {
     /// Each fault from the start of its injection, since a slow or failed one may act before it is reported.
     fn fault_periods(&self) -> Vec<FaultPeriod<'_>> {
         let events = self.history.faults.iter();
-        let starts = events.filter(|event| event.kind == EventKind::Invoke && event.f.name() != "heal");
+        let starts = events.filter(|event| begins_fault(event));
         let records = self.faults.iter().filter(|record| !record.fault.is_empty());
         let periods = records.zip(starts).map(|(record, start)| {
             let may_damage = record.fault.properties().may_damage
@@ -148,6 +149,13 @@ impl FinishedTest {
         }
         attempts
     }
+}
+
+/// Whether an operation is known to have changed the store.
+pub(crate) fn has_written(operation: &Operation) -> bool {
+    operation.completion.outcome == Outcome::Ok
+        && is_write(&operation.f, &operation.argument)
+        && !had_nothing_to_write(operation)
 }
 
 /// Whether an operation is a compare-and-set that did not match, or a dequeue from an empty queue. A read-only cluster serves both.

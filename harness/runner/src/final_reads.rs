@@ -18,10 +18,10 @@ const READ_EVERYWHERE: usize = 8;
 const MAX_READS: usize = 20_000;
 
 /// Pause after a read that failed.
-const RETRY_PAUSE_NS: u64 = 50 * MS;
+pub(crate) const RETRY_PAUSE_NS: u64 = 50 * MS;
 
 /// Pause before a replica that was behind is read again.
-const LAG_PAUSE_NS: u64 = 500 * MS;
+pub(crate) const LAG_PAUSE_NS: u64 = 500 * MS;
 
 /// How often a replica may fall back and catch up again. Without a limit, one that alternates would be read forever.
 const MAX_RESYNCS: usize = 3;
@@ -58,11 +58,19 @@ pub(crate) struct FinalReads {
     progress_ns: u64,
 }
 
+fn disagree(states: &BTreeMap<Node, Value>) -> bool {
+    states.values().min() != states.values().max()
+}
+
 impl FinalReads {
     /// Plans the workload's final calls. The newest go to every node, to expose divergence; the others are distributed
     /// round-robin. With pinned clients or an external system, all go to every node, up to `MAX_READS`.
-    pub(crate) fn plan(workload: &mut dyn Workload, alive: &[Node], external: Option<&External>) -> Self {
-        let mut calls = workload.final_calls();
+    pub(crate) fn plan(
+        mut calls: Vec<Call>,
+        workload: &dyn Workload,
+        alive: &[Node],
+        external: Option<&External>,
+    ) -> Self {
         // Each equivalent request needs a read of its own.
         if let Some(read) = calls.last().filter(|call| !call.writes()).cloned() {
             calls.resize(calls.len().max(external.map_or(0, |one| one.variants)), read);
@@ -95,12 +103,24 @@ impl FinalReads {
         self.waiting.is_empty() && self.repeats.is_empty()
     }
 
+    /// Whether no replica was behind when it was last read.
+    pub(crate) fn has_converged(&self) -> bool {
+        self.lags.is_empty() && !self.states.values().any(disagree)
+    }
+
     pub(crate) fn last_success_ns(&self) -> u64 {
         self.last_success_ns
     }
 
-    /// Handles a successful read that lacked `lag` writes, and repeats it while its replica may still catch up.
-    pub(crate) fn on_success(&mut self, read: &OpenOperation, lag: u64, now_ns: u64, timers: &mut Timers) {
+    /// Handles a successful read that lacked `lag` writes, and repeats it after `pause_ns` while its replica may still catch up.
+    pub(crate) fn on_success(
+        &mut self,
+        read: &OpenOperation,
+        lag: u64,
+        now_ns: u64,
+        pause_ns: u64,
+        timers: &mut Timers,
+    ) {
         (self.last_success_ns, self.is_failing) = (now_ns, false);
         self.update_lag(read, lag, now_ns);
         // Another node may have responded in place of the one that is behind.
@@ -112,7 +132,7 @@ impl FinalReads {
                 .into_iter()
                 .flat_map(BTreeMap::keys),
         );
-        self.repeat_if_behind(read, &nodes, now_ns, timers);
+        self.repeat_if_behind(read, &nodes, now_ns, pause_ns, timers);
     }
 
     fn update_lag(&mut self, read: &OpenOperation, lag: u64, now_ns: u64) {
@@ -155,13 +175,19 @@ impl FinalReads {
     }
 
     fn is_behind(&self, node: Node, call: &Call) -> bool {
-        let disagree = |values: &BTreeMap<Node, Value>| values.values().min() != values.values().max();
         self.lags
             .contains_key(&(node, call.key.clone(), call.value.clone()))
             || self.states.get(&call.key).is_some_and(disagree)
     }
 
-    fn repeat_if_behind(&mut self, read: &OpenOperation, nodes: &[Node], now_ns: u64, timers: &mut Timers) {
+    fn repeat_if_behind(
+        &mut self,
+        read: &OpenOperation,
+        nodes: &[Node],
+        now_ns: u64,
+        pause_ns: u64,
+        timers: &mut Timers,
+    ) {
         if read.began_ns >= self.progress_ns.saturating_add(self.convergence_ns) {
             return;
         }
@@ -170,8 +196,8 @@ impl FinalReads {
             let mut queued = repeats.chain(self.waiting.iter().map(|(node, call)| (node, call)));
             if self.is_behind(node, &read.call) && !queued.any(|other| other == (&node, &read.call)) {
                 self.repeats
-                    .push_back((now_ns + LAG_PAUSE_NS, node, read.call.clone()));
-                timers.set(now_ns + LAG_PAUSE_NS, Timer::Final);
+                    .push_back((now_ns + pause_ns, node, read.call.clone()));
+                timers.set(now_ns + pause_ns, Timer::Final);
                 self.reread_if_stalled(node, now_ns);
             }
         }
@@ -218,13 +244,13 @@ impl FinalReads {
         &mut self,
         read: (Node, Call),
         error: Option<&str>,
-        now_ns: u64,
+        at_ns: u64,
         timers: &mut Timers,
     ) {
         self.waiting.push_back(read);
         self.is_failing = true;
         self.last_error = error.map(str::to_owned).or(self.last_error.take());
-        self.pause_until(now_ns + RETRY_PAUSE_NS, timers);
+        self.pause_until(at_ns, timers);
     }
 
     pub(crate) fn is_failing(&self) -> bool {

@@ -9,6 +9,8 @@ use perjury_nemesis::{Node, Plan};
 use perjury_verdict::{FaultRecord, Observations, Summary, decide};
 use perjury_workloads::Workload;
 
+use crate::checkpoint::{Checkpoint, CheckpointSource};
+
 /// Everything that a test recorded, before the history is checked.
 pub struct FinishedTest {
     /// The history of clients and nemesis.
@@ -20,6 +22,7 @@ pub struct FinishedTest {
     /// All other facts. The test dereferences to them.
     pub observations: Observations,
     pub(crate) cluster: ClusterFacts,
+    pub(crate) checkpoints: CheckpointSource,
     /// If the plan had waits: its steps at the times when they happened, and the length of the main phase in milliseconds.
     pub realized: Option<(Plan, u64)>,
     pub(crate) workload: Box<dyn Workload>,
@@ -50,6 +53,16 @@ impl DerefMut for FinishedTest {
 }
 
 impl FinishedTest {
+    /// The instants at which the test may be cut, including the end of the range. It is empty unless the test kept checkpoints.
+    pub fn crashable_ns(&self) -> Range<u64> {
+        self.checkpoints.crashable_ns.clone()
+    }
+
+    /// The test with the events before one of those instants.
+    pub fn checkpoint_at(&self, at_ns: u64) -> Checkpoint {
+        self.checkpoints.cut(&self.history, &self.faults, at_ns)
+    }
+
     /// Checks the history with the workload's checkers, and returns the verdict.
     pub fn summarize(&self, options: &perjury_checker::Options) -> Summary {
         decide(self, self.check(options).into())

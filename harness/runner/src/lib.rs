@@ -18,6 +18,7 @@
 
 mod availability;
 mod baseline;
+mod checkpoint;
 mod clients;
 mod coverage;
 mod failover;
@@ -33,6 +34,8 @@ mod runner;
 pub mod step;
 mod timers;
 
+pub use checkpoint::Checkpoint;
+pub use faults::CRASH_FAULT_ID;
 pub use finished::FinishedTest;
 pub use fresh_keys::trial::{TrialFailure, VALUES as TRIAL_VALUES};
 pub use options::{External, Failover, Lull, Options, OptionsError};
@@ -41,7 +44,7 @@ pub use perjury_verdict::{
     ObservedFailover, Outage, Recovery, RecoveryEvidence, Summary, exit,
 };
 pub use probes::PROBE_KEY;
-pub use runner::{Runner, ScriptedOperation};
+pub use runner::{Resume, Runner, ScriptedOperation};
 pub use step::{
     Action, Answer, Attempt, ClusterView, DRIVER_TIMEOUT, FaultEffect, FaultRecord, Input, Notice, Phase,
     Receipt,

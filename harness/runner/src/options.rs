@@ -118,6 +118,9 @@ pub struct External {
     pub roles: Vec<Vec<Node>>,
     /// The longest outage that it guarantees while a majority is connected, in milliseconds.
     pub max_outage_ms: Option<u64>,
+    /// Whether the run is a recording for crash states: it can be cut, and is too short for the usual coverage.
+    #[serde(default)]
+    pub keeps_checkpoints: bool,
 }
 
 /// How long a system takes to replace its leader, according to its system file.

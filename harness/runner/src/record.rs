@@ -171,9 +171,8 @@ impl HistoryRecorder {
         error: Option<&str>,
         out: &mut Vec<Action>,
     ) {
-        let at = self.moment(now_ns);
         let event = Event {
-            index: at.index,
+            index: self.next_index,
             time: now_ns,
             process: Process::Nemesis,
             node: None,
@@ -186,6 +185,12 @@ impl HistoryRecorder {
             version: None,
             quorum: None,
         };
+        self.copy_nemesis(event, out);
+    }
+
+    /// Records an event of the nemesis that has the next index.
+    pub(crate) fn copy_nemesis(&mut self, event: Event, out: &mut Vec<Action>) {
+        self.next_index += 1;
         self.history.faults.push(event.clone());
         out.push(Action::Notice(Notice::Event(event)));
     }
@@ -193,6 +198,10 @@ impl HistoryRecorder {
     /// How many operations were invoked.
     pub(crate) fn operations(&self) -> usize {
         self.history.operations.len()
+    }
+
+    pub(crate) fn history(&self) -> &History {
+        &self.history
     }
 
     pub(crate) fn into_history(self) -> History {

@@ -98,6 +98,10 @@ impl perjury_workloads::Workload for SharedWorkload {
             .collect()
     }
 
+    fn is_shared(&self) -> bool {
+        true
+    }
+
     fn retries_unknown(&self) -> bool {
         false
     }

@@ -461,6 +461,7 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
             .map(|role| role.nodes(record.nodes).collect())
             .collect(),
         max_outage_ms: system_file.max_outage.map(|limit| limit.as_millis() as u64),
+        keeps_checkpoints: record.crash_states_ms.is_some(),
     }
 }
 

@@ -31,7 +31,9 @@ pub(crate) struct FreshKeys {
     rng: ChaCha8Rng,
     /// Whether each key's write was acknowledged.
     is_acknowledged: BTreeMap<Key, bool>,
-    /// The keys that still need a final read, with the acknowledged ones first.
+    /// The keys whose write has ended, with the acknowledged ones first.
+    written: VecDeque<Key>,
+    /// Those that still need a final read.
     unread: VecDeque<Key>,
     /// The key that was acknowledged last, until the next read.
     newest: Option<Key>,
@@ -61,6 +63,7 @@ impl FreshKeys {
         FreshKeys {
             rng: stream(seed, "fresh keys"),
             is_acknowledged: BTreeMap::new(),
+            written: VecDeque::new(),
             unread: VecDeque::new(),
             newest: None,
             just_written: BTreeSet::new(),
@@ -94,6 +97,13 @@ impl FreshKeys {
         call
     }
 
+    /// Notes a call of an earlier run, which may have been redirected.
+    pub(crate) fn restore(&mut self, call: &Call) {
+        if call.f == Function::Write && call.key.starts_with(PREFIX) {
+            self.is_acknowledged.insert(call.key.clone(), false);
+        }
+    }
+
     /// Prefers writes that would overwrite an unread value, which do the least to reveal stale reads.
     fn takes_write(&mut self, key: &Key, now_ns: u64) -> bool {
         let is_near_fault = self
@@ -118,12 +128,20 @@ impl FreshKeys {
             (Some(is_acknowledged), Outcome::Ok) => {
                 *is_acknowledged = true;
                 self.newest = Some(key.clone());
-                self.unread.push_front(key.clone());
+                self.written.push_front(key.clone());
             }
-            (Some(_), _) => self.unread.push_back(key.clone()),
+            (Some(_), _) => self.written.push_back(key.clone()),
             (None, Outcome::Ok) => self.existing = Some(key.clone()),
             (None, _) => {}
         }
+    }
+
+    /// Begins to read all keys.
+    pub(crate) fn begin_final_reads(&mut self) {
+        self.unread.clone_from(&self.written);
+        self.readers.clear();
+        self.first_reads.clear();
+        self.missing.clear();
     }
 
     /// The final reads that follow a successful one at `node`. A node that fails thus never has many of them to retry.

@@ -195,7 +195,7 @@ impl Runner {
         self.seen.requests.followers_reject
     }
 
-    fn set_followers_reject(&mut self, reject: bool) {
+    pub(crate) fn set_followers_reject(&mut self, reject: bool) {
         self.seen.requests.followers_reject = reject;
         self.watch
             .iter_mut()

@@ -2,53 +2,38 @@
 
 use perjury_nemesis::Node;
 use perjury_verdict::{Observations, TestFacts};
-use perjury_workloads::{Gap, GapKind};
+use perjury_workloads::{Coverage, Gap, GapKind, MinimumCoverage};
 
 use super::Runner;
 use super::recovery::WriteCheck;
+use crate::availability::has_written;
 use crate::finished::{ClusterFacts, FinishedTest};
 use crate::options::MS;
 use crate::step::Phase;
 
 impl Runner {
     /// Returns the test's results. This may be called at any time, including after the environment has failed.
-    pub fn finish(self) -> FinishedTest {
-        // A plan file may be longer than the time limit. A plan with waits is checked against the steps that actually
-        // ran.
-        let needs_all = !self.stopping
-            && self
-                .options
-                .external
-                .as_ref()
-                .is_some_and(|one| one.waits.is_empty());
-        let asked = self.faults.due_kinds(needs_all);
-        let mut minimum = self.workload.minimum_coverage();
-        if self.options.has_traitors {
-            minimum.during_each_fault = 0;
-        }
-        let mut coverage = self
-            .counter
-            .finish(self.faults.records(), &asked, &minimum, self.options.nodes);
-        coverage.add_gaps(self.gaps);
-        let history = self.recorder.into_history();
-        coverage.add_gaps(self.workload.coverage_gap(&history));
-        let upgrades = self.faults.missing_upgrades();
-        if upgrades > 0 && !self.stopping {
-            let message = format!(
-                "the rolling upgrade is incomplete (steps left: {upgrades}); raise or omit --time-limit"
-            );
-            coverage.add_gaps([Gap::new(GapKind::IncompleteUpgrade, message)]);
-        }
+    pub fn finish(mut self) -> FinishedTest {
+        let is_short = self.call_log.is_some();
+        let checkpoints = self.take_checkpoint_source();
+        let mut coverage = if is_short {
+            self.short_coverage()
+        } else {
+            self.full_coverage()
+        };
+        let mut failovers = Coverage::default();
         let availability = self
             .watch
-            .map(|watch| watch.report(&mut coverage))
+            .map(|watch| watch.report(if is_short { &mut failovers } else { &mut coverage }))
             .unwrap_or_default();
+        let history = self.recorder.into_history();
         let is_external = self.options.external.is_some();
         let external = self.options.external.unwrap_or_default();
         let mut observations = Observations {
             test: TestFacts {
                 nodes: self.options.nodes,
                 is_external,
+                is_short,
                 recovery_limit_ms: self.options.recovery_limit_ms,
                 reads_may_block: external.probes_with_writes,
                 has_own_operations: external.has_own_operations,
@@ -95,7 +80,58 @@ impl Runner {
             faults,
             observations,
             cluster,
+            checkpoints,
             workload: self.workload,
         }
+    }
+
+    fn full_coverage(&self) -> Coverage {
+        // A plan file may be longer than the time limit. A plan with waits is checked against the steps that actually
+        // ran.
+        let needs_all = !self.stopping
+            && self
+                .options
+                .external
+                .as_ref()
+                .is_some_and(|one| one.waits.is_empty());
+        let asked = self.faults.due_kinds(needs_all);
+        let mut minimum = self.workload.minimum_coverage();
+        if self.options.has_traitors {
+            minimum.during_each_fault = 0;
+        }
+        let mut coverage = self
+            .counter
+            .finish(self.faults.records(), &asked, &minimum, self.options.nodes);
+        coverage.add_gaps(self.gaps.clone());
+        coverage.add_gaps(self.workload.coverage_gap(self.recorder.history()));
+        let upgrades = self.faults.missing_upgrades();
+        if upgrades > 0 && !self.stopping {
+            let message = format!(
+                "the rolling upgrade is incomplete (steps left: {upgrades}); raise or omit --time-limit"
+            );
+            coverage.add_gaps([Gap::new(GapKind::IncompleteUpgrade, message)]);
+        }
+        coverage
+    }
+
+    /// The coverage of a recording or a resumed run. Their faults only vary the data, so none has to take effect.
+    fn short_coverage(&self) -> Coverage {
+        let mut coverage = self.counter.finish(
+            self.faults.records(),
+            &[],
+            &MinimumCoverage::default(),
+            self.options.nodes,
+        );
+        coverage.add_gaps(self.gaps.clone());
+        coverage.add_gaps(match &self.restart {
+            Some(restart) if restart.is_complete() || !self.failures.is_empty() => None,
+            Some(_) => Some(Gap::new(
+                GapKind::CutShort,
+                "the run ended before the recovered cluster was written to and restarted",
+            )),
+            None if self.recorder.history().operations.iter().any(has_written) => None,
+            None => Some(Gap::new(GapKind::TooFewOperations, "no write succeeded")),
+        });
+        coverage
     }
 }

@@ -8,6 +8,8 @@ mod operations;
 mod pacing;
 mod phase;
 mod recovery;
+mod restart;
+mod resume;
 mod script;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -19,6 +21,7 @@ use perjury_verdict::{Failure, HarnessError, HarnessErrorKind, Observations, Rec
 use perjury_workloads::{Gap, GapKind, Workload};
 
 use crate::baseline::Baseline;
+use crate::checkpoint::CallLog;
 use crate::clients::{Client, Purpose};
 use crate::coverage::CoverageCounter;
 use crate::failover::FailoverWatch;
@@ -35,6 +38,8 @@ use crate::timers::{Timer, Timers};
 use exchanges::OpenProbe;
 use pacing::Pacing;
 use recovery::WriteCheck;
+use restart::Restart;
+pub use resume::Resume;
 pub use script::ScriptedOperation;
 
 /// Pause before a heal that failed is tried again.
@@ -58,6 +63,8 @@ pub struct Runner {
     pub(crate) phase: Phase,
     pub(crate) started: bool,
     pub(crate) phases: Vec<(Phase, u64)>,
+    /// When the current phase began, or the current step of a resumed run.
+    began_ns: u64,
     /// Whether the main phase ends before its time.
     pub(crate) stopping: bool,
     pub(crate) interrupted: bool,
@@ -103,6 +110,10 @@ pub struct Runner {
     pub(crate) pacing: Pacing,
     /// Only for external systems.
     pub(crate) watch: Option<FailoverWatch>,
+    /// Only if the run keeps checkpoints.
+    call_log: Option<CallLog>,
+    /// Only for a resumed run.
+    restart: Option<Restart>,
     next_attempt: u64,
     view: ClusterView,
     leader: Option<(Node, u64)>,
@@ -142,6 +153,7 @@ impl Runner {
             phase: Phase::Start,
             started: false,
             phases: Vec::new(),
+            began_ns: 0,
             stopping: false,
             interrupted: false,
             harness_errors: Vec::new(),
@@ -177,6 +189,11 @@ impl Runner {
             key_trial: None,
             pace: RateLimiter::new(&options),
             watch: external.map(|external| FailoverWatch::new(options.nodes, external)),
+            call_log: external.filter(|one| one.keeps_checkpoints).map(|_| CallLog {
+                seed: options.seed,
+                ..CallLog::default()
+            }),
+            restart: None,
             next_attempt: 0,
             view: ClusterView::default(),
             leader: None,
@@ -476,8 +493,7 @@ impl Runner {
                 return;
             };
             let reads_only = self.pace.lull_at(self.now_ns).is_some();
-            let calls =
-                std::iter::repeat_with(|| self.workload.next(client, &mut self.clients[client].workload_rng));
+            let calls = std::iter::repeat_with(|| self.generate(client));
             // Some workloads hardly ever read.
             match calls.take(16).find(|call| !reads_only || !call.writes()) {
                 Some(call) => self.invoke(client, call, out),
@@ -492,7 +508,7 @@ impl Runner {
             return;
         }
         let mut next_ns = self.timers.next().unwrap_or(u64::MAX).min(self.phase_ends_ns());
-        if self.phase == Phase::Main {
+        if self.phase == Phase::Main && self.restart.is_none() {
             if let Some(at_ms) = self.pacing.next_ms(self.faults.next_ms()) {
                 next_ns = next_ns.min(self.phase_began_ns().saturating_add(at_ms.saturating_mul(MS)));
             }

@@ -9,6 +9,7 @@ use perjury_workloads::Call;
 
 use super::exchanges::OpenProbe;
 use crate::clients::{NextAction, Purpose};
+use crate::final_reads::{LAG_PAUSE_NS, RETRY_PAUSE_NS};
 use crate::options::{MS, RETRIED_TIMEOUTS};
 use crate::record::OperationResult;
 use crate::runner::Runner;
@@ -161,8 +162,9 @@ impl Runner {
                 self.workload.lag_of(operation),
                 self.workload.next_final_call(operation),
             );
+            let pause_ns = self.backoff_ns(LAG_PAUSE_NS);
             self.final_reads
-                .on_success(&open, lag, self.now_ns, &mut self.timers);
+                .on_success(&open, lag, self.now_ns, pause_ns, &mut self.timers);
             self.final_reads.continue_with(next.map(|call| (open.node, call)));
             self.end_final_read(&open, true);
         } else if is_final {
@@ -173,8 +175,9 @@ impl Runner {
             } else {
                 open.node
             };
+            let at_ns = self.now_ns + self.backoff_ns(RETRY_PAUSE_NS);
             self.final_reads
-                .retry_later((node, open.call), error.as_deref(), self.now_ns, &mut self.timers);
+                .retry_later((node, open.call), error.as_deref(), at_ns, &mut self.timers);
         } else if let Some((call, after_ms)) = self.workload.follow_up(operation) {
             self.clients[client].follow_up = Some((open.node, call));
             return self
@@ -231,9 +234,10 @@ impl Runner {
         }
         if self.open_probes.contains_key(&node) {
             // A connection has one request in flight.
-            return self
-                .timers
-                .set(self.now_ns + PAUSE_POLL_NS, Timer::Probe { node: place });
+            return self.timers.set(
+                self.now_ns + self.backoff_ns(PAUSE_POLL_NS),
+                Timer::Probe { node: place },
+            );
         }
         let stage = if self.phase == Phase::Start {
             Stage::Start
@@ -281,8 +285,10 @@ impl Runner {
     /// Probes a node with a recorded write, as soon as a client is idle. Returns false if the workload has none.
     fn probe_with_write(&mut self, place: usize, node: Node, out: &mut Vec<Action>) -> bool {
         let Some(&client) = self.idle.front().filter(|_| !self.has_recovered()) else {
-            self.timers
-                .set(self.now_ns + PAUSE_POLL_NS, Timer::Probe { node: place });
+            self.timers.set(
+                self.now_ns + self.backoff_ns(PAUSE_POLL_NS),
+                Timer::Probe { node: place },
+            );
             return true;
         };
         // An enqueue that times out hides no loss, unlike a dequeue. But a full queue or a replica may accept none.

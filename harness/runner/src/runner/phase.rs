@@ -41,13 +41,16 @@ impl Runner {
         }
         self.started = true;
         self.enter_phase(Phase::Start, out);
-        if self.scripted.is_none() {
+        if let Some(restart) = &mut self.restart {
+            out.extend(restart.take_notices());
+            self.enter_phase(Phase::Heal, out);
+        } else if self.scripted.is_none() {
             self.probe_all(out);
         }
     }
 
     pub(crate) fn enter_phase(&mut self, phase: Phase, out: &mut Vec<Action>) {
-        (self.phase, self.stalled_ns) = (phase, 0);
+        self.set_phase(phase);
         self.phases.push((phase, self.now_ns));
         out.push(Action::Notice(Notice::Phase {
             phase,
@@ -55,8 +58,13 @@ impl Runner {
         }));
     }
 
+    /// Starts the clock of a phase, without a notice.
+    pub(crate) fn set_phase(&mut self, phase: Phase) {
+        (self.phase, self.began_ns, self.stalled_ns) = (phase, self.now_ns, 0);
+    }
+
     pub(crate) fn phase_began_ns(&self) -> u64 {
-        self.phases.last().map_or(0, |(_, at)| *at)
+        self.began_ns
     }
 
     /// The phase's deadline; `u64::MAX` if it has none.
@@ -73,6 +81,7 @@ impl Runner {
             // The trial has limits of its own.
             Phase::Start if self.key_trial.is_some() => return u64::MAX,
             Phase::Start => options.start_limit_ms,
+            Phase::Main if self.restart.is_some() => self.step_limit_ms(),
             Phase::Main => options.time_limit_ms.saturating_add(self.pacing.extension_ms()),
             Phase::Heal => self.heal_limit_ms(),
             // An external system fails only if its final reads stop succeeding.
@@ -90,7 +99,7 @@ impl Runner {
         self.phase_began_ns().saturating_add(lasts_ms.saturating_mul(MS))
     }
 
-    fn heal_limit_ms(&self) -> u64 {
+    pub(crate) fn heal_limit_ms(&self) -> u64 {
         let healing_ms = self
             .options
             .external
@@ -141,12 +150,15 @@ impl Runner {
         loop {
             let before = self.phase;
             match before {
+                Phase::Done => {}
+                // A search runs many restarts, and one failure decides each.
+                _ if self.restart.is_some() && !self.failures.is_empty() => self.finish_test(out),
                 Phase::Start => self.start(out),
+                Phase::Main if self.restart.is_some() => self.take_steps(out),
                 Phase::Main => self.main(out),
                 Phase::Heal => self.heal(out),
                 Phase::Recover => self.recover(out),
                 Phase::Final => self.read_finally(out),
-                Phase::Done => {}
             }
             if self.phase == before {
                 return;
@@ -269,6 +281,9 @@ impl Runner {
         if self.write_check.is_some() {
             self.check_writes(out);
         } else if self.final_reads.is_empty() && !self.is_busy() {
+            if self.continue_after_reads(out) {
+                return;
+            }
             self.has_final_reads = true;
             if !self.options.checks_writes || self.has_lasting_failure() {
                 return self.finish_test(out);
@@ -340,8 +355,10 @@ impl Runner {
                 .request_timeout_ms
                 .max(1_000)
                 .saturating_mul(pause * MS / 1_000);
-            self.timers
-                .set(self.now_ns + pause_ns, Timer::Probe { node: place });
+            self.timers.set(
+                self.now_ns + self.backoff_ns(pause_ns),
+                Timer::Probe { node: place },
+            );
         }
     }
 

@@ -22,7 +22,7 @@ use crate::options::MS;
 use crate::probes::PROBE_KEY;
 use crate::record::OperationResult;
 use crate::runner::Runner;
-use crate::step::{Action, Answer, DRIVER_TIMEOUT, Notice, Phase, Receipt};
+use crate::step::{Action, Answer, DRIVER_TIMEOUT, Notice, Receipt};
 use crate::timers::Timer;
 
 /// How long a damaged node gets to recover. After that, the final reads go to the others.
@@ -127,6 +127,9 @@ impl Runner {
         }
         if !recovered {
             self.did_not_recover();
+            if self.restart.is_some() {
+                return self.finish_test(out);
+            }
         }
         // Final reads must begin after the last acknowledgement.
         self.end_all("unanswered", out);
@@ -156,9 +159,16 @@ impl Runner {
             );
             return self.finish_test(out);
         }
-        self.enter_phase(Phase::Final, out);
+        if self.leave_recovery(out) {
+            self.plan_final_reads(&nodes, out);
+        }
+    }
+
+    fn plan_final_reads(&mut self, nodes: &[Node], out: &mut Vec<Action>) {
         self.begin_final_reads(out);
-        self.final_reads = FinalReads::plan(&mut *self.workload, &nodes, self.options.external.as_ref());
+        self.fresh_keys.iter_mut().for_each(FreshKeys::begin_final_reads);
+        let calls = self.final_calls();
+        self.final_reads = FinalReads::plan(calls, &*self.workload, nodes, self.options.external.as_ref());
         let rests_ms = self.workload.rests_ms();
         if rests_ms > 0 {
             let until_ns = self.now_ns.saturating_add(rests_ms.saturating_mul(MS));
@@ -207,7 +217,7 @@ impl Runner {
     pub(crate) fn choose_write(&mut self, client: usize, plain: bool) -> Option<Call> {
         let mut fallback = None;
         for _ in 0..WRITE_CANDIDATES {
-            let call = self.workload.next(client, &mut self.clients[client].workload_rng);
+            let call = self.generate(client);
             if !call.writes() || !self.counter.has_succeeded(&call.f) {
                 continue;
             }
@@ -240,9 +250,10 @@ impl Runner {
             // The workload only reads, or its coverage has a gap because no write ever succeeded.
             return self.finish_test(out);
         }
+        let pause_ns = self.backoff_ns(WRITE_INTERVAL_NS);
         if let Some(check) = &mut self.write_check {
             check.attempts += 1;
-            check.next_ns = self.now_ns + WRITE_INTERVAL_NS;
+            check.next_ns = self.now_ns + pause_ns;
             self.timers.set(check.next_ns, Timer::Final);
         }
         let Some(mut call) = write else { return };

@@ -1,5 +1,7 @@
 //! Executes a plan: injects and heals each fault, and records its state and effect.
 
+mod resumed;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::EventKind;
@@ -9,6 +11,7 @@ use perjury_verdict::{HarnessError, HarnessErrorKind};
 use crate::coverage::CoverageCounter;
 use crate::record::HistoryRecorder;
 use crate::step::{Action, FaultEffect, FaultRecord, Notice};
+pub use resumed::CRASH_FAULT_ID;
 
 /// The number of attempts to heal a fault, unless it removed a node.
 const HEAL_TRIES: u32 = 3;
@@ -292,21 +295,25 @@ impl FaultSchedule {
             },
         );
         if !skipped {
-            out.recorder.record_nemesis(
-                out.now_ns,
-                EventKind::Invoke,
-                &record.kind,
-                &record.description,
-                None,
-                out.actions,
-            );
-            self.situation.inject(id, resolved.clone());
+            self.begin(&record, out);
         }
         out.actions.push(Action::Notice(Notice::Fault(record.clone())));
         self.records.push(record);
         if !skipped {
             out.actions.push(Action::Inject { id, fault: resolved });
         }
+    }
+
+    fn begin(&mut self, record: &FaultRecord, out: &mut FaultContext<'_>) {
+        out.recorder.record_nemesis(
+            out.now_ns,
+            EventKind::Invoke,
+            &record.kind,
+            &record.description,
+            None,
+            out.actions,
+        );
+        self.situation.inject(record.id, record.fault.clone());
     }
 
     /// Records the result of an injection.
