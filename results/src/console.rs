@@ -10,7 +10,7 @@ use crate::evidence::Evidence;
 use crate::folder::RunFolder;
 use crate::headline::{self, Badge, Headline};
 use crate::record::TestRecord;
-use crate::{availability, causes, counterexample, words};
+use crate::{availability, causes, counterexample, crash_states, words};
 
 /// Options of [`render_summary_with`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -145,12 +145,15 @@ fn write_summary(
             words::sanitize(problem, 500)
         )?;
     }
+    write_crash_states(out, evidence, paint)?;
     write_recorded(out, evidence, paint)?;
     if let Some(folder) = folder {
         let path = |path: &std::path::Path| words::sanitize(&path.to_string_lossy(), 4_000);
         writeln!(out, "  {} {}", paint.dim("run      "), path(folder.path()))?;
         let data = folder.path().join(crate::NODE_DATA);
-        if data.exists() {
+        if evidence.crashes.is_some() && data.exists() {
+            writeln!(out, "  {} {}", paint.dim("image    "), path(&data.join("image")))?;
+        } else if data.exists() {
             writeln!(out, "  {} {}", paint.dim("data     "), path(&data))?;
         }
         if folder.report_path().exists() {
@@ -177,6 +180,29 @@ fn write_summary(
         paint.dim("rerun    "),
         paint.bold(&words::sanitize(&evidence.test.command, 4_000))
     )
+}
+
+fn write_crash_states(out: &mut String, evidence: &Evidence, paint: Styler) -> std::fmt::Result {
+    if let Some(search) = evidence.crash_search() {
+        writeln!(
+            out,
+            "  {} {}",
+            paint.dim("coverage "),
+            crash_states::describe_search(search)
+        )?;
+        for why in crash_states::describe_skipped(search) {
+            writeln!(out, "  {} {why}", paint.bold("skipped  "))?;
+        }
+        if let Some((failed, tried)) = evidence.crashes.as_ref().map(|crashes| crashes.repeats) {
+            let tried = words::plural(tried.into(), "restart");
+            writeln!(
+                out,
+                "  {} in {failed} of {tried} on the image",
+                paint.dim("recurred ")
+            )?;
+        }
+    }
+    Ok(())
 }
 
 /// Writes the statistics behind the verdict.

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use perjury_checker::{History, Outcome, Value};
 use perjury_nemesis::Node;
 use perjury_verdict::{ClusterView, FaultRecord, Notice, Phase, VerdictRecord};
+use perjury_workloads::CrashStateCounts;
 
 use crate::agreement::AgreementRecord;
+use crate::crash_states::Crashes;
 use crate::gossip::GossipRecord;
 use crate::likelihood::LikelihoodRecord;
 use crate::logs::NodeLog;
@@ -40,6 +42,8 @@ pub struct Evidence {
     pub gossip: Option<GossipRecord>,
     /// The agreement, for a Byzantine generals test.
     pub agreement: Option<AgreementRecord>,
+    /// The crashes, for a restart on a crash state.
+    pub crashes: Option<Crashes>,
 }
 
 impl Evidence {
@@ -69,6 +73,11 @@ impl Evidence {
     pub(crate) fn is_untimed(&self) -> bool {
         let operations = &self.history.operations;
         !operations.is_empty() && operations.iter().flat_map(operation_times).all(|time| time == 0)
+    }
+
+    /// The extent of the run's search of crash states, if it had one.
+    pub(crate) fn crash_search(&self) -> Option<&CrashStateCounts> {
+        self.verdict.as_ref()?.coverage.crash_states.as_ref()
     }
 
     /// Each phase with its start time, in order.

@@ -8,6 +8,7 @@ use perjury_nemesis::Node;
 use perjury_verdict::{FaultRecord, Notice, Observations, Phase, RunOutcome, VerdictRecord};
 
 use crate::agreement::AgreementRecord;
+use crate::crash_states::CRASHES_FILE;
 use crate::error::StoreError;
 use crate::evidence::Evidence;
 use crate::files::{read_json, read_versioned, write_json};
@@ -194,6 +195,7 @@ impl RunFolder {
             likelihood: self.read_likelihood()?,
             gossip: self.read_gossip()?,
             agreement: self.read_agreement()?,
+            crashes: self.read_optional(CRASHES_FILE)?,
         }
         .with_client_names())
     }

@@ -5,6 +5,7 @@ use perjury_checker::{Finding, Verdict, Witness};
 use perjury_verdict::{RunOutcome, SystemFailure, VerdictRecord};
 use perjury_workloads::kafka;
 
+use crate::crash_states::Crashes;
 use crate::evidence::Evidence;
 use crate::loss::Loss;
 use crate::witness::{culprit, violation_of};
@@ -107,7 +108,6 @@ impl Headline {
             .map(|claim| format!("Expected: {}.", words::sanitize(&claim, MAX_HEADLINE_CHARS)));
         let panic = verdict.and_then(|verdict| verdict.first_panic.as_ref());
         let details = [
-            rest,
             claim,
             describe_circumstances(evidence),
             verdict
@@ -120,9 +120,14 @@ impl Headline {
                 }),
             panic.map(ToString::to_string),
         ];
+        let crashes = evidence.crashes.iter().flat_map(Crashes::describe);
         Headline {
             line,
-            details: details.into_iter().flatten().collect(),
+            details: rest
+                .into_iter()
+                .chain(crashes)
+                .chain(details.into_iter().flatten())
+                .collect(),
         }
     }
 
@@ -251,7 +256,10 @@ fn describe_valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
         format!("; {} took effect", words::plural(took_effect, "fault"))
     };
     let operations = words::plural(evidence.history.operations.len() as u64, "operation");
-    format!("No violations found in {operations}{conditions}.")
+    let images = evidence.crash_search().map_or(String::new(), |search| {
+        format!(" and {}", words::plural(search.images, "crash image"))
+    });
+    format!("No violations found in {operations}{images}{conditions}.")
 }
 
 /// The violation of a finding, in the checker's words.

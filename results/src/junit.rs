@@ -14,7 +14,7 @@ use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, Te
 use crate::evidence::Evidence;
 use crate::headline::Headline;
 use crate::record::TestRecord;
-use crate::{availability, causes};
+use crate::{availability, causes, crash_states};
 use crate::{counterexample, headline, words};
 
 /// The maximum length of a description.
@@ -42,6 +42,15 @@ pub fn render(evidence: &Evidence) -> String {
     }
     for report in evidence.verdict.iter().flat_map(crate::headline::log_reports) {
         suite.add_property(Property::new("log report", report));
+    }
+    if let Some(search) = evidence.crash_search() {
+        suite.add_property(Property::new(
+            "crash states",
+            crash_states::describe_search(search),
+        ));
+        for why in crash_states::describe_skipped(search) {
+            suite.add_property(Property::new("skipped crash states", why));
+        }
     }
     let mut headline = Headline::of(evidence);
     headline.details.extend(causes::describe(evidence));

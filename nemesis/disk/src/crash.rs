@@ -45,6 +45,8 @@ pub struct Outcome {
     pub lost_names: Vec<Name>,
     /// The number of unsynced bytes that survived.
     pub kept_bytes: u64,
+    /// The number of records whose changes of metadata survived.
+    pub committed: usize,
 }
 
 /// The disk after a crash at an instant. Records with exactly that time precede the crash.
@@ -112,6 +114,7 @@ pub(crate) fn crash_with_pages(
             .filter_map(|record| record.operation.name().cloned())
             .collect(),
         kept_bytes,
+        committed: committed.records,
     }
 }
 

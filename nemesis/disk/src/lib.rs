@@ -12,6 +12,7 @@ mod cache;
 mod content;
 mod crash;
 mod image;
+pub mod instants;
 mod journal;
 mod recording;
 mod replay;

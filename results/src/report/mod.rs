@@ -6,6 +6,7 @@
 mod agreement;
 mod availability;
 mod charts;
+mod crash;
 mod cycle;
 mod events;
 mod gossip;

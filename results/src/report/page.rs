@@ -13,6 +13,7 @@ use perjury_checker::{Verdict, Witness};
 
 use super::availability::Availability;
 use super::charts::Charts;
+use super::crash::CrashSection;
 use super::cycle::{self, CycleDrawing, Proof, Proofs};
 use super::events::{self, Piece, Sentence};
 use super::log_window::LogWindow;
@@ -65,6 +66,7 @@ struct Page<'e> {
     command: String,
     verdict_rows: Vec<VerdictRow>,
     history_problem: Option<String>,
+    crash: Option<CrashSection>,
     cases: Vec<WitnessSection>,
     more_cases: usize,
     run_is_empty: bool,
@@ -176,6 +178,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
             .history_problem
             .as_deref()
             .map(|problem| words::sanitize(problem, 500)),
+        crash: CrashSection::of(evidence),
         more_cases: witnesses.len().saturating_sub(MAX_WITNESSES),
         cases: witnesses
             .into_iter()

@@ -5,6 +5,7 @@ use perjury_verdict::{FaultRecord, VerdictRecord};
 
 use super::charts::format_moment;
 use super::timeline::phase_name;
+use crate::crash_states::{describe_search, describe_skipped};
 use crate::evidence::Evidence;
 use crate::{headline, words};
 
@@ -170,7 +171,7 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
     } else {
         ("unknown", "?", "insufficient")
     };
-    let sentence = if coverage.missing.is_empty() {
+    let mut sentence = if coverage.missing.is_empty() {
         let mut sentence = format!("{} succeeded", words::plural(ok, "operation"));
         if injected > 0 {
             sentence.push_str(&format!(
@@ -202,6 +203,16 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
             .collect::<Vec<_>>()
             .join("; ")
     };
+    if let Some(search) = &coverage.crash_states {
+        let skipped = describe_skipped(search).map(|why| format!("Skipped: {why}"));
+        for more in std::iter::once(describe_search(search)).chain(skipped) {
+            sentence = format!(
+                "{}. {}.",
+                sentence.trim_end_matches('.'),
+                more.trim_end_matches('.')
+            );
+        }
+    }
     VerdictRow {
         name: "coverage".to_owned(),
         class,

@@ -125,6 +125,7 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
     });
     edit(&mut invalid.verdict, |verdict| {
         verdict.mutant = Some(MutantSeen::default());
+        verdict.coverage.crash_states = Some(crate::crash_states::search());
         verdict.coverage.failovers = Some(Default::default());
         let leader = (Node(1), 1);
         verdict.elections.push(Election { at: 1, leader });

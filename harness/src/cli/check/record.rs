@@ -52,6 +52,7 @@ pub fn store_result(
             likelihood: None,
             gossip: None,
             agreement: None,
+            crashes: None,
         },
     }
     .with_client_names();

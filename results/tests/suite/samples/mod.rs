@@ -555,6 +555,7 @@ pub fn run(sample: &Sample) -> Evidence {
         likelihood: None,
         gossip: None,
         agreement: None,
+        crashes: None,
     }
     .with_client_names()
 }
