@@ -7,7 +7,7 @@ use std::str::FromStr;
 use crate::error::NemesisError;
 use crate::faults::catalogue::{ALL_PARTS, CATALOGUE, FaultSort, NamedNemesis, SWARM, TRAITORS};
 use crate::faults::file_options::FileOptions;
-use crate::faults::{self, custom};
+use crate::faults::{self, custom, lagging_follower};
 
 /// The value of `--nemesis`: one or more comma-separated names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +37,11 @@ impl Nemesis {
     pub fn has_only_failpoints(&self) -> bool {
         let parts = self.parts();
         !parts.is_empty() && parts.iter().all(|part| part.failpoint().is_some())
+    }
+
+    /// Whether it includes a lagging follower.
+    pub fn has_lagging_follower(&self) -> bool {
+        self.entries.contains(&lagging_follower::NEMESIS)
     }
 
     /// Whether it includes Byzantine nodes.

@@ -99,6 +99,13 @@ pub enum Target {
         /// The other nodes. The set may include the leader.
         others: BTreeSet<Node>,
     },
+    /// A node that is not the leader at the time of injection.
+    Follower {
+        /// The first choice.
+        node: Node,
+        /// The fallback if that is the leader.
+        otherwise: Node,
+    },
 }
 
 /// Which nodes a process, clock or packet fault affects.
@@ -162,6 +169,7 @@ pub(crate) fn check_target(target: &Target, nodes: u16) -> Result<(), String> {
         }
         Target::Nodes(targets) => check_nodes(targets, nodes),
         Target::Leader { otherwise } => check_nodes([otherwise], nodes),
+        Target::Follower { node, otherwise } => check_nodes([node, otherwise], nodes),
         Target::LeaderAnd { otherwise, others } => {
             check_nodes([otherwise], nodes)?;
             check_nodes(others, nodes)

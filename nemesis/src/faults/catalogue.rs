@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use super::enums::kinds;
-use crate::faults::{self, ExternalSort};
+use crate::faults::{self, ExternalSort, lagging_follower};
 
 /// A specific type of fault that a plan can contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -117,6 +117,9 @@ pub struct NamedNemesis {
 impl NamedNemesis {
     /// The smallest cluster in which at least one of its faults is possible.
     pub fn least_nodes(&self) -> u16 {
+        if *self == lagging_follower::NEMESIS {
+            return lagging_follower::LEAST_NODES;
+        }
         let least = self.parts.iter().map(|part| part.least_nodes());
         least.min().unwrap_or(1)
     }
@@ -152,7 +155,7 @@ const LAST: &[NamedNemesis] = &[
     },
     NamedNemesis {
         name: "all",
-        about: "all that the system supports, in turn and overlapping; not traitors, failpoints, lost-response, graceful-restart, an external disk-full, or power failures other than disk-crash",
+        about: "all that the system supports, in turn and overlapping; not traitors, failpoints, lost-response, graceful-restart, lagging-follower, an external disk-full, or power failures other than disk-crash",
         parts: ALL_PARTS,
     },
     NamedNemesis {

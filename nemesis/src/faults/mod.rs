@@ -13,6 +13,7 @@ pub mod failpoint;
 pub mod file_options;
 pub(crate) mod generator;
 pub mod graceful_restart;
+pub mod lagging_follower;
 pub mod lost_entries;
 pub mod lost_response;
 pub(crate) mod membership;
@@ -154,6 +155,7 @@ pub(crate) fn nemeses() -> impl Iterator<Item = &'static NamedNemesis> {
     let built_in = [
         partition::NEMESES,
         process::NEMESES,
+        &[lagging_follower::NEMESIS],
         clock::NEMESES,
         packets::NEMESES,
         disk::NEMESES,
@@ -206,7 +208,7 @@ fn is_reserved(name: &str) -> bool {
     let is_taken = name == "heal"
         || colour(name).is_some()
         || catalogue::CATALOGUE.iter().any(|entry| entry.name == name);
-    is_taken && !newer.any(|nemesis| nemesis.name == name)
+    is_taken && name != lagging_follower::NAME && !newer.any(|nemesis| nemesis.name == name)
 }
 
 /// The constants of a [`Definition`].

@@ -96,7 +96,7 @@ pub struct Pace {
 
 /// Generates a plan in which the leader, and then every node, gets a long fault. Failpoints alone get many short ones.
 ///
-/// Returns an empty plan if none of the faults can be long.
+/// Returns an empty plan if none of the faults can be long, or with a lagging follower, whose times are fixed.
 ///
 /// # Errors
 /// If a named nemesis is not supported by the environment, the system or the cluster's size.
@@ -107,6 +107,12 @@ pub fn paced_plan(
     rng: &mut ChaCha8Rng,
 ) -> Result<PacedPlan, NemesisError> {
     let mut parts = supported_parts(nemesis, options)?;
+    if nemesis.has_lagging_follower() {
+        return match pace.overlaps {
+            true => Err(NemesisError("--overlap does not apply to lagging-follower, which already overlaps the other faults".to_owned())),
+            false => Ok(PacedPlan::default()),
+        };
+    }
     if nemesis.is_swarm() && !parts.is_empty() {
         parts = draw_subset(&parts, rng);
     }

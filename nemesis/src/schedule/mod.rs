@@ -21,7 +21,7 @@ use crate::faults::enums::{Fault, kinds};
 use crate::faults::file_options::FileOptions;
 use crate::faults::generator::FaultGenerator;
 use crate::faults::partition::Shape;
-use crate::faults::upgrade;
+use crate::faults::{lagging_follower, upgrade};
 use crate::plan::{Plan, PlanStep, StepKind};
 use crate::selection::Nemesis;
 use crate::target::{Node, Target, TargetClass};
@@ -138,7 +138,9 @@ pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Resul
         pace.duration_ms = (pace.interval_ms * rng.random_range(25..=75) / 100).max(100);
     }
     let upgrades = take_upgrades(&mut parts, options, rng);
+    let lagging = take_lagging_follower(nemesis, &mut parts, options, rng);
     let mut rounds = Rounds::new(&parts, pace, options, rng);
+    rounds.spans.extend(lagging);
     // Evenly spaced, so that each mix of releases runs for some time.
     let gap_ms = options.time_limit_ms / (upgrades.len() as u64 + 1);
     rounds
@@ -149,6 +151,29 @@ pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Resul
             fault,
         }));
     Ok(rounds.plan())
+}
+
+/// Returns the kills for a lagging follower. Removes kills from `parts` unless another nemesis has them too.
+fn take_lagging_follower(
+    nemesis: &Nemesis,
+    parts: &mut BTreeSet<FaultSort>,
+    options: &Options,
+    rng: &mut ChaCha8Rng,
+) -> Vec<TimedFault> {
+    if !nemesis.has_lagging_follower() || !parts.contains(&FaultSort::Kill) {
+        return Vec::new();
+    }
+    let entries = nemesis.entries().iter();
+    if entries.filter(|entry| entry.parts.contains(&FaultSort::Kill)).count() == 1 {
+        parts.remove(&FaultSort::Kill);
+    }
+    let kills = lagging_follower::kills(options.time_limit_ms, &mut FaultGenerator::new(options, rng));
+    let timed = kills.into_iter().map(|(period, fault)| TimedFault {
+        from_ms: period.start,
+        to_ms: period.end,
+        fault,
+    });
+    timed.collect()
 }
 
 /// Removes the rolling upgrade from `parts`, because it happens only once, and returns its steps.
@@ -190,10 +215,12 @@ pub(crate) fn supported_parts(
     let parts: BTreeSet<FaultSort> = nemesis.parts().into_iter().filter(able).collect();
     if !nemesis.skips_unsupported() {
         for entry in nemesis.entries() {
-            if entry.parts.is_empty() || entry.parts.iter().any(|part| parts.contains(part)) {
+            let least = entry.least_nodes();
+            let is_possible = entry.parts.iter().any(|part| parts.contains(part))
+                && (*entry != lagging_follower::NEMESIS || options.nodes >= least);
+            if entry.parts.is_empty() || is_possible {
                 continue;
             }
-            let least = entry.least_nodes();
             return Err(NemesisError(if options.nodes < least {
                 format!(
                     "nemesis {:?} needs at least {least} nodes, not {}",
@@ -354,9 +381,9 @@ impl<'a> Rounds<'a> {
         let end_ms = self.pace.end_ms();
         // The first fault comes early, so that short runs have one.
         let mut at_ms = self.draw_jitter(self.pace.interval_ms / 3).min(end_ms / 3);
-        let upgrades = self.spans.len();
+        let fixed = self.spans.len();
         while !self.parts.is_empty()
-            && (at_ms + self.pace.duration_ms / 3 < end_ms || self.spans.len() == upgrades)
+            && (at_ms + self.pace.duration_ms / 3 < end_ms || self.spans.len() == fixed)
         {
             let over_ms = self.plan_round(at_ms, end_ms);
             at_ms = over_ms + self.draw_jitter(self.pace.quiet_ms()).max(50);

@@ -254,6 +254,10 @@ fn fit_to_nodes(fault: &mut Fault, nodes: u16) -> bool {
             otherwise.0 = otherwise.0.min(nodes);
             true
         }
+        Target::Follower { node, otherwise } => {
+            (node.0, otherwise.0) = (node.0.min(nodes), otherwise.0.min(nodes));
+            true
+        }
         Target::LeaderAnd { otherwise, others } => {
             otherwise.0 = otherwise.0.min(nodes);
             others.retain(|node| node.0 <= nodes);
