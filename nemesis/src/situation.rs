@@ -192,7 +192,9 @@ impl Situation {
         let meant: BTreeSet<Node> = match target {
             Target::Nodes(nodes) => nodes.clone(),
             Target::Leader { otherwise } => BTreeSet::from([leads(otherwise)]),
-            Target::Follower { node, otherwise } if self.leader == Some(*node) => BTreeSet::from([*otherwise]),
+            Target::Follower { node, otherwise } if self.leader == Some(*node) => {
+                BTreeSet::from([*otherwise])
+            }
             Target::Follower { node, .. } => BTreeSet::from([*node]),
             Target::LeaderAnd { otherwise, others } => {
                 let mut nodes = others.clone();

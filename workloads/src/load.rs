@@ -1,5 +1,7 @@
 //! Options that make a workload reach more of an external system, without changing what its history has to satisfy.
 
+use std::ops::RangeInclusive;
+
 use serde::{Deserialize, Serialize};
 
 /// The load options of a test. Shares are in thousandths. Zero turns an option off, also in a hunt.
@@ -18,6 +20,12 @@ pub struct Load {
     pub reconnects: Option<u32>,
     /// How long some transactions stay open, in milliseconds.
     pub txn_pause_ms: Option<u32>,
+    /// The number of clients that share a connection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pipeline: Option<u32>,
+    /// 1 if the rate and the mix of operations change in short phases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bursts: Option<u32>,
     /// Whether some writes go to keys that are written only once. `None` is the default in a spec, and off in a record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fresh_keys: Option<bool>,
@@ -33,17 +41,21 @@ pub enum LoadOption {
     Aborts,
     Reconnects,
     TxnPause,
+    Pipeline,
+    Bursts,
 }
 
 impl LoadOption {
     /// Every option.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 8] = [
         Self::ValueSize,
         Self::ColdKeys,
         Self::Deletes,
         Self::Aborts,
         Self::Reconnects,
         Self::TxnPause,
+        Self::Pipeline,
+        Self::Bursts,
     ];
 
     /// Its flag in `perjury test`.
@@ -55,7 +67,37 @@ impl LoadOption {
             Self::Aborts => "--aborts",
             Self::Reconnects => "--reconnects",
             Self::TxnPause => "--txn-pause",
+            Self::Pipeline => "--pipeline",
+            Self::Bursts => "--bursts",
         }
+    }
+
+    /// The values with which it is on.
+    pub fn range(self) -> RangeInclusive<u32> {
+        match self {
+            Self::ValueSize => 32..=16 << 20,
+            Self::ColdKeys | Self::Reconnects => 1..=1000,
+            Self::Deletes | Self::Aborts => 1..=500,
+            Self::TxnPause => 1..=u32::MAX,
+            Self::Pipeline => 2..=1000,
+            Self::Bursts => 1..=1,
+        }
+    }
+
+    fn format(self, value: u32) -> String {
+        match self {
+            Self::ValueSize if value.is_multiple_of(1024) => format!("{}KiB", value / 1024),
+            Self::ValueSize | Self::ColdKeys | Self::Pipeline | Self::Bursts => value.to_string(),
+            Self::TxnPause => format!("{value}ms"),
+            Self::Deletes | Self::Aborts | Self::Reconnects => format!("{}%", f64::from(value) / 10.0),
+        }
+    }
+
+    /// The error for a value that is out of its range.
+    pub fn range_error(self, value: u32) -> Option<String> {
+        let range = self.range();
+        let [given, least, most] = [value, *range.start(), *range.end()].map(|value| self.format(value));
+        (!range.contains(&value)).then(|| format!("{} is {given}; expected {least} to {most}", self.flag()))
     }
 
     /// The workloads that support it.
@@ -67,9 +109,13 @@ impl LoadOption {
             Self::Deletes => &["cas"],
             Self::Aborts | Self::TxnPause => &["txn-append", "txn-register", "bank", "long-fork"],
             // A lock or a message in delivery may belong to its connection.
-            Self::Reconnects => &[
+            Self::Reconnects | Self::Pipeline => &[
                 "register", "cas", "delete", "append", "set", "counter", "txn-append", "txn-register", "bank", "long-fork",
                 "unique-ids",
+            ],
+            Self::Bursts => &[
+                "register", "cas", "delete", "append", "set", "counter", "txn-append", "txn-register", "bank", "long-fork",
+                "unique-ids", "queue", "kafka", "kafka-txn",
             ],
         }
     }
@@ -90,7 +136,14 @@ impl Load {
             LoadOption::Aborts => &mut self.aborts,
             LoadOption::Reconnects => &mut self.reconnects,
             LoadOption::TxnPause => &mut self.txn_pause_ms,
+            LoadOption::Pipeline => &mut self.pipeline,
+            LoadOption::Bursts => &mut self.bursts,
         }
+    }
+
+    /// Whether an option is on.
+    pub fn has(self, option: LoadOption) -> bool {
+        self.enabled().any(|(enabled, _)| enabled == option)
     }
 
     /// The options that are on, with their values.
@@ -101,14 +154,9 @@ impl Load {
 
     /// The arguments that set these options, each after a space.
     pub fn arguments(self) -> String {
-        let argument = |(option, value): (LoadOption, u32)| {
-            let value = match option {
-                LoadOption::ValueSize if value % 1024 == 0 => format!("{}KiB", value / 1024),
-                LoadOption::ValueSize | LoadOption::ColdKeys => value.to_string(),
-                LoadOption::TxnPause => format!("{value}ms"),
-                _ => format!("{}%", f64::from(value) / 10.0),
-            };
-            format!(" {} {value}", option.flag())
+        let argument = |(option, value): (LoadOption, u32)| match option {
+            LoadOption::Bursts => format!(" {}", option.flag()),
+            _ => format!(" {} {}", option.flag(), option.format(value)),
         };
         let fresh_keys = self
             .fresh_keys

@@ -33,12 +33,13 @@ mod record;
 mod runner;
 pub mod step;
 mod timers;
+mod traffic;
 
 pub use checkpoint::Checkpoint;
 pub use faults::CRASH_FAULT_ID;
 pub use finished::FinishedTest;
 pub use fresh_keys::trial::{TrialFailure, VALUES as TRIAL_VALUES};
-pub use options::{External, Failover, Lull, Options, OptionsError};
+pub use options::{External, Failover, Lull, Options, OptionsError, Traffic};
 pub use perjury_verdict::{
     Availability, Failure, Fate, HarnessError, HarnessErrorKind, Message, Messages, MissedFailover,
     ObservedFailover, Outage, Recovery, RecoveryEvidence, Summary, exit,

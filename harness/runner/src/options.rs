@@ -72,6 +72,17 @@ pub struct Lull {
     pub ends_at_failover: bool,
 }
 
+/// How operations deviate from an even rate and mix. Each of these leaves the clients idle at times.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Traffic {
+    /// Whether the rate and the mix change in short phases.
+    pub bursts: bool,
+    /// Whether operations begin in batches. At an even rate, a pipeline would rarely hold two requests.
+    pub batches: bool,
+    /// Whether a delete may replace any call, as it does before some custom faults.
+    pub deletes: bool,
+}
+
 /// What is known of an external system. Its followers may reject requests, and its replicas may lag.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct External {
@@ -108,6 +119,9 @@ pub struct External {
     /// Whether some writes go to keys that are written only once.
     #[serde(default)]
     pub fresh_keys: bool,
+    /// How its load varies.
+    #[serde(default)]
+    pub traffic: Traffic,
     /// Whether the store is already known to take them.
     #[serde(default)]
     pub skips_key_trial: bool,

@@ -5,6 +5,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::options::{Lull, MS, Options};
+use crate::traffic::TrafficShaper;
 
 /// The most delay that the limiter catches up on; a tenth of the request timeout if that is more.
 const LATENESS_MS: u64 = 100;
@@ -18,10 +19,15 @@ pub(crate) struct RateLimiter {
     began_ns: u64,
     lull: Option<Lull>,
     jitter: ChaCha8Rng,
+    pub(crate) shaper: TrafficShaper,
+    /// The operations of the current batch that have not begun.
+    batch_left: usize,
+    is_idle: bool,
 }
 
 impl RateLimiter {
     pub(crate) fn new(options: &Options) -> Self {
+        let traffic = options.external.as_ref().map(|external| external.traffic);
         RateLimiter {
             interval_ns: (options.rate > 0.0).then(|| (1e9 / options.rate) as u64),
             lateness_ns: LATENESS_MS
@@ -31,11 +37,15 @@ impl RateLimiter {
             began_ns: 0,
             lull: options.lull.filter(|_| options.rate > 0.0),
             jitter: stream(options.seed, "pace"),
+            shaper: TrafficShaper::new(options, traffic.unwrap_or_default()),
+            batch_left: 0,
+            is_idle: false,
         }
     }
 
     pub(crate) fn start_at(&mut self, now_ns: u64) {
         (self.began_ns, self.due_ns) = (now_ns, now_ns);
+        self.shaper.start_at(now_ns);
     }
 
     pub(crate) fn on_failover(&mut self, now_ns: u64) {
@@ -51,24 +61,35 @@ impl RateLimiter {
             .filter(|lull| (lull.from_ms..lull.until_ms).contains(&elapsed_ms))
     }
 
-    /// When the next operation is due, if the rate is limited.
+    /// When the next operation is due, if the rate is limited or the clients are idle.
     pub(crate) fn due_ns(&self) -> Option<u64> {
-        self.interval_ns.map(|_| self.due_ns)
+        (self.is_idle || self.interval_ns.is_some()).then_some(self.due_ns)
     }
 
     /// Returns whether an operation is due, and if so schedules the next.
     pub(crate) fn take_turn(&mut self, now_ns: u64) -> bool {
+        let idle_until_ns = self.shaper.idle_until_ns(now_ns);
+        self.is_idle = idle_until_ns.is_some();
+        if let Some(until_ns) = idle_until_ns {
+            self.due_ns = self.due_ns.max(until_ns);
+            return false;
+        }
         let Some(interval_ns @ 1..) = self.interval_ns else {
             return true;
         };
         if let Some(lull) = self.lull_at(now_ns).filter(|lull| !lull.reads) {
             self.due_ns = self.began_ns.saturating_add(lull.until_ms.saturating_mul(MS));
         }
-        if self.due_ns > now_ns {
-            return false;
+        if self.batch_left == 0 {
+            if self.due_ns > now_ns {
+                return false;
+            }
+            self.batch_left = self.shaper.next_batch();
         }
+        self.batch_left -= 1;
         let jittered_ns = interval_ns * self.jitter.random_range(50..=150) / 100;
-        self.due_ns = self.due_ns.max(now_ns.saturating_sub(self.lateness_ns)) + jittered_ns.max(1);
+        let at_ns = self.due_ns.max(now_ns.saturating_sub(self.lateness_ns));
+        self.due_ns = self.shaper.next_due_ns(at_ns, jittered_ns.max(1));
         true
     }
 }

@@ -1,6 +1,6 @@
-//! Runs a [`Client`] as the driver of a cluster, with a thread for each concurrent client.
+//! Runs a [`Client`] as the driver of a cluster, with a thread for each concurrent client or shared connection.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
@@ -15,6 +15,7 @@ use perjury_external::system_file::driver::message::{
 use perjury_external::system_file::driver::{DriverOutput, EmbeddedDriver, OnOutput, SendRequest};
 use perjury_workloads::Call;
 use perjury_workloads::lock::{ACQUIRE, RELEASE};
+use tokio::sync::Mutex;
 use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, timeout_at};
@@ -22,9 +23,37 @@ use tokio::time::{Instant, timeout_at};
 use super::client::{Client, ClientError, Node};
 use super::operation::{Operation, Response};
 
-pub struct ClientThreads<C>(pub Arc<C>);
+/// Makes another handle of a connection, if several clients share it.
+type Share<C> = Option<fn(&<C as Client>::Connection) -> <C as Client>::Connection>;
 
-impl<C> fmt::Debug for ClientThreads<C> {
+/// A thread's open connection to one node.
+type Slot<C> = Rc<Mutex<Option<<C as Client>::Connection>>>;
+
+pub struct ClientThreads<C: Client> {
+    client: Arc<C>,
+    share: Share<C>,
+}
+
+impl<C: Client> ClientThreads<C> {
+    pub fn new(client: C) -> Self {
+        ClientThreads {
+            client: Arc::new(client),
+            share: None,
+        }
+    }
+
+    pub fn multiplexed(client: C) -> Self
+    where
+        C::Connection: Clone,
+    {
+        ClientThreads {
+            share: Some(Clone::clone),
+            ..Self::new(client)
+        }
+    }
+}
+
+impl<C: Client> fmt::Debug for ClientThreads<C> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(std::any::type_name::<C>())
     }
@@ -38,14 +67,22 @@ struct Job {
 }
 
 impl<C: Client> EmbeddedDriver for ClientThreads<C> {
+    fn can_pipeline(&self) -> bool {
+        self.share.is_some()
+    }
+
     fn start(&self, hello: &Hello, hear: OnOutput) -> SendRequest {
-        let (client, nodes) = (Arc::clone(&self.0), hello.nodes.clone());
+        let (client, share, nodes) = (Arc::clone(&self.client), self.share, hello.nodes.clone());
         let mut threads = HashMap::new();
         Box::new(move |request| {
-            let jobs = match threads.entry(request.client) {
+            let (index, share) = match request.connection {
+                Some(number) if share.is_some() => (number, share),
+                _ => (request.client, None),
+            };
+            let jobs = match threads.entry((index, share.is_some())) {
                 Entry::Occupied(entry) => entry.into_mut(),
                 Entry::Vacant(entry) => {
-                    match spawn_thread(request.client, Arc::clone(&client), Arc::clone(&hear)) {
+                    match spawn_thread(index, Arc::clone(&client), share, Arc::clone(&hear)) {
                         Ok(jobs) => entry.insert(jobs),
                         Err(error) => {
                             hear(DriverOutput::Silent(format!("cannot start its thread: {error}")));
@@ -85,26 +122,37 @@ fn job_of(request: Request, nodes: &BTreeMap<String, BTreeMap<String, String>>) 
 }
 
 /// The thread ends when the sender is dropped. Nobody joins it, since it may be stuck in a blocking call.
-fn spawn_thread<C: Client>(index: usize, client: Arc<C>, hear: OnOutput) -> io::Result<UnboundedSender<Job>> {
+fn spawn_thread<C: Client>(
+    index: usize,
+    client: Arc<C>,
+    share: Share<C>,
+    hear: OnOutput,
+) -> io::Result<UnboundedSender<Job>> {
     let (sender, mut jobs) = mpsc::unbounded_channel::<Job>();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     let serve = move || {
-        let idle = Rc::new(RefCell::new(HashMap::new()));
+        // A connection may need the runtime to close.
+        let _context = runtime.enter();
         LocalSet::new().block_on(&runtime, async {
+            let mut slots: HashMap<String, Slot<C>> = HashMap::new();
             while let Some(job) = jobs.recv().await {
+                let (slot, hear) = (slots.entry(job.node.name.clone()).or_default(), Arc::clone(&hear));
                 // A task of its own, so that a panic is reported instead of ending the thread.
-                hear(
-                    match spawn_local(perform(Arc::clone(&client), Rc::clone(&idle), job)).await {
+                let task = spawn_local(perform(Arc::clone(&client), Rc::clone(slot), share, job));
+                let report = async move {
+                    hear(match task.await {
                         Ok(Ok(response)) => DriverOutput::Answer(response),
                         Ok(Err(mistake)) => DriverOutput::Silent(mistake),
                         Err(panic) => DriverOutput::Silent(panic.to_string()),
-                    },
-                );
+                    });
+                };
+                match share {
+                    Some(_) => drop(spawn_local(report)),
+                    None => report.await,
+                }
             }
-            // A connection may need the runtime to close.
-            idle.borrow_mut().clear();
         });
     };
     std::thread::Builder::new()
@@ -116,7 +164,8 @@ fn spawn_thread<C: Client>(index: usize, client: Arc<C>, hear: OnOutput) -> io::
 /// Performs one operation. An error is a mistake in the client, not a failure of the system.
 async fn perform<C: Client>(
     client: Arc<C>,
-    idle: Rc<RefCell<HashMap<String, C::Connection>>>,
+    slot: Slot<C>,
+    share: Share<C>,
     Job {
         id,
         node,
@@ -127,8 +176,8 @@ async fn perform<C: Client>(
     // An error of the user's client may or may not be a response.
     let responded = Cell::new(None);
     let attempt = async {
-        let kept = idle.borrow_mut().remove(&node.name);
-        let mut connection = match kept {
+        let mut kept = slot.lock().await;
+        let mut connection = match kept.take() {
             Some(connection) => connection,
             None => match timeout_at(deadline, client.connect(&node)).await {
                 Ok(Ok(connection)) => connection,
@@ -148,6 +197,8 @@ async fn perform<C: Client>(
                 }
             },
         };
+        *kept = share.map(|share| share(&connection));
+        drop(kept);
         let response = match timeout_at(deadline, client.invoke(&mut connection, operation.clone())).await {
             Ok(result) => result.unwrap_or_else(|error| Response::Unknown(error.to_string())),
             Err(_) => {
@@ -155,8 +206,14 @@ async fn perform<C: Client>(
                 Response::Unknown("timeout".to_owned())
             }
         };
-        if matches!(response, Response::Ok(_) | Response::Mismatch) {
-            idle.borrow_mut().insert(node.name.clone(), connection);
+        // The slot is locked only while another client replaces the connection.
+        match (
+            slot.try_lock(),
+            matches!(response, Response::Ok(_) | Response::Mismatch),
+        ) {
+            (Ok(mut kept), false) => *kept = None,
+            (Ok(mut kept), true) if share.is_none() => *kept = Some(connection),
+            _ => {}
         }
         response
     };

@@ -3,6 +3,7 @@
 pub mod client;
 mod client_threads;
 pub mod error;
+mod load;
 pub mod operation;
 pub mod recorder;
 pub mod regression;

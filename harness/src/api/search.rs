@@ -208,9 +208,9 @@ fn open_system_file(setup: &Setup) -> Result<Option<SystemFile>> {
         return Ok(None);
     };
     let settings = setup.spec.settings.iter().cloned().collect();
-    systems::open(system, &settings, setup.client.is_none())
-        .map(Some)
-        .map_err(Error::of_engine)
+    let mut file = systems::open(system, &settings, setup.client.is_none()).map_err(Error::of_engine)?;
+    file.clients.embedded = setup.client.is_some();
+    Ok(Some(file))
 }
 
 /// Runs each test on the calling thread, because a client cannot move to another process.

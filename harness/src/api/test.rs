@@ -38,12 +38,12 @@ use super::workload::{SharedWorkload, Workload};
 /// ```
 #[must_use = "a test does nothing until it is run"]
 pub struct Test {
-    spec: TestSpec,
+    pub(super) spec: TestSpec,
     seed: Option<u64>,
     expect: Option<String>,
     store: Option<PathBuf>,
     check_limit: Duration,
-    client: Option<Arc<dyn EmbeddedDriver>>,
+    pub(super) client: Option<Arc<dyn EmbeddedDriver>>,
     workload: Option<SharedWorkload>,
     pub(super) chosen: Chosen,
 }
@@ -146,7 +146,7 @@ impl Test {
     ///
     /// Links between local nodes then go through TCP proxies, which cut and delay but cannot lose or reorder packets.
     pub fn client(mut self, client: impl Client) -> Self {
-        self.client = Some(Arc::new(ClientThreads(Arc::new(client))));
+        self.client = Some(Arc::new(ClientThreads::new(client)));
         self
     }
 
@@ -263,6 +263,16 @@ impl Test {
         spec.rerun = rerun(spec.seed, &cargo_test::test_command());
         if spec.nodes == Some(0) {
             return Err(Error::usage("a cluster needs at least one node"));
+        }
+        if spec.load.pipeline > Some(0) && self.client.as_ref().is_some_and(|client| !client.can_pipeline()) {
+            return Err(Error::usage(
+                "`pipeline` needs `multiplexed_client` instead of `client`",
+            ));
+        }
+        if matches!(spec.target, Target::Maelstrom { .. }) && spec.load.enabled().next().is_some() {
+            return Err(Error::usage(
+                "load options are for system files, not for Maelstrom nodes",
+            ));
         }
         if self.workload.is_some() && spec.expect.is_some() {
             return Err(Error::usage(

@@ -57,6 +57,8 @@ const OPTIONS: &[(&str, &[&str])] = &[
             "aborts",
             "reconnects",
             "txn-pause",
+            "pipeline",
+            "bursts",
             "request-timeout",
         ],
     ),

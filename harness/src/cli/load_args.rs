@@ -1,12 +1,9 @@
 //! The load options of `test`.
 
 use clap::Args;
-use perjury_workloads::Load;
+use perjury_workloads::{Load, LoadOption};
 
 use super::parse::{duration, permille};
-
-const MIN_VALUE_SIZE: u32 = 32;
-const MAX_VALUE_SIZE: u32 = 16 << 20;
 
 /// Options that make a workload reach more of an external system.
 #[derive(Clone, Debug, Args)]
@@ -35,6 +32,13 @@ pub struct LoadArgs {
     /// Keep one transaction in 20 open for this long. At most half of --request-timeout.
     #[arg(long, env = "PERJURY_TXN_PAUSE", value_name = "TIME", value_parser = milliseconds)]
     txn_pause: Option<u32>,
+    /// Let N clients share each connection without waiting. Operations then begin in batches. For redis:// and for drivers that
+    /// support it.
+    #[arg(long, env = "PERJURY_PIPELINE", value_name = "N")]
+    pipeline: Option<u32>,
+    /// Alternate short bursts, trickles and idle gaps. The mean rate stays, and the shares of reads and deletes vary.
+    #[arg(long, env = "PERJURY_BURSTS")]
+    bursts: bool,
 }
 
 impl LoadArgs {
@@ -47,6 +51,8 @@ impl LoadArgs {
             aborts: self.aborts,
             reconnects: self.reconnects,
             txn_pause_ms: self.txn_pause,
+            pipeline: self.pipeline,
+            bursts: self.bursts.then_some(1),
         }
     }
 }
@@ -71,7 +77,7 @@ fn size(text: &str) -> Result<u32, &'static str> {
         _ => return Err(EXPECTED),
     };
     let bytes = number.trim().parse::<f64>().map_err(|_| EXPECTED)? * f64::from(unit);
-    let is_valid = bytes == 0.0 || (MIN_VALUE_SIZE..=MAX_VALUE_SIZE).contains(&(bytes as u32));
+    let is_valid = bytes == 0.0 || LoadOption::ValueSize.range().contains(&(bytes as u32));
     is_valid.then_some(bytes as u32).ok_or(EXPECTED)
 }
 
@@ -111,9 +117,9 @@ mod tests {
     #[test]
     fn the_rerun_command_has_the_same_options() {
         for (size, bytes) in [("1.5MB", 1_500_000), ("2m", 2 << 20), ("100", 100)] {
-            let others = "--cold-keys 9 --deletes 0.5 --aborts 0.7% --reconnects 1 --txn-pause 2s";
+            let others = "--cold-keys 9 --deletes 0.5 --aborts 0.7% --reconnects 1 --txn-pause 2s --pipeline 4 --bursts";
             let load = parse(&format!("--value-size {size} {others} --fresh-keys off")).expect("valid");
-            assert_eq!((load.value_size, load.enabled().count()), (Some(bytes), 6));
+            assert_eq!((load.value_size, load.enabled().count()), (Some(bytes), 8));
             assert_eq!(parse(&load.arguments()), Some(load));
         }
     }

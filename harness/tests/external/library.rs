@@ -1,15 +1,17 @@
 //! `perjury::Test` when something goes wrong. `examples/cargo-test` has the cases in which it works.
 
-use std::collections::BTreeMap;
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpStream};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use libtest_mimic::{Failed, Trial};
 use perjury::checker::{Finding, History, Options};
-use perjury::{ErrorKind, Node, Operation, Response, Test, Value, Verdict, Workload};
+use perjury::{Client, ClientError, ErrorKind, Node, Operation, Response, Test, Value, Verdict, Workload};
 
 use crate::{expect, perjury, store_file, write};
 
@@ -26,6 +28,7 @@ pub fn trials() -> Vec<Trial> {
             "library: many results of the wrong shape are not valid",
             wrong_shapes,
         ),
+        Trial::test("library: load options reach a client", load_options),
         Trial::test("library: invalid options are usage errors", invalid_options),
     ];
     for workload in ["queue", "kafka", "kafka-txn", "watch", "lock", "unique-ids"] {
@@ -63,6 +66,71 @@ fn violation() -> Result<(), Failed> {
         1,
         &[],
     )
+}
+
+/// Registers in memory, and what their client has seen of the load.
+#[derive(Default)]
+struct Registers {
+    values: Mutex<BTreeMap<String, Value>>,
+    seen: Arc<Mutex<BTreeSet<&'static str>>>,
+}
+
+impl Client for Registers {
+    /// The number of outstanding requests.
+    type Connection = Rc<Cell<u32>>;
+
+    async fn connect(&self, _: &Node) -> Result<Self::Connection, ClientError> {
+        Ok(Rc::default())
+    }
+
+    async fn invoke(
+        &self,
+        outstanding: &mut Self::Connection,
+        operation: Operation,
+    ) -> Result<Response, ClientError> {
+        outstanding.set(outstanding.get() + 1);
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        let (mut values, mut seen) = (
+            self.values.lock().expect("no panic"),
+            self.seen.lock().expect("no panic"),
+        );
+        assert!(outstanding.get() <= 3);
+        seen.extend((outstanding.replace(outstanding.get() - 1) == 3).then_some("full pipeline"));
+        let read = |key: &String| values.get(key).cloned().unwrap_or_default();
+        let (key, value) = match operation {
+            Operation::Read { key } => return Ok(Response::Ok(read(&key))),
+            Operation::Cas { key, old, .. } if read(&key) != old => return Ok(Response::Mismatch),
+            Operation::Cas { key, new: value, .. } | Operation::Write { key, value } => (key, value),
+            Operation::Delete { key } => (key, Value::Nil),
+            other => panic!("{other:?}"),
+        };
+        seen.insert(match value {
+            Value::Nil => "delete",
+            Value::Text(_) => "padding",
+            _ => "integer",
+        });
+        values.insert(key, value);
+        Ok(Response::OK)
+    }
+}
+
+fn load_options() -> Result<(), Failed> {
+    let (folder, client) = (tempfile::tempdir()?, Registers::default());
+    let seen = Arc::clone(&client.seen);
+    let test = || test_of(folder.path(), "none").map(|test| test.nodes(1).workload("cas").pipeline(3));
+    let loaded = test()?.value_size(1_000).deletes(20).bursts(true);
+    loaded.multiplexed_client(client).run()?.assert_valid();
+    assert_eq!(*seen.lock()?, ["delete", "full pipeline", "padding"].into());
+    for (test, message) in [
+        (test()?.client(Registers::default()), "multiplexed_client"),
+        (test()?.deletes(51), "expected 0.1% to 50%"),
+    ] {
+        assert!(
+            test.run().is_err_and(|error| error.to_string().contains(message)),
+            "{message}"
+        );
+    }
+    Ok(())
 }
 
 /// A broker in memory. With `is_faulty`, it drops every tenth message, grants every lock and repeats IDs.

@@ -31,6 +31,7 @@ pub fn rows() -> [Row; 5] {
 pub fn trials() -> Vec<Trial> {
     vec![
         scenario("usage::load-options", &[Python], unsupported_options),
+        scenario("client::pipelining-driver", &[Python], pipelining_driver),
         scenario("client::token", &[Python], token_from_setup),
         scenario("client::https", &[Python, OpenSsl], https),
         scenario("client::embedded", &[Python], embedded_template),
@@ -41,6 +42,8 @@ pub fn trials() -> Vec<Trial> {
 fn unsupported_options(sandbox: &Sandbox) -> Result<(), Failed> {
     for (arguments, message) in [
         ("--system raft --cold-keys 5", "is for system files"),
+        ("--system objects.toml --pipeline 4", "needs a redis:// URL"),
+        ("--system objects.toml --bursts --rate 0", "--rate is 0"),
         ("--system objects.toml --aborts 5%", "cas does not support"),
         ("--system sqlite.toml --value-size 1KiB", "does not pad `value`"),
     ] {
@@ -49,6 +52,22 @@ fn unsupported_options(sandbox: &Sandbox) -> Result<(), Failed> {
             .expect(USAGE, &[message])?;
     }
     Ok(())
+}
+
+/// A driver gets shared connections only if its hello says that it supports them.
+fn pipelining_driver(sandbox: &Sandbox) -> Result<(), Failed> {
+    const TEST: &str = "test --system pipelining.toml -w delete --pipeline 5 --bursts --value-size 1KiB -t 3s \
+        --request-timeout 5s --store runs";
+    sandbox.perjury(TEST)?.expect(0, &["--pipeline 5 --bursts"])?;
+    let log = fs::read_to_string(sandbox.path("runs/latest/nodes/driver.log"))?;
+    assert!(
+        log.contains("pipeline 1 ") && !log.contains("pipeline 2 "),
+        "{log}"
+    );
+    sandbox.edit("pipelining.py", r#", "pipeline""#, "")?;
+    sandbox
+        .perjury(TEST)?
+        .expect(USAGE, &[r#"does not list "pipeline""#])
 }
 
 /// The node creates the secret key and logs it, and only `setup` can give it to the clients.

@@ -42,7 +42,10 @@ pub(crate) fn kills(time_limit_ms: u64, generator: &mut FaultGenerator) -> Vec<(
         let at_ms = |percent| time_limit_ms / rounds * (100 * round + percent) / 100;
         let mut kill = |period: Range<u64>, target| {
             let crash = Crash::Kill;
-            kills.push((at_ms(period.start)..at_ms(period.end), Fault::Kill { target, crash }));
+            kills.push((
+                at_ms(period.start)..at_ms(period.end),
+                Fault::Kill { target, crash },
+            ));
         };
         let order = generator.draw_order();
         let (node, otherwise) = (order[0], order[order.len() - 1]);
@@ -87,7 +90,10 @@ mod tests {
             options.interval_ms = (seed % 2 == 0).then_some(500);
             let leader = Node(1 + seed as u16 % 3);
             let plan = plan_for(NAME, &options, seed).unwrap();
-            assert_eq!(down_after_steps(&plan, leader), [(1, false), (3, true), (1, false), (0, false)]);
+            assert_eq!(
+                down_after_steps(&plan, leader),
+                [(1, false), (3, true), (1, false), (0, false)]
+            );
             assert!(plan.steps.iter().all(|step| step.at_ms < 6_000));
 
             options.targets = [TargetClass::Minority].into();

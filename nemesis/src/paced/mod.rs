@@ -109,7 +109,10 @@ pub fn paced_plan(
     let mut parts = supported_parts(nemesis, options)?;
     if nemesis.has_lagging_follower() {
         return match pace.overlaps {
-            true => Err(NemesisError("--overlap does not apply to lagging-follower, which already overlaps the other faults".to_owned())),
+            true => Err(NemesisError(
+                "--overlap does not apply to lagging-follower, which already overlaps the other faults"
+                    .to_owned(),
+            )),
             false => Ok(PacedPlan::default()),
         };
     }

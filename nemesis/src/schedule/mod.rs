@@ -164,7 +164,11 @@ fn take_lagging_follower(
         return Vec::new();
     }
     let entries = nemesis.entries().iter();
-    if entries.filter(|entry| entry.parts.contains(&FaultSort::Kill)).count() == 1 {
+    if entries
+        .filter(|entry| entry.parts.contains(&FaultSort::Kill))
+        .count()
+        == 1
+    {
         parts.remove(&FaultSort::Kill);
     }
     let kills = lagging_follower::kills(options.time_limit_ms, &mut FaultGenerator::new(options, rng));

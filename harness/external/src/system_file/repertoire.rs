@@ -23,6 +23,18 @@ fn driver_operations(
     Ok(cluster.operations().to_vec())
 }
 
+/// Records the operations of the file's driver, if it has one. Some load options depend on them.
+///
+/// # Errors
+/// If the driver does not start.
+pub fn ask_driver(system_file: &mut SystemFile, nodes: u16, network: Option<&str>) -> Result<()> {
+    if system_file.clients.driver.is_some() && !system_file.clients.embedded {
+        system_file.clients.driver_operations =
+            driver_operations(system_file, nodes, network, &Events::default())?;
+    }
+    Ok(())
+}
+
 /// Tries a kind of transaction step on a cluster of its own, since a driver or a node may exit on one that it does not know.
 fn supports_step(
     system_file: &SystemFile,

@@ -234,6 +234,9 @@ impl Environment for ExternalSystem {
             (None, given) => workloads::choose_workload(&system_file, given, expected)?,
         }
         .to_owned();
+        if load::depends_on_driver(spec.load) {
+            repertoire::ask_driver(&mut system_file, record.nodes, network)?;
+        }
         load::validate(spec, &system_file, &record.workload)?;
         record.load.fresh_keys =
             load::fresh_keys::choose(spec, &system_file, &record.workload)?.then_some(true);
@@ -447,6 +450,7 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
             .is_some_and(|messaging| messaging.reads_consume),
         has_own_operations: perjury_workloads::find(&record.workload).is_none(),
         fresh_keys: record.load.fresh_keys == Some(true),
+        traffic: load::traffic(record, system_file),
         variants: system_file
             .clients
             .operations

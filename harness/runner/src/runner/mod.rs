@@ -484,6 +484,7 @@ impl Runner {
         if self.scripted.is_some() {
             return self.follow_script(out);
         }
+        self.note_maintenance();
         // One turn per client, so that immediate responses cannot keep this loop running forever.
         for _ in 0..self.idle.len() {
             if !self.pace.take_turn(self.now_ns) {
@@ -496,7 +497,10 @@ impl Runner {
             let calls = std::iter::repeat_with(|| self.generate(client));
             // Some workloads hardly ever read.
             match calls.take(16).find(|call| !reads_only || !call.writes()) {
-                Some(call) => self.invoke(client, call, out),
+                Some(call) => {
+                    let call = self.pace.shaper.adapt(call, self.now_ns);
+                    self.invoke(client, call, out);
+                }
                 None => self.idle.push_back(client),
             }
         }

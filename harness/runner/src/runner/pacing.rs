@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use perjury_nemesis::paced::{Until, Wait};
-use perjury_nemesis::{Plan, PlanStep};
+use perjury_nemesis::{ExternalFault, Fault, Plan, PlanStep, StepKind};
 use perjury_workloads::GapKind;
 
 use crate::failover::FailoverWatch;
@@ -122,6 +122,19 @@ impl Runner {
                 }
                 _ => return false,
             }
+        }
+    }
+
+    /// Lets the clients prepare for the next step, if it is a custom fault.
+    pub(crate) fn note_maintenance(&mut self) {
+        if let Some(step) = self.faults.next_step()
+            && let StepKind::Inject(Fault::External { action, .. }) = step.what
+            && matches!(action, ExternalFault::Defined(_))
+            && self.pacing.wait_before(Some(step.at_ms)).is_none()
+        {
+            let due_ns = (step.at_ms + self.pacing.waited_ms).saturating_mul(MS);
+            let due_ns = self.phase_began_ns().saturating_add(due_ns);
+            self.pace.shaper.note_maintenance(step.id, due_ns, self.now_ns);
         }
     }
 

@@ -10,4 +10,5 @@ mod scenario;
 #[path = "../../../../checker/tests/suite/size.rs"]
 mod size;
 mod toy;
+mod traffic;
 mod whole;

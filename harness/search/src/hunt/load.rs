@@ -14,6 +14,18 @@ const VALUE_SIZES: [u32; 4] = [1 << 10, 4 << 10, 32 << 10, 256 << 10];
 const MAX_BYTES_PER_SECOND: f64 = 14e6;
 const MAX_BYTES_PER_RUN: f64 = 1e9;
 
+/// A recording chooses among the three largest of these that fit.
+const RECORDED_VALUE_SIZES: [u32; 6] = [64, 256, 1 << 10, 4 << 10, 16 << 10, 64 << 10];
+
+/// The limit for a recording, on all nodes together. Its journal has each value several times.
+const MAX_RECORDED_BYTES: f64 = 1.1e8;
+
+/// The connections of a pipelined recording. A server may use its I/O threads only while several are busy.
+const PIPELINES: u32 = 8;
+
+/// With more, checking a key's history may take too long.
+const MAX_CLIENTS_PER_KEY: u32 = 4;
+
 /// The assumed length of a run without a time limit.
 const LONG_RUN_SECONDS: f64 = 600.0;
 
@@ -21,53 +33,95 @@ const LONG_RUN_SECONDS: f64 = 600.0;
 const MAX_RECONNECTS_PER_SECOND: f64 = 10.0;
 
 /// Sets some of the options that the file and the workload support and that are not set. The test must already have its
-/// workload, rate and time limit.
+/// workload, rate and time limit. A recording with pipelines also gets more clients and keys.
 pub(super) fn vary(test: &mut TestSpec, system_file: &SystemFile, rng: &mut ChaCha8Rng) {
     // The file's own checker may rely on the plain workload.
     let has_own_checker = |name: &String| system_file.workloads.iter().any(|table| table.name == *name);
     let Some(workload) = test.workload.clone().filter(|name| !has_own_checker(name)) else {
         return;
     };
+    for option in LoadOption::ALL {
+        if rng.random_bool(probability(option, test.crash_states.is_some()))
+            && is_harmless(option, system_file)
+            && test.load.field(option).is_none()
+            && load::obstacle(option, test, system_file, &workload).is_none()
+        {
+            *test.load.field(option) = candidates(option, test, system_file, &workload)
+                .choose(rng)
+                .copied();
+        }
+    }
+    if test.crash_states.is_some() && test.load.has(LoadOption::Pipeline) {
+        fill_pipelines(test, &workload);
+    }
     // Only the user's choice of --keys turns fresh keys off, not the hunt's.
     if test.keys.is_some() && load::fresh_keys::obstacle(test, system_file, &workload).is_none() {
         test.load.fresh_keys.get_or_insert(true);
     }
-    for option in LoadOption::ALL {
+}
+
+/// Whether a correct system and client pass with an option that the user did not ask for.
+fn is_harmless(option: LoadOption, system_file: &SystemFile) -> bool {
+    let clients = &system_file.clients;
+    match option {
+        LoadOption::ColdKeys => true,
         // The other options delay or discard writes, which could look like an outage.
-        let is_harmless = system_file.max_outage.is_none() || option == LoadOption::ColdKeys;
-        if rng.random_bool(probability(option))
-            && is_harmless
-            && test.load.field(option).is_none()
-            && load::obstacle(option, test, system_file, &workload).is_none()
-        {
-            *test.load.field(option) = candidates(option, test, &workload).choose(rng).copied();
-        }
+        _ if system_file.max_outage.is_some() => false,
+        // A driver's compare-and-set may use versions that repeat after a delete.
+        LoadOption::Deletes => !clients.has_driver(),
+        LoadOption::ValueSize | LoadOption::Pipeline => !clients.embedded,
+        _ => true,
     }
 }
 
-/// Many runs keep the plain load, which is the fastest. Only large values span pages, and so can be torn by a crash.
-fn probability(option: LoadOption) -> f64 {
-    if option == LoadOption::ValueSize {
-        0.5
-    } else {
-        0.25
+/// Many live runs keep the plain load, which is the fastest. Only large values span pages, and so can be torn by a crash, and
+/// only padded ones can be found in a journal.
+fn probability(option: LoadOption, is_recording: bool) -> f64 {
+    match (option, is_recording) {
+        (LoadOption::ValueSize, true) => 0.95,
+        (LoadOption::Pipeline, true) => 0.7,
+        (LoadOption::ValueSize, false)
+        | (LoadOption::Deletes | LoadOption::ColdKeys | LoadOption::Bursts, true) => 0.5,
+        (LoadOption::Reconnects, true) => 0.0,
+        (LoadOption::Pipeline | LoadOption::Bursts, false) => 0.15,
+        _ => 0.25,
     }
 }
 
-fn candidates(option: LoadOption, test: &TestSpec, workload: &str) -> Vec<u32> {
+fn fill_pipelines(test: &mut TestSpec, workload: &str) {
+    let clients = test.load.pipeline.unwrap_or(1).saturating_mul(PIPELINES).min(128);
+    test.concurrency = clients.into();
+    if matches!(workload, "register" | "cas" | "delete" | "append") {
+        test.keys = Some(clients / MAX_CLIENTS_PER_KEY);
+    }
+}
+
+fn candidates(option: LoadOption, test: &TestSpec, system_file: &SystemFile, workload: &str) -> Vec<u32> {
     let rate = if test.rate > 0.0 { test.rate } else { f64::INFINITY };
-    let up_to = |values: &[u32], limit: f64| {
+    let up_to = |values: &[u32], limit: f64| -> Vec<u32> {
         values
             .iter()
             .copied()
             .filter(|value| f64::from(*value) <= limit)
             .collect()
     };
+    let seconds = test
+        .time_limit
+        .map_or(LONG_RUN_SECONDS, |limit| limit.as_secs_f64());
     match option {
+        LoadOption::ValueSize if test.crash_states.is_some() => {
+            let nodes = f64::from(system_file.cluster_size(test.nodes).unwrap_or(1));
+            // A store may write a whole list for each append.
+            let copies = match workload {
+                "txn-append" => 16.0,
+                "txn-register" => 4.0,
+                _ => 1.0,
+            };
+            let limit = MAX_RECORDED_BYTES / (rate * seconds * nodes * copies);
+            let sizes = up_to(&RECORDED_VALUE_SIZES, limit.max(RECORDED_VALUE_SIZES[0].into()));
+            sizes.into_iter().rev().take(3).collect()
+        }
         LoadOption::ValueSize => {
-            let seconds = test
-                .time_limit
-                .map_or(LONG_RUN_SECONDS, |limit| limit.as_secs_f64());
             // Collections and transactions move many values per operation.
             let values_per_operation = match workload {
                 "register" | "cas" | "delete" | "queue" => 1.0,
@@ -79,6 +133,9 @@ fn candidates(option: LoadOption, test: &TestSpec, workload: &str) -> Vec<u32> {
                 MAX_BYTES_PER_SECOND.min(MAX_BYTES_PER_RUN / seconds) / rate / values_per_operation,
             )
         }
+        LoadOption::Pipeline if test.crash_states.is_some() => vec![8, 16],
+        LoadOption::Pipeline => vec![2, 5],
+        LoadOption::Bursts => vec![1],
         LoadOption::ColdKeys => vec![20, 100],
         LoadOption::Deletes | LoadOption::Aborts => vec![50, 200],
         LoadOption::Reconnects => up_to(&[10, 50], 1000.0 * MAX_RECONNECTS_PER_SECOND / rate),
@@ -102,10 +159,10 @@ mod tests {
             (
                 "postgres",
                 "txn-append",
-                "--aborts --reconnects --txn-pause --value-size",
+                "--aborts --bursts --reconnects --txn-pause --value-size",
             ),
-            ("redis", "cas", "--deletes --reconnects --value-size"),
-            ("zookeeper", "cas", "--reconnects"),
+            ("redis", "cas", "--bursts --deletes --reconnects --value-size"),
+            ("zookeeper", "cas", "--bursts --reconnects"),
             ("etcd", "lock", ""),
         ] {
             let file = systems::open(system, &Default::default(), true).expect("shipped");

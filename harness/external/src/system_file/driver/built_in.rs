@@ -156,6 +156,7 @@ fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>) {
                     Ok(route) => route,
                     Err(why) => return not_sent(why),
                 };
+                connection.set_pipeline(request.connection);
                 if request.f == SETUP {
                     return set_up(&shared.system_file, &request, to, connection);
                 }

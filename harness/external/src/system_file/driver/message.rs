@@ -67,6 +67,9 @@ pub const SETUP: &str = "setup";
 /// A request to the user's driver: whether `node` is the leader, or which node is.
 pub const LEADER: &str = "leader";
 
+/// In a driver's `ops`: it supports [`Request::connection`].
+pub const PIPELINE: &str = "pipeline";
+
 /// An operation of one client. A client has at most one operation in flight.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Request {
@@ -74,6 +77,9 @@ pub struct Request {
     pub id: u64,
     /// The client, counted from 0.
     pub client: usize,
+    /// With `--pipeline`: requests to one node with the same number share a connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connection: Option<usize>,
     /// The target node.
     pub node: String,
     /// The node that is currently known to lead, if any.

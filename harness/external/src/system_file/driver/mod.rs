@@ -37,6 +37,9 @@ pub struct Driver {
 pub trait EmbeddedDriver: std::fmt::Debug + Send + Sync {
     /// Starts it, and returns the function that takes requests. Dropping that ends the driver.
     fn start(&self, hello: &Hello, hear: OnOutput) -> SendRequest;
+
+    /// Whether several clients can share a connection.
+    fn can_pipeline(&self) -> bool;
 }
 
 /// Receives a driver's output, on any thread.

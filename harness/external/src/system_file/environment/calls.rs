@@ -168,6 +168,7 @@ impl ExternalCluster {
             }
             (_, value) => request.value = to_json(value),
         }
+        request.connection = self.deliveries.connection(&request, self.procedures.is_ending);
         if !has_driver {
             request.delivery = self
                 .deliveries

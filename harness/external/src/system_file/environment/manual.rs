@@ -70,6 +70,7 @@ impl ExternalCluster {
     ) -> Result<Response, StartError> {
         let [value, old, new] = arguments;
         let request = Request {
+            connection: None,
             id: self.queries.register(QueryPurpose::Waited),
             client: FIRST_MANUAL_CLIENT + usize::from(node.0),
             node: self.layout.client_node(&self.system_file, node).to_string(),

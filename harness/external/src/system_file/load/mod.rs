@@ -4,7 +4,8 @@ pub mod fresh_keys;
 mod support;
 mod variants;
 
-use perjury_runner::PROBE_KEY;
+use perjury_results::TestRecord;
+use perjury_runner::{PROBE_KEY, Traffic};
 pub use perjury_workloads::{Load, LoadOption};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -17,6 +18,26 @@ pub use support::{obstacle, validate};
 
 /// One in this many transactions pauses, so that many others overlap it.
 const PAUSE_PERIOD: u32 = 20;
+
+/// Whether an option needs something that a driver announces in its hello.
+pub fn depends_on_driver(load: Load) -> bool {
+    load.has(LoadOption::Deletes) || load.has(LoadOption::Pipeline)
+}
+
+/// The part of the load options that the runner applies.
+pub(super) fn traffic(record: &TestRecord, system_file: &SystemFile) -> Traffic {
+    let has_deletes = record.load.has(LoadOption::Deletes)
+        || record.workload == "delete" && system_file.own_workload("delete").is_none();
+    Traffic {
+        bursts: record.load.has(LoadOption::Bursts),
+        batches: record.load.has(LoadOption::Pipeline),
+        deletes: has_deletes && system_file.max_outage.is_none(),
+    }
+}
+
+fn is_probe(request: &Request) -> bool {
+    request.key == PROBE_KEY || request.value[0][1] == PROBE_KEY
+}
 
 /// Chooses how each request of a run is sent.
 #[derive(Debug)]
@@ -48,7 +69,7 @@ impl Deliveries {
             value_size: self.load.value_size.unwrap_or(0),
             ..Delivery::default()
         };
-        if request.key == PROBE_KEY || request.value[0][1] == PROBE_KEY {
+        if is_probe(request) {
             return delivery;
         }
         if let Some(operation) = system_file.clients.operations.get(&request.f) {
@@ -72,11 +93,17 @@ impl Deliveries {
         delivery
     }
 
+    /// The shared connection of a request. One that has to show recovery never waits behind those of other clients.
+    pub(super) fn connection(&self, request: &Request, is_ending: bool) -> Option<usize> {
+        let clients = self.load.pipeline.filter(|_| !is_ending && !is_probe(request))?;
+        request.client.checked_div(clients as usize)
+    }
+
     /// The maximum size of values, if the control node pads them for a driver.
     pub(super) fn driver_value_size(&self, system_file: &SystemFile) -> Option<u32> {
         self.load
             .value_size
-            .filter(|size| *size > 0 && system_file.clients.pads)
+            .filter(|size| *size > 0 && system_file.clients.has_driver())
     }
 
     fn happens(&mut self, permille: Option<u32>) -> bool {

@@ -9,7 +9,9 @@ use perjury_workloads::LoadOption;
 use regex::Regex;
 use serde_json::{Value as Json, json};
 
+use crate::system_file::driver::message::PIPELINE;
 use crate::system_file::padding::SIZE_VARIABLE;
+use crate::system_file::protocol::redis;
 use crate::system_file::schema::{ABORT, PAUSE_MS, RequestTemplate, SystemFile, required_keys};
 
 /// Checks the load options of a test.
@@ -17,7 +19,10 @@ use crate::system_file::schema::{ABORT, PAUSE_MS, RequestTemplate, SystemFile, r
 /// # Errors
 /// If the file or the workload does not support one.
 pub fn validate(spec: &TestSpec, system_file: &SystemFile, workload: &str) -> Result<()> {
-    for (option, _) in spec.load.enabled() {
+    for (option, value) in spec.load.enabled() {
+        if let Some(error) = option.range_error(value) {
+            return Err(Error::Usage(error));
+        }
         if let Some(reason) = obstacle(option, spec, system_file, workload) {
             return Err(Error::Usage(format!(
                 "{} does not apply: {reason}",
@@ -52,6 +57,15 @@ pub fn obstacle(
     let mut transactions = requests(system_file, "txn");
     match option {
         LoadOption::ColdKeys => None,
+        LoadOption::Bursts | LoadOption::Pipeline if system_file.max_outage.is_some() => {
+            Some(format!("{file} has `max_outage`, and idle clients would prolong an outage"))
+        }
+        LoadOption::Bursts => (spec.rate == 0.0).then(|| "it varies the rate, and --rate is 0".to_owned()),
+        LoadOption::Pipeline if spec.load.has(LoadOption::Reconnects) => Some("--reconnects needs a connection for each client".to_owned()),
+        LoadOption::Reconnects if spec.load.has(LoadOption::Pipeline) => Some("with --pipeline, clients share their connections".to_owned()),
+        LoadOption::Pipeline => obstacle_to_pipeline(spec, system_file, workload),
+        LoadOption::ValueSize | LoadOption::Deletes if system_file.clients.embedded => None,
+        LoadOption::Deletes if system_file.clients.has_driver() => missing_in_hello(system_file, "delete"),
         LoadOption::ValueSize if system_file.clients.driver.is_some() => (!system_file.clients.pads).then(|| {
             format!("{file} has a driver\nhint: if it can store strings, set `pad = true` under [client]")
         }),
@@ -166,6 +180,31 @@ fn pads(
     Ok(render(0)? != render(64)?)
 }
 
+fn missing_in_hello(system_file: &SystemFile, name: &str) -> Option<String> {
+    let is_listed = system_file.clients.driver_operations.iter().any(|f| f == name);
+    (!is_listed).then(|| format!("the driver's hello does not list {name:?} in `ops`"))
+}
+
+fn obstacle_to_pipeline(spec: &TestSpec, system_file: &SystemFile, workload: &str) -> Option<String> {
+    let clients = &system_file.clients;
+    let url = clients.url.as_ref().map_or("", |url| url.template.source());
+    let mut requests = required_keys(workload)
+        .iter()
+        .flat_map(|f| requests(system_file, f));
+    let reason = if checks_sessions(spec, system_file) {
+        "the guarantee under test holds within a session, which needs a connection of its own"
+    } else if clients.has_driver() {
+        return missing_in_hello(system_file, PIPELINE).filter(|_| !clients.embedded);
+    } else if system_file.client_scheme().as_deref() != Some("redis") {
+        "it needs a redis:// URL, or a driver that supports it"
+    } else if !requests.any(|request| redis::can_pipeline(url, request.text.template.source())) {
+        "it needs a request of one command that does not block, and a URL without a query"
+    } else {
+        return None;
+    };
+    Some(reason.to_owned())
+}
+
 fn obstacle_to_deletes(system_file: &SystemFile) -> Option<String> {
     let clients = &system_file.clients;
     if !clients.operations.contains_key("delete") {
@@ -200,6 +239,7 @@ mod tests {
     #[test]
     fn an_option_is_rejected_unless_it_is_effective_and_sound() {
         let versioned = "delete = 'D'\ncas = 'P {{ version }} {{ new|pad }}'\nversion =";
+        let redis = "url = 'redis://{{ http }}'\nwrite = ";
         let half =
             r#"txn = 'P {% for f, k, v in steps %}{{ v|pad|b64 if f == "append" else v }}{% endfor %}'"#;
         for (option, workload, client, is_supported) in [
@@ -258,12 +298,35 @@ mod tests {
             (Reconnects, "register", "driver = 'd'", false),
             (Reconnects, "lock", "", false),
             (ColdKeys, "register", "driver = 'd'", true),
+            (Deletes, "cas", "driver = 'd'", false),
+            (Pipeline, "register", "driver = 'd'", false),
+            (Pipeline, "register", "read = 'GET /{{ key }}'", false),
+            (
+                Pipeline,
+                "register",
+                &format!("{redis}'SET k {{{{ value }}}}'"),
+                true,
+            ),
+            (
+                Pipeline,
+                "register",
+                &format!("{redis}\"SET k {{{{ value }}}}\\nWAIT 1 0\""),
+                false,
+            ),
+            (
+                Pipeline,
+                "register",
+                &format!("{redis}'SET k {{{{ value }}}}'\npromises = 'sequential'"),
+                false,
+            ),
+            (Bursts, "register", "driver = 'd'", true),
+            (Bursts, "lock", "", false),
         ] {
             let text = format!("[node]\nstart = 'x {{{{ http.listen }}}}'\n[client]\n{client}");
             let file =
                 SystemFile::parse_cluster("x.toml", ".".as_ref(), &text, &Default::default()).expect(client);
             let mut spec = TestSpec::new(Target::Bundled(Default::default()), 0);
-            *spec.load.field(option) = Some(100);
+            *spec.load.field(option) = Some(*option.range().start());
             assert_eq!(
                 validate(&spec, &file, workload).is_ok(),
                 is_supported,

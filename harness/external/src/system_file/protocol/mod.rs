@@ -263,6 +263,8 @@ pub struct Settings {
     pub services: grpc::Services,
     /// The framing of text lines.
     pub framing: Framing,
+    /// The Redis connections that clients share.
+    pub pipelines: redis::Pipelines,
 }
 
 impl Settings {
@@ -291,6 +293,9 @@ pub trait Connection: Send {
 
     /// Sets how long the following transactions idle between their statements in total, if the protocol has statements.
     fn set_pause(&mut self, _pause: Duration) {}
+
+    /// Sets the number of the shared connection that the following requests use, if the protocol can pipeline them.
+    fn set_pipeline(&mut self, _connection: Option<usize>) {}
 
     /// Whether the server responded to the last request, as far as its [`Exchange`] does not show that.
     fn last_contact(&self) -> Contact {

@@ -231,6 +231,8 @@ pub struct ClientTable {
     pub driver: Option<LocatedTemplate>,
     /// Whether that program accepts padded values.
     pub pads: bool,
+    /// The operations in its hello, if it was started to find them.
+    pub driver_operations: Vec<String>,
     /// Requests that are sent once through the client protocol.
     pub setup: Option<LocatedTemplate>,
     /// Variables of client templates, each with its expression for a response to `setup`.

@@ -417,7 +417,7 @@ impl<'a, 'o> Trial<'a, 'o> {
     /// Sends the operations that no check has used, for example because their counterpart is missing.
     fn try_remaining_operations(&mut self) -> Result<()> {
         for f in self.cluster.operations().to_vec() {
-            if self.tried.contains(&f) {
+            if self.tried.contains(&f) || f == super::driver::message::PIPELINE {
                 continue;
             }
             if !OPERATIONS.iter().any(|known| known.key == f) {

@@ -35,6 +35,14 @@ const PREPARATIONS: &[&str] = &[
     "WATCH",
 ];
 
+/// Commands that block, or that use or change the state of their connection.
+#[rustfmt::skip]
+const EXCLUSIVE: &[&str] = &[
+    "ASKING", "AUTH", "BLMOVE", "BLMPOP", "BLPOP", "BRPOP", "BRPOPLPUSH", "BZMPOP", "BZPOPMAX", "BZPOPMIN", "CLIENT", "DISCARD",
+    "EXEC", "HELLO", "MONITOR", "MULTI", "PSUBSCRIBE", "PSYNC", "PUNSUBSCRIBE", "QUIT", "READONLY", "READWRITE", "RESET", "SELECT",
+    "SSUBSCRIBE", "SUBSCRIBE", "SUNSUBSCRIBE", "SYNC", "UNSUBSCRIBE", "UNWATCH", "WAIT", "WAITAOF", "WATCH", "XREAD", "XREADGROUP",
+];
+
 /// A command and its arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Command(pub Vec<String>);
@@ -50,6 +58,10 @@ impl Command {
 
     pub fn may_write(&self) -> bool {
         !PREPARATIONS.iter().any(|name| self.is(name))
+    }
+
+    pub fn needs_own_connection(&self) -> bool {
+        EXCLUSIVE.iter().any(|name| self.is(name))
     }
 
     /// Groups the list that it returned into entries that keep their meaning in any order, such as a field with its value.

@@ -8,6 +8,7 @@
 //! A request is one command per line, as `redis-cli` takes them. They are sent one at a time over one connection.
 
 mod commands;
+mod pipeline;
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -18,6 +19,7 @@ use serde_json::json;
 
 use super::{Complete, Connection, Contact, Destination, Exchange, Reply, Settings, address_of};
 use commands::Command;
+pub use pipeline::Pipelines;
 
 const SENTINEL: &str = "redis+sentinel://";
 
@@ -45,6 +47,8 @@ pub struct Redis {
     open: HashMap<String, redis::Connection>,
     last_server: Option<String>,
     contact: Contact,
+    /// The number of the connection that it shares with other clients.
+    pipeline: Option<usize>,
 }
 
 /// Makes a client without connections.
@@ -57,7 +61,20 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
         open: HashMap::new(),
         last_server: None,
         contact: Contact::NotStated,
+        pipeline: None,
     }))
+}
+
+/// Whether a request can share a connection with those of other clients.
+pub fn can_pipeline(url: &str, request: &str) -> bool {
+    commands::parse(request).is_some_and(|commands| can_share(url, &commands))
+}
+
+/// The check of a master's role holds only for its own connection, and a query may select another version of the protocol.
+fn can_share(url: &str, commands: &[Command]) -> bool {
+    !url.starts_with(SENTINEL)
+        && !url.contains('?')
+        && matches!(commands, [command] if !command.needs_own_connection())
 }
 
 /// Why there is no response.
@@ -85,10 +102,15 @@ impl Connection for Redis {
             Ok(url) => url,
             Err(why) => return Exchange::NotDone(why),
         };
+        let pipeline = self.pipeline.filter(|_| can_share(&to.url, &commands));
         let mut asking = false;
         for _ in 0..MAX_REDIRECTIONS {
             self.last_server = Some(address_of(&url).to_owned());
-            match self.run(&url, &commands, asking, deadline) {
+            let outcome = match pipeline.filter(|_| !asking) {
+                Some(number) => self.run_pipelined(number, &url, &commands[0], deadline),
+                None => self.run(&url, &commands, asking, deadline),
+            };
+            match outcome {
                 Ok(exchange) => return exchange,
                 Err(redirect) => {
                     asking = redirect.asking;
@@ -97,6 +119,10 @@ impl Connection for Redis {
             }
         }
         Exchange::NotDone("redirected in circles".to_owned())
+    }
+
+    fn set_pipeline(&mut self, connection: Option<usize>) {
+        self.pipeline = connection;
     }
 
     fn last_contact(&self) -> Contact {
@@ -222,6 +248,20 @@ impl Redis {
         })
     }
 
+    fn run_pipelined(
+        &mut self,
+        number: usize,
+        url: &str,
+        command: &Command,
+        deadline: Instant,
+    ) -> Result<Exchange, Redirect> {
+        let response = self.settings.pipelines.exchange(number, url, command, deadline);
+        self.contact = response.as_ref().map_or(Contact::NotStated, contact_of);
+        let mut progress = Progress::default();
+        let outcome = progress.advance(command, response);
+        outcome.unwrap_or(Ok(Exchange::Answered(progress.reply)))
+    }
+
     /// Sends a command without retries, connecting first if necessary.
     fn send_command(&mut self, url: &str, command: &Command, deadline: Instant) -> Result<Value, NoAnswer> {
         self.contact = Contact::NotStated;
@@ -265,13 +305,17 @@ impl Redis {
             .req_command(redis::cmd(&command.0[0]).arg(&command.0[1..]))
             .map_err(lost(true))?;
         self.open.insert(url.to_owned(), connection);
-        self.contact = match &value {
-            Value::ServerError(error) if REFUSALS.contains(&error.code()) || error.code() == "BUSY" => {
-                Contact::Busy
-            }
-            _ => Contact::Responded,
-        };
+        self.contact = contact_of(&value);
         Ok(value)
+    }
+}
+
+fn contact_of(response: &Value) -> Contact {
+    match response {
+        Value::ServerError(error) if REFUSALS.contains(&error.code()) || error.code() == "BUSY" => {
+            Contact::Busy
+        }
+        _ => Contact::Responded,
     }
 }
 

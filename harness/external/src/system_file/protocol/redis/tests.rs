@@ -258,3 +258,62 @@ fn busy_and_loading_errors_are_classified_as_busy() {
         assert_eq!(client.last_contact(), expected);
     }
 }
+
+/// Sends each request from a client of its own, once the server has the previous one. All clients share a connection.
+fn pipelined(settings: &Settings, url: &str, received: &Receiver<String>, requests: &[&str]) -> Vec<String> {
+    std::thread::scope(|scope| {
+        let clients = Vec::from_iter(requests.iter().map(|request| {
+            let mut client = open(settings).expect("a client");
+            client.set_pipeline(Some(0));
+            let thread = scope.spawn(move || ask(&mut *client, url.to_owned(), request));
+            while received.recv_timeout(Duration::from_secs(10)).expect("a command") != *request {}
+            thread
+        }));
+        let outcomes = clients
+            .into_iter()
+            .map(|client| match client.join().expect("no panic") {
+                Exchange::Answered(reply) => reply.text,
+                Exchange::Unknown(_) => "info".to_owned(),
+                Exchange::NotDone(_) => "fail".to_owned(),
+            });
+        outcomes.collect()
+    })
+}
+
+#[test]
+fn a_pipeline_matches_responses_in_order_and_its_end_leaves_the_rest_indeterminate() {
+    let (address, received) = server(&[
+        "+OK\r\n",
+        "+OK\r\n",
+        "-",
+        "-",
+        ":1\r\n-LOADING wait\r\n:3\r\n",
+        "$5\r\nha",
+        "",
+        "+OK\r\n",
+        "+OK\r\n",
+        ":6\r\n",
+    ]);
+    let (settings, url) = (Settings::default(), format!("redis://:secret@{address}/2"));
+    assert_eq!(
+        pipelined(
+            &settings,
+            &url,
+            &received,
+            &["INCR a", "INCR b", "INCR c", "GET d", "INCR e"]
+        ),
+        ["1", "fail", "3", "info", "info"]
+    );
+    assert_eq!(pipelined(&settings, &url, &received, &["INCR f"]), ["6"]);
+}
+
+#[test]
+fn blocking_and_stateful_requests_are_not_pipelined() {
+    assert!(can_pipeline("redis://a:1/2", "SET k 1"));
+    for request in ["blpop k 1", "SET k 1\nWAIT 1 0", "MULTI", "SELECT 1", "WATCH k"] {
+        assert!(!can_pipeline("redis://a:1", request), "{request}");
+    }
+    for url in ["redis+sentinel://a:1/main", "redis://a:1?protocol=resp3"] {
+        assert!(!can_pipeline(url, "GET k"), "{url}");
+    }
+}
