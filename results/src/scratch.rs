@@ -61,6 +61,15 @@ impl RunStore {
         }
     }
 
+    /// The folder in which its runs end up if they are kept: its own, unless that is a scratch folder.
+    pub fn permanent_root(&self) -> &Path {
+        let name = self.root().file_name().unwrap_or_default().to_string_lossy();
+        self.root()
+            .parent()
+            .filter(|_| name.starts_with(PREFIX))
+            .unwrap_or(self.root())
+    }
+
     /// The scratch folders that no process uses any more.
     pub(crate) fn abandoned_scratch(&self) -> Result<Vec<PathBuf>, StoreError> {
         let mut abandoned = Vec::new();

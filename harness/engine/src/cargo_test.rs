@@ -29,6 +29,14 @@ pub fn seed() -> Result<Option<u64>> {
     })
 }
 
+/// Names the run on whose image a test restarts its system, instead of running as usual.
+pub(crate) const IMAGE_VARIABLE: &str = "PERJURY_IMAGE";
+
+/// The run that `PERJURY_IMAGE` names, if it is set.
+pub fn image() -> Option<String> {
+    variable(IMAGE_VARIABLE).map(|run| run.to_string_lossy().into_owned())
+}
+
 /// `PERJURY_STORE`, or `perjury` in Cargo's target directory.
 pub fn store() -> PathBuf {
     variable("PERJURY_STORE").map_or_else(

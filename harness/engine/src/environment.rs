@@ -1,14 +1,15 @@
 //! The interface between the engine and the environments that run nodes.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::{Finding, History};
+use perjury_disk::CrashState;
 use perjury_nemesis::{FaultSort, Nemesis};
 use perjury_results::TestRecord;
-use perjury_runner::{FinishedTest, Notice, Phase, Runner};
+use perjury_runner::{Action, FinishedTest, Notice, Phase, Runner};
 use perjury_workloads::Workload;
 
 use crate::error::{Error, Result};
@@ -17,11 +18,14 @@ use crate::events::{Event, Events};
 use crate::executed::ExecutedTest;
 use crate::expect::Expectation;
 use crate::full_disk;
+use crate::load::LoadMonitor;
 use crate::log_watcher::LogWatcher;
-use crate::notices::NoticeWriter;
 use crate::profile::Profile;
 use crate::record;
+use crate::restart::{Recording, Restart};
 use crate::spec::TestSpec;
+
+const NO_CRASH_STATES: &str = "crash states need a system file";
 
 /// Bundled processes, the simulator, an external system or Maelstrom nodes.
 ///
@@ -40,6 +44,28 @@ pub trait Environment {
 
     /// Starts the cluster, drives the test to its end and stops the cluster. Harness errors are part of the result.
     fn run(&mut self, record: &TestRecord, context: &mut RunContext<'_>) -> Result<ExecutedTest>;
+
+    /// Starts the cluster on the image of a crash, and continues the test from there.
+    fn restart(
+        &mut self,
+        _record: &TestRecord,
+        _restart: &Restart<'_>,
+        _context: &mut RunContext<'_>,
+    ) -> Result<ExecutedTest> {
+        Err(Error::usage(NO_CRASH_STATES))
+    }
+
+    /// Whether the programs of one disk exit early, if only they are started on the image of a crash.
+    fn exits_alone(
+        &mut self,
+        _record: &TestRecord,
+        _recording: &Recording,
+        _state: &CrashState,
+        _disk: usize,
+        _logs: &Path,
+    ) -> Result<bool> {
+        Err(Error::usage(NO_CRASH_STATES))
+    }
 
     /// The consistency model that the system declares for single keys.
     fn promise(&self, _record: &TestRecord) -> Promise {
@@ -102,27 +128,58 @@ pub struct RunContext<'a> {
     pub events: &'a Events,
     /// How long a checker may take.
     pub check_limit: Duration,
-    pub(crate) writer: NoticeWriter<'a>,
+    store_notice: &'a mut dyn FnMut(&Notice),
+    /// Set unless the run is simulated.
+    monitor: Option<LoadMonitor>,
     /// The instant from which the runner's times count.
-    pub(crate) time_zero: Instant,
+    time_zero: Instant,
     /// Set for external systems.
-    pub(crate) log_watcher: Option<LogWatcher>,
+    log_watcher: Option<LogWatcher>,
     /// A folder whose file system was full when something failed.
-    pub(crate) full_disk: Option<PathBuf>,
+    full_disk: Option<PathBuf>,
 }
 
-impl RunContext<'_> {
+impl<'a> RunContext<'a> {
+    pub(crate) fn new(
+        record: &TestRecord,
+        logs: PathBuf,
+        events: &'a Events,
+        check_limit: Duration,
+        store_notice: &'a mut dyn FnMut(&Notice),
+    ) -> Self {
+        RunContext {
+            monitor: (record.environment != "sim").then(LoadMonitor::start),
+            log_watcher: record.is_external().then(|| LogWatcher::start(logs.clone())),
+            logs,
+            events,
+            check_limit,
+            store_notice,
+            time_zero: Instant::now(),
+            full_disk: None,
+        }
+    }
+
+    /// Adds what was observed outside the cluster. Returns the instant from which the runner's times count.
+    pub(crate) fn finish(mut self, record: &TestRecord, finished: &mut FinishedTest) -> Instant {
+        if let Some(watcher) = self.log_watcher.take()
+            && let Err(error) = watcher.finish(&mut finished.output.reports)
+        {
+            self.events.note(format_args!(
+                "warning: the times of some log lines were not recorded: {error}"
+            ));
+        }
+        finished.measure_outage();
+        finished.test.value_size = record.load.value_size.unwrap_or(0);
+        if let Some(monitor) = self.monitor.take() {
+            finished.load = monitor.finish(self.time_zero);
+            self.check_disk();
+            finished.full_disk = self.full_disk.map(|folder| folder.display().to_string());
+        }
+        self.time_zero
+    }
+
     /// Stores a notice of the runner and reports it.
     pub fn notice(&mut self, notice: &Notice) {
-        if matches!(
-            notice,
-            Notice::Phase {
-                phase: Phase::Start,
-                ..
-            }
-        ) {
-            self.time_zero = Instant::now();
-        }
         if let Notice::NodeDied { .. }
         | Notice::HarnessError { .. }
         | Notice::Phase {
@@ -131,7 +188,7 @@ impl RunContext<'_> {
         {
             self.check_disk();
         }
-        self.writer.write_notice(notice);
+        (self.store_notice)(notice);
         self.events.send(Event::Notice(notice));
     }
 
@@ -152,7 +209,7 @@ impl RunContext<'_> {
         Ok(())
     }
 
-    pub(crate) fn check_disk(&mut self) {
+    fn check_disk(&mut self) {
         if self.full_disk.is_none() {
             self.full_disk = self.logs.parent().and_then(full_disk::find);
         }
@@ -166,17 +223,27 @@ impl RunContext<'_> {
         run: impl FnOnce(Step<'_>, &mut dyn FnMut(&Notice)) -> T,
     ) -> (FinishedTest, T) {
         self.events.send(Event::Running(&interrupter));
-        let mut time_zero = self.log_watcher.as_ref().map(LogWatcher::time_zero);
+        let (mut watcher, mut time_zero) = (self.log_watcher.as_ref().map(LogWatcher::time_zero), None);
+        // The loop's times start at zero, also if the runner continues an earlier run.
+        let start_ns = runner.start_ns();
         let observed = run(
             &mut |now, input, actions| {
-                if let Some(watcher) = time_zero.take() {
+                let (now, earlier) = (start_ns + now, actions.len());
+                let zero = *time_zero.get_or_insert_with(|| Instant::now() - Duration::from_nanos(now));
+                if let Some(watcher) = watcher.take() {
                     // A watcher that has failed reports that when the run ends.
-                    let _ = watcher.send(Instant::now() - Duration::from_nanos(now));
+                    let _ = watcher.send(zero);
                 }
                 runner.step(now, input, actions);
+                for action in &mut actions[earlier..] {
+                    if let Action::Wake(at_ns) = action {
+                        *at_ns = at_ns.saturating_sub(start_ns);
+                    }
+                }
             },
             &mut |notice| self.notice(notice),
         );
+        self.time_zero = time_zero.unwrap_or(self.time_zero);
         (runner.finish(), observed)
     }
 }

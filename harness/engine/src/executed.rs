@@ -2,10 +2,26 @@
 
 use std::path::Path;
 
-use perjury_results::GossipRecord;
+use perjury_results::{GossipRecord, TestRecord};
 use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind, Messages, Runner};
 
 use crate::error::StartError;
+use crate::restart::Recording;
+use crate::spec::TestSpec;
+
+const DEFAULT_DATA_LIMIT_MB: u32 = 256;
+
+/// How many megabytes of the nodes' data a failed run keeps. CI jobs publish the store, so by default they keep none that is
+/// `private`.
+pub fn data_limit_mb(record: &TestRecord, private: bool) -> u32 {
+    let in_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
+    let given = TestSpec::of_record(record).and_then(|spec| spec.keep_data_mb);
+    given.unwrap_or(if in_ci && private {
+        0
+    } else {
+        DEFAULT_DATA_LIMIT_MB
+    })
+}
 
 /// The files of a cluster that has stopped.
 pub trait NodeData {
@@ -30,6 +46,8 @@ pub struct ExecutedTest {
     pub files: Vec<(&'static str, Vec<u8>)>,
     /// The data that the nodes left. Dropping it deletes that.
     pub node_data: Option<Box<dyn NodeData>>,
+    /// The journals of its disks, if crash states were requested and the cluster started.
+    pub recording: Option<Recording>,
 }
 
 impl ExecutedTest {
@@ -42,6 +60,7 @@ impl ExecutedTest {
             system_version: None,
             files: Vec::new(),
             node_data: None,
+            recording: None,
         }
     }
 

@@ -9,6 +9,7 @@
 
 pub mod cargo_test;
 pub mod checks;
+mod crash_states;
 mod environment;
 mod error;
 pub mod event_loop;
@@ -25,18 +26,23 @@ mod plan;
 mod profile;
 pub mod record;
 pub mod repeat;
+mod restart;
 mod run;
 mod spec;
+mod stored;
 pub mod timing;
 
+pub use crash_states::{SavedImage, replay_image};
 pub use environment::{Environment, RunContext, UnsupportedFaults, reject_kinds};
 pub use error::{Error, Result, StartError};
 pub use events::{Event, Events};
-pub use executed::{ExecutedTest, NodeData};
+pub use executed::{ExecutedTest, NodeData, data_limit_mb};
 pub use expect::{Expectation, validate_isolation};
 pub use guarantee::Guarantee;
 pub use header::check_by_header;
 pub use plan::plan;
 pub use profile::Profile;
-pub use run::{RunOptions, StoredRun, execute, run, store_history};
+pub use restart::{ImageSource, ImageWriter, Recording, Restart};
+pub use run::{execute, run};
 pub use spec::{Bundled, Concurrency, MAX_NODES, Rerun, Target, TestSpec};
+pub use stored::{RunOptions, StoredRun, store_history};

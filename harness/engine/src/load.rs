@@ -34,6 +34,10 @@ impl LoadMonitor {
                 let due = Instant::now() + SAMPLE_EVERY;
                 let is_last = stopped.recv_timeout(SAMPLE_EVERY) != Err(RecvTimeoutError::Timeout);
                 let late = due.elapsed();
+                // A sample would add much to the cost of a restart that is this short.
+                if is_last && samples.is_empty() && late.is_zero() {
+                    return samples;
+                }
                 samples.extend(time_work().map(|took| Sample {
                     ended: Instant::now(),
                     late,

@@ -19,6 +19,7 @@ use crate::{checks, record};
 /// # Errors
 /// If the spec is invalid, or asks for something that the system or this machine cannot do.
 pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord> {
+    let spec = &timing::with_recording_defaults(spec);
     let expected = Expectation::new(spec.expect, spec.isolation)?;
     let mut record = record::of_spec(spec)?;
     record.expected = expected.registers;

@@ -21,6 +21,12 @@ pub fn begin(seed: u64) -> TestRecord {
     }
 }
 
+/// Gives the record of a stored run the id, time and version of a run that starts now.
+pub fn renew(record: &mut TestRecord) {
+    let new = begin(record.seed);
+    (record.id, record.started_at, record.version) = (new.id, new.started_at, new.version);
+}
+
 /// The record for an external history, checked against `model` if one is given.
 pub fn of_history(name: String, model: Option<&str>) -> TestRecord {
     TestRecord {

@@ -1,46 +1,22 @@
 //! Runs a test, checks it and stores it.
 
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use perjury_checker::words::join_with_and;
-use perjury_results::{Evidence, NODE_DATA, RunFolder, RunStore, RunWriter, TestRecord, VerdictRecord};
-use perjury_runner::{HarnessError, HarnessErrorKind, Summary, exit};
-use perjury_verdict::{Observations, decide};
+use perjury_results::{RunOutcome, RunStore, RunWriter, TestRecord};
+use perjury_runner::{HarnessError, HarnessErrorKind, Notice};
 use perjury_workloads::{Gap, GapKind};
 
-use crate::checks;
+use crate::crash_states;
 use crate::environment::{Environment, RunContext};
-use crate::error::{Error, Result};
-use crate::events::{Event, Events};
+use crate::error::Result;
+use crate::events::Event;
 use crate::executed::ExecutedTest;
 use crate::header::Header;
-use crate::load::LoadMonitor;
-use crate::log_watcher::LogWatcher;
 use crate::notices::NoticeWriter;
 use crate::plan::{never_planned, plan, stop_warning};
 use crate::spec::TestSpec;
-
-/// How a run is checked, stored and reported. None of it changes what is tested.
-#[derive(Clone, Debug)]
-pub struct RunOptions {
-    /// The folder that runs are kept in.
-    pub store: PathBuf,
-    /// How long the checker may take.
-    pub check_limit: Duration,
-    /// Where progress is reported.
-    pub events: Events,
-}
-
-/// A run that was checked and stored.
-pub struct StoredRun {
-    /// Its folder.
-    pub folder: RunFolder,
-    /// Everything that its reports show.
-    pub evidence: Evidence,
-    /// Its verdict and exit code.
-    pub summary: Summary,
-}
+use crate::stored::{self, Decision, RunOptions, StoredRun};
 
 /// Plans a test and runs it.
 ///
@@ -96,51 +72,29 @@ pub fn execute(
         .coverage
         .add_gaps(missing.map(|message| Gap::new(GapKind::FaultNotPlanned, message)));
     ran.finished.ran_ns = began.elapsed().as_nanos() as u64;
-    ran.finished.test.value_size = record.load.value_size.unwrap_or(0);
-    // Written first, so that a run whose check is killed can be checked again.
-    let observed = writer.write_observations(&ran.finished);
-
-    let checking = Instant::now();
-    let check = checks::options_within(options.check_limit);
-    // A simulated run may have a workload that its record does not describe in full.
-    let checked = if record.environment != "sim" || record.expected.is_some() || record.isolation.is_some() {
-        checks::check(environment, &record, &ran.finished.history, &check)?
-    } else {
-        ran.finished.check(&check)
+    // Written first, so that a run whose check is killed can be checked again. A recording lacks its crash states so far.
+    let mut observed = match ran.recording {
+        Some(_) => writer.flush(),
+        None => writer.write_observations(&ran.finished),
     };
-    let summary = decide(&ran.finished, checked.into());
-    let verdict = summary.to_record(&ran.finished, &record.id, checking.elapsed());
-    let keep = || -> Result<(RunFolder, Evidence)> {
-        observed?;
-        if let Some(messages) = &ran.messages {
-            writer.write_messages(messages, &verdict)?;
+    let mut decision = Decision::new(environment, &record, &ran.finished, options)?;
+    if let Some(recording) = ran.recording.take() {
+        if matches!(decision.summary.outcome, RunOutcome::Valid | RunOutcome::Unknown)
+            && let Some(finding) = crash_states::search(environment, planned, &mut ran, &recording, options)?
+        {
+            // If this fails, so does storing the finding, which keeps the verdict.
+            let _ = std::fs::remove_dir_all(writer.folder().path());
+            return crash_states::store_finding(environment, record, finding, options);
         }
-        if let Some(gossip) = &ran.gossip {
-            writer.folder().write_gossip(gossip)?;
-        }
-        for (name, content) in &ran.files {
-            let path = writer.folder().path().join(name);
-            std::fs::write(&path, content)
-                .map_err(|error| Error::Harness(format!("{}: {error}", path.display())))?;
-        }
-        let folder = writer.finish(&verdict)?;
-        let evidence = folder.evidence_with(ran.finished.history)?;
-        folder.write_reports(&evidence)?;
-        Ok((folder, evidence))
-    };
-    let (folder, evidence) = keep().map_err(|error| storage_failure(&summary, &error))?;
-    if let Some(data) = ran.node_data.filter(|_| summary.exit_code == exit::VIOLATION) {
-        let path = folder.path().join(NODE_DATA);
-        if let Err(error) = data.copy_to(&path) {
-            events.note(format_args!("warning: the nodes' data was not kept: {error}"));
-            let _ = std::fs::remove_dir_all(path);
-        }
+        observed = writer.write_observations(&ran.finished);
+        decision = decision.update(&record, &ran.finished);
     }
-    Ok(StoredRun {
-        folder,
-        evidence,
-        summary,
-    })
+    stored::store(
+        observed.map(|()| writer).map_err(Into::into),
+        ran,
+        decision,
+        events,
+    )
 }
 
 /// Runs the cluster of `planned`, and adds to the stored `record` what only the run can show.
@@ -152,33 +106,16 @@ fn run_cluster(
     options: &RunOptions,
 ) -> Result<ExecutedTest> {
     let events = &options.events;
-    let monitor = (record.environment != "sim").then(LoadMonitor::start);
     let logs = writer.folder().path().join("nodes");
-    let mut context = RunContext {
-        log_watcher: record.is_external().then(|| LogWatcher::start(logs.clone())),
-        logs,
-        events,
-        check_limit: options.check_limit,
-        writer: NoticeWriter::new(writer),
-        time_zero: Instant::now(),
-        full_disk: None,
-    };
+    let mut notices = NoticeWriter::new(writer);
+    let mut write = |notice: &Notice| notices.write_notice(notice);
+    let mut context = RunContext::new(record, logs, events, options.check_limit, &mut write);
     let ran = environment.run(planned, &mut context);
     events.send(Event::Stopped);
     let mut ran = ran?;
-    if let Some(watcher) = context.log_watcher.take()
-        && let Err(error) = watcher.finish(&mut ran.finished.output.reports)
-    {
-        events.note(format_args!(
-            "warning: the times of some log lines were not recorded: {error}"
-        ));
-    }
-    ran.finished.measure_outage();
-    if let Some(monitor) = monitor {
-        ran.finished.load = monitor.finish(context.time_zero);
+    context.finish(record, &mut ran.finished);
+    if record.environment != "sim" {
         record.overload = ran.finished.overload();
-        context.check_disk();
-        ran.finished.full_disk = context.full_disk.map(|folder| folder.display().to_string());
         if let Some((plan, main_ms)) = ran.finished.realized.take() {
             (record.plan, record.time_limit_ms) = (plan, main_ms.max(1));
             record.waits.clear();
@@ -194,53 +131,11 @@ fn run_cluster(
         if let Some(file) = &mut record.system_file {
             file.version = ran.system_version.take();
         }
-        context.writer.rewrite_record(record);
+        notices.rewrite_record(record);
     }
-    let unwritten = context.writer.failed.map(|error| error.to_string());
+    let unwritten = notices.failed.map(|error| error.to_string());
     ran.finished
         .harness_errors
         .extend(unwritten.map(|message| HarnessError::new(HarnessErrorKind::Storage, message)));
     Ok(ran)
-}
-
-/// Stores a history that was checked without running a test, with its reports.
-///
-/// # Errors
-/// If it cannot be written.
-pub fn store_history(
-    store: &Path,
-    test: &TestRecord,
-    verdict: &VerdictRecord,
-    observations: Option<&Observations>,
-    header: Option<String>,
-    events: &[perjury_checker::Event],
-) -> Result<(RunFolder, Evidence)> {
-    let mut writer = RunStore::at(store).create(test)?;
-    writer.set_header(header);
-    for event in events {
-        writer.write_event(event)?;
-    }
-    if let Some(observations) = observations {
-        writer.write_observations(observations)?;
-    }
-    let folder = writer.finish(verdict)?;
-    let evidence = folder.read_evidence()?;
-    folder.write_reports(&evidence)?;
-    Ok((folder, evidence))
-}
-
-/// The error for a run that could not be stored. It keeps the verdict, and the exit code of a violation.
-fn storage_failure(summary: &Summary, error: &Error) -> Error {
-    let findings = summary.findings.iter().map(|finding| {
-        format!(
-            "\n{}: {}. {}",
-            finding.property, finding.verdict, finding.sentence
-        )
-    });
-    let failures = summary.failures.iter().map(|failure| format!("\n{failure}"));
-    let proved: String = findings.chain(failures).collect();
-    Error::Unkept {
-        code: exit::worst([summary.exit_code, exit::HARNESS]),
-        problem: format!("cannot store the run: {error}{proved}"),
-    }
 }

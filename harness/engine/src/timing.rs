@@ -17,6 +17,9 @@ pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
 /// The same for failpoints alone and for overlaps, where every further fault tries something new.
 const FAILPOINT_TIME_LIMIT: Duration = Duration::from_secs(100);
 
+const RECORDING_TIME_LIMIT: Duration = Duration::from_secs(4);
+const RECORDING_INTERVAL: Duration = Duration::from_millis(500);
+
 const DEFAULT_RECOVERY_LIMIT_MS: u64 = 20_000;
 
 /// How long clients go on after the last step of a plan file.
@@ -39,6 +42,19 @@ pub(crate) fn failover_of(profile: &Profile, nodes: u16) -> Option<Failover> {
     profile
         .failover
         .filter(|failover| nodes > 1 && *failover != Failover::Never)
+}
+
+/// The spec with the timing of a recording, if it is one. One instance of an event is enough to crash in it, so many short
+/// recordings reach more than a long one.
+pub(crate) fn with_recording_defaults(spec: &TestSpec) -> TestSpec {
+    let mut spec = spec.clone();
+    if spec.crash_states.is_some() && spec.plan.is_none() && !spec.overlap {
+        spec.time_limit.get_or_insert(RECORDING_TIME_LIMIT);
+        if spec.nemesis != "none" {
+            spec.interval.get_or_insert(RECORDING_INTERVAL);
+        }
+    }
+    spec
 }
 
 /// The time limit that was given, or the default.

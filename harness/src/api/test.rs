@@ -8,10 +8,13 @@ use std::time::Duration;
 use perjury_checker::words::sanitize_lines;
 use perjury_engine::cargo_test;
 use perjury_engine::repeat::shell_quote;
-use perjury_engine::{Environment, Event, Events, Rerun, RunOptions, Target, TestSpec};
+use perjury_engine::{
+    Environment, Event, Events, Rerun, RunOptions, SavedImage, StoredRun, Target, TestSpec,
+};
 use perjury_external::maelstrom::MaelstromNodes;
-use perjury_external::system_file::ExternalSystem;
 use perjury_external::system_file::driver::EmbeddedDriver;
+use perjury_external::system_file::{ExternalSystem, credentials};
+use perjury_results::RunStore;
 use perjury_runner::exit;
 
 use super::client::Client;
@@ -188,6 +191,12 @@ impl Test {
         self
     }
 
+    /// Records a short run, and then restarts the system for up to `limit` on the disks that crashes would have left.
+    pub fn crash_states(mut self, limit: Duration) -> Self {
+        self.spec.crash_states = Some(limit);
+        self
+    }
+
     /// The mean time from one fault to the next. By default, some faults last until the cluster has failed over.
     pub fn interval(mut self, interval: Duration) -> Self {
         self.spec.interval = Some(interval);
@@ -237,8 +246,11 @@ impl Test {
             check_limit: setup.check_limit,
             events: Events::new(print_event),
         };
-        let run = perjury_engine::run(&mut *setup.environment(), &setup.spec, &options)
-            .map_err(Error::of_engine)?;
+        let run = match cargo_test::image() {
+            Some(id) => replay(&setup, &id, &options),
+            None => perjury_engine::run(&mut *setup.environment(), &setup.spec, &options),
+        };
+        let run = run.map_err(Error::of_engine)?;
         let report = Report::new(run.folder, run.evidence, run.summary.exit_code);
         match report.exit_code {
             exit::HARNESS => Err(Error::harness(report)),
@@ -303,6 +315,20 @@ impl fmt::Debug for Test {
             .field("system", &self.spec.target.name())
             .finish_non_exhaustive()
     }
+}
+
+/// Restarts the system on the image of a stored run.
+fn replay(setup: &Setup, run: &str, options: &RunOptions) -> perjury_engine::Result<StoredRun> {
+    let folder = RunStore::at(&setup.store).find(run)?;
+    let image = SavedImage::of(&folder)?.ok_or_else(|| {
+        perjury_engine::Error::Usage(format!("run {run} is not a restart on a crash state"))
+    })?;
+    let mut record = folder.read_test()?;
+    credentials::restore(&mut record, &setup.spec.settings)?;
+    // A setting may be the path of a program that was built again.
+    record.settings.extend(setup.spec.settings.iter().cloned());
+    perjury_engine::record::renew(&mut record);
+    perjury_engine::replay_image(&mut *setup.environment(), &record, image, options)
 }
 
 fn existing(path: &Path) -> Result<String> {

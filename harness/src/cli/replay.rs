@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use perjury_engine::{RunOptions, TestSpec, execute};
+use perjury_engine::{RunOptions, SavedImage, TestSpec, execute, replay_image};
 use perjury_external::system_file::credentials;
 use perjury_node::BundledSystem;
-use perjury_results::{Timestamp, run_id};
 use perjury_simulator::{Comparison, ExpectedOutcome, ReplayCase};
 
 use super::args::DrawArgs;
@@ -21,7 +20,8 @@ use super::{CommandError, Outcome, environments, hunt, ignored};
 #[derive(Debug, clap::Args)]
 pub struct ReplayArgs {
     /// Run or seed to replay. A run ID or ID prefix, a run directory, a file from `shrink`, `latest`, or a seed from `hunt`.
-    /// A run on real processes uses its stored system file, with any settings that --set changes.
+    /// A run on real processes uses its stored system file, with any settings that --set changes. A failure on a crash state
+    /// restarts on its image.
     #[arg(default_value = "latest")]
     pub run: String,
     /// For a seed: the options that were given to `hunt`.
@@ -76,9 +76,11 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
                 spec.store_in(&mut record);
             }
             version_warning(&record.version);
-            record.started_at = Timestamp::now();
-            record.id = run_id(record.seed, record.started_at);
-            record.version = env!("CARGO_PKG_VERSION").to_owned();
+            perjury_engine::record::renew(&mut record);
+            if let Some(image) = SavedImage::of(&folder)? {
+                let run = replay_image(&mut *environments::of_record(&record), &record, image, &options)?;
+                return conclude(&run, args.output);
+            }
             if record.environment != "sim" {
                 say!(
                     "replaying the same faults and operations; runs on real processes are not deterministic"

@@ -101,7 +101,7 @@ pub fn base_spec(test: &TestRecord) -> Option<TestSpec> {
     let mut spec = TestSpec::of_record(test)?;
     (spec.interval, spec.fault_target, spec.fault_role) = (None, None, None);
     spec.failpoints.clear();
-    spec.overlap = false;
+    (spec.overlap, spec.crash_states) = (false, None);
     // The default depends on the number of keys, which shrinking changes, and runs of earlier versions had none.
     if test.system_file.is_some() && matches!(&*test.workload, "register" | "cas") {
         spec.load.fresh_keys = test.load.fresh_keys.or(Some(false));
@@ -129,6 +129,12 @@ pub fn shrink(
             "this run has no violation, so there is nothing to shrink",
         ));
     };
+    if evidence.crashes.is_some() {
+        return Err(Error::Usage(format!(
+            "this failure is on a crash state, which was shrunk when it was found\nhint: repeat it with: {}",
+            evidence.test.command
+        )));
+    }
     let kind = options.kind.clone().unwrap_or(kind);
     let is_hidden = !verdict.has_failure(&kind);
     if is_hidden && !hidden_kinds(evidence, launcher).contains(&kind) {

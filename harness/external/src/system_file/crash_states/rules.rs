@@ -104,7 +104,9 @@ pub fn maintenance_faults(system_file: &SystemFile) -> Vec<&str> {
     let can_run = |table: &&FaultTable| {
         is_maintenance(table)
             && system_file.hunt.skip.iter().all(|name| **name != *table.name)
-            && table.lines().all(|line| system_file.missing_in_script(line).is_none())
+            && table
+                .lines()
+                .all(|line| system_file.missing_in_script(line).is_none())
     };
     let tables = system_file.faults.iter().filter(can_run);
     tables.map(|table| &*table.name).collect()

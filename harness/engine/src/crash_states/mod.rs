@@ -1,0 +1,15 @@
+//! Restarts a recorded system on the images that crashes would have left.
+//!
+//! Each restart is a run with a verdict of its own. The test's result is a restart that failed, or else the recording, with the
+//! search in its coverage.
+
+mod attempt;
+mod confirm;
+mod explain;
+mod known_values;
+mod reproducer;
+mod search;
+
+pub(crate) use reproducer::store_finding;
+pub use reproducer::{SavedImage, replay_image};
+pub(crate) use search::search;

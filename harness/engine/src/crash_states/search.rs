@@ -1,0 +1,324 @@
+//! Divides the time of a search among the images of a recording.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use perjury_disk::instants::{self, Candidate, Instants, Query};
+use perjury_results::crash_states::{CrashRecord, SHAPES_FILE, Shapes};
+use perjury_results::{RunOutcome, TestRecord, plural};
+use perjury_workloads::{CrashStateCounts, Gap, GapKind};
+
+use super::attempt::{Attempt, Recorded, Restarter};
+use super::confirm::Failing;
+use super::reproducer::Finding;
+use super::{explain, known_values};
+use crate::environment::Environment;
+use crate::error::{Error, Result};
+use crate::executed::ExecutedTest;
+use crate::repeat::duration_arg;
+use crate::restart::Recording;
+use crate::stored::RunOptions;
+
+/// The share of the time for crashes of recoveries.
+const RECOVERY_SHARE: f64 = 0.25;
+const IMAGES_PER_RECOVERY: usize = 4;
+
+/// The share of the time for starts of single nodes, if one costs at most half of a restart.
+const SINGLE_NODE_SHARE: f64 = 0.5;
+
+/// Single nodes are no longer started once this many exits did not recur with the whole cluster.
+const MAX_FALSE_EXITS: u32 = 2;
+
+/// Once a hunt has tried each shape this often, a new recording is worth more than another image.
+const ENOUGH_PER_SHAPE: u64 = 24;
+
+/// A search ends after this many images without a verdict.
+const MAX_UNKNOWN: u64 = 5;
+
+const PROGRESS_EVERY: Duration = Duration::from_secs(10);
+
+/// Searches the crash states of a run, and adds the search to its coverage. Returns a restart that failed.
+pub(crate) fn search(
+    environment: &mut dyn Environment,
+    record: &TestRecord,
+    ran: &mut ExecutedTest,
+    recording: &Recording,
+    options: &RunOptions,
+) -> Result<Option<Finding>> {
+    let limit = Duration::from_millis(record.crash_states_ms.unwrap_or_default());
+    options.events.note(format_args!(
+        "restarting on crash states for up to {}",
+        duration_arg(limit)
+    ));
+    let mut search = Search {
+        restarter: Restarter::new(environment, record, options),
+        began: Instant::now(),
+        limit,
+        next_progress: PROGRESS_EVERY,
+        counts: CrashStateCounts::default(),
+        shapes: Shapes::new(),
+        in_recoveries: Duration::ZERO,
+        in_confirmation: Duration::ZERO,
+        gap: None,
+        finding: None,
+        has_new_failure: false,
+    };
+    search.run(Recorded {
+        finished: &ran.finished,
+        recording,
+    })?;
+    search.finish(ran)
+}
+
+struct Search<'a> {
+    restarter: Restarter<'a>,
+    began: Instant,
+    limit: Duration,
+    next_progress: Duration,
+    counts: CrashStateCounts,
+    shapes: Shapes,
+    in_recoveries: Duration,
+    in_confirmation: Duration,
+    /// The first reason why the search does not show that the system survives crashes.
+    gap: Option<String>,
+    finding: Option<Finding>,
+    /// Whether the finding has a kind that earlier runs did not have.
+    has_new_failure: bool,
+}
+
+/// The starts of single nodes, which show sooner than a whole cluster that a node cannot start.
+#[derive(Default)]
+struct SingleNodes {
+    candidates: VecDeque<Candidate>,
+    took: Duration,
+    false_exits: u32,
+}
+
+impl Search<'_> {
+    fn run(&mut self, run: Recorded<'_>) -> Result<()> {
+        self.counts.skipped.clone_from(&run.recording.skipped);
+        if let Some(problem) = self.restarter.check_control(run)? {
+            self.gap = Some(format!("no crash state was checked: {problem}"));
+            if !self.counts.skipped.contains(&problem) {
+                self.counts.skipped.push(problem);
+            }
+            return Ok(());
+        }
+        let restart_cost = self.began.elapsed();
+        let Instants { suspects, by_shape } = self.choose(run, true);
+        let mut single = self.plan_single_nodes(run, &by_shape, restart_cost)?;
+        let earlier = &self.restarter.record.earlier_crashes.shapes;
+        let is_wanted = |(position, one): &(usize, Candidate)| {
+            *position == 0 || earlier.get(&one.shape) < Some(&ENOUGH_PER_SHAPE)
+        };
+        let by_shape = by_shape
+            .into_iter()
+            .enumerate()
+            .filter(is_wanted)
+            .map(|(_, one)| one);
+        for candidate in interleave(suspects, by_shape.collect()) {
+            let records =
+                self.counts.images > 1 && self.in_recoveries < self.began.elapsed().mul_f64(RECOVERY_SHARE);
+            if let Some(passed) = self.try_image(run, &candidate, None, records)? {
+                self.crash_recovery(run, &candidate, &passed)?;
+            }
+            self.start_single_nodes(run, &mut single)?;
+            if self.is_over() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_over(&self) -> bool {
+        self.has_new_failure
+            || self.restarter.is_interrupted()
+            || self.counts.unknown >= MAX_UNKNOWN
+            || self.began.elapsed() >= self.limit
+    }
+
+    fn choose(&mut self, run: Recorded<'_>, by_value: bool) -> Instants {
+        let (record, recording) = (self.restarter.record, run.recording);
+        let mut tried = record.earlier_crashes.shapes.clone();
+        for (shape, images) in &self.shapes {
+            *tried.entry(shape.clone()).or_default() += images;
+        }
+        let values = by_value.then(|| known_values::of(&run.finished.history, record, recording.time_zero));
+        let query = Query {
+            span: run.span(),
+            kinds: &recording.kinds,
+            values: &values.unwrap_or_default(),
+            tried: &tried,
+            seed: record.seed.wrapping_add(self.counts.images),
+        };
+        let instants = instants::choose(&recording.disks, &query);
+        for candidate in &instants.by_shape {
+            self.shapes.entry(candidate.shape.clone()).or_default();
+        }
+        instants
+    }
+
+    /// Returns the restart if it passed. `first_crash` is that from which `run` recovered.
+    fn try_image(
+        &mut self,
+        run: Recorded<'_>,
+        candidate: &Candidate,
+        first_crash: Option<&CrashRecord>,
+        records: bool,
+    ) -> Result<Option<Attempt>> {
+        let attempt = self.restarter.decide_state(run, &candidate.state, records)?;
+        if self.restarter.is_interrupted() {
+            return Ok(None);
+        }
+        self.counts.images += 1;
+        self.counts.during_recovery += u64::from(first_crash.is_some());
+        *self.shapes.entry(candidate.shape.clone()).or_default() += 1;
+        if self.began.elapsed() >= self.next_progress {
+            self.next_progress = self.began.elapsed() + PROGRESS_EVERY;
+            self.note(format_args!(
+                "crash states: {} so far",
+                plural(self.counts.images, "image")
+            ));
+        }
+        match attempt.outcome() {
+            RunOutcome::Valid => return Ok(Some(attempt)),
+            RunOutcome::Invalid => self.on_failure(run, candidate, first_crash, attempt)?,
+            _ => self.count_unknown(format!("a crash state has no verdict: {}", attempt.problem())),
+        }
+        Ok(None)
+    }
+
+    fn on_failure(
+        &mut self,
+        run: Recorded<'_>,
+        candidate: &Candidate,
+        first_crash: Option<&CrashRecord>,
+        attempt: Attempt,
+    ) -> Result<()> {
+        let new_kinds = &attempt.kinds() - &self.restarter.record.earlier_crashes.kinds;
+        let (is_new, problem, began) = (!new_kinds.is_empty(), attempt.problem(), Instant::now());
+        if !is_new && self.finding.is_some() {
+            return Ok(());
+        }
+        self.note(format_args!(
+            "confirming a failure on image {}: {problem}",
+            self.counts.images
+        ));
+        let mut failing = Failing {
+            state: candidate.state.clone(),
+            kinds: if is_new { new_kinds } else { attempt.kinds() },
+            attempt,
+            repeats: (1, 1),
+        };
+        match failing.confirm(&mut self.restarter, run, is_new)? {
+            Some(reason) => self.count_unknown(format!(
+                "a failure on a crash state is not confirmed, because {reason}. The failure: {problem}"
+            )),
+            None => {
+                self.finding = Some(Finding::new(&self.restarter, run, failing, first_crash));
+                self.has_new_failure = is_new;
+            }
+        }
+        self.in_confirmation += began.elapsed();
+        Ok(())
+    }
+
+    fn count_unknown(&mut self, problem: String) {
+        self.counts.unknown += 1;
+        self.gap.get_or_insert(problem);
+    }
+
+    fn crash_recovery(&mut self, run: Recorded<'_>, first: &Candidate, passed: &Attempt) -> Result<()> {
+        let Some(recording) = &passed.ran.recording else {
+            return Ok(());
+        };
+        let (began, finished) = (Instant::now(), &passed.ran.finished);
+        let recovery = Recorded { finished, recording };
+        let first_crash = explain::crash(&run.recording.disks, &first.state, run.recording.time_zero);
+        for candidate in self
+            .choose(recovery, false)
+            .by_shape
+            .iter()
+            .take(IMAGES_PER_RECOVERY)
+        {
+            if !self.is_over() {
+                self.try_image(recovery, candidate, Some(&first_crash), false)?;
+            }
+        }
+        self.in_recoveries += began.elapsed();
+        Ok(())
+    }
+
+    fn plan_single_nodes(
+        &mut self,
+        run: Recorded<'_>,
+        by_shape: &[Candidate],
+        restart_cost: Duration,
+    ) -> Result<SingleNodes> {
+        let (began, mut single) = (Instant::now(), SingleNodes::default());
+        if let Some((control, first)) = run.control().zip(by_shape.first())
+            && run.recording.disks.len() > 1
+            && !self.restarter.exits_alone(run, &control, first.disk)?
+            && began.elapsed() < restart_cost / 2
+        {
+            single.candidates.extend(by_shape.iter().cloned());
+        }
+        Ok(single)
+    }
+
+    fn start_single_nodes(&mut self, run: Recorded<'_>, single: &mut SingleNodes) -> Result<()> {
+        while !self.is_over()
+            && single.false_exits < MAX_FALSE_EXITS
+            && single.took < self.began.elapsed().mul_f64(SINGLE_NODE_SHARE)
+            && let Some(candidate) = single.candidates.pop_front()
+        {
+            let began = Instant::now();
+            if self
+                .restarter
+                .exits_alone(run, &candidate.state, candidate.disk)?
+            {
+                single.false_exits += u32::from(self.try_image(run, &candidate, None, false)?.is_some());
+            } else {
+                self.counts.single_node += 1;
+            }
+            single.took += began.elapsed();
+        }
+        Ok(())
+    }
+
+    fn note(&self, line: impl std::fmt::Display) {
+        self.restarter.options.events.note(line);
+    }
+
+    /// Adds the search to the run that will be stored.
+    fn finish(mut self, recorded: &mut ExecutedTest) -> Result<Option<Finding>> {
+        self.counts.took_ms = (self.began.elapsed() - self.in_confirmation).as_millis() as u64;
+        self.counts.shapes_seen = self.shapes.len() as u64;
+        self.counts.shapes_tried = self.shapes.values().filter(|images| **images > 0).count() as u64;
+        if self.counts.images == 0 {
+            let problem = "no crash state was checked: the recording has no file operation at which a crash can be trusted";
+            self.gap.get_or_insert_with(|| problem.to_owned());
+        }
+        recorded.finished.interrupted |= self.restarter.is_interrupted();
+        let gap = self.gap.filter(|_| !recorded.finished.interrupted);
+        recorded
+            .finished
+            .coverage
+            .add_gaps(gap.map(|message| Gap::new(GapKind::CrashStatesNotChecked, message)));
+        let result = self.finding.as_mut().map_or(recorded, Finding::run);
+        result.finished.coverage.crash_states = Some(self.counts);
+        result.files.push((
+            SHAPES_FILE,
+            serde_json::to_vec_pretty(&self.shapes).map_err(Error::harness)?,
+        ));
+        Ok(self.finding)
+    }
+}
+
+/// Begins with suspects, and leaves ever more room between them: if the first are wrong, the others probably are too.
+fn interleave<T>(suspects: Vec<T>, mut others: Vec<T>) -> Vec<T> {
+    for (rank, suspect) in suspects.into_iter().enumerate() {
+        others.insert((rank + rank * rank / 4).min(others.len()), suspect);
+    }
+    others
+}
