@@ -89,6 +89,7 @@ fn xattrs(path: &Path) -> io::Result<BTreeMap<String, Bytes>> {
     names
         .map(|name| {
             let length = rustix::fs::lgetxattr(path, name, &mut value)?;
+            assert_eq!(rustix::fs::lgetxattr_query(path, name)?, length);
             Ok((name.to_owned(), Bytes(value[..length].to_vec())))
         })
         .collect()

@@ -8,6 +8,7 @@ use fuser::{FileAttr, Generation, ReplyEmpty, ReplyEntry, ReplyXattr, TimeOrNow}
 use rustix::fs::{self as unix, Mode, Timespec};
 
 use super::errors::to_errno;
+use super::native::MAX_XATTR_BYTES;
 
 /// How long the kernel may cache a file's metadata. Nothing else modifies the files.
 pub(super) const KERNEL_CACHE_TTL: Duration = Duration::from_secs(1);
@@ -32,7 +33,7 @@ pub(super) fn reply_entry(operation: &str, reply: ReplyEntry, result: io::Result
 
 /// Replies with the bytes that `read` returns, or only with their number if `size` is 0.
 pub(super) fn reply_xattr(reply: ReplyXattr, size: u32, read: impl FnOnce(&mut [u8]) -> io::Result<usize>) {
-    let mut bytes = vec![0; size as usize];
+    let mut bytes = vec![0; if size == 0 { MAX_XATTR_BYTES } else { size as usize }];
     match read(&mut bytes) {
         Ok(length) if size == 0 => reply.size(length as u32),
         Ok(length) => reply.data(&bytes[..length]),

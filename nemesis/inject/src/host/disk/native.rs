@@ -17,6 +17,9 @@ use rustix::io::Errno;
 
 const BUFFER_BYTES: u64 = 1 << 16;
 
+/// Linux's limit for the value of an extended attribute, and for a list of names. rustix returns no size for an empty buffer.
+pub(super) const MAX_XATTR_BYTES: usize = 1 << 16;
+
 /// The path of a file descriptor, which is the only form that every system call accepts.
 pub(super) fn path(descriptor: &File) -> PathBuf {
     Path::new("/proc/self/fd").join(descriptor.as_raw_fd().to_string())
@@ -123,9 +126,9 @@ pub(super) fn is_user_xattr(name: &OsStr) -> bool {
 
 /// The extended attributes that this process can read.
 fn xattrs(path: &Path) -> BTreeMap<OsString, Vec<u8>> {
-    let read = |call: &dyn Fn(&mut [u8]) -> rustix::io::Result<usize>| {
-        let mut bytes = vec![0; call(&mut []).ok()?];
-        (bytes.is_empty() || call(&mut bytes).is_ok()).then_some(bytes)
+    let mut buffer = [0; MAX_XATTR_BYTES];
+    let mut read = |call: &dyn Fn(&mut [u8]) -> rustix::io::Result<usize>| {
+        call(&mut buffer).ok().map(|length| buffer[..length].to_vec())
     };
     let names = read(&|buffer| unix::llistxattr(path, buffer)).unwrap_or_default();
     let names = names
