@@ -72,10 +72,10 @@ impl Setup {
     pub fn environment(&self) -> Box<dyn Environment> {
         match self.spec.target {
             Target::Maelstrom { .. } => Box::new(MaelstromNodes),
-            _ => Box::new(ExternalSystem {
-                client: self.client.clone(),
-                workload: self.workload.clone().map(SharedWorkload::into_builder),
-            }),
+            _ => Box::new(ExternalSystem::new(
+                self.client.clone(),
+                self.workload.clone().map(SharedWorkload::into_builder),
+            )),
         }
     }
 }

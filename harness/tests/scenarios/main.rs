@@ -13,6 +13,7 @@ mod needs;
 mod one_mount;
 mod plans;
 mod rates;
+mod restart_site;
 mod row;
 mod sandbox;
 #[path = "../../../checker/tests/suite/size.rs"]
@@ -43,6 +44,7 @@ fn main() -> ExitCode {
         .into_iter()
         .chain(rows.map(Row::into_trial))
         .chain(fresh_keys::trials())
+        .chain(restart_site::trials())
         .chain(one_mount::trials())
         .chain(commands::trials());
     libtest_mimic::run(&arguments, trials.collect()).exit_code()

@@ -87,7 +87,7 @@ pub trait Net: Send {
         true
     }
 
-    /// Gives a port this number instead of a free one. No other node may use its name.
+    /// Gives a port this number instead of a free one. Nodes that share its name must get the same number.
     ///
     /// # Errors
     /// If the number is taken, or this network has to choose all numbers.

@@ -41,6 +41,8 @@ fn parts_of(name: &str) -> &'static [FaultSort] {
 pub fn crash_kinds(system_file: &SystemFile) -> Vec<Crash> {
     let is_built_in = |name: &&String| system_file.faults.iter().all(|table| *table.name != ***name);
     let names = system_file.hunt.skip.iter().filter(is_built_in);
+    // It consists of kills, but skipping it does not exclude others.
+    let names = names.filter(|name| *name != "lagging-follower");
     let skipped = Vec::from_iter(names.flat_map(|name| parts_of(name)));
     let allows = |names: &[&str]| {
         let mut parts = names.iter().flat_map(|name| parts_of(name));
@@ -110,4 +112,90 @@ pub fn maintenance_faults(system_file: &SystemFile) -> Vec<&str> {
     };
     let tables = system_file.faults.iter().filter(can_run);
     tables.map(|table| &*table.name).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> SystemFile {
+        SystemFile::parse_cluster("x.toml", "/".as_ref(), text, &Default::default()).unwrap()
+    }
+
+    #[test]
+    fn a_skipped_fault_excludes_the_crashes_that_include_it() {
+        use Crash::*;
+        for (skipped, expected) in [
+            (
+                "clock",
+                &[Kill, LoseData, LoseEntries, TearInHalf, TearAtSector, LosePages][..],
+            ),
+            ("kill", &[]),
+            ("file-kill", &[]),
+            ("disk", &[Kill]),
+            ("disk-crash", &[Kill]),
+            ("power-failure", &[Kill]),
+            ("disk-lose-unsynced", &[Kill]),
+            ("file-power-failure", &[Kill]),
+            ("disk-stall-crash", &[Kill]),
+            ("disk-write-during-fsync", &[Kill]),
+            ("disk-torn-write", &[Kill, LoseData, LoseEntries]),
+            (
+                "disk-lose-entries",
+                &[Kill, LoseData, TearInHalf, TearAtSector, LosePages],
+            ),
+            (
+                "disk-torn-append",
+                &[Kill, LoseData, LoseEntries, TearInHalf, LosePages],
+            ),
+            (
+                "disk-lose-pages",
+                &[Kill, LoseData, LoseEntries, TearInHalf, TearAtSector],
+            ),
+        ] {
+            let file = parse(&format!("[node]\nstart = 'x'\n[hunt]\nskip = ['{skipped}']"));
+            assert_eq!(crash_kinds(&file), expected, "{skipped}");
+        }
+    }
+
+    #[test]
+    fn crash_states_need_a_local_disk_and_data_that_does_not_expire() {
+        for (text, workload, is_possible) in [
+            ("[node]\nstart = 'x {{ data }}'", "set", true),
+            ("[node]\nstart = 'x'\ncwd = '{{ data }}'", "set", true),
+            (
+                "[node]\nstart = 'x {{ shared }}'\nshared_disk = true",
+                "set",
+                true,
+            ),
+            ("[node]\nstart = 'x {{ shared }}'", "set", false),
+            ("[node]\nstart = 'x'", "set", false),
+            ("[node]\nstart = 'x {{ data }}'", "lock", false),
+            ("hosts = ['a']\n[node]\nstart = 'x {{ data }}'", "set", false),
+        ] {
+            let obstacle = file_obstacle(&parse(text), Some(workload));
+            assert_eq!(obstacle.is_none(), is_possible, "{text}");
+        }
+    }
+
+    #[test]
+    fn only_faults_that_leave_valid_images_are_allowed() {
+        let file = parse(
+            "[node]\nstart = 'x'\n[fault.a]\ndo = 'true'\n[fault.b]\ndo = 'true'\nundo = 'true'\n\
+             [fault.c]\ndo = 'true'\nstopped = true\n[fault.d]\ndo = 'true'\ncrashes = true\n\
+             [fault.e]\ndo = 'true'\n[hunt]\nskip = ['e']",
+        );
+        assert_eq!(maintenance_faults(&file), ["a"]);
+        let allows = |name| parts_of(name).iter().all(|sort| allows_fault(&file, *sort));
+        assert!(
+            "kill pause partition power-failure disk-slow hold-kill"
+                .split(' ')
+                .all(allows)
+        );
+        assert!(
+            !"clock-jump membership upgrade disk-full disk-flipped-bit file-error"
+                .split(' ')
+                .any(allows)
+        );
+    }
 }

@@ -27,6 +27,12 @@ const USER_SWITCHES: &[&str] = &[
     "--user",
 ];
 
+/// How the name of a cluster's temporary directory begins.
+pub(crate) const ROOT_PREFIX: &str = "perjury-";
+
+/// The link in such a directory to a root whose own path would need quoting.
+pub(crate) const LINK_NAME: &str = "data";
+
 /// Larger files are not read as scripts.
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
@@ -41,7 +47,7 @@ pub(super) fn scripts_in(command: &str, folder: &Path) -> impl Iterator<Item = S
 
 /// The modes of a cluster's directories. No other user can list any of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Modes {
+pub(crate) struct Modes {
     /// The directory that contains the others.
     pub root: u32,
     /// `{{ data }}` and `{{ shared }}`.
@@ -72,11 +78,11 @@ impl Modes {
 
 /// Creates the directory for a cluster's data in `TMPDIR`, and returns a path to it that needs no quoting. Templates put the
 /// path into commands, scripts and configuration files, each of which quotes in its own way.
-pub(super) fn create_root(mode: u32, guard: &mut Guard) -> io::Result<PathBuf> {
+pub(crate) fn create_root(mode: u32, guard: &mut Guard) -> io::Result<PathBuf> {
     let mut create_in = |parent: &Path| -> io::Result<PathBuf> {
         let mut builder = tempfile::Builder::new();
         builder
-            .prefix("perjury-")
+            .prefix(ROOT_PREFIX)
             .permissions(Permissions::from_mode(0o700));
         let path = builder.tempdir_in(parent)?.keep();
         guard.remove(&path);
@@ -97,7 +103,7 @@ pub(super) fn create_root(mode: u32, guard: &mut Guard) -> io::Result<PathBuf> {
     else {
         return Ok(root);
     };
-    let link = plain.join("data");
+    let link = plain.join(LINK_NAME);
     std::os::unix::fs::symlink(&root, &link)?;
     Ok(link)
 }
@@ -113,7 +119,7 @@ pub(super) fn write_private(path: &Path, content: &str) -> io::Result<()> {
 }
 
 /// Creates a directory with exactly this mode.
-pub(super) fn create(path: &Path, mode: u32) -> io::Result<()> {
+pub(crate) fn create(path: &Path, mode: u32) -> io::Result<()> {
     fs::create_dir_all(path)?;
     fs::set_permissions(path, Permissions::from_mode(mode))
 }

@@ -3,9 +3,11 @@
 //! Supervisors report both at any time, also while they are being killed, so this does not depend on the event loop.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use perjury_inject::host::command::Output;
 use perjury_inject::host::disk_users::DiskUse;
@@ -27,6 +29,8 @@ struct State {
     conflicts: Vec<DiskConflict>,
     killed_daemons: u64,
     writers: u64,
+    /// When scripts with such commands ran, on the clock of the journals.
+    command_spans: Vec<Range<Duration>>,
     faults: BTreeMap<PathBuf, Faults>,
 }
 
@@ -93,6 +97,14 @@ impl DiskLog {
     /// How many commands may have changed a node's data.
     pub fn writers(&self) -> u64 {
         self.state().writers
+    }
+
+    pub fn add_command_span(&self, span: Range<Duration>) {
+        self.state().command_spans.push(span);
+    }
+
+    pub fn command_spans(&self) -> Vec<Range<Duration>> {
+        self.state().command_spans.clone()
     }
 
     /// Notes a command for a supervisor, which may make file operations in this directory fail.

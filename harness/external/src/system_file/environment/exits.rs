@@ -29,6 +29,7 @@ impl ExternalCluster {
     pub(super) fn on_exit(&mut self, index: usize, report: &Report) -> Option<Input> {
         self.programs.get_mut(index).evidence.note_exit();
         let reason = self.programs.describe_exit(index, report);
+        self.note_start_problem(report, &reason);
         // A power failure that is under way needs the program to stay down.
         let may_restart = self.restart_crashed && !self.faults.awaits_program(index);
         self.on_listens(index);

@@ -7,13 +7,14 @@ use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, ResolvedFault, l
 use perjury_runner::{FaultEffect, HarnessError, HarnessErrorKind, Input};
 
 use super::ExternalCluster;
+use super::polling::growing_pause;
 use super::queries::QueryPurpose;
 use crate::system_file::layout::Process;
 use crate::system_file::schema::DEFAULT_START_TIMEOUT;
 use perjury_inject::host::supervisor::{LostWrites, Report, SupervisorCommand, Tail};
 use perjury_inject::net::LinkFault;
 
-/// How often a restarted program is checked for an open port.
+/// The longest pause between checks for an open port of a restarted program.
 const RESTART_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The faults that are active.
@@ -44,6 +45,7 @@ struct ActiveFault {
     /// The programs that are started after those.
     to_start: BTreeSet<usize>,
     next_check: Instant,
+    restarted: Instant,
     deadline: Instant,
 }
 
@@ -105,6 +107,23 @@ fn supervisor_command(fault: &ResolvedFault) -> Option<SupervisorCommand> {
 }
 
 impl ActiveFault {
+    fn new(fault: ResolvedFault) -> Self {
+        let now = Instant::now();
+        ActiveFault {
+            fault,
+            since: now,
+            reports: Vec::new(),
+            heal_next: false,
+            healing: false,
+            effect: FaultEffect::default(),
+            waiting: BTreeSet::new(),
+            to_start: BTreeSet::new(),
+            next_check: now,
+            restarted: now,
+            deadline: now,
+        }
+    }
+
     /// Combines the supervisors' reports into the fault's effect.
     fn combine_reports(&self) -> Result<FaultEffect, String> {
         let nodes = self.fault.nodes().map(list_nodes).unwrap_or_default();
@@ -142,6 +161,16 @@ impl ActiveFault {
 }
 
 impl ExternalCluster {
+    /// Adds a crash of all nodes that has already happened, so that its heal starts them.
+    pub(super) fn add_past_crash(&mut self, id: u32, description: &str) {
+        let mut active = ActiveFault::new(ResolvedFault::Kill {
+            nodes: (1..=self.layout.nodes).map(Node).collect(),
+            crash: Crash::Kill,
+        });
+        active.effect = FaultEffect::new(true, description.to_owned());
+        self.faults.active.insert(id, active);
+    }
+
     /// Injects a fault. The result is returned by [`ActiveFaults::take_finished`], possibly later.
     pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault) {
         self.faults.injections += 1;
@@ -154,20 +183,7 @@ impl ExternalCluster {
         if self.start_procedure(id, &fault) {
             return;
         }
-        let now = Instant::now();
-        let active = ActiveFault {
-            fault: fault.clone(),
-            since: now,
-            reports: Vec::new(),
-            heal_next: false,
-            healing: false,
-            effect: FaultEffect::default(),
-            waiting: BTreeSet::new(),
-            to_start: BTreeSet::new(),
-            next_check: now,
-            deadline: now,
-        };
-        self.faults.active.insert(id, active);
+        self.faults.active.insert(id, ActiveFault::new(fault.clone()));
         let result = match &fault {
             ResolvedFault::Kill {
                 nodes,
@@ -430,7 +446,8 @@ impl ExternalCluster {
         };
         let to_start = std::mem::take(&mut active.to_start).into_iter();
         (active.waiting, active.to_start) = to_start.partition(|index| group_of(index) == group);
-        active.next_check = Instant::now();
+        active.restarted = Instant::now();
+        active.next_check = active.restarted;
         for index in active.waiting.clone() {
             // A heal may be requested twice.
             if !self.programs.is_running(index)
@@ -446,7 +463,7 @@ impl ExternalCluster {
         let mut asked = Vec::new();
         for active in self.faults.active.values_mut() {
             if !active.waiting.is_empty() && active.next_check <= now {
-                active.next_check = now + RESTART_POLL_INTERVAL;
+                active.next_check = now + growing_pause(active.restarted, RESTART_POLL_INTERVAL);
                 asked.extend(active.waiting.iter().copied());
             }
         }

@@ -16,7 +16,7 @@ use crate::system_file::protocol::{Exchange, Reply};
 use crate::system_file::schema::{SystemFile, is_true, text_of};
 
 /// How often each node is queried.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// When a query is given up, since a user's driver may never respond to it.
 pub(super) const DRIVER_LIMIT: Duration = Duration::from_secs(3);
@@ -67,13 +67,20 @@ impl Leaders {
         self.next
     }
 
-    /// Queries all nodes for the leader, if a poll is due.
-    pub fn poll(&mut self, querier: &mut Querier<'_>, now: Instant) {
+    /// Queries all nodes for the leader, if a poll is due. While none is known, the next one follows after `pause`.
+    pub fn poll(&mut self, querier: &mut Querier<'_>, now: Instant, pause: Duration) {
         let (system_file, programs) = (querier.system_file, querier.programs);
-        if !system_file.reports_leader() || self.next.is_some_and(|next| next > now) {
+        let next = now
+            + if self.view(programs).leader.is_some() {
+                POLL_INTERVAL
+            } else {
+                pause
+            };
+        if !system_file.reports_leader() || self.next.is_some_and(|due| due > now) {
+            self.next = self.next.min(Some(next));
             return;
         }
-        self.next = Some(now + POLL_INTERVAL);
+        self.next = Some(next);
         for (group, kind) in system_file.groups.iter().enumerate() {
             let Some(leader) = &kind.leader else { continue };
             for index in programs.indexes_of_group(group) {

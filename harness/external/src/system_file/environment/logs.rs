@@ -87,7 +87,7 @@ impl Log {
     fn drain(&self) {
         let deadline = Instant::now() + DRAIN_LIMIT;
         while self.filter.as_ref().is_some_and(|filter| !filter.is_finished()) && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(2));
+            std::thread::sleep(Duration::from_micros(200));
         }
     }
 

@@ -4,7 +4,7 @@
 
 mod calls;
 mod command_disk;
-mod directories;
+pub(super) mod directories;
 mod disk_log;
 mod drivers;
 mod exits;
@@ -17,11 +17,14 @@ mod manual;
 mod node_data;
 mod old_data;
 mod outside_files;
+pub(super) mod outside_state;
+mod polling;
 mod procedures;
 mod programs;
 mod queries;
 mod readiness;
 mod responses;
+mod restart;
 mod run;
 mod setup;
 mod shared_disk;
@@ -32,7 +35,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use perjury_nemesis::Node;
 use perjury_results::failpoints::HitsByKind;
@@ -99,6 +102,8 @@ pub struct ExternalConfig {
     pub progress: Events,
     /// A client in this process, instead of the one in the file.
     pub client: Option<Arc<dyn EmbeddedDriver>>,
+    /// The paths and addresses to use instead of new ones. Their root exists, and outlives the cluster.
+    pub layout: Option<Layout>,
 }
 
 impl ExternalConfig {
@@ -121,6 +126,7 @@ impl ExternalConfig {
             program: None,
             progress: Events::default(),
             client: None,
+            layout: None,
         }
     }
 }
@@ -180,6 +186,12 @@ pub struct ExternalCluster {
     old_data: old_data::OldDataCheck,
     outside_files: outside_files::OutsideFiles,
     responses: calls::ResponseState,
+    /// Set while the disks are recorded.
+    outside_watch: Option<outside_state::Watch>,
+    /// Set if it starts on an image.
+    resumption: Option<restart::Resumption>,
+    /// When its event loop began.
+    pub(super) began: Instant,
     /// Kills what is left and removes the data, so it is dropped last.
     guard: Option<Guard>,
 }
@@ -221,6 +233,7 @@ impl ExternalCluster {
             program,
             progress,
             client,
+            layout,
         } = config;
         if let Some(missing) = system_file.missing_programs().first() {
             return Err(StartError::new(missing.to_string()));
@@ -229,14 +242,26 @@ impl ExternalCluster {
         let mut guard = Guard::start(program.as_deref())
             .map_err(|error| cannot("cannot start the cleanup process", error))?;
         let modes = Modes::of(&system_file);
-        let data = directories::create_root(modes.root, &mut guard)
-            .map_err(|error| cannot("cannot create the data directory", error))?;
         std::fs::create_dir_all(&folder).map_err(|error| cannot("cannot create the log directory", error))?;
-        let layout = Layout::new(&system_file, nodes, &data, &mut *net)
-            .map_err(|error| cannot("cannot allocate ports", error))?;
-        directories::create(&layout.shared, modes.data)
-            .map_err(|error| cannot("cannot create the data directory", error))?;
+        let layout = match layout {
+            Some(layout) => layout,
+            None => {
+                let root = directories::create_root(modes.root, &mut guard)
+                    .map_err(|error| cannot("cannot create the data directory", error))?;
+                Layout::new(&system_file, nodes, &root, &mut *net)
+                    .map_err(|error| cannot("cannot allocate ports", error))?
+            }
+        };
+        if !layout.shared.exists() {
+            directories::create(&layout.shared, modes.data)
+                .map_err(|error| cannot("cannot create the data directory", error))?;
+        }
         let secrets = Arc::new(Secrets::of(&system_file, layout.password.as_deref()));
+        for (index, value) in system_file.clients.from_setup.iter().enumerate() {
+            if let Some(text) = layout.from_setup.get(&value.name) {
+                secrets.add_from_setup(index, text);
+            }
+        }
         let failed = |why: String| StartError::new(secrets.redact(&why));
         let mut programs = Programs::new(
             &system_file,
@@ -336,7 +361,7 @@ impl ExternalCluster {
                 let mut command = Command::new(&words[0]);
                 command.args(&words[1..]).current_dir(&system_file.folder);
                 output
-                    .prepare_driver(&mut command, &system_file, &data)
+                    .prepare_driver(&mut command, &system_file, layout.root())
                     .map_err(|error| cannot("cannot start the driver", error))?;
                 let driver = start_driver(&mut *net, command, &hello, &mut logs[1], on_output("the driver"));
                 let driver = driver
@@ -384,6 +409,9 @@ impl ExternalCluster {
             leaders: Leaders::default(),
             readiness: Default::default(),
             responses: Default::default(),
+            outside_watch: None,
+            resumption: None,
+            began: Instant::now(),
             guard: Some(guard),
         })
     }
@@ -424,6 +452,17 @@ impl ExternalCluster {
         addresses(&self.layout, |address| address.direct.to_string())
     }
 
+    fn stop_driver(&mut self) {
+        if let Some((driver, guard)) = self
+            .clients
+            .take()
+            .map(|driver| driver.id())
+            .zip(self.guard.as_mut())
+        {
+            guard.forget(driver);
+        }
+    }
+
     /// The node that is currently known to lead.
     fn known_leader(&self) -> Option<Node> {
         self.leaders.view(&self.programs).leader.map(|(node, _)| node)
@@ -461,7 +500,7 @@ impl std::fmt::Debug for ExternalCluster {
 
 impl Drop for ExternalCluster {
     fn drop(&mut self) {
-        drop(self.clients.take());
+        self.stop_driver();
         self.programs.kill_all();
     }
 }

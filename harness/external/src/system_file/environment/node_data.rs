@@ -13,8 +13,6 @@ use perjury_inject::host::guard::Guard;
 use super::ExternalCluster;
 use crate::system_file::protocol::secrets::Secrets;
 
-const DEFAULT_LIMIT_MB: u32 = 256;
-
 /// Lists the files that were not kept.
 const OMITTED: &str = "omitted.txt";
 
@@ -25,24 +23,22 @@ struct StoppedCluster {
     limit_bytes: u64,
     secrets: Arc<Secrets>,
     /// Deletes the files.
-    _guard: Guard,
+    _guard: Arc<Guard>,
 }
 
 impl ExternalCluster {
-    /// Stops the cluster, but leaves its files until the verdict is known. `None` if they are not to be kept.
-    pub fn into_data(mut self, limit_mb: Option<u32>) -> Option<Box<dyn NodeData>> {
-        // CI jobs publish the store.
-        let in_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
-        let limit_mb = limit_mb.unwrap_or(if in_ci { 0 } else { DEFAULT_LIMIT_MB });
+    /// Leaves the files until the verdict is known; `None` if they are not to be kept. `owner` is the guard of a root that
+    /// outlives the cluster.
+    pub fn keep_data(&mut self, limit_mb: u32, owner: Option<&Arc<Guard>>) -> Option<Box<dyn NodeData>> {
         if limit_mb == 0 || self.system_file.is_remote() {
             return None;
         }
-        let (root, mut guard) = (self.layout.shared.parent()?.to_owned(), self.guard.take()?);
-        if let Some(driver) = self.clients.take().map(|driver| driver.id()) {
-            guard.forget(driver);
-        }
+        let guard = owner.cloned().or_else(|| {
+            self.stop_driver();
+            self.guard.take().map(Arc::new)
+        })?;
         Some(Box::new(StoppedCluster {
-            root,
+            root: self.layout.root().to_owned(),
             limit_bytes: u64::from(limit_mb) << 20,
             secrets: Arc::clone(&self.secrets),
             _guard: guard,

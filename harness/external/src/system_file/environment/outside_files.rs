@@ -24,8 +24,8 @@ pub const FRESH_DIRECTORY_HINT: &str =
 #[derive(Debug)]
 pub(super) struct OutsideFiles {
     folders: BTreeSet<PathBuf>,
-    logs: PathBuf,
-    since: SystemTime,
+    pub logs: PathBuf,
+    pub since: SystemTime,
 }
 
 impl OutsideFiles {
@@ -37,13 +37,19 @@ impl OutsideFiles {
         }
     }
 
-    fn scan(&self) -> BTreeMap<PathBuf, SystemTime> {
+    /// The files in the working directories and at `more` paths, with their modification times.
+    pub fn scan(&self, more: BTreeSet<PathBuf>) -> BTreeMap<PathBuf, SystemTime> {
         let (mut pending, mut files, mut left) = (
-            VecDeque::from_iter(self.folders.clone()),
+            VecDeque::from_iter(self.folders.union(&more).cloned()),
             BTreeMap::new(),
             MAX_ENTRIES,
         );
         while let Some(folder) = pending.pop_front() {
+            if let Ok(file) = folder.metadata()
+                && file.is_file()
+            {
+                files.extend(file.modified().map(|time| (folder.clone(), time)));
+            }
             for entry in fs::read_dir(folder).into_iter().flatten().flatten().take(left) {
                 left -= 1;
                 let (path, name) = (entry.path(), entry.file_name());
@@ -68,22 +74,15 @@ impl ExternalCluster {
     fn written_outside(&self) -> BTreeSet<PathBuf> {
         let outside = &self.outside_files;
         let changed = outside
-            .scan()
+            .scan(BTreeSet::new())
             .into_iter()
             .filter(|(_, time)| *time >= outside.since);
         let open = self
             .programs
-            .iter()
-            .filter(|program| program.is_running())
-            .filter_map(|program| processes::list_descendants(program.supervisor_id?).ok())
-            .flatten()
+            .list_processes()
+            .into_iter()
             .flat_map(processes::list_written_files);
-        let root = self
-            .layout
-            .shared
-            .with_file_name("")
-            .canonicalize()
-            .unwrap_or_default();
+        let root = self.layout.root().canonicalize().unwrap_or_default();
         // Our output may be redirected or piped to a file there.
         let related = processes::list_descendants(std::os::unix::process::parent_id()).unwrap_or_default();
         let others = BTreeSet::from_iter(related.into_iter().flat_map(processes::list_written_files));
@@ -98,16 +97,20 @@ impl ExternalCluster {
 
     /// The first few files that the nodes seem to write outside their data directories.
     pub fn describe_outside_files(&self) -> Option<String> {
-        let files = self.written_outside();
-        let mut names = Vec::from_iter(
-            files
-                .iter()
-                .take(MAX_LISTED)
-                .map(|path| path.display().to_string()),
-        );
-        if files.len() > MAX_LISTED {
-            names.push(format!("and {} more", files.len() - MAX_LISTED));
-        }
-        (!names.is_empty()).then(|| names.join(", "))
+        list_some(&self.written_outside())
     }
+}
+
+/// The first few of these files, if there are any.
+pub(super) fn list_some(files: &BTreeSet<PathBuf>) -> Option<String> {
+    let mut names = Vec::from_iter(
+        files
+            .iter()
+            .take(MAX_LISTED)
+            .map(|path| path.display().to_string()),
+    );
+    if files.len() > MAX_LISTED {
+        names.push(format!("and {} more", files.len() - MAX_LISTED));
+    }
+    (!names.is_empty()).then(|| names.join(", "))
 }

@@ -23,7 +23,7 @@ use crate::system_file::schema::{SystemFile, protect, split_command};
 use perjury_inject::host::failpoints::{Instrumentation, Trigger};
 use perjury_inject::host::launch::Launch;
 use perjury_inject::host::supervisor::{self, LostWrites, Report, SupervisorCommand, SupervisorHandle, Tail};
-use perjury_inject::host::{Supervised, disk_users};
+use perjury_inject::host::{Supervised, disk_users, processes};
 use perjury_inject::net::Net;
 
 /// A program of a node.
@@ -459,6 +459,26 @@ impl Programs {
         program.supervisor.is_some() && !program.paused
     }
 
+    /// The local processes of the running programs.
+    pub fn list_processes(&self) -> Vec<u32> {
+        let running = self.iter().filter(|program| program.is_running());
+        running
+            .filter_map(|program| processes::list_descendants(program.supervisor_id?).ok())
+            .flatten()
+            .collect()
+    }
+
+    /// The absolute paths among the programs' arguments and environment variables.
+    pub fn named_paths(&self) -> impl Iterator<Item = &Path> {
+        let words = self
+            .iter()
+            .flat_map(|program| program.command.iter().chain(program.launch.env.values()));
+        words
+            .flat_map(|word| word.split('='))
+            .map(Path::new)
+            .filter(|path| path.is_absolute())
+    }
+
     /// The nodes all of whose programs run.
     pub fn running_nodes(&self) -> Vec<Node> {
         let nodes: BTreeSet<Node> = self.all.iter().map(|program| program.process.node).collect();
@@ -490,13 +510,7 @@ impl Programs {
                 if *left == 1 { "" } else { "es" }
             );
         }
-        let taken = [
-            "address already in use",
-            "address in use",
-            "eaddrinuse",
-            "port is already",
-        ];
-        if taken.iter().any(|words| last.to_lowercase().contains(words)) {
+        if mentions_taken_address(&last) {
             let ports: Vec<&str> = program.process.ports.keys().map(String::as_str).collect();
             let port = ports.first().copied().unwrap_or("http");
             text += &format!(
@@ -510,6 +524,17 @@ impl Programs {
         }
         text
     }
+}
+
+/// Whether a program's output says that it could not bind its address.
+pub(super) fn mentions_taken_address(output: &str) -> bool {
+    let taken = [
+        "address already in use",
+        "address in use",
+        "eaddrinuse",
+        "port is already",
+    ];
+    taken.iter().any(|words| output.to_lowercase().contains(words))
 }
 
 impl Program {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use perjury_inject::host::command::{Commands, Output, Running};
 use perjury_inject::host::launch::Launch;
+use perjury_inject::host::processes;
 use perjury_inject::net::Net;
 
 use super::LoopEvent;
@@ -71,6 +72,8 @@ pub(super) struct Queries {
     /// The local commands that such threads wait for, by query.
     running: BTreeMap<u64, Running>,
     commands: Commands,
+    /// By query, the supervisor and the program of each command of a recording that is not a check.
+    supervisors: BTreeMap<u64, (u32, String)>,
 }
 
 impl Queries {
@@ -80,6 +83,17 @@ impl Queries {
             commands: Commands::new(program),
             ..Queries::default()
         }
+    }
+
+    /// The program of such a command that has ended, but left a process running.
+    pub fn daemon(&self) -> Option<&str> {
+        let parents = processes::read_parents().ok()?;
+        let mut ended = self
+            .supervisors
+            .iter()
+            .filter(|(id, _)| !self.open.contains_key(id));
+        let has_child = |supervisor| parents.values().any(|parent| parent == supervisor);
+        ended.find_map(|(_, (supervisor, program))| has_child(supervisor).then_some(&**program))
     }
 
     /// How many there have been.
@@ -306,7 +320,14 @@ impl Querier<'_> {
             Some(host) => host.run(&words, limit, on_exit),
             None => {
                 let folder = &self.system_file.folder;
-                let spawn = &mut |command| self.net.spawn(node, command);
+                let is_watched = !is_check && self.programs.instrumentation.recording.is_some();
+                let spawn = &mut |supervisor| {
+                    let child = self.net.spawn(node, supervisor)?;
+                    self.queries
+                        .supervisors
+                        .extend(is_watched.then(|| (id, (child.id(), command[0].clone()))));
+                    Ok(child)
+                };
                 self.queries
                     .commands
                     .start(&words, folder, limit, spawn, on_exit)

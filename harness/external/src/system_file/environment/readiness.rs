@@ -11,7 +11,7 @@ use super::queries::{Querier, QueryPurpose, is_affirmative};
 use crate::system_file::driver::message::Response;
 use crate::system_file::layout::Layout;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -48,16 +48,11 @@ impl Readiness {
         inbox.push(self.unready_nodes(querier.layout));
     }
 
-    /// The same after a heal, which takes a moment to reach a node.
-    pub fn reset_after_heal(&mut self, querier: &mut Querier<'_>, inbox: &mut Inbox) {
-        self.reset(querier, POLL_INTERVAL, inbox);
-    }
-
-    pub fn poll(&mut self, querier: &mut Querier<'_>, now: Instant, inbox: &mut Inbox) {
+    pub fn poll(&mut self, querier: &mut Querier<'_>, now: Instant, pause: Duration, inbox: &mut Inbox) {
         if self.next.is_none_or(|next| next > now) {
             return;
         }
-        self.next = Some(now + POLL_INTERVAL);
+        self.next = Some(now + pause);
         for index in Vec::from_iter(self.pending.keys().copied()) {
             if let Some(input) =
                 start_check(querier, index).and_then(|result| self.set(querier.layout, index, result))

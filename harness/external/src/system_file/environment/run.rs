@@ -12,7 +12,7 @@ use perjury_runner::{
 use perjury_verdict::DiskConflictKind;
 
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
-use super::{ExternalCluster, LoopEvent, calls};
+use super::{ExternalCluster, LoopEvent, calls, leader, readiness};
 use crate::system_file::driver::message::Request;
 
 /// How long a driver may take to report an operation beyond its timeout.
@@ -20,6 +20,8 @@ const GRACE: Duration = Duration::from_millis(500);
 
 /// What the cluster observed besides the history.
 pub struct Inspection {
+    /// The version of the system, if it was queried at the end.
+    pub version: Option<String>,
     /// The failpoints that the nodes passed.
     pub failpoints: perjury_results::failpoints::Hits,
     /// The nodes' own output.
@@ -31,7 +33,10 @@ pub struct Inspection {
 impl ExternalCluster {
     /// Runs a test to its end: passes inputs to `step`, performs its actions, and reports notices to `listener`.
     pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Self {
-        event_loop::run(&mut self, step, listener);
+        if self.programs.instrumentation.recording.is_some() {
+            self.watch_outside_state();
+        }
+        self.began = event_loop::run(&mut self, step, listener);
         self
     }
 
@@ -39,6 +44,7 @@ impl ExternalCluster {
     pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
         let data = self.finish_data_checks(finished);
         self.responses.finish(finished);
+        let version = self.query_late_version(finished);
         let earlier = self.disk_conflicts();
         let (failpoints, output) = (self.programs.failpoints.hits(), self.inspect());
         finished.disk_conflicts = self.disk_conflicts();
@@ -52,6 +58,7 @@ impl ExternalCluster {
         }
         Inspection {
             failpoints,
+            version,
             output,
             data,
         }
@@ -153,31 +160,42 @@ impl Cluster for ExternalCluster {
     }
 
     fn inject_fault(&mut self, id: u32, fault: ResolvedFault, _: &mut Inbox) {
-        self.inject(id, fault);
+        self.inject_or_heal(id, Some(fault));
     }
 
     fn heal_fault(&mut self, id: u32, _: &mut Inbox) {
-        self.heal(id);
+        self.inject_or_heal(id, None);
     }
 
     fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant> {
+        let deferred = self.poll_deferred();
         let now = Instant::now();
+        let leader_pause = self.recovery_pause(leader::POLL_INTERVAL);
+        let ready_pause = self.recovery_pause(readiness::POLL_INTERVAL);
         let (mut querier, leaders, _) = self.pollers();
-        leaders.poll(&mut querier, now);
+        leaders.poll(&mut querier, now, leader_pause);
         self.poll_restarted(now);
         let (mut querier, _, readiness) = self.pollers();
-        readiness.poll(&mut querier, now, inbox);
+        readiness.poll(&mut querier, now, ready_pause, inbox);
         while let Some(response) = self.held.release(now, &self.programs.kills) {
             self.on_response(response, inbox);
         }
         for input in self.faults.take_finished().collect::<Vec<_>>() {
             if matches!(input, Input::Healed { .. }) {
+                // A heal takes a moment to reach a node, unless it has started that node.
+                let delay = if self.resumption.is_some() {
+                    Duration::ZERO
+                } else {
+                    ready_pause
+                };
                 let (mut querier, _, readiness) = self.pollers();
-                readiness.reset_after_heal(&mut querier, inbox);
+                readiness.reset(&mut querier, delay, inbox);
             }
             inbox.push(input);
         }
         [
+            deferred,
+            self.sample_open_files(Instant::now()),
             self.sample_output(inbox),
             self.leaders.next(),
             self.faults.next(),
@@ -219,9 +237,9 @@ impl Cluster for ExternalCluster {
     }
 
     fn begin_phase(&mut self, phase: Phase, inbox: &mut Inbox) {
-        self.old_data.is_starting = phase == Phase::Start;
+        self.old_data.is_starting = phase == Phase::Start && self.resumption.is_none();
         self.procedures.is_ending = phase > Phase::Main;
-        self.start_data_checks(phase, inbox.instant_at(0));
+        self.start_data_checks(phase, inbox.instant_at(0) - Duration::from_nanos(self.start_ns()));
         if phase == Phase::Recover {
             let (mut querier, _, readiness) = self.pollers();
             readiness.reset(&mut querier, Duration::ZERO, inbox);

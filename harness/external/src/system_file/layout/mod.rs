@@ -53,6 +53,9 @@ pub struct Layout {
     pub from_setup: BTreeMap<String, String>,
 }
 
+/// The numbers of the ports, by the names of the node and the port.
+pub(crate) type PortNumbers = BTreeMap<String, u16>;
+
 /// A random password that starts with a letter and needs no quoting in a shell, URL, SQL or YAML.
 fn generate_password() -> io::Result<String> {
     let mut bytes = [0; 16];
@@ -66,6 +69,17 @@ impl Layout {
     /// # Errors
     /// If the network cannot allocate their addresses.
     pub fn new(system_file: &SystemFile, nodes: u16, data: &Path, net: &mut dyn Net) -> io::Result<Self> {
+        Self::with_ports(system_file, nodes, data, net, &PortNumbers::new())
+    }
+
+    /// The same with the port numbers of an earlier layout.
+    pub(crate) fn with_ports(
+        system_file: &SystemFile,
+        nodes: u16,
+        data: &Path,
+        net: &mut dyn Net,
+        numbers: &PortNumbers,
+    ) -> io::Result<Self> {
         let folders: Vec<PathBuf> = (1..=nodes)
             .map(|node| {
                 net.remote_host(Node(node))
@@ -89,7 +103,7 @@ impl Layout {
                 true => format!("{port} of {node}"),
                 false => port.to_owned(),
             };
-            if let Some(number) = fixed {
+            if let Some(number) = fixed.or(numbers.get(&format!("{node}.{port}")).copied()) {
                 net.fix_port(node, &name, number)?;
             }
             net.address(node, &name)
@@ -147,6 +161,32 @@ impl Layout {
                 .then(generate_password)
                 .transpose()?,
         })
+    }
+
+    pub(crate) fn port_numbers(&self) -> PortNumbers {
+        let ports = self.processes.iter().flat_map(|Process { node, ports, .. }| {
+            ports
+                .iter()
+                .map(move |(port, address)| (format!("{node}.{port}"), address.listen.port()))
+        });
+        ports.collect()
+    }
+
+    /// The directory that contains all others on this machine.
+    pub(crate) fn root(&self) -> &Path {
+        self.shared.parent().unwrap_or(&self.shared)
+    }
+
+    /// The directories that can have a simulated disk.
+    pub(crate) fn disks(&self, system_file: &SystemFile) -> Vec<PathBuf> {
+        match system_file.shared_disk {
+            true => vec![self.shared.clone()],
+            false => self
+                .processes
+                .iter()
+                .map(|process| process.data.clone())
+                .collect(),
+        }
     }
 
     /// The processes of a node.

@@ -170,6 +170,16 @@ impl Net for Proxies {
         self.reserved.reserve_exactly(number).is_ok()
     }
 
+    fn fix_port(&mut self, node: Node, name: &str, number: u16) -> io::Result<()> {
+        let taken = |error| io::Error::other(format!("the port {number} of {node}: {error}"));
+        if self.ports.insert(name.to_owned(), number) != Some(number) {
+            self.reserved.reserve_exactly(number).map_err(taken)?;
+        }
+        TcpListener::bind((listens_at(node), number))
+            .map(drop)
+            .map_err(taken)
+    }
+
     fn address(&mut self, node: Node, port: &str) -> io::Result<Address> {
         let listen = SocketAddrV4::new(listens_at(node), self.free_port(port)?);
         Ok(Address {

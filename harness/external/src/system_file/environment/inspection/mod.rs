@@ -124,7 +124,7 @@ fn lines_of(path: &Path) -> io::Result<impl Iterator<Item = io::Result<Line>> + 
 impl ExternalCluster {
     /// Records how far the output has grown, if that is due, and returns when it is due again.
     pub(super) fn sample_output(&mut self, inbox: &Inbox) -> Option<Instant> {
-        let at_ns = inbox.now_ns();
+        let at_ns = self.start_ns() + inbox.now_ns();
         if at_ns >= self.output.next_sample_ns {
             self.output.next_sample_ns = at_ns + SAMPLE_INTERVAL_NS;
             for index in 0..self.layout.processes.len() {
@@ -133,7 +133,7 @@ impl ExternalCluster {
             }
             self.output.driver.sample(at_ns, self.driver_logs[1].length());
         }
-        Some(inbox.instant_at(self.output.next_sample_ns))
+        Some(inbox.instant_at(self.output.next_sample_ns - self.start_ns()))
     }
 
     /// Stops all programs and reads their output.

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use minijinja::context;
+use perjury_inject::host::disk::recording;
 use perjury_nemesis::Node;
 use perjury_runner::{FaultEffect, Input};
 use perjury_workloads::{Gap, GapKind};
@@ -42,9 +43,13 @@ impl Defined {
     }
 
     fn run(&self, steps: &Steps, script: &[LocatedTemplate], index: usize) -> Result<(), LineError> {
-        steps
-            .run_script(script, index, index, &context! {}, self.table.timeout)
-            .map(drop)
+        let disk_log = steps.call(|cluster| cluster.programs.disk_log.clone())?;
+        let (began, writers) = (recording::now(), disk_log.writers());
+        let result = steps.run_script(script, index, index, &context! {}, self.table.timeout);
+        if disk_log.writers() > writers {
+            disk_log.add_command_span(began..recording::now());
+        }
+        result.map(drop)
     }
 
     /// Runs `undo`, and reports to the runner if a part of the fault may remain.

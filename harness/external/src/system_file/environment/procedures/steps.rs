@@ -13,6 +13,7 @@ use perjury_workloads::Gap;
 
 use crate::system_file::driver::meaning::{answer_context, reports_error};
 use crate::system_file::driver::message::{Request, Response, SETUP};
+use crate::system_file::environment::polling::growing_pause;
 use crate::system_file::environment::queries::{
     KILLED_WITH_DISK, QueryPurpose, is_affirmative, run_exchange,
 };
@@ -107,7 +108,7 @@ impl Steps {
             if began.elapsed() >= limit {
                 return Ok(false);
             }
-            std::thread::sleep(POLL_INTERVAL);
+            std::thread::sleep(growing_pause(began, POLL_INTERVAL));
         }
         Ok(true)
     }
@@ -139,6 +140,12 @@ impl Steps {
                     .values()
                     .all(|other| other.is_healing && !other.restarts || !other.is_disruptive)
         })
+    }
+
+    /// The pause before the next poll of a node that recovers.
+    pub fn recovery_pause(&self, usual: Duration) -> Duration {
+        self.call(move |cluster| cluster.recovery_pause(usual))
+            .unwrap_or(usual)
     }
 
     pub fn start_timeout(&self) -> Duration {

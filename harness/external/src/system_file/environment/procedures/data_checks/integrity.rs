@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use perjury_runner::Phase;
 use perjury_verdict::data::{CheckOutput, Integrity, IntegrityCheck, IntegrityResult, Occasion, Query};
 
-use super::{POLL_INTERVAL, Steps, Subject, meaning};
+use super::{POLL_INTERVAL, SHORTEST_PAUSE, Steps, Subject, meaning};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
@@ -132,6 +132,13 @@ pub(super) fn watch(
         checks.push(check(steps, subject, occasion, limit));
         checks.last().is_some_and(IntegrityCheck::is_conclusive)
     };
+    // A restart waits for this thread.
+    let is_restart = steps.call(|cluster| cluster.resumption.is_some()) == Ok(true);
+    let pause = if is_restart {
+        2 * SHORTEST_PAUSE
+    } else {
+        POLL_INTERVAL
+    };
     let mut checked_starts = vec![1; subjects.len()];
     while steps.call(|cluster| cluster.data_checks.phase != Phase::Done) == Ok(true) {
         for (subject, checked) in subjects.iter().zip(&mut checked_starts) {
@@ -140,11 +147,14 @@ pub(super) fn watch(
             {
                 match concludes(subject, Occasion::Restart) {
                     true => *checked = period.start,
-                    false => std::thread::sleep(RETRY_PAUSE),
+                    false => std::thread::sleep(steps.recovery_pause(RETRY_PAUSE)),
                 }
             }
         }
-        std::thread::sleep(POLL_INTERVAL);
+        if checked_starts.iter().all(|start| *start > 1) {
+            let _ = steps.call(|cluster| cluster.data_checks.has_checked_all = true);
+        }
+        std::thread::sleep(pause);
     }
     let is_undamaged = |subject: &&Subject| {
         let index = subject.index;
@@ -162,7 +172,7 @@ pub(super) fn watch(
         if open.is_empty() || Instant::now() >= deadline {
             break;
         }
-        std::thread::sleep(RETRY_PAUSE);
+        std::thread::sleep(steps.recovery_pause(RETRY_PAUSE));
     }
     Integrity {
         nodes: subjects

@@ -17,6 +17,7 @@ use perjury_verdict::data::{DataChecks, Integrity, IntegrityCheck, ReplicaSet};
 
 use super::Steps;
 use crate::system_file::environment::ExternalCluster;
+use crate::system_file::environment::polling::SHORTEST_PAUSE;
 use crate::system_file::schema::RequestTemplate;
 use subject::Subject;
 
@@ -31,7 +32,9 @@ pub struct RunningChecks {
     origin: Option<Instant>,
     /// Whether the run ended without a healed cluster, so that they return what they have.
     is_cancelled: bool,
-    before_faults: Vec<IntegrityCheck>,
+    pub before_faults: Vec<IntegrityCheck>,
+    /// Whether every program has been checked after a restart.
+    has_checked_all: bool,
     integrity: Option<JoinHandle<Integrity>>,
     replicas: Option<JoinHandle<Vec<ReplicaSet>>>,
 }
@@ -43,10 +46,16 @@ impl RunningChecks {
             phase: Phase::Start,
             origin: None,
             is_cancelled: false,
+            has_checked_all: false,
             before_faults: Vec::new(),
             integrity: None,
             replicas: None,
         }
+    }
+
+    /// Whether the integrity check has yet to see the recovered data of a program.
+    pub fn awaits_first_round(&self) -> bool {
+        self.integrity.is_some() && !self.has_checked_all
     }
 
     fn are_finished(&self) -> bool {
@@ -136,8 +145,13 @@ impl ExternalCluster {
         self.data_checks.phase = phase;
         let (steps, limit) = (self.check_steps(), self.data_checks.limit);
         let (subjects, sets) = (self.integrity_subjects(), self.replica_sets());
+        let first = if self.resumption.is_some() {
+            Phase::Start
+        } else {
+            Phase::Main
+        };
         match phase {
-            Phase::Main if !subjects.is_empty() => {
+            _ if phase == first && !subjects.is_empty() => {
                 let checks = std::mem::take(&mut self.data_checks.before_faults);
                 let watch = move || integrity::watch(&steps, &subjects, limit, checks);
                 self.data_checks.integrity = Some(thread::spawn(watch));
@@ -167,7 +181,7 @@ impl ExternalCluster {
                 finished.interrupted || !finished.harness_errors.is_empty() || !finished.has_final_reads;
             // A driver or a host that is gone never responds.
             self.procedures.is_interrupted |= self.data_checks.is_cancelled;
-            let event = self.events.recv_timeout(POLL_INTERVAL).ok();
+            let event = self.events.recv_timeout(SHORTEST_PAUSE).ok();
             match event.and_then(|event| self.on_event(event)) {
                 Some(Input::NodeDied { node, reason } | Input::NodeRestarted { node, reason }) => {
                     finished.failures.push(Failure::NodeDied { node, at, reason });

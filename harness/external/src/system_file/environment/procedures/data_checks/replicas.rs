@@ -45,7 +45,7 @@ pub(super) fn watch(steps: &Steps, replicas: &[Subject], limit: Duration) -> Rep
         if steps.call(|cluster| cluster.data_checks.phase) == Ok(Phase::Done) {
             ended.get_or_insert_with(Instant::now);
         }
-        let is_hopeless = steps.wait_until(pause, move |cluster| {
+        let is_hopeless = steps.wait_until(steps.recovery_pause(pause), move |cluster| {
             cluster.data_checks.is_cancelled
                 || !indexes.iter().all(|index| cluster.programs.is_running(*index))
         });

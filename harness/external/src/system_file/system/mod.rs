@@ -1,5 +1,7 @@
 //! The environment of an external system: it validates a test against the system file, and runs it on a [`ExternalCluster`].
 
+mod restarts;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,11 +9,12 @@ use std::time::Duration;
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::Order;
 use perjury_checker::{Finding, History};
+use perjury_disk::CrashState;
 use perjury_engine::record::{runner_options, short_name};
 use perjury_engine::repeat::duration_arg;
 use perjury_engine::{
-    Environment, Error, ExecutedTest, Expectation, MAX_NODES, Profile, Result, RunContext, StartError,
-    Target, TestSpec, UnsupportedFaults, checks, timing,
+    Environment, Error, ExecutedTest, Expectation, MAX_NODES, Profile, Recording, Restart, Result,
+    RunContext, StartError, Target, TestSpec, UnsupportedFaults, checks, timing,
 };
 use perjury_inject::net::NetworkKind;
 use perjury_inject::remote::LEASE;
@@ -19,10 +22,11 @@ use perjury_nemesis::faults::{graceful_restart, lost_response, upgrade};
 use perjury_nemesis::paced::Until;
 use perjury_nemesis::{Nemesis, kinds, list_nodes};
 use perjury_results::{SystemFileRecord, TestRecord, failpoints};
-use perjury_runner::{External, Failover, Runner, TrialFailure};
+use perjury_runner::{External, Failover, FinishedTest, Runner, TrialFailure};
 use perjury_workloads::defined::DefinedWorkload;
 use perjury_workloads::{Gap, GapKind, Workload, guarantees_of};
 
+use super::crash_states::{self, Site};
 use super::driver::EmbeddedDriver;
 use super::environment::{ExternalCluster, ExternalConfig};
 use super::schema::{DEFAULT_SCRIPT_TIMEOUT, DEFAULT_START_TIMEOUT, SystemFile};
@@ -39,13 +43,22 @@ const HEALING_MARGIN: Duration = Duration::from_secs(5);
 /// A system that a system file describes.
 #[derive(Default)]
 pub struct ExternalSystem {
-    /// A client in this process, instead of the one in the file.
-    pub client: Option<Arc<dyn EmbeddedDriver>>,
-    /// A workload instead of a named one.
-    pub workload: Option<CustomWorkload>,
+    client: Option<Arc<dyn EmbeddedDriver>>,
+    workload: Option<CustomWorkload>,
+    /// Where the latest recording ran, and where its restarts do.
+    site: Option<Site>,
 }
 
 impl ExternalSystem {
+    /// A system with a client in this process instead of the file's, or with a workload instead of a named one.
+    pub fn new(client: Option<Arc<dyn EmbeddedDriver>>, workload: Option<CustomWorkload>) -> Self {
+        ExternalSystem {
+            client,
+            workload,
+            site: None,
+        }
+    }
+
     /// The system file of a record.
     fn system_file(&self, record: &TestRecord) -> Result<SystemFile> {
         let is_embedded = record.system_file.as_ref().is_some_and(|stored| stored.embedded);
@@ -134,7 +147,7 @@ impl ExternalSystem {
             context.events.note(format_args!("warning: {problem}"));
             None
         });
-        let (mut finished, mut cluster) = context.drive(runner, cluster.interrupter(), |step, listener| {
+        let (finished, cluster) = context.drive(runner, cluster.interrupter(), |step, listener| {
             cluster.run(step, listener)
         });
         if let Some((failure, problem)) = &finished.key_problem
@@ -143,12 +156,34 @@ impl ExternalSystem {
             drop(cluster);
             return self.start_over(record, *failure, problem, context);
         }
+        Ok(ExecutedTest {
+            system_version,
+            ..self.conclude(record, &system_file, (finished, cluster), context)?
+        })
+    }
+
+    /// Stops a cluster, and collects what it has observed and recorded.
+    fn conclude(
+        &mut self,
+        record: &TestRecord,
+        system_file: &SystemFile,
+        (mut finished, mut cluster): (FinishedTest, ExternalCluster),
+        context: &mut RunContext<'_>,
+    ) -> Result<ExecutedTest> {
         let inspection = cluster.finish(&mut finished);
-        let node_data = cluster.into_data(TestSpec::of_record(record).and_then(|spec| spec.keep_data_mb));
+        let keep_mb = perjury_engine::data_limit_mb(record, true);
+        let node_data = cluster.keep_data(keep_mb, self.site.as_ref().map(|site| &site.guard));
+        let recording = match &mut self.site {
+            Some(site) => site.take_back(cluster, &mut finished),
+            None => {
+                drop(cluster);
+                None
+            }
+        };
         finished.coverage.failpoints = failpoints::counts(&inspection.failpoints);
         let listing = serde_json::to_vec_pretty(&inspection.failpoints).map_err(Error::harness)?;
         let files = Vec::from_iter(finished.coverage.failpoints.map(|_| (failpoints::FILE, listing)));
-        let own = checker::run_own_checker(&system_file, &record.workload, &mut finished, context);
+        let own = checker::run_own_checker(system_file, &record.workload, &mut finished, context);
         finished
             .checked
             .anomalies
@@ -156,45 +191,70 @@ impl ExternalSystem {
         finished
             .checked
             .findings
-            .extend(own.map(|finding| credentials::redact_finding(finding, &system_file)));
+            .extend(own.map(|finding| credentials::redact_finding(finding, system_file)));
         (finished.output, finished.data) = (inspection.output, inspection.data);
         Ok(ExecutedTest {
-            system_version,
+            system_version: inspection.version,
+            recording,
             files,
             node_data,
             ..ExecutedTest::of(finished)
         })
     }
 
-    fn start(
+    /// The configuration of a cluster without faults that need preparation.
+    fn config(
         &self,
         record: &TestRecord,
         system_file: SystemFile,
         context: &RunContext<'_>,
+    ) -> ExternalConfig {
+        ExternalConfig {
+            workload: record.workload.clone(),
+            deliveries: load::Deliveries::new(record.load, record.seed),
+            restart_crashed: TestSpec::of_record(record).is_some_and(|spec| spec.restart_crashed),
+            recovery_limit: Duration::from_millis(record.recovery_limit_ms),
+            client: self.client.clone(),
+            progress: context.events.clone(),
+            layout: self.site.as_ref().map(|site| site.layout.clone()),
+            ..ExternalConfig::new(system_file, record.nodes, context.logs.clone())
+        }
+    }
+
+    fn start(
+        &mut self,
+        record: &TestRecord,
+        system_file: SystemFile,
+        context: &RunContext<'_>,
     ) -> Result<ExternalCluster, StartError> {
-        let net = feasible::start_network(record, &system_file, context.events)
-            .map_err(|error| StartError::new(error.to_string()))?;
+        let cannot = |error: std::io::Error| StartError::new(error.to_string());
+        let records = record.crash_states_ms.is_some();
+        self.site = None;
+        let mut net = feasible::start_network(record, &system_file, context.events).map_err(cannot)?;
+        if records {
+            let site = Site::create(&system_file, record.nodes, net).map_err(cannot)?;
+            net = self.site.insert(site).take_net().map_err(cannot)?;
+        }
+        let mut instrumentation = feasible::instrumentation(&record.plan);
+        instrumentation.recording = records.then(|| crash_states::recording_options(record.seed));
         let remedy = match system_file.is_remote() || self.client.is_some() {
             true => "",
             false => ", or use --network namespaces",
         };
         let config = ExternalConfig {
-            workload: record.workload.clone(),
-            deliveries: load::Deliveries::new(record.load, record.seed),
-            disks: feasible::breaks_disks(&record.plan),
-            instrumentation: feasible::instrumentation(&record.plan),
+            disks: records || feasible::breaks_disks(&record.plan),
+            instrumentation,
             clocks: record.plan.kinds().contains(kinds::CLOCK),
             upgrades: record.plan.kinds().contains(upgrade::KIND),
             relay: record.plan.kinds().contains(lost_response::KIND),
-            restart_crashed: TestSpec::of_record(record).is_some_and(|spec| spec.restart_crashed),
-            recovery_limit: Duration::from_millis(record.recovery_limit_ms),
             tried_failpoints: record.tried_failpoints.clone(),
-            client: self.client.clone(),
-            progress: context.events.clone(),
-            ..ExternalConfig::new(system_file, record.nodes, context.logs.clone())
+            ..self.config(record, system_file, context)
         };
         let mut cluster = ExternalCluster::start(config, net)?;
         cluster.validate_data_checks()?;
+        if let Some(site) = &mut self.site {
+            (site.layout.from_setup, site.integrity_baseline) = cluster.setup_results();
+        }
         let leaks = match feasible::breaks_links(&record.plan) {
             true => cluster.leaking_connections(),
             false => Vec::new(),
@@ -237,6 +297,13 @@ impl Environment for ExternalSystem {
         if load::depends_on_driver(spec.load) {
             repertoire::ask_driver(&mut system_file, record.nodes, network)?;
         }
+        if spec.crash_states.is_some()
+            && let Some(obstacle) = crash_states::obstacle(&system_file, Some(&record.workload))
+        {
+            return Err(Error::Usage(format!(
+                "--crash-states is not possible for {system}: {obstacle}"
+            )));
+        }
         load::validate(spec, &system_file, &record.workload)?;
         record.load.fresh_keys =
             load::fresh_keys::choose(spec, &system_file, &record.workload)?.then_some(true);
@@ -274,24 +341,51 @@ impl Environment for ExternalSystem {
     }
 
     fn unsupported_faults(&self, record: &TestRecord, nemesis: &Nemesis) -> Result<UnsupportedFaults> {
-        feasible::unsupported_faults(
-            nemesis,
-            feasible::chosen_network(record),
-            &self.system_file(record)?,
-            record.nodes,
-        )
+        let (system_file, network) = (self.system_file(record)?, feasible::chosen_network(record));
+        let unsupported = feasible::unsupported_faults(nemesis, network, &system_file, record.nodes)?;
+        if record.crash_states_ms.is_some() {
+            let sorts = nemesis.parts().into_iter();
+            crash_states::faults::validate_sorts(
+                &system_file,
+                sorts.filter(|sort| !unsupported.contains_key(sort)),
+            )?;
+        }
+        Ok(unsupported)
     }
 
     fn validate(&self, record: &TestRecord) -> Result<()> {
         let system_file = self.system_file(record)?;
         targets::validate_plan(&system_file, record.nodes, &record.plan)?;
         targets::validate_programs(&system_file, &record.plan)?;
+        if record.crash_states_ms.is_some() {
+            crash_states::faults::validate_plan(&system_file, &record.plan)?;
+        }
         checker::validate(&system_file, &record.workload).map_err(Error::Usage)?;
         self.runner(record, &system_file, false).map(drop)
     }
 
     fn run(&mut self, record: &TestRecord, context: &mut RunContext<'_>) -> Result<ExecutedTest> {
         self.run_cluster(record, false, context)
+    }
+
+    fn restart(
+        &mut self,
+        record: &TestRecord,
+        restart: &Restart<'_>,
+        context: &mut RunContext<'_>,
+    ) -> Result<ExecutedTest> {
+        self.run_restart(record, restart, context)
+    }
+
+    fn exits_alone(
+        &mut self,
+        record: &TestRecord,
+        recording: &Recording,
+        state: &CrashState,
+        disk: usize,
+        logs: &Path,
+    ) -> Result<bool> {
+        self.start_alone(record, (recording, state), disk, logs)
     }
 
     fn promise(&self, record: &TestRecord) -> Promise {

@@ -1,0 +1,41 @@
+"""A durable set that refuses to start if its address, directory or password has changed."""
+
+import json
+import os
+import socketserver
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler
+
+host, port, data, password, extra, mode = sys.argv[1:]
+identity = f"{host} {port} {data} {password}"
+if not os.path.islink(f"{data}/identity"):
+    os.symlink(identity, f"{data}/identity")
+    os.symlink(os.urandom(8).hex(), f"{data}/token")
+assert os.readlink(f"{data}/identity") == identity
+token = os.readlink(f"{data}/token")
+log, copy, lock = open(f"{data}/sets", "a+"), open(extra, "a"), threading.Lock()
+log.seek(0)
+rows = [line.split() for line in log if line.startswith("+") and line.endswith(";\n") and "\0" not in line]
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        given, key, *value = self.path.split("/")[1:]
+        with lock:
+            if value:
+                rows.append(["+", key, *value, ";"])
+                print("\n" + " ".join(rows[-1]), file=log, flush=True)
+                print("10:20:30", key, file=copy, flush=True)
+                if mode == "sync":
+                    os.fsync(log.fileno())
+            body = json.dumps([int(row[2]) for row in rows if row[1] == key] if given == token else token)
+        self.wfile.write(f"HTTP/1.0 200 OK\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+
+
+class Server(socketserver.ThreadingTCPServer):
+    allow_reuse_address = True
+    request_queue_size = 128
+
+
+Server((host, int(port)), Handler).serve_forever()
