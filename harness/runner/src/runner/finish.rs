@@ -72,7 +72,8 @@ impl Runner {
             .began(Phase::Main)
             .zip(observations.began(Phase::Heal));
         FinishedTest {
-            realized: main.and_then(|(begin, end)| self.pacing.into_realized((end - begin).div_ceil(MS))),
+            realized: main
+                .and_then(|(begin, end)| self.pacing.into_realized(end.checked_sub(begin)?.div_ceil(MS))),
             history,
             key_problem: self
                 .key_trial
