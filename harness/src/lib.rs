@@ -35,6 +35,7 @@
 //! # Environment variables
 //!
 //! - `PERJURY_SEED`: the seed of tests that set none. A failed test prints the command with its seed.
+//! - `PERJURY_HUNT_RUN`: the run that a hunt begins with. A failed hunt prints the command that sets it.
 //! - `PERJURY_STORE`: the folder that runs are kept in.
 //!
 //! # Features

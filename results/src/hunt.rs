@@ -1,5 +1,6 @@
 //! The stored result of a hunt on real clusters. Its page is rendered from it, and a later hunt can continue from it.
 
+mod crash_states;
 mod folder;
 
 use std::collections::BTreeMap;
@@ -10,11 +11,14 @@ use perjury_verdict::output::FirstPanic;
 use serde::{Deserialize, Serialize};
 
 use crate::counterexample::counterexample_lines;
+use crate::crash_states::{CrashKind, Shapes};
 use crate::failpoints::{Hits, HitsByKind};
 use crate::names::rename_processes;
 use crate::record::TestRecord;
 
+pub use crash_states::{CRASH_STATES, HuntCrashStates, shapes_tried};
 pub use folder::HuntFolder;
+pub use perjury_workloads::CrashStateCounts;
 
 /// The version of the kinds of failure. Version 0 has their former kinds.
 pub const KINDS_VERSION: u32 = 1;
@@ -49,8 +53,10 @@ pub struct HuntRecord {
     pub operations: u64,
     /// The faults that took effect.
     pub faults: u64,
-    /// The share of the runs' time in which a fault was active.
+    /// The share of the runs' time in which a fault was active, not counting recordings.
     pub fault_time_percent: u64,
+    /// Its crash states.
+    pub crash_states: HuntCrashStates,
     /// The failures, by kind. A run can have several.
     pub findings: Vec<RunGroup>,
     /// The version of their kinds: [`KINDS_VERSION`].
@@ -88,6 +94,9 @@ pub struct RunGroup {
     pub runs: u64,
     /// Whether the system file or the baseline lists it.
     pub is_known: bool,
+    /// The crash on whose image the first run failed. The same kind under live faults, or after a milder crash, is another group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crash: Option<CrashKind>,
     /// The first run's seed.
     pub seed: u64,
     /// Its headline.
@@ -124,6 +133,8 @@ pub struct HuntCoverage {
     pub failpoints: Hits,
     /// The points that each kind of fault has tried.
     pub tried: HitsByKind,
+    /// Images, by the sequence of file operations at their instant.
+    pub shapes: Shapes,
 }
 
 /// The headline and the counterexample of a finding that is not in its run's verdict, with the names that the run's report uses.

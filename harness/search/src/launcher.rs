@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use perjury_engine::{Error, Result, StoredRun, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
+use perjury_results::crash_states::{SHAPES_FILE, Shapes};
 use perjury_results::{Evidence, RunFolder, RunStore, Scratch, TestRecord, VerdictRecord, failpoints};
 use serde::{Deserialize, Serialize};
 
@@ -81,6 +82,14 @@ impl ScratchRun {
         }
         serde_json::from_slice(&std::fs::read(self.folder().path().join(failpoints::FILE))?)
             .map_err(Error::harness)
+    }
+
+    /// The shapes that the run saw and tried; none if it ended before its search of crash states.
+    pub fn shapes(&self) -> Result<Shapes> {
+        match std::fs::read(self.folder().path().join(SHAPES_FILE)) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Shapes::new()),
+            bytes => serde_json::from_slice(&bytes?).map_err(Error::harness),
+        }
     }
 
     /// Moves the run into a store.

@@ -13,7 +13,7 @@ use perjury_external::system_file::systems;
 use perjury_nemesis::catalogue::SWARM;
 use perjury_results::hunt::{HuntRecord, KINDS_VERSION};
 use perjury_runner::exit;
-use perjury_search::hunt::{Choices, Event, Hunt, Page};
+use perjury_search::hunt::{Choices, Event, Hunt, MAX_SEARCH, Page, RUN_VARIABLE, Start};
 use perjury_search::{FinishedRun, Launcher, default_jobs, regression, shrink};
 use perjury_verdict::NamedFailure;
 
@@ -22,8 +22,10 @@ use super::report::{Report, verdict_of};
 use super::test::{Setup, Test, print_event, print_line, rerun};
 
 impl Test {
-    /// Runs many short tests for up to `limit`, several at a time, as `perjury hunt` does. Each has its own seed, from which it
-    /// chooses faults, timing and load. Options that you have set apply to every run, except that an excused failure is repeated
+    /// Runs many short tests for up to `limit`, several at a time, as `perjury hunt` does. They differ in faults, timing and load,
+    /// and about half of the time goes to crash states, unless you name the faults.
+    ///
+    /// Options that you have set apply to every run, except that an excused failure is repeated
     /// with less load. [`Test::nemesis`] gives the faults to choose from. The first run of each kind of failure is kept.
     ///
     /// A [`Client`](crate::Client) serves several clusters at once, so it has to keep what belongs to one in its connections.
@@ -47,6 +49,19 @@ impl Test {
     /// # Errors
     /// If the test is invalid, has a custom workload or has no system file, or if a run had a harness error and none had a violation.
     pub fn hunt(self, limit: Duration) -> Result<HuntReport> {
+        self.hunt_with(limit, None)
+    }
+
+    /// Like [`Test::hunt`], but with only crash states, as `perjury hunt --crash-states`. The verdict is unknown if none was
+    /// checked. [`Test::crash_states`] limits the time for those of each run.
+    ///
+    /// # Errors
+    /// As for [`Test::hunt`].
+    pub fn hunt_crash_states(self, limit: Duration) -> Result<HuntReport> {
+        self.hunt_with(limit, Some(MAX_SEARCH))
+    }
+
+    fn hunt_with(self, limit: Duration, crash_states: Option<Duration>) -> Result<HuntReport> {
         let (chosen, setup) = (self.chosen, into_search(self)?);
         let Some(system_file) = open_system_file(&setup)? else {
             return Err(Error::usage(
@@ -55,6 +70,7 @@ impl Test {
         };
         let mut base = setup.spec.clone();
         base.name = Some("hunt".to_owned());
+        base.crash_states = base.crash_states.or(crash_states);
         if !chosen.nemesis {
             SWARM.clone_into(&mut base.nemesis);
         }
@@ -87,8 +103,12 @@ impl Test {
         let hunt = Hunt {
             choices: &choices,
             seed_at: &|index| given.seed.wrapping_add(index),
-            // The command that repeats one run sets the variable.
-            has_opening: !matches!(cargo_test::seed(), Ok(Some(_))),
+            // The command that repeats one run sets the variables.
+            start: match (std::env::var(RUN_VARIABLE), cargo_test::seed()) {
+                (Ok(run), _) if !run.is_empty() => Start::Run(run),
+                (_, Ok(Some(_))) => Start::Seed,
+                _ => Start::Opening,
+            },
             adjust: &adjust,
             covered: Default::default(),
             baseline: Default::default(),

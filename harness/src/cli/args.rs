@@ -305,6 +305,9 @@ pub struct HuntArgs {
     /// Choose only functions or file operations whose names match this regular expression. May be repeated.
     #[arg(long, value_name = "REGEX", allow_hyphen_values = true)]
     pub failpoints: Vec<String>,
+    /// Check only crash states. By default they get about half of the time of a hunt of an external system.
+    #[arg(long)]
+    pub crash_states: bool,
     /// Prefer what an earlier hunt of an external system has not covered. HUNT is its folder; by default, the system's latest
     /// hunt in the store.
     #[arg(long = "continue", value_name = "HUNT", num_args = 0..=1, default_missing_value = "latest")]

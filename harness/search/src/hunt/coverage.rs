@@ -9,6 +9,9 @@ use perjury_runner::FaultRecord;
 
 use super::choices::has_kind;
 
+/// The most shapes that a hunt remembers. Files with random names could make them endless.
+const MAX_SHAPES: usize = 5_000;
+
 /// The faults that took effect and when they were active, in the order of their injection.
 fn effective(faults: &[FaultRecord]) -> Vec<(&FaultRecord, Range<u64>)> {
     let faults = faults.iter().filter(|fault| fault.effect.took_effect);
@@ -64,6 +67,23 @@ pub(super) fn of_faults(faults: &[FaultRecord], nemeses: &[NamedNemesis]) -> Hun
     coverage
 }
 
+/// Whether a run saw a shape or a failpoint that earlier runs did not. The first to see any is nothing special.
+pub(super) fn sees_more(run: &HuntCoverage, earlier: &HuntCoverage) -> bool {
+    [
+        (&run.shapes, &earlier.shapes),
+        (&run.failpoints, &earlier.failpoints),
+    ]
+    .iter()
+    .any(|(run, earlier)| !earlier.is_empty() && run.keys().any(|name| !earlier.contains_key(name)))
+}
+
+/// Whether a run was the first to try some shape.
+pub(super) fn tries_more(run: &HuntCoverage, earlier: &HuntCoverage) -> bool {
+    run.shapes
+        .iter()
+        .any(|(shape, images)| *images > 0 && earlier.shapes.get(shape) <= Some(&0))
+}
+
 /// Adds one coverage to another.
 pub(super) fn add(sum: &mut HuntCoverage, more: HuntCoverage) {
     let add_counts = |sum: &mut BTreeMap<String, u64>, more: BTreeMap<String, u64>| {
@@ -77,6 +97,12 @@ pub(super) fn add(sum: &mut HuntCoverage, more: HuntCoverage) {
     add_counts(&mut sum.settings, more.settings);
     add_counts(&mut sum.faults, more.faults);
     add_counts(&mut sum.failpoints, more.failpoints);
+    add_counts(&mut sum.shapes, more.shapes);
+    if sum.shapes.len() > MAX_SHAPES {
+        let mut shapes = Vec::from_iter(std::mem::take(&mut sum.shapes));
+        shapes.sort_by_key(|(_, images)| std::cmp::Reverse(*images));
+        sum.shapes.extend(shapes.into_iter().take(MAX_SHAPES));
+    }
     for (sum, more) in [(&mut sum.overlaps, more.overlaps), (&mut sum.tried, more.tried)] {
         for (name, counts) in more {
             add_counts(sum.entry(name).or_default(), counts);
@@ -91,6 +117,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn shapes_are_bounded_and_those_that_were_tried_stay() {
+        let (mut sum, mut more) = (HuntCoverage::default(), HuntCoverage::default());
+        sum.shapes
+            .extend((0..MAX_SHAPES).map(|number| (number.to_string(), 0)));
+        more.shapes.insert("write".to_owned(), 1);
+        add(&mut sum, more);
+        assert_eq!((sum.shapes.len(), sum.shapes["write"]), (MAX_SHAPES, 1));
+    }
 
     #[test]
     fn only_faults_that_took_effect_are_active_and_overlap() {

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use perjury_results::hunt::HuntCoverage;
-use perjury_results::{RunOutcome, VerdictRecord};
+use perjury_results::crash_states::CrashKind;
+use perjury_results::hunt::{CrashStateCounts, HuntCoverage};
+use perjury_results::{RunOutcome, VerdictRecord, plural};
 use perjury_verdict::failure_kinds::{CountedFailure, CountedRun, RunClass};
 use perjury_verdict::output::FirstPanic;
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,12 @@ pub struct RunLine {
     pub(super) fault_ms: u64,
     #[serde(default)]
     pub(super) coverage: HuntCoverage,
+    /// Set for every recording, also if it had no images.
+    pub(super) crash_states: Option<CrashStateCounts>,
+    /// Why the hunt had no crash states after it.
+    pub(super) crash_obstacle: Option<String>,
+    /// If it failed on an image: the crash, or the harsher of two.
+    pub(super) crash: Option<CrashKind>,
     /// The first kind of failure, or `HARNESS_ERROR`.
     pub(super) kind: Option<String>,
     #[serde(default)]
@@ -68,6 +75,9 @@ impl RunLine {
             took_ms: 0,
             fault_ms: 0,
             coverage: HuntCoverage::default(),
+            crash_states: None,
+            crash_obstacle: None,
+            crash: None,
             kind: None,
             failures: Vec::new(),
             counterexamples: BTreeMap::new(),
@@ -98,6 +108,7 @@ impl RunLine {
             },
             failures,
             excused: run.excused.iter().map(|(failure, _)| failure.clone()).collect(),
+            crash_states: counts.crash_states.clone(),
             doubt: run.doubt.clone(),
             assertions: verdict.assertions.clone(),
             log_reports: verdict.log_reports.clone(),
@@ -121,7 +132,13 @@ impl RunLine {
     /// Its result for the progress output.
     pub(super) fn describe(&self, headline: &str) -> String {
         match self.outcome {
-            RunOutcome::Valid => self.outcome.word().to_owned(),
+            RunOutcome::Valid => match &self.crash_states {
+                Some(counts) => format!(
+                    "valid in {}",
+                    plural(counts.images + counts.single_node, "crash state")
+                ),
+                None => self.outcome.word().to_owned(),
+            },
             _ if self.is_known() => match &self.doubt {
                 Some(doubt) => format!("known failure, and otherwise unknown ({doubt}). {headline}"),
                 None => format!("known failure. {headline}"),

@@ -5,9 +5,11 @@
 mod baseline;
 mod choices;
 mod coverage;
+mod crash_budget;
 mod line;
 mod load;
 mod page;
+mod planner;
 mod repeat;
 mod schedule;
 mod selection;
@@ -23,7 +25,7 @@ use std::time::{Duration, Instant};
 
 use perjury_engine::{Environment, Error, Result, TestSpec};
 use perjury_external::system_file::credentials;
-use perjury_results::hunt::{HuntCoverage, describe_finding};
+use perjury_results::hunt::{HuntCoverage, HuntCrashStates, describe_finding};
 use perjury_results::{Evidence, RunOutcome, plural};
 use perjury_runner::exit;
 use perjury_verdict::NamedFailure;
@@ -36,7 +38,8 @@ pub use choices::Choices;
 pub use line::RunLine;
 use line::{HARNESS_ERROR, KeptRun};
 pub use page::{Page, earlier_hunts};
-use selection::Selection;
+use planner::Planner;
+pub use planner::RUN_VARIABLE;
 pub use tally::{ShrinkCommand, Tally};
 pub use totals::Totals;
 
@@ -48,6 +51,9 @@ const CALM_RUNS: u64 = 4;
 
 /// A shorter main phase shows too little.
 const MIN_TIME_LIMIT: Duration = Duration::from_secs(3);
+
+/// In a hunt of only crash states, the default limit on the search of one recording.
+pub const MAX_SEARCH: Duration = Duration::from_secs(300);
 
 /// The kind of a violation whose run could not be stored.
 const UNSTORED: &str = "violation that was not stored";
@@ -74,14 +80,25 @@ pub struct RunningTest {
     pub began: Instant,
 }
 
+/// What a hunt begins with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// Partitions, kills and graceful restarts.
+    Opening,
+    /// The test of its first seed.
+    Seed,
+    /// A run of an earlier hunt with the same options: the value of [`RUN_VARIABLE`] in its command.
+    Run(String),
+}
+
 /// The options of a hunt.
 pub struct Hunt<'a> {
     /// What its runs are chosen from.
     pub choices: &'a Choices,
-    /// The seeds that it selects from, by index.
+    /// The seeds for its runs, by index.
     pub seed_at: &'a dyn Fn(u64) -> u64,
-    /// Whether it begins with partitions and kills, and not with the test of its first seed.
-    pub has_opening: bool,
+    /// What it begins with.
+    pub start: Start,
     /// Overrides options of a selected test.
     pub adjust: &'a dyn Fn(&mut TestSpec),
     /// What earlier hunts have covered.
@@ -133,6 +150,12 @@ impl Examined {
         let line = RunLine {
             counterexamples,
             unchecked: hidden.unchecked,
+            crash: evidence
+                .iter()
+                .flat_map(|one| &one.crashes)
+                .flat_map(|all| &all.crashes)
+                .map(|crash| crash.kind)
+                .max_by_key(|kind| *kind as u8),
             ..RunLine::of_verdict(test.seed, &test.workload, verdict, &counted)
         };
         Examined {
@@ -170,10 +193,14 @@ impl Hunt<'_> {
 
     /// The tally before the first run: what can be covered, and what earlier hunts have covered.
     pub fn initial_tally(&self) -> Tally {
-        let mut tally = Tally::default();
-        tally.cover(self.choices.scope());
-        tally.cover(self.covered.clone());
-        tally
+        let mut coverage = self.choices.scope();
+        coverage::add(&mut coverage, self.covered.clone());
+        let crash_states = HuntCrashStates {
+            are_required: self.choices.only_crash_states().is_some(),
+            obstacle: self.choices.crash_obstacle.clone(),
+            ..HuntCrashStates::default()
+        };
+        Tally::new(coverage, crash_states)
     }
 
     /// Plans one test, so that an invalid option is one usage error and not a harness error in every run.
@@ -181,8 +208,8 @@ impl Hunt<'_> {
     /// # Errors
     /// If that test is invalid.
     pub fn validate(&self, environment: &dyn Environment) -> Result<()> {
-        let (_, spec) = self.choices.test_for((self.seed_at)(0));
-        perjury_engine::plan(environment, &self.complete(spec, &self.covered)).map(drop)
+        let spec = Planner::new(self).next(&self.initial_tally(), &[], None);
+        spec.map_or(Ok(()), |spec| perjury_engine::plan(environment, &spec).map(drop))
     }
 
     /// Runs the tests, until there are no more or the time is up.
@@ -190,13 +217,14 @@ impl Hunt<'_> {
     /// # Errors
     /// If a run could not be stored, and no violation was found.
     pub fn run(&self, launcher: &dyn Launcher, listener: &mut dyn FnMut(Event<'_>)) -> Result<Tally> {
-        let (mut selection, mut jobs, store) = (
-            Selection::new(self.choices, self.seed_at),
-            self.initial_jobs(),
-            self.store,
-        );
-        if self.has_opening {
-            selection.plan_opening(&self.covered);
+        let (mut planner, mut jobs, store) = (Planner::new(self), self.initial_jobs(), self.store);
+        if matches!(self.start, Start::Run(_)) && planner.first.is_none() {
+            listener(Event::Note(format!(
+                "warning: ignoring {RUN_VARIABLE}, which is not a run of this hunt"
+            )));
+        }
+        if let Some(reason) = &self.choices.crash_obstacle {
+            listener(Event::Note(format!("no crash states: {reason}")));
         }
         let (began, mut tally, mut error) = (Instant::now(), self.initial_tally(), None);
         let (baseline, table) = (&self.baseline, &self.choices.system_file.hunt);
@@ -223,17 +251,19 @@ impl Hunt<'_> {
                     // A shortened repeat would have other faults.
                     repeats.retain(|spec| fits(spec, left));
                     let is_repeat = !repeats.is_empty();
-                    let mut spec = match repeats.front() {
-                        Some(spec) => spec.clone(),
-                        None => self.complete(selection.select(&tally.coverage), &tally.coverage),
-                    };
+                    let next = repeats
+                        .front()
+                        .cloned()
+                        .or_else(|| planner.next(&tally, &running, left));
+                    let Some(mut spec) = next else { break };
                     if is_repeat {
                         listener(Event::Note(format!(
                             "repeating seed {} alone and with less load",
                             spec.seed
                         )));
                     }
-                    let Some(is_shortened) = fit(&mut spec, left) else {
+                    let restart = planner.budget.restart(spec.nodes);
+                    let Some(is_shortened) = fit(&mut spec, left, restart) else {
                         break;
                     };
                     started += 1;
@@ -268,10 +298,7 @@ impl Hunt<'_> {
                 if run.is_repeat {
                     repeats.pop_front();
                 }
-                overhead = overhead
-                    .into_iter()
-                    .chain(run.took.checked_sub(run.spec.time_limit.unwrap_or_default()))
-                    .min();
+                overhead = overhead.into_iter().chain(run.overhead()).min();
                 if let Some(reason) = run.reason_not_to_count(launcher.is_interrupted()) {
                     match &mut run.result {
                         // It must not make its workload unknown, but what it did show is listed.
@@ -284,10 +311,11 @@ impl Hunt<'_> {
                         }
                     }
                 }
-                // A valid run recovers so quickly that its load is measured only once or twice.
-                let was_overloaded = run.result.as_ref().is_ok_and(|one| {
-                    one.scratch.run.test.overload.is_some() && one.counted.class != RunClass::Valid
-                });
+                // A valid run recovers so quickly that its load is measured only once or twice. A search of crash states never idles.
+                let was_overloaded = run.spec.crash_states.is_none()
+                    && run.result.as_ref().is_ok_and(|one| {
+                        one.scratch.run.test.overload.is_some() && one.counted.class != RunClass::Valid
+                    });
                 calm_runs = if was_overloaded { 0 } else { calm_runs + 1 };
                 if calm_runs >= CALM_RUNS && jobs < self.initial_jobs() {
                     (jobs, calm_runs) = (jobs + 1, 0);
@@ -308,7 +336,7 @@ impl Hunt<'_> {
                 let is_last_try = repeat.is_none();
                 repeats.extend(repeat);
                 error = self
-                    .count(run, is_last_try, &mut tally, listener)
+                    .count(run, is_last_try, &mut planner, &mut tally, listener)
                     .err()
                     .or(error.take());
                 let is_hopeless = tally.runs() >= MAX_FIRST_ERRORS
@@ -326,23 +354,12 @@ impl Hunt<'_> {
         Ok(tally)
     }
 
-    /// Adds the options that play no part in the selection.
-    fn complete(&self, mut spec: TestSpec, coverage: &HuntCoverage) -> TestSpec {
-        let tried = |kind: &str| Some((kind.to_owned(), coverage.tried.get(kind)?.clone()));
-        spec.tried_failpoints = spec.nemesis.split(',').filter_map(tried).collect();
-        spec.restart_crashed |=
-            !self.baseline.kinds().is_empty() || self.choices.system_file.hunt.has_known();
-        (self.adjust)(&mut spec);
-        let rng = &mut perjury_nemesis::stream(spec.seed, "hunt/load");
-        load::vary(&mut spec, &self.choices.system_file, rng);
-        spec
-    }
-
     /// Adds a run to the tally, also if it cannot be stored.
     fn count(
         &self,
         run: Finished,
         is_last_try: bool,
+        planner: &mut Planner<'_>,
         tally: &mut Tally,
         listener: &mut dyn FnMut(Event<'_>),
     ) -> Result<()> {
@@ -356,6 +373,15 @@ impl Hunt<'_> {
             }
         };
         (line.took_ms, line.is_repeat) = (run.took.as_millis() as u64, run.is_repeat);
+        if run.spec.crash_states.is_some() {
+            line.crash_states.get_or_insert_default();
+            // A recording without a trusted image must not make its workload unknown.
+            line.workload.take_if(|_| line.outcome == RunOutcome::Unknown);
+        }
+        line.crash_obstacle = planner.learn(&run.spec, &line, tally);
+        if let Some(reason) = &line.crash_obstacle {
+            listener(Event::Note(format!("no more crash states: {reason}")));
+        }
         listener(Event::Finished(&line));
         tally.add(line);
         if stored.is_err() {
@@ -390,7 +416,11 @@ impl Hunt<'_> {
         )));
         line.kept = (line.outcome != RunOutcome::Valid).then(|| KeptRun {
             headline,
-            again: test.command.clone(),
+            // The command of a restart needs its stored image.
+            again: match line.crash {
+                Some(_) => credentials::redact_spec(spec, &self.choices.system_file).command(),
+                None => test.command.clone(),
+            },
             stored: None,
         });
 
@@ -403,6 +433,7 @@ impl Hunt<'_> {
                     .map(|setting| (setting, line.is_decided().into()))
                     .collect(),
                 failpoints: scratch.failpoints()?,
+                shapes: scratch.shapes()?,
                 ..coverage::of_faults(&evidence.faults, &self.choices.faults_of(spec))
             };
             let is_new = tally.is_first(&line) && !line.is_known();
@@ -412,6 +443,7 @@ impl Hunt<'_> {
                     listener(Event::Found(&evidence));
                 }
                 kept.stored = Some((evidence.test.id, scratch.keep(self.store)?.path().to_owned()));
+                kept.again = evidence.test.command;
             }
             Ok(())
         });
@@ -420,6 +452,17 @@ impl Hunt<'_> {
 }
 
 impl Finished {
+    /// What it took besides its main phase and its images.
+    fn overhead(&self) -> Option<Duration> {
+        let counts = self
+            .result
+            .iter()
+            .filter_map(|one| one.line.crash_states.as_ref());
+        let images = Duration::from_millis(counts.map(|counts| counts.took_ms).sum());
+        self.took
+            .checked_sub(self.spec.time_limit.unwrap_or_default() + images)
+    }
+
     /// A run that had too little time counts only if it is valid or invalid all the same.
     fn reason_not_to_count(&self, is_interrupted: bool) -> Option<String> {
         let outcome = self
@@ -441,16 +484,22 @@ impl Finished {
 }
 
 fn fits(spec: &TestSpec, left: Option<Duration>) -> bool {
-    left.is_none() || left >= spec.time_limit
+    left.is_none_or(|left| left >= spec.time_limit.into_iter().chain(spec.crash_states).sum())
 }
 
 /// Shortens a test's main phase to the time that is left, so that the end of the hunt never takes away its recovery and
 /// final reads. Returns whether that was necessary, or `None` if too little time is left.
-fn fit(spec: &mut TestSpec, left: Option<Duration>) -> Option<bool> {
+///
+/// A recording has its search shortened instead, which needs the time of a `restart` for its control and for an image.
+fn fit(spec: &mut TestSpec, left: Option<Duration>, restart: Duration) -> Option<bool> {
     let Some(left) = left.filter(|_| !fits(spec, left)) else {
         return Some(false);
     };
     let seconds = Duration::from_secs(left.as_secs_f64().round() as u64);
+    if let Some(search) = &mut spec.crash_states {
+        *search = seconds.saturating_sub(spec.time_limit.unwrap_or_default());
+        return (*search > 2 * restart).then_some(true);
+    }
     spec.time_limit = spec.time_limit.min(Some(seconds));
     (seconds >= MIN_TIME_LIMIT).then_some(true)
 }

@@ -1,9 +1,11 @@
 //! The kinds of run in a hunt.
 
 use perjury_nemesis::faults::failpoint::Effect;
+use serde::{Deserialize, Serialize};
 
 /// How a run schedules its faults.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(super) enum Schedule {
     /// At random times, or until each failover.
     Plain,
@@ -25,14 +27,49 @@ pub(super) enum Schedule {
     Interruptions,
     /// Power failures every second or two, after a slow disk or with a partial loss.
     PowerFailures,
+    /// Partitions that last until each failover. Only the opening has it.
+    Failovers,
+    /// A recording of a few seconds, with maintenance and restarts.
+    CrashStates,
+    /// A recording in which a follower falls far behind.
+    CatchUp,
 }
 
 impl Schedule {
+    /// Those that share the runs with live faults.
+    pub(super) const LIVE: [Schedule; 10] = [
+        Self::Plain,
+        Self::Restarts,
+        Self::Saturated,
+        Self::Overlap,
+        Self::FunctionKills,
+        Self::Holds,
+        Self::FileCrashes,
+        Self::FileErrors,
+        Self::Interruptions,
+        Self::PowerFailures,
+    ];
+
+    /// Those that share the recordings.
+    pub(super) const RECORDED: [Schedule; 2] = [Self::CrashStates, Self::CatchUp];
+
+    pub(super) fn is_recorded(self) -> bool {
+        Self::RECORDED.contains(&self)
+    }
+
+    pub(super) fn overlaps(self) -> bool {
+        matches!(self, Self::Overlap | Self::Interruptions)
+    }
+
     /// Its share of the runs.
     pub(super) fn weight(self) -> u64 {
         match self {
             Schedule::FunctionKills => 4,
-            Schedule::Plain | Schedule::FileErrors | Schedule::Interruptions | Schedule::PowerFailures => 1,
+            Schedule::Plain
+            | Schedule::FileErrors
+            | Schedule::Interruptions
+            | Schedule::PowerFailures
+            | Schedule::CatchUp => 1,
             _ => 2,
         }
     }

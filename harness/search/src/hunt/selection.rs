@@ -1,6 +1,5 @@
-//! Selects the next run of a hunt: of the coming seeds, the one whose test has the most that was not tried yet.
-//!
-//! A seed always stands for the same test, so a run can be repeated without the hunt that selected it.
+//! Selects the next run of a hunt: the schedule that is due, with the parts that were tried least, or a variation of a run that
+//! reached something new.
 
 use std::collections::BTreeMap;
 
@@ -10,266 +9,269 @@ use perjury_nemesis::faults::graceful_restart;
 use perjury_nemesis::{ExternalSort, FaultSort, NamedNemesis, stream};
 use perjury_results::hunt::HuntCoverage;
 use rand::RngExt;
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
 
-use super::choices::{Choices, MAIN_FAULTS, effect_of};
+use super::choices::{Choices, MAIN_FAULTS, Part, Recipe, are_distinct, effect_of};
 use super::schedule::Schedule;
 
-const CANDIDATES: u64 = 512;
-
-/// The faults of the first runs. They find most bugs of a system that has not been tested before.
-const OPENING: [&str; 3] = ["partition", "kill", graceful_restart::KIND];
+/// The first runs, which find most bugs of a system that has not been tested before. Each fault comes alone: a node that cannot
+/// restart would hide what partitions show.
+const OPENING: [(&str, Schedule); 3] = [
+    ("partition", Schedule::Failovers),
+    ("kill", Schedule::Restarts),
+    (graceful_restart::KIND, Schedule::Restarts),
+];
 
 /// Graceful restarts take runs away from kills, so they get about one in this many at most.
 const RUNS_PER_GRACEFUL: u64 = 12;
 
-/// How much more a choice is worth while it is not covered.
+/// How much more a choice weighs while it is not covered.
 const UNCOVERED: f64 = 4.0;
 
 /// The attempts after which a fault that never took effect becomes rare.
 const MAX_ATTEMPTS: u64 = 2;
 
+/// The probability that a run that reached something new is varied when its schedule is due.
+const VARIATIONS: f64 = 0.35;
+
 /// These workloads never overwrite a value, so they show any write that is lost or reordered, and get more runs.
 const CUMULATIVE_WORKLOADS: [&str; 3] = ["txn-append", "set", "append"];
 const CUMULATIVE_SHARE: f64 = 8.0;
 
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Choice {
-    Fault(&'static str),
-    /// A custom fault or a membership change that overlaps a main fault.
-    Interrupted(&'static str),
-    Overlap(&'static str, &'static str),
-    Workload(String),
-    WorkloadUnder(String, &'static str),
-    Setting(String),
-}
-
-impl Choice {
-    /// How many attempts count as one.
-    fn share(&self, is_covered: bool) -> f64 {
-        match self {
-            Choice::Workload(name) | Choice::WorkloadUnder(name, _)
-                if CUMULATIVE_WORKLOADS.contains(&&**name) =>
-            {
-                CUMULATIVE_SHARE
-            }
-            // Once covered, a value that the file lists twice gets twice the runs.
-            Choice::Setting(_) if is_covered => f64::INFINITY,
-            _ => 1.0,
-        }
-    }
-
-    fn is_covered(&self, coverage: &HuntCoverage) -> bool {
-        let count = match self {
-            Choice::Fault(name) => coverage.faults.get(*name),
-            Choice::Interrupted(name) => {
-                return MAIN_FAULTS
-                    .iter()
-                    .any(|main| overlap(name, main).is_covered(coverage));
-            }
-            Choice::Overlap(one, other) => coverage.overlaps.get(*one).and_then(|others| others.get(*other)),
-            Choice::Workload(name) | Choice::WorkloadUnder(name, _) => coverage.workloads.get(name),
-            Choice::Setting(setting) => coverage.settings.get(setting),
-        };
-        count > Some(&0)
+/// A workload's share of the recordings. Unique padded values can be found in a journal, single values are cheap to read, and
+/// collections hide no lost write.
+fn recorded_share(workload: &str) -> f64 {
+    match workload {
+        "register" | "cas" | "txn-register" | "set" => 8.0,
+        "txn-append" | "append" => 5.0,
+        "delete" | "queue" => 2.0,
+        _ => 1.0,
     }
 }
 
-fn overlap(one: &'static str, other: &'static str) -> Choice {
-    Choice::Overlap(one.min(other), one.max(other))
-}
-
-fn is_operation(fault: &NamedNemesis) -> bool {
-    matches!(
-        fault.parts,
-        [FaultSort::Membership | FaultSort::External(ExternalSort::Defined(_))]
-    )
-}
-
-/// Lowest for a test that has this fault and none outside [`OPENING`]. Partitions should last until a failover, and come alone:
-/// a node that cannot restart would hide what they show.
-fn rank_in_opening(fault: &str, schedule: Schedule, test: &TestSpec) -> [bool; 5] {
-    let names = || test.nemesis.split(',');
-    let is_basic = matches!(schedule, Schedule::Plain | Schedule::Restarts)
-        && names().all(|name| OPENING.contains(&name));
-    [
-        !names().any(|name| name == fault),
-        !is_basic,
-        // These check only a feature, not the stored data.
-        matches!(test.workload.as_deref(), Some("lock" | "watch")),
-        fault == "partition" && test.interval.is_some(),
-        fault == "partition" && names().count() > 1,
-    ]
+fn weight(count: Option<&u64>, attempts: f64) -> f64 {
+    (if count > Some(&0) { 1.0 } else { UNCOVERED }) / (1.0 + attempts).powi(2)
 }
 
 pub(super) struct Selection<'a> {
     choices: &'a Choices,
-    seed_at: &'a dyn Fn(u64) -> u64,
-    next: u64,
-    /// The faults of [`OPENING`] that have not had their run yet.
-    opening: Vec<&'static str>,
+    /// Those of [`OPENING`] that have not had their run yet.
+    opening: Vec<(&'static str, Schedule)>,
     runs: BTreeMap<Schedule, u64>,
-    attempts: BTreeMap<Choice, u64>,
-    runs_with_holds: u64,
+    /// The runs of each fault, workload and setting.
+    attempts: BTreeMap<String, BTreeMap<Schedule, u64>>,
+    /// The latest run that reached something new, until it is varied.
+    promising: BTreeMap<Schedule, Recipe>,
 }
 
 impl<'a> Selection<'a> {
-    pub fn new(choices: &'a Choices, seed_at: &'a dyn Fn(u64) -> u64) -> Self {
+    pub fn new(choices: &'a Choices) -> Self {
         Selection {
             choices,
-            seed_at,
-            next: 0,
             opening: Vec::new(),
             runs: BTreeMap::new(),
             attempts: BTreeMap::new(),
-            runs_with_holds: 0,
+            promising: BTreeMap::new(),
         }
     }
 
-    /// Begins with the faults of [`OPENING`] that no earlier hunt has covered, unless the user chose the faults.
-    pub fn plan_opening(&mut self, covered: &HuntCoverage) {
+    /// Begins with the faults of [`OPENING`] that no earlier hunt has covered, unless the user chose the faults. Returns whether
+    /// there are any.
+    pub fn plan_opening(&mut self, covered: &HuntCoverage) -> bool {
         let choices = self.choices;
-        let is_due = |name: &&'static str| {
-            choices.is_free
-                && choices.all_faults().any(|fault| fault.name == *name)
-                && !Choice::Fault(name).is_covered(covered)
-        };
-        self.opening = OPENING.into_iter().filter(is_due).collect();
+        let is_due =
+            |name| choices.is_free && choices.fault(name).is_some() && covered.faults.get(name) <= Some(&0);
+        self.opening = OPENING.into_iter().filter(|(name, _)| is_due(*name)).collect();
+        !self.opening.is_empty()
+    }
+
+    /// The next run of the opening, or else with live faults.
+    pub fn select_live(&mut self, seed: u64, coverage: &HuntCoverage) -> Recipe {
         if !self.opening.is_empty() {
-            // Few seeds fit, so hunts with adjacent first seeds would otherwise select the same ones.
-            self.next = stream((self.seed_at)(0), "hunt/opening").random_range(1..1 << 18);
-        }
-    }
-
-    /// Without an opening, the first test is that of the first seed.
-    pub fn select(&mut self, coverage: &HuntCoverage) -> TestSpec {
-        let opening = (!self.opening.is_empty()).then(|| self.opening.remove(0));
-        let count = match (opening, self.next) {
-            (Some(_), _) => 4 * CANDIDATES,
-            (None, 0) => 1,
-            _ => CANDIDATES,
-        };
-        let candidates =
-            (self.next..self.next + count).map(|index| (index, self.choices.test_for((self.seed_at)(index))));
-        // One run shows that a node, such as an interpreter, has no function that can be held.
-        let holds_are_futile = coverage.failpoints.keys().all(|point| is_file_point(point))
-            && self.is_backing_off(self.runs_with_holds);
-        let best = candidates.min_by_key(|(_, (schedule, test))| {
-            // Most kinds of faults occur only in a few schedules, which get more runs until each kind was tried.
-            let weight = schedule.weight() + 2 * u64::from(self.has_untried_fault(test, coverage));
-            let due = 1_000 * (2 * self.runs.get(schedule).unwrap_or(&0) + 1) / weight;
-            let (is_futile, value) = self.rate(*schedule, test, coverage);
-            // Positive numbers sort as their bits do.
-            (
-                opening.map(|fault| rank_in_opening(fault, *schedule, test)),
-                is_futile || holds_are_futile && self.has_holds(test) || self.is_graceful_too_soon(test),
-                due,
-                std::cmp::Reverse(value.to_bits()),
-            )
-        });
-        let (index, (schedule, test)) = best.expect("there is a candidate");
-        self.next = index + 1;
-        self.runs_with_holds += u64::from(self.has_holds(&test));
-        // The opening does not postpone later runs of its schedules.
-        *self.runs.entry(schedule).or_default() += u64::from(opening.is_none());
-        for (choice, _) in self.choices_of(schedule, &test) {
-            *self.attempts.entry(choice).or_default() += 1;
-        }
-        test
-    }
-
-    fn has_untried_fault(&self, test: &TestSpec, coverage: &HuntCoverage) -> bool {
-        let mut faults = self
-            .choices
-            .faults_of(test)
-            .into_iter()
-            .map(|fault| Choice::Fault(fault.name));
-        faults.any(|fault| !self.attempts.contains_key(&fault) && !fault.is_covered(coverage))
-    }
-
-    fn is_graceful_too_soon(&self, test: &TestSpec) -> bool {
-        self.choices.instead_of_kill.is_some_and(|fault| {
-            let attempts = self.attempts.get(&Choice::Fault(fault.name)).unwrap_or(&0);
-            self.choices.faults_of(test).contains(&fault)
-                && self.runs.values().sum::<u64>() < attempts * RUNS_PER_GRACEFUL
-        })
-    }
-
-    fn has_holds(&self, test: &TestSpec) -> bool {
-        self.choices
-            .faults_of(test)
-            .iter()
-            .filter_map(effect_of)
-            .any(Effect::is_at_function)
-    }
-
-    /// Whether it is too early to retry what had no effect in all attempts.
-    fn is_backing_off(&self, attempts: u64) -> bool {
-        self.runs.values().sum::<u64>() < 20 * attempts.pow(2)
-    }
-
-    /// Whether a test has a fault that keeps having no effect, and how much of it is new.
-    fn rate(&self, schedule: Schedule, test: &TestSpec, coverage: &HuntCoverage) -> (bool, f64) {
-        let (mut is_futile, mut value) = (false, 0.0);
-        for (choice, weight) in self.choices_of(schedule, test) {
-            let (attempts, is_covered) = (
-                *self.attempts.get(&choice).unwrap_or(&0),
-                choice.is_covered(coverage),
-            );
-            is_futile |= matches!(choice, Choice::Fault(_))
-                && !is_covered
-                && attempts >= MAX_ATTEMPTS
-                && self.is_backing_off(attempts + 1 - MAX_ATTEMPTS);
-            value += weight * if is_covered { 1.0 } else { UNCOVERED }
-                / (1.0 + attempts as f64 / choice.share(is_covered)).powi(2);
-        }
-        // A crash point is tried about once, so the workload has to show any write that is lost there.
-        let is_cumulative = test
-            .workload
-            .as_deref()
-            .is_some_and(|name| CUMULATIVE_WORKLOADS.contains(&name));
-        if is_cumulative
-            && matches!(
-                schedule,
-                Schedule::FunctionKills | Schedule::FileCrashes | Schedule::PowerFailures
-            )
-        {
-            value += UNCOVERED;
-        }
-        (is_futile, value)
-    }
-
-    /// The choices of a test, with their weights. Its faults share one, or runs with the most faults would always win.
-    fn choices_of(&self, schedule: Schedule, test: &TestSpec) -> Vec<(Choice, f64)> {
-        let faults = self.choices.faults_of(test);
-        let share = 1.0 / faults.len() as f64;
-        let settings = self
-            .choices
-            .settings_of(test)
-            .into_iter()
-            .map(|setting| (Choice::Setting(setting), 0.3));
-        let mut choices: Vec<_> = settings
-            .chain(test.workload.clone().map(|name| (Choice::Workload(name), 1.0)))
-            .collect();
-        let saturated = test.workload.clone().filter(|_| schedule == Schedule::Saturated);
-        choices.extend(saturated.map(|name| (Choice::WorkloadUnder(name, "saturation"), 1.0)));
-        for (position, fault) in faults.iter().enumerate() {
-            choices.push((Choice::Fault(fault.name), 2.0 * share));
-            choices.extend(
-                test.workload
-                    .clone()
-                    .map(|name| (Choice::WorkloadUnder(name, fault.name), 0.5 * share)),
-            );
-            if test.overlap {
-                choices.extend(
-                    faults[..position]
-                        .iter()
-                        .map(|other| (overlap(fault.name, other.name), 0.2)),
-                );
-                let is_interrupted = is_operation(fault) && schedule == Schedule::Overlap;
-                choices.extend(is_interrupted.then_some((Choice::Interrupted(fault.name), 2.0)));
+            let (fault, schedule) = self.opening.remove(0);
+            let weights = |part: Part<'_>| match part {
+                // These check only a feature, not the stored data.
+                Part::Workload("lock" | "watch") => 0.0,
+                _ => self.weight(part, schedule, coverage),
+            };
+            if let Some(recipe) = self.choices.choose(seed, schedule, &weights) {
+                return Recipe {
+                    faults: vec![fault.to_owned()],
+                    ..recipe
+                };
             }
         }
-        choices
+        let mut recipe = self.select(seed, &Schedule::LIVE, coverage);
+        if let Some(graceful) = &self.choices.instead_of_kill
+            && self.live_runs() > self.live_attempts(graceful.name) * RUNS_PER_GRACEFUL
+        {
+            recipe.replace_kill(graceful);
+        }
+        recipe
+    }
+
+    /// The next run with one of these schedules.
+    pub fn select(&mut self, seed: u64, schedules: &[Schedule], coverage: &HuntCoverage) -> Recipe {
+        let rng = &mut stream(seed, "hunt/selection");
+        let choose = |one: &Schedule| {
+            self.choices
+                .choose(seed, *one, &|part| self.weight(part, *one, coverage))
+        };
+        let mut recipes: Vec<Recipe> = schedules.iter().filter_map(choose).collect();
+        recipes.shuffle(rng);
+        let is_untried =
+            |name: &String| !self.attempts.contains_key(name) && coverage.faults.get(name) <= Some(&0);
+        let due = recipes.into_iter().min_by_key(|recipe| {
+            // Most kinds of faults occur only in a few schedules, which get more runs until each kind was tried.
+            let weight = recipe.schedule.weight() + 2 * u64::from(recipe.faults.iter().any(is_untried));
+            let is_futile = recipe.faults.iter().any(|name| self.is_futile(name, coverage));
+            (
+                is_futile,
+                1_000 * (2 * self.runs.get(&recipe.schedule).unwrap_or(&0) + 1) / weight,
+            )
+        });
+        let fresh = due.expect("every fault has a schedule");
+        *self.runs.entry(fresh.schedule).or_default() += 1;
+        let varies = !fresh.faults.iter().any(is_untried) && rng.random_bool(VARIATIONS);
+        match varies.then(|| self.promising.remove(&fresh.schedule)).flatten() {
+            Some(parent) => vary(parent, fresh, rng),
+            None => fresh,
+        }
+    }
+
+    /// Counts the parts of a test that was started.
+    pub fn count(&mut self, schedule: Schedule, test: &TestSpec) {
+        let faults = self
+            .choices
+            .faults_of(test)
+            .into_iter()
+            .map(|fault| fault.name.to_owned());
+        for name in faults
+            .chain(test.workload.clone())
+            .chain(self.choices.settings_of(test))
+        {
+            *self
+                .attempts
+                .entry(name)
+                .or_default()
+                .entry(schedule)
+                .or_default() += 1;
+        }
+    }
+
+    /// Remembers a run that saw a new shape or failpoint.
+    pub fn favour(&mut self, recipe: Recipe) {
+        self.promising.insert(recipe.schedule, recipe);
+    }
+
+    fn live_runs(&self) -> u64 {
+        count_live(&self.runs)
+    }
+
+    fn live_attempts(&self, name: &str) -> u64 {
+        self.attempts.get(name).map_or(0, count_live)
+    }
+
+    /// Whether a fault has had no effect, and it is too early to retry it.
+    fn is_futile(&self, name: &str, coverage: &HuntCoverage) -> bool {
+        let is_hold = |fault: &&NamedNemesis| effect_of(fault).is_some_and(Effect::is_at_function);
+        let holds = || self.choices.all_faults().filter(is_hold).map(|fault| fault.name);
+        // One run shows that a node, such as an interpreter, has no function that can be held.
+        let failures = if holds().any(|hold| hold == name)
+            && coverage.failpoints.keys().all(|point| is_file_point(point))
+        {
+            holds().map(|hold| self.live_attempts(hold)).sum()
+        } else if coverage.faults.get(name) > Some(&0) {
+            0
+        } else {
+            let attempts = self.attempts.get(name).map_or(0, |runs| runs.values().sum());
+            (attempts + 1).saturating_sub(MAX_ATTEMPTS)
+        };
+        self.live_runs() < 20 * failures.pow(2)
+    }
+
+    fn weight(&self, part: Part<'_>, schedule: Schedule, coverage: &HuntCoverage) -> f64 {
+        let here = |name: &str| {
+            *self
+                .attempts
+                .get(name)
+                .and_then(|runs| runs.get(&schedule))
+                .unwrap_or(&0) as f64
+        };
+        let live = |name: &str| self.live_attempts(name) as f64;
+        let overlaps = |one: &str, other: &str| coverage.overlaps.get(one.min(other))?.get(one.max(other));
+        match part {
+            Part::Fault(fault, _) if self.is_futile(fault.name, coverage) => 0.0,
+            Part::Fault(fault, _) if schedule.is_recorded() => {
+                weight(coverage.faults.get(fault.name), here(fault.name))
+            }
+            Part::Workload(name) if schedule.is_recorded() => recorded_share(name) / (1.0 + here(name)),
+            Part::Setting(name) if schedule.is_recorded() => 1.0 / (1.0 + here(&name)),
+
+            Part::Fault(fault, _) if schedule == Schedule::Plain && effect_of(fault).is_some() => 0.0,
+            Part::Fault(fault, chosen) if schedule.overlaps() => {
+                let is_operation = matches!(
+                    fault.parts,
+                    [FaultSort::Membership | FaultSort::External(ExternalSort::Defined(_))]
+                );
+                let interrupted = MAIN_FAULTS
+                    .iter()
+                    .filter_map(|main| overlaps(fault.name, main))
+                    .max();
+                let pairs = chosen.iter().map(|other| match are_distinct(fault, other) {
+                    true => weight(overlaps(fault.name, other.name), 0.0).sqrt(),
+                    false => 0.0,
+                });
+                let own = weight(coverage.faults.get(fault.name), live(fault.name));
+                pairs.product::<f64>()
+                    * (own + f64::from(is_operation) * 2.0 * weight(interrupted, here(fault.name)))
+            }
+            Part::Fault(fault, _) => weight(coverage.faults.get(fault.name), live(fault.name)),
+            Part::Workload(name) => {
+                let is_cumulative = CUMULATIVE_WORKLOADS.contains(&name);
+                let share = if is_cumulative { CUMULATIVE_SHARE } else { 1.0 };
+                let after = |attempts: f64| weight(coverage.workloads.get(name), attempts / share);
+                after(live(name))
+                    + match schedule {
+                        // A crash point is tried about once, so the workload has to show any write that is lost there.
+                        Schedule::FunctionKills | Schedule::FileCrashes | Schedule::PowerFailures
+                            if is_cumulative =>
+                        {
+                            2.0 * UNCOVERED
+                        }
+                        Schedule::Saturated => 1.5 * after(here(name)),
+                        _ => 0.5 * after(here(name)),
+                    }
+            }
+            // Once covered, a value that the file lists twice gets twice the runs.
+            Part::Setting(name) if coverage.settings.get(&name) > Some(&0) => 1.0,
+            Part::Setting(name) => weight(None, live(&name)).max(1.0),
+        }
+    }
+}
+
+fn count_live(runs: &BTreeMap<Schedule, u64>) -> u64 {
+    runs.iter()
+        .filter(|(schedule, _)| !schedule.is_recorded())
+        .map(|(_, runs)| runs)
+        .sum()
+}
+
+/// The parent with the seed of a fresh run, and with one of that run's parts.
+fn vary(mut parent: Recipe, fresh: Recipe, rng: &mut ChaCha8Rng) -> Recipe {
+    match rng.random_range(0..4) {
+        0 if parent.nodes == fresh.nodes => parent.faults = fresh.faults,
+        1 => parent.workload = fresh.workload,
+        2 if !fresh.settings.is_empty() => {
+            let position = rng.random_range(0..fresh.settings.len());
+            parent.settings[position].clone_from(&fresh.settings[position]);
+        }
+        _ => parent.load_seed = fresh.load_seed,
+    }
+    Recipe {
+        seed: fresh.seed,
+        ..parent
     }
 }
 
@@ -280,11 +282,12 @@ mod tests {
 
     /// The tests of a hunt in which every fault but `futile` takes effect. If that is `hold`, no function is seen.
     fn hunt(first_seed: u64, runs: usize, futile: &str, coverage: &mut HuntCoverage) -> Vec<TestSpec> {
-        let (choices, seed_at) = (choices(), |index| first_seed + index);
-        let mut selection = Selection::new(&choices, &seed_at);
-        let run = |_| {
-            let test = selection.select(coverage);
-            assert_eq!(test, choices.test_for(test.seed).1);
+        let choices = choices();
+        let mut selection = Selection::new(&choices);
+        let run = |index| {
+            let recipe = selection.select_live(first_seed + index as u64, coverage);
+            let test = choices.test_of(&recipe).unwrap();
+            selection.count(recipe.schedule, &test);
             let faults = test.nemesis.split(',').filter(|name| *name != futile);
             coverage.faults.extend(faults.map(|name| (name.to_owned(), 1)));
             let point = if futile == "hold" {
@@ -307,20 +310,16 @@ mod tests {
     #[test]
     fn a_hunt_opens_with_partitions_kills_and_graceful_restarts() {
         let choices = choices();
-        let mut seeds = std::collections::BTreeSet::new();
-        for first in 0..10 {
-            let (seed_at, mut coverage) = (|index| first + index, choices.scope());
-            let mut selection = Selection::new(&choices, &seed_at);
+        for seed in 0..10 {
+            let (mut selection, mut coverage) = (Selection::new(&choices), choices.scope());
             selection.plan_opening(&coverage);
-            for fault in OPENING {
-                let test = selection.select(&coverage);
-                assert!(seeds.insert(test.seed));
-                let names = Vec::from_iter(test.nemesis.split(','));
-                assert!(
-                    names.contains(&fault) && names.iter().all(|name| OPENING.contains(name)),
-                    "{test:?}"
+            for (fault, _) in OPENING {
+                let test = choices.test_of(&selection.select_live(seed, &coverage)).unwrap();
+                assert_eq!(
+                    (&*test.nemesis, test.interval.is_none()),
+                    (fault, fault == "partition")
                 );
-                assert_eq!(test, choices.test_for(test.seed).1);
+                assert!(matches!(test.workload.as_deref(), Some("cas" | "set")));
             }
             coverage.faults.insert("partition".to_owned(), 1);
             selection.plan_opening(&coverage);
@@ -333,7 +332,7 @@ mod tests {
         for seed in [1, 100_000, 200_000] {
             let mut coverage = choices().scope();
             let tests = hunt(seed, 30, "", &mut coverage);
-            assert_eq!(tests[0].seed, seed);
+            coverage.faults.remove("lagging-follower");
             for (name, count) in [coverage.faults, coverage.workloads, coverage.settings]
                 .into_iter()
                 .flatten()
@@ -384,6 +383,30 @@ mod tests {
             hunt(1, 9, "", &mut coverage);
             assert_eq!(coverage.faults[left], 1, "{left}");
         }
+    }
+
+    #[test]
+    fn a_run_that_reached_something_new_is_varied_once_in_one_part() {
+        let (choices, mut inherited) = (choices(), 0);
+        let mut coverage = choices.scope();
+        coverage.faults.values_mut().for_each(|count| *count = 1);
+        for first in (0..2_000).step_by(100) {
+            let mut selection = Selection::new(&choices);
+            let parent = selection.select(first, &[Schedule::CrashStates], &coverage);
+            selection.favour(parent.clone());
+            let later =
+                (1..30).map(|index| selection.select(first + index, &[Schedule::CrashStates], &coverage));
+            for child in later.filter(|one| one.load_seed == parent.load_seed) {
+                let changes = [
+                    child.faults != parent.faults,
+                    child.workload != parent.workload,
+                    child.settings != parent.settings,
+                ];
+                assert!(child.seed != parent.seed && changes.iter().filter(|is| **is).count() <= 1);
+                inherited += 1;
+            }
+        }
+        assert!((10..=20).contains(&inherited), "{inherited}");
     }
 
     #[test]

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use perjury_results::hunt::{HuntCoverage, HuntRecord, RunGroup};
+use perjury_results::crash_states::CrashKind;
+use perjury_results::hunt::{HuntCoverage, HuntCrashStates, HuntRecord, RunGroup, shapes_tried};
 use perjury_results::{RunFolder, RunOutcome, failpoints, plural};
 use perjury_verdict::output::FirstPanic;
 
@@ -23,6 +24,7 @@ struct Group {
     runs: u64,
     seed: u64,
     is_known: bool,
+    crash: Option<CrashKind>,
     /// Whether another failure makes the headline of its first run.
     is_secondary: bool,
     first: KeptRun,
@@ -31,8 +33,20 @@ struct Group {
 }
 
 impl Group {
+    /// Crash states have groups of their own, because an image repeats its failure. So does a milder crash, which may be another bug.
+    fn includes(&self, kind: &str, crash: Option<CrashKind>) -> bool {
+        self.kind == kind
+            && match (self.crash, crash) {
+                (Some(own), Some(other)) => own as u8 <= other as u8,
+                (own, other) => own == other,
+            }
+    }
+
     fn add_to(self, groups: &mut Vec<Group>) {
-        match groups.iter_mut().find(|group| group.kind == self.kind) {
+        match groups
+            .iter_mut()
+            .find(|group| group.includes(&self.kind, self.crash))
+        {
             Some(group) => (group.runs, group.is_known) = (group.runs + 1, group.is_known && self.is_known),
             None => groups.push(self),
         }
@@ -40,8 +54,12 @@ impl Group {
 
     fn describe(&self) -> String {
         let (kind, runs, seed) = (&self.kind, plural(self.runs, "run"), self.seed);
+        let place = self
+            .crash
+            .map(|crash| format!(" on the image of a {}", crash.describe()))
+            .unwrap_or_default();
         let mut text = format!(
-            "{kind}: {runs}, first with seed {seed}\n  {}\n",
+            "{kind}: {runs}{place}, first with seed {seed}\n  {}\n",
             self.first.headline
         );
         text.extend(self.counterexample.iter().map(|line| format!("    {line}\n")));
@@ -71,13 +89,14 @@ impl Group {
             kind: self.kind.clone(),
             runs: self.runs,
             is_known: self.is_known,
+            crash: self.crash,
             seed: self.seed,
             headline: self.first.headline.clone(),
             counterexample: self.counterexample.clone(),
             first_panic: self.first_panic.clone(),
             rerun: self.first.again.clone(),
             shrink: stored
-                .filter(|_| self.kind != HARNESS_ERROR)
+                .filter(|_| self.kind != HARNESS_ERROR && self.crash.is_none())
                 .and_then(|(id, _)| shrink(id, self.is_secondary.then_some(&self.kind))),
             folder: stored.and_then(|(_, folder)| {
                 Some(folder.strip_prefix(folder.parent()?.parent()?).ok()?.to_owned())
@@ -100,6 +119,7 @@ pub struct Tally {
     took_ms: u64,
     fault_ms: u64,
     pub(super) coverage: HuntCoverage,
+    pub(super) crash_states: HuntCrashStates,
     /// Failures and harness errors, in the order in which they were found.
     groups: Vec<Group>,
     unknown: Vec<Group>,
@@ -115,9 +135,13 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Adds what could be covered, or what an earlier hunt has covered.
-    pub fn cover(&mut self, more: HuntCoverage) {
-        coverage::add(&mut self.coverage, more);
+    /// The tally before the first run.
+    pub fn new(coverage: HuntCoverage, crash_states: HuntCrashStates) -> Self {
+        Tally {
+            coverage,
+            crash_states,
+            ..Tally::default()
+        }
     }
 
     /// Counts a run.
@@ -131,12 +155,17 @@ impl Tally {
         self.operations += line.operations;
         self.faults += line.faults;
         self.failovers += line.failovers;
-        self.took_ms += line.took_ms;
-        self.fault_ms += line.fault_ms;
+        match &line.crash_states {
+            Some(counts) => self.crash_states.add(counts, line.took_ms),
+            None => {
+                (self.took_ms, self.fault_ms) = (self.took_ms + line.took_ms, self.fault_ms + line.fault_ms)
+            }
+        }
+        self.crash_states.obstacle = line.crash_obstacle.take().or(self.crash_states.obstacle.take());
         self.coverage.runs += 1;
         self.add_remarks(&line);
         self.open.retain(|open| !line.settles(open.seed, &open.kind));
-        self.cover(line.coverage);
+        coverage::add(&mut self.coverage, line.coverage);
         let Some(first) = line.kept else {
             let groups = self
                 .groups
@@ -149,6 +178,7 @@ impl Tally {
             runs: 1,
             seed: line.seed,
             is_known: false,
+            crash: line.crash.filter(|_| line.outcome == RunOutcome::Invalid),
             is_secondary: false,
             first: first.clone(),
             counterexample: Vec::new(),
@@ -224,7 +254,16 @@ impl Tally {
             .kind
             .iter()
             .chain(line.failures.iter().map(|failure| &failure.kind));
-        kinds.any(|kind| self.groups.iter().all(|group| group.kind != *kind))
+        kinds.any(|kind| self.groups.iter().all(|group| !group.includes(kind, line.crash)))
+    }
+
+    /// The kinds of failure that are known, or that already have an image.
+    pub(super) fn settled_kinds(&self) -> impl Iterator<Item = &str> {
+        let groups = self
+            .groups
+            .iter()
+            .filter(|group| group.crash.is_some() || group.is_known);
+        groups.map(|group| &*group.kind)
     }
 
     /// Whether a run is the first with a kind of excused failure, or the first in which that stays open.
@@ -268,6 +307,8 @@ impl Tally {
             unknown: self.runs() - self.count(RunOutcome::Valid) - invalid - harness_errors,
             harness_errors,
             exceeded_budgets: 0,
+            lacks_images: self.crash_states.are_required
+                && self.crash_states.images <= self.crash_states.unknown,
             unknown_workloads: unknown.map(|(workload, _)| workload.clone()).collect(),
             unsatisfied_assertions: self
                 .assertions
@@ -301,6 +342,7 @@ impl Tally {
             plural(self.failovers, "failover"),
         ];
         work.extend(failpoints::counts(&self.coverage.failpoints).map(failpoints::describe));
+        work.extend(self.crash_states.describe(&self.coverage.shapes));
         self.totals().summary(elapsed, &work.join(", "))
     }
 
@@ -312,6 +354,9 @@ impl Tally {
         }
         for (what, runs) in &self.unchecked {
             text += &format!("not checked in {}: {what}\n", plural(*runs, "run"));
+        }
+        for (why, runs) in &self.crash_states.skipped {
+            text += &format!("crash states skipped in {}: {why}\n", plural(*runs, "run"));
         }
         for (report, runs) in self.log_reports.values().take(MAX_SHOWN_REPORTS) {
             text += &format!("in the logs of {}: {report}\n", plural(*runs, "run"));
@@ -377,6 +422,7 @@ impl Tally {
             unknown: self.unknown.iter().map(record).collect(),
             harness_errors: self.harness_errors().map(record),
             coverage: self.coverage.clone(),
+            crash_states: self.crash_states.clone(),
             ..header
         }
     }
@@ -390,13 +436,14 @@ impl Tally {
                             first,
                             counterexample,
                             first_panic,
+                            crash,
                             ..
                         }: &Group| {
             let (id, folder) = first.stored.clone().unzip();
             serde_json::json!({
                 "seed": seed, "runs": runs, "property": kind, "violations": [first.headline],
                 "run": id, "folder": folder, "again": first.again, "counterexample": counterexample,
-                "first_panic": first_panic,
+                "first_panic": first_panic, "crash": crash,
             })
         };
         let totals = self.totals();
@@ -405,6 +452,8 @@ impl Tally {
             "operations": self.operations,
             "failovers": self.failovers,
             "failpoints": failpoints::counts(&self.coverage.failpoints),
+            "crash_states": self.crash_states,
+            "shapes": {"seen": self.coverage.shapes.len(), "tried": shapes_tried(&self.coverage.shapes)},
             "found": self.findings(false).map(describe).collect::<Vec<_>>(),
             "known": self.findings(true).map(describe).collect::<Vec<_>>(),
             "excused": self.excused().iter().map(describe).collect::<Vec<_>>(),

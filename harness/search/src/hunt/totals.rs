@@ -26,6 +26,8 @@ pub struct Totals {
     pub unknown_workloads: Vec<String>,
     /// The assertions that some run has to satisfy, and none did.
     pub unsatisfied_assertions: Vec<String>,
+    /// Whether the hunt was for crash states only, and checked none.
+    pub lacks_images: bool,
 }
 
 impl Totals {
@@ -36,6 +38,7 @@ impl Totals {
         } else if self.harness_errors > 0 {
             exit::HARNESS
         } else if self.unknown == self.runs
+            || self.lacks_images
             || !self.unknown_workloads.is_empty()
             || !self.unsatisfied_assertions.is_empty()
         {
@@ -77,6 +80,7 @@ impl Totals {
             exit::VIOLATION if self.failed > 0 => format!("{} of {runs} failed", self.failed),
             exit::VIOLATION => format!("{} exceeded", plural(self.exceeded_budgets, "cost budget")),
             exit::HARNESS => format!("{} of {runs} had a harness error", self.harness_errors),
+            exit::UNKNOWN if self.lacks_images => "unknown: no crash state was checked".to_owned(),
             exit::UNKNOWN if self.runs == 0 => "unknown: no run finished".to_owned(),
             exit::UNKNOWN if self.unknown == self.runs => {
                 format!("unknown: none of {runs} was valid or invalid")

@@ -12,7 +12,7 @@ use perjury_results::hunt::{HuntCoverage, HuntRecord, KINDS_VERSION};
 use perjury_results::{LATEST, MachineLimits, plural};
 use perjury_runner::exit;
 use perjury_search::Launcher;
-use perjury_search::hunt::{Baseline, Choices, Event, Hunt, Page, Tally, earlier_hunts};
+use perjury_search::hunt::{Baseline, Choices, Event, Hunt, MAX_SEARCH, Page, Start, Tally, earlier_hunts};
 use perjury_simulator::Shard;
 
 use super::{exit_code, progress};
@@ -73,7 +73,10 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         choices: &choices,
         seed_at: &|index| first_seed.wrapping_add(shard.global_index(index)),
         // The other shards would only repeat it, and `--runs 1 --seed N` runs the test of that seed.
-        has_opening: shard.number() == 1 && args.runs != Some(1),
+        start: match shard.number() == 1 && args.runs != Some(1) {
+            true => Start::Opening,
+            false => Start::Seed,
+        },
         adjust: &|test| fix_options(test, args, &base),
         covered,
         baseline,
@@ -82,7 +85,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         limit,
         jobs: args.jobs,
     };
-    if args.shared.names().next().is_some() {
+    if args.crash_states || args.shared.names().next().is_some() {
         hunt.validate(&*environment)?;
     }
     let limits = args
@@ -196,6 +199,7 @@ fn base_spec(args: &HuntArgs, defaults: &TestArgs) -> Result<(TestSpec, SystemFi
     base.workload.clone_from(&args.drawn.workload);
     base.nemesis = args.drawn.nemesis.join(",");
     base.time_limit = args.time_limit;
+    base.crash_states = args.crash_states.then_some(MAX_SEARCH);
     base.keep_data_mb = args.keep_data.or(base.keep_data_mb);
     if !args.shared.has("name") {
         base.name = Some("hunt".to_owned());
@@ -284,6 +288,7 @@ fn command(args: &HuntArgs, base: &TestSpec, seed: u64) -> String {
             .iter()
             .map(|(name, value)| format!(" {}", repeat::setting_arg(name, value))),
     );
+    line.extend(args.crash_states.then_some(" --crash-states"));
     line + &args.shared.as_given() + &args.store.as_given()
 }
 
@@ -308,7 +313,7 @@ fn write_page(mut page: Page<'_>, tally: &Tally, elapsed: Duration, is_partial: 
 
 /// Adds up the runs of all shards.
 pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
-    let (elapsed, mut tally) = (shards.elapsed(), Tally::default());
+    let elapsed = shards.elapsed();
     let (options, is_partial) = (
         shards.options::<serde_json::Value>()?,
         shards.describe_gaps().is_some(),
@@ -320,7 +325,7 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
         ..serde_json::from_value(options[shards::PAGE].clone()).unwrap_or_default()
     };
     let limits = header.machine_limits.clone();
-    tally.cover(header.coverage.clone());
+    let mut tally = Tally::new(header.coverage.clone(), header.crash_states.clone());
     for record in shards.into_records() {
         tally.add(record?.1);
     }

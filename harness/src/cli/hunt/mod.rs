@@ -76,6 +76,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     }
     let external_only = [
         ("--failpoints", !args.failpoints.is_empty()),
+        ("--crash-states", args.crash_states),
         ("--continue", args.earlier.is_some()),
         ("--baseline", args.baseline.is_some()),
         ("--keep-data", args.keep_data.is_some()),

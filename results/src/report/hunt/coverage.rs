@@ -50,6 +50,7 @@ impl Coverage {
             Dimension::new("fault pairs", "overlaps", pairs),
             Dimension::new("functions", "faults", points(false)),
             Dimension::new("file points", "faults", points(true)),
+            Dimension::new("crash shapes", "images", coverage.shapes.iter()),
         ];
         dimensions.retain(|dimension| dimension.total() > 0);
 

@@ -12,7 +12,7 @@ use super::page::{policy_of, render_page};
 use crate::error::StoreError;
 use crate::folder::RunFolder;
 use crate::headline::{Badge, MAX_HEADLINE_CHARS};
-use crate::hunt::{HuntFolder, HuntRecord, RunGroup};
+use crate::hunt::{HuntFolder, HuntRecord, RunGroup, shapes_tried};
 use crate::layout::REPORT;
 use crate::words::{self, count, plural};
 use coverage::Coverage;
@@ -44,6 +44,8 @@ struct Page<'r> {
     word: &'static str,
     summary: Vec<String>,
     chips: Vec<(&'static str, String)>,
+    /// Empty without recordings.
+    crash_chips: Vec<(&'static str, String)>,
     findings: Vec<Group>,
     known: Vec<Group>,
     excused: Vec<Group>,
@@ -63,6 +65,7 @@ struct Group {
     runs: u64,
     /// Whether there was a previous hunt, and it did not find this kind.
     is_new: bool,
+    crash: Option<&'static str>,
     headline: String,
     counterexample: Vec<String>,
     first_panic: Option<String>,
@@ -81,6 +84,7 @@ pub fn render(folder: &HuntFolder, record: &HuntRecord, location: Location) -> R
         kind: text(&group.kind),
         runs: group.runs,
         is_new: false,
+        crash: group.crash.map(|crash| crash.describe()),
         headline: text(&group.headline),
         counterexample: group
             .counterexample
@@ -145,6 +149,7 @@ pub fn render(folder: &HuntFolder, record: &HuntRecord, location: Location) -> R
         word,
         summary,
         chips: build_chips(record),
+        crash_chips: build_crash_chips(record),
         findings,
         known,
         excused: record.excused.iter().map(build).collect(),
@@ -257,13 +262,34 @@ fn describe_changes(new: usize, not_seen_again: usize) -> String {
     }
 }
 
+fn build_crash_chips(record: &HuntRecord) -> Vec<(&'static str, String)> {
+    let (states, shapes) = (&record.crash_states, &record.coverage.shapes);
+    let counts = [
+        ("recordings", states.recordings),
+        ("images", states.images + states.single_node),
+        ("with one node started", states.single_node),
+        ("during a recovery", states.during_recovery),
+        ("unknown", states.unknown),
+        ("shapes seen", shapes.len() as u64),
+        ("shapes tried", shapes_tried(shapes)),
+    ];
+    let counts = counts.into_iter().filter(|_| states.recordings > 0);
+    counts.map(|(name, number)| (name, count(number))).collect()
+}
+
 fn build_chips(record: &HuntRecord) -> Vec<(&'static str, String)> {
     let mut chips = vec![
         ("duration", elapsed(record)),
         ("operations", count(record.operations)),
         ("faults", count(record.faults)),
-        ("time under faults", format!("{} %", record.fault_time_percent)),
     ];
+    let states = &record.crash_states;
+    if !states.are_required {
+        chips.push(("time under faults", format!("{} %", record.fault_time_percent)));
+    }
+    if states.recordings > 0 {
+        chips.push(("crash states", count(states.images + states.single_node)));
+    }
     if record.shards > 0 {
         chips.push(("merged from", plural(record.shards, "shard")));
     }

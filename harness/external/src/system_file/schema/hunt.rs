@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use perjury_nemesis::CATALOGUE;
+use perjury_results::hunt::CRASH_STATES;
 use perjury_verdict::NamedFailure;
 use perjury_verdict::failure_kinds::CRASH;
 
@@ -16,7 +17,7 @@ use super::tables::LogPattern;
 pub struct HuntTable {
     line: usize,
     known: Vec<LogPattern>,
-    /// The nemeses and workloads that a hunt does not choose by itself.
+    /// The nemeses and workloads that a hunt does not choose by itself, and `crash-states`.
     pub skip: Vec<String>,
     /// The sizes of the cluster, in ascending order; empty if it always has its default size.
     pub nodes: Vec<u16>,
@@ -28,6 +29,12 @@ impl HuntTable {
     /// Whether it lists any known failure.
     pub fn has_known(&self) -> bool {
         !self.known.is_empty()
+    }
+
+    /// The known kinds that it lists in full.
+    pub fn known_kinds(&self) -> impl Iterator<Item = &str> {
+        let sources = self.known.iter().map(|pattern| &*pattern.source);
+        sources.filter(|source| !source.starts_with('/'))
     }
 
     /// Whether it lists this kind of failure. Plain text has to be the whole kind, or `node crashed` would hide every new panic.
@@ -90,6 +97,7 @@ impl Validator<'_> {
             .chain(file.faults.iter().map(|fault| &*fault.name))
             .chain(perjury_workloads::all().map(|workload| workload.name))
             .chain(file.workloads.iter().map(|table| table.name.as_str()))
+            .chain([CRASH_STATES])
             .collect();
         for name in file
             .hunt

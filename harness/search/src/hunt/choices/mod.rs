@@ -1,25 +1,23 @@
-//! The test for each seed of a hunt on real clusters: its workload, settings, faults, timing, targets and load.
+//! What the runs of a hunt on real clusters are chosen from: workloads, settings, faults and numbers of nodes.
 
 mod power_failures;
+mod recipe;
+mod recordings;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use perjury_engine::{Environment, Error, Events, Result, TestSpec};
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::{data_paths, feasible, load, repertoire, targets};
 use perjury_nemesis::faults::failpoint::Effect;
 use perjury_nemesis::faults::graceful_restart;
-use perjury_nemesis::paced::MIN_PACED_LIMIT_MS;
-use perjury_nemesis::{FaultSort, NamedNemesis, Nemesis, TargetClass, catalogue, faults, stream};
+use perjury_nemesis::{FaultSort, NamedNemesis, Nemesis, catalogue, faults};
 use perjury_results::MachineLimits;
 use perjury_results::hunt::HuntCoverage;
 use perjury_runner::Failover;
-use rand::RngExt;
-use rand::seq::{IndexedRandom, IteratorRandom};
-use rand_chacha::ChaCha8Rng;
 
 use super::schedule::Schedule;
+pub(super) use recipe::{Part, Recipe};
 
 /// The faults that expose most known bugs. Every run has one of them, unless it has only failpoints.
 pub(super) const MAIN_FAULTS: [&str; 3] = ["kill", "partition", "pause"];
@@ -34,15 +32,8 @@ const OTHER_FAULTS: [&str; 6] = [
     "membership",
 ];
 
-/// The length of a run whose faults do not wait for a failover.
-const RUN_SECONDS: u64 = 30;
-
-/// Together they give about as many operations as other runs have at most.
+/// A rate at which requests race with each other.
 const SATURATED_RATE: f64 = 1_500.0;
-const SATURATED_SECONDS: u64 = 12;
-
-/// The share of the seeds with kills that get graceful restarts instead.
-const GRACEFUL_SHARE: f64 = 0.1;
 
 /// The name of the number of nodes in the coverage. No setting can have it.
 const NODES: &str = "--nodes";
@@ -65,6 +56,12 @@ pub struct Choices {
     pub(super) instead_of_kill: Option<NamedNemesis>,
     /// The faults of [`Schedule::PowerFailures`], unless the user named them. They are not in `faults` either.
     power_failures: Vec<NamedNemesis>,
+    /// The fault of [`Schedule::CatchUp`], likewise.
+    lagging_follower: Option<NamedNemesis>,
+    /// The workloads whose crash states can be checked.
+    recorded_workloads: Vec<String>,
+    /// Why it has no crash states, although its options call for them.
+    pub(super) crash_obstacle: Option<String>,
     /// The faults that it would use on another machine.
     pub machine_limits: MachineLimits,
     /// If the number of nodes varies: the choices for each number below that of `base`. They have no other faults.
@@ -86,7 +83,7 @@ pub(super) fn has_kind(nemesis: &NamedNemesis, kind: &str) -> bool {
 }
 
 /// Whether two nemeses can be in one run. Its faults are attributed to them by kind.
-fn are_distinct(one: &NamedNemesis, other: &NamedNemesis) -> bool {
+pub(super) fn are_distinct(one: &NamedNemesis, other: &NamedNemesis) -> bool {
     one != other && !one.parts.iter().any(|part| has_kind(other, part.kind()))
 }
 
@@ -204,6 +201,8 @@ impl Choices {
         let names: Vec<&str> = all.filter(|_| is_free).chain(named.iter().copied()).collect();
         let skipped: Vec<_> = skip
             .iter()
+            // Its parts are ordinary kills.
+            .filter(|name| *name != faults::lagging_follower::NAME)
             .flat_map(|name| parse(name))
             .flat_map(|nemesis| nemesis.parts())
             .collect();
@@ -278,8 +277,8 @@ impl Choices {
         };
         let mut settings = system_file.hunt.settings.clone();
         settings.retain(|name, _| !system_file.settings.contains_key(name));
-        Ok(Choices {
-            base,
+        let choices = Choices {
+            base: base.clone(),
             system_file: system_file.clone(),
             workloads,
             settings,
@@ -292,7 +291,19 @@ impl Choices {
             instead_of_kill,
             power_failures,
             machine_limits: MachineLimits::of(&unsupported),
-        })
+            lagging_follower: None,
+            recorded_workloads: Vec::new(),
+            crash_obstacle: None,
+        };
+        choices.with_recordings(&named, nodes)
+    }
+
+    fn sizes(&self) -> impl Iterator<Item = &Choices> {
+        self.smaller.iter().chain([self])
+    }
+
+    pub(super) fn fault(&self, name: &str) -> Option<NamedNemesis> {
+        self.all_faults().copied().find(|fault| fault.name == name)
     }
 
     pub(super) fn all_faults(&self) -> impl Iterator<Item = &NamedNemesis> {
@@ -300,6 +311,7 @@ impl Choices {
             .iter()
             .chain(&self.instead_of_kill)
             .chain(&self.power_failures)
+            .chain(self.lagging_follower.iter().filter(|_| self.has_crash_states()))
     }
 
     /// Whether any of its faults is at a failpoint.
@@ -309,11 +321,7 @@ impl Choices {
 
     /// The settings that vary, with the number of nodes if that does.
     fn alternatives(&self) -> BTreeMap<String, Vec<String>> {
-        let sizes = self
-            .smaller
-            .iter()
-            .chain([self])
-            .filter_map(|one| Some(one.base.nodes?.to_string()));
+        let sizes = self.sizes().filter_map(|one| Some(one.base.nodes?.to_string()));
         let nodes = (!self.smaller.is_empty()).then(|| (NODES.to_owned(), sizes.collect()));
         self.settings.clone().into_iter().chain(nodes).collect()
     }
@@ -339,7 +347,10 @@ impl Choices {
             .iter()
             .flat_map(|(name, values)| values.iter().map(move |value| (format!("{name}={value}"), 0)));
         let faults = || self.all_faults().filter(|fault| !fault.parts.is_empty());
-        let overlapping = || faults().filter(|fault| !self.power_failures.contains(fault));
+        let has_own_runs =
+            |fault| self.power_failures.contains(fault) || Some(fault) == self.lagging_follower.as_ref();
+        let overlapping =
+            || faults().filter(|fault| !has_own_runs(*fault) && self.only_crash_states().is_none());
         let partners = |one: &NamedNemesis| {
             let others = overlapping()
                 .filter(|other| one.name < other.name && are_distinct(one, other))
@@ -360,12 +371,8 @@ impl Choices {
 
     /// The nemeses of one of its tests.
     pub(super) fn faults_of(&self, test: &TestSpec) -> Vec<NamedNemesis> {
-        let find = |name| {
-            self.all_faults()
-                .copied()
-                .find(|fault| fault.name == name && !fault.parts.is_empty())
-        };
-        test.nemesis.split(',').filter_map(find).collect()
+        let faults = test.nemesis.split(',').filter_map(|name| self.fault(name));
+        faults.filter(|fault| !fault.parts.is_empty()).collect()
     }
 
     /// The settings that it chose for a test, as `name=value`.
@@ -382,176 +389,6 @@ impl Choices {
             .map(|(name, value)| format!("{name}={value}"))
             .chain(nodes)
             .collect()
-    }
-
-    /// Whether it is one of the file's own faults, and leaves the node running.
-    fn is_online(&self, fault: &NamedNemesis) -> bool {
-        self.system_file
-            .faults
-            .iter()
-            .any(|own| *own.name == *fault.name && !own.stopped)
-    }
-
-    /// What the first fault of a run is chosen from; empty if the hunt has no such runs.
-    fn first_faults(&self, schedule: Schedule) -> Vec<NamedNemesis> {
-        let (base, faults) = (&self.base, self.faults.iter().copied());
-        let has_time = base
-            .time_limit
-            .is_none_or(|limit| limit >= Duration::from_millis(MIN_PACED_LIMIT_MS));
-        let may_overlap = has_time && self.faults.len() > 1 && base.interval.is_none() && base.plan.is_none();
-        match schedule {
-            Schedule::Overlap | Schedule::Interruptions if !may_overlap => Vec::new(),
-            Schedule::Interruptions if !self.faults.iter().any(|fault| self.is_online(fault)) => Vec::new(),
-            Schedule::Interruptions => faults
-                .filter(|fault| effect_of(fault).is_some_and(|effect| !effect.is_delay()))
-                .collect(),
-            Schedule::Plain | Schedule::Overlap => self.main_faults.clone(),
-            // Saturation could look like an outage, and a longer run would have a huge history.
-            Schedule::Saturated if self.system_file.max_outage.is_some() || base.time_limit.is_some() => {
-                Vec::new()
-            }
-            Schedule::Saturated => faults
-                .filter(|fault| fault.name == "pause" || self.is_online(fault))
-                .collect(),
-            Schedule::PowerFailures => self.power_failures.clone(),
-            Schedule::Restarts => faults.filter(|fault| fault.name == "kill").collect(),
-            Schedule::FunctionKills | Schedule::Holds | Schedule::FileCrashes | Schedule::FileErrors => {
-                faults
-                    .filter(|fault| effect_of(fault).map(Schedule::of) == Some(schedule))
-                    .collect()
-            }
-        }
-    }
-
-    fn choose_faults(&self, rng: &mut ChaCha8Rng) -> (Schedule, Vec<NamedNemesis>) {
-        let all = [
-            Schedule::Plain,
-            Schedule::Restarts,
-            Schedule::Saturated,
-            Schedule::Overlap,
-            Schedule::FunctionKills,
-            Schedule::Holds,
-            Schedule::FileCrashes,
-            Schedule::FileErrors,
-            Schedule::Interruptions,
-        ];
-        let mut schedules = Vec::from(all.map(|schedule| (schedule, self.first_faults(schedule))));
-        schedules.retain(|(_, faults)| !faults.is_empty());
-        let (schedule, first) = schedules.choose(rng).expect("every fault has a schedule");
-        let mut further = Vec::from_iter(first.choose(rng));
-        match schedule {
-            Schedule::Plain => {
-                further.extend(first.iter().filter(|_| rng.random_bool(0.35)));
-                further.extend(
-                    self.faults
-                        .choose(rng)
-                        .filter(|fault| effect_of(fault).is_none() && rng.random_bool(0.5)),
-                );
-            }
-            Schedule::Overlap => further.extend((0..2).filter_map(|_| self.faults.choose(rng))),
-            Schedule::Restarts => further.extend(self.main_faults.choose(rng)),
-            Schedule::Saturated | Schedule::FunctionKills | Schedule::Holds | Schedule::PowerFailures => {}
-            Schedule::Interruptions => further.extend(
-                self.faults
-                    .iter()
-                    .filter(|fault| self.is_online(fault))
-                    .choose(rng),
-            ),
-            Schedule::FileCrashes | Schedule::FileErrors => further.extend(first.choose(rng)),
-        }
-        let mut faults = Vec::new();
-        for fault in further {
-            if faults.iter().all(|chosen| are_distinct(chosen, fault)) {
-                faults.push(*fault);
-            }
-        }
-        (*schedule, faults)
-    }
-
-    /// The test for a seed.
-    pub(super) fn test_for(&self, seed: u64) -> (Schedule, TestSpec) {
-        let sizes: Vec<&Choices> = self.smaller.iter().chain([self]).collect();
-        // A single node runs none of the code for replication.
-        let weight = |size: &&Choices| if size.base.nodes == Some(1) { 1 } else { 4 };
-        let size = sizes.choose_weighted(&mut stream(seed, "hunt/nodes"), weight);
-        size.expect("there is a size").test_of_one_size(seed)
-    }
-
-    fn test_of_one_size(&self, seed: u64) -> (Schedule, TestSpec) {
-        let rng = &mut stream(seed, "hunt");
-        let (schedule, faults) =
-            match power_failures::choose(self.first_faults(Schedule::PowerFailures), seed) {
-                Some(faults) => (Schedule::PowerFailures, faults),
-                None => self.choose_faults(rng),
-            };
-        let names: Vec<&str> = faults.iter().map(|fault| fault.name).collect();
-        let mut test = TestSpec {
-            workload: self.workloads.choose(rng).cloned(),
-            nemesis: names.join(","),
-            overlap: matches!(schedule, Schedule::Overlap | Schedule::Interruptions),
-            seed,
-            ..self.base.clone()
-        };
-        for (name, values) in &self.settings {
-            test.settings
-                .extend(values.choose(rng).map(|value| (name.clone(), value.clone())));
-        }
-        if !faults.iter().any(has_failpoint) {
-            test.failpoints.clear();
-        }
-        let failover_s = match self.system_file.failover {
-            Failover::WithinMs(ms) if self.fails_over => ms.div_ceil(1_000),
-            _ => 0,
-        };
-        let seconds = match schedule {
-            // A failover needs long faults.
-            Schedule::Plain if self.fails_over && rng.random_bool(0.6) => {
-                (RUN_SECONDS + 10).max(4 * failover_s)
-            }
-            Schedule::Plain | Schedule::Restarts | Schedule::PowerFailures => {
-                let intervals = if schedule == Schedule::Plain { 5 } else { 2 };
-                test.interval = Some(Duration::from_secs(
-                    [1, 2, 2, 3, 5][rng.random_range(0..intervals)],
-                ));
-                // Other faults keep their own targets: no system survives a wiped disk on every node.
-                if names.iter().all(|name| MAIN_FAULTS.contains(name)) && rng.random_bool(0.4) {
-                    let classes = [TargetClass::Majority, TargetClass::All, TargetClass::Leader];
-                    test.fault_role = None;
-                    test.fault_target = Some(
-                        classes[rng.random_range(0..2 + usize::from(self.system_file.reports_leader()))],
-                    );
-                }
-                RUN_SECONDS
-            }
-            Schedule::Saturated => {
-                test.interval = Some(Duration::from_secs(1));
-                SATURATED_SECONDS
-            }
-            _ => RUN_SECONDS.max(4 * failover_s),
-        };
-        test.time_limit = Some(self.base.time_limit.unwrap_or(Duration::from_secs(seconds)));
-        // A fault at a failpoint waits for the previous restart, which a high rate slows down.
-        let rates = if faults.iter().any(has_failpoint) { 2 } else { 4 };
-        test.rate = [50.0, 100.0, 200.0, 400.0][rng.random_range(0..rates)];
-        test.concurrency = [5, 10, 20][rng.random_range(0..3)].into();
-        if schedule == Schedule::Saturated {
-            (test.rate, test.concurrency) = (SATURATED_RATE, 10.into());
-        }
-        if rng.random_bool(0.5) {
-            // Most anomalies of transactions involve two keys.
-            let has_transactions = test
-                .workload
-                .as_ref()
-                .is_some_and(|name| name.starts_with("txn-"));
-            test.keys = Some(if has_transactions { 3 } else { 1 });
-        }
-        if let Some(graceful) = self.instead_of_kill
-            && stream(seed, "hunt/graceful").random_bool(GRACEFUL_SHARE)
-        {
-            let replace = |name| if name == "kill" { graceful.name } else { name };
-            test.nemesis = Vec::from_iter(names.into_iter().map(replace)).join(",");
-        }
-        (schedule, test)
     }
 }
 

@@ -1,11 +1,7 @@
 //! The power failures that a hunt tries in runs of their own.
 
 use perjury_nemesis::faults::power_failure::Effect;
-use perjury_nemesis::{ExternalSort, FaultSort, NamedNemesis, stream};
-use rand::RngExt;
-
-/// The share of the seeds that get such a run.
-const SHARE: f64 = 0.08;
+use perjury_nemesis::{ExternalSort, FaultSort, NamedNemesis};
 
 pub(super) fn effect_of(nemesis: &NamedNemesis) -> Option<Effect> {
     match nemesis.parts {
@@ -17,9 +13,4 @@ pub(super) fn effect_of(nemesis: &NamedNemesis) -> Option<Effect> {
 /// Whether `skip` lists a fault that this one includes. System files that are older than it cannot list it by name.
 pub(super) fn is_ruled_out(nemesis: &NamedNemesis, skipped: &[FaultSort]) -> bool {
     effect_of(nemesis).is_some_and(|effect| skipped.iter().any(|sort| effect.includes(*sort)))
-}
-
-/// The faults of a seed, if it gets such a run. It has all of them, so that they take few runs from other faults.
-pub(super) fn choose(available: Vec<NamedNemesis>, seed: u64) -> Option<Vec<NamedNemesis>> {
-    (!available.is_empty() && stream(seed, "hunt/power-failures").random_bool(SHARE)).then_some(available)
 }

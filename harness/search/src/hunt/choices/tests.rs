@@ -1,6 +1,7 @@
 //! Tests of the choices, and a sample of them for other tests.
 
 use perjury_engine::{Bundled, Target};
+use perjury_nemesis::TargetClass;
 
 use super::*;
 
@@ -27,6 +28,9 @@ pub fn choices() -> Choices {
         power_failures: faults
             .extract_if(.., |fault| power_failures::effect_of(fault).is_some())
             .collect(),
+        lagging_follower: Some(faults::lagging_follower::NEMESIS),
+        recorded_workloads: ["cas", "set", "watch"].map(str::to_owned).into(),
+        crash_obstacle: None,
         is_free: true,
         machine_limits: MachineLimits::default(),
         base,
@@ -39,6 +43,13 @@ pub fn choices() -> Choices {
         smaller: Vec::new(),
         unavailable: BTreeMap::new(),
     }
+}
+
+/// The same with other options.
+pub fn choices_with(change: impl FnOnce(&mut TestSpec)) -> Choices {
+    let mut choices = choices();
+    change(&mut choices.base);
+    choices
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Hunts with scripted verdicts instead of real clusters.
 
+mod crash_states;
+
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -63,6 +65,7 @@ fn excused(excuse: &str) -> Value {
 
 #[derive(Default)]
 struct Scripted {
+    /// Under `files`, one can have further files for its run's folder.
     verdicts: Vec<Value>,
     /// The tests, each with the number of others that were running at its start.
     launched: Mutex<Vec<(TestSpec, u64)>>,
@@ -73,16 +76,23 @@ struct Scripted {
 impl Launcher for Scripted {
     fn launch(&self, spec: &TestSpec, store: &Path) -> Result<FinishedRun> {
         let mut launched = self.launched.lock().unwrap();
-        let verdict = verdict(&self.verdicts[launched.len()]);
+        let mut fields = self.verdicts[launched.len()].clone();
+        let files = fields.as_object_mut().unwrap().remove("files");
+        let verdict = verdict(&fields);
         launched.push((spec.clone(), self.running.fetch_add(1, Ordering::SeqCst)));
         drop(launched);
         let test = TestRecord {
             name: "hunt".to_owned(),
             workload: "set".to_owned(),
-            command: spec.command(),
+            command: files
+                .as_ref()
+                .map_or_else(|| spec.command(), |_| "replay".to_owned()),
             ..perjury_engine::record::begin(spec.seed)
         };
         let folder = RunStore::at(store).create(&test)?.finish(&verdict)?;
+        for (name, json) in files.iter().flat_map(|files| files.as_object().unwrap()) {
+            std::fs::write(folder.path().join(name), json.to_string())?;
+        }
         self.running.fetch_sub(1, Ordering::SeqCst);
         let run =
             json!({"folder": folder.path().strip_prefix(store).unwrap(), "test": test, "verdict": verdict});
@@ -103,18 +113,29 @@ fn file_with(known: &[&str]) -> SystemFile {
     SystemFile::parse_cluster("kv.toml", ".".as_ref(), &text, &BTreeMap::new()).unwrap()
 }
 
-/// Returns the record, the text and the tests. Merging the hunt's lines as a shard has to give the same record.
-fn hunt(known: &[&str], jobs: u16, verdicts: &[Value]) -> (HuntRecord, String, Vec<(TestSpec, u64)>) {
-    let (mut choices, store) = (choices::tests::choices(), tempfile::tempdir().unwrap());
-    choices.system_file.hunt = file_with(known).hunt;
+/// The record, the text and the tests.
+type Hunted = (HuntRecord, String, Vec<(TestSpec, u64)>);
+
+/// A hunt without crash states.
+fn hunt(known: &[&str], jobs: u16, verdicts: &[Value]) -> Hunted {
+    let mut choices = choices::tests::choices();
+    (choices.system_file.hunt, choices.is_free) = (file_with(known).hunt, false);
+    let hunted = hunt_of(&choices, Start::Seed, jobs, verdicts);
+    assert_eq!(hunted.0.coverage.runs, verdicts.len() as u64);
+    hunted
+}
+
+/// Merging the hunt's lines as a shard has to give the same record.
+fn hunt_of(choices: &Choices, start: Start, jobs: u16, verdicts: &[Value]) -> Hunted {
+    let store = tempfile::tempdir().unwrap();
     let launcher = Scripted {
         verdicts: verdicts.to_vec(),
         ..Scripted::default()
     };
     let hunt = Hunt {
-        choices: &choices,
+        choices,
         seed_at: &|index| index,
-        has_opening: false,
+        start,
         adjust: &|spec| spec.load.value_size = Some(1 << 20),
         covered: HuntCoverage::default(),
         baseline: Baseline::default(),
@@ -133,7 +154,6 @@ fn hunt(known: &[&str], jobs: u16, verdicts: &[Value]) -> (HuntRecord, String, V
     let [record, merged] =
         [tally.unwrap(), merged].map(|one| one.to_record(HuntRecord::default(), &|_, _| None));
     assert_eq!(record, merged);
-    assert_eq!(record.coverage.runs, verdicts.len() as u64);
     (record, text, launcher.launched.into_inner().unwrap())
 }
 
@@ -347,7 +367,7 @@ fn the_last_runs_are_shortened_or_not_started() {
     let fitted = |left_ms: Option<u64>| {
         let mut spec = TestSpec::new(Target::Bundled(Bundled::default()), 1);
         spec.time_limit = Some(Duration::from_secs(30));
-        let is_shortened = fit(&mut spec, left_ms.map(Duration::from_millis))?;
+        let is_shortened = fit(&mut spec, left_ms.map(Duration::from_millis), Duration::ZERO)?;
         Some((is_shortened, spec.time_limit?.as_secs()))
     };
     assert_eq!([fitted(None), fitted(Some(30_000))], [Some((false, 30)); 2]);

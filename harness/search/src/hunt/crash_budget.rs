@@ -1,0 +1,146 @@
+//! Divides a hunt's time between live faults and crash states.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use perjury_engine::TestSpec;
+use perjury_results::RunOutcome;
+
+use super::line::RunLine;
+use super::schedule::Schedule;
+
+/// The rarest shapes are tried first, so a new recording soon offers more than further images of this one.
+const IMAGES_PER_RUN: f64 = 20.0;
+const MIN_SEARCH_SECONDS: f64 = 4.0;
+const MAX_SEARCH_SECONDS: f64 = 20.0;
+
+/// A slow system gets the time for this many restarts, of which one is the control.
+const MIN_RESTARTS: f64 = 4.0;
+
+/// The cost of a restart until one was measured.
+const ASSUMED_RESTART_SECONDS: f64 = 0.5;
+
+/// Beyond this cost of a restart, or this many recordings in a row without a new shape, crash states get less time.
+const SLOW_RESTART_SECONDS: f64 = 8.0;
+const STALE_RUNS: f64 = 30.0;
+
+/// Live faults get at most this many times as much time as crash states.
+const MAX_PENALTY: f64 = 6.0;
+
+/// Crash states end after this many recordings in a row without an image, plus one for each that had images.
+const MAX_FAILED_RUNS: u64 = 4;
+
+#[derive(Default)]
+pub(super) struct CrashBudget {
+    /// The seconds that the finished runs with live faults are ahead of the recordings.
+    credit: f64,
+    /// The seconds that a restart took in the latest search, by the number of nodes.
+    restart_seconds: BTreeMap<Option<u16>, f64>,
+    stale_runs: u32,
+    failed_runs: u64,
+    useful_runs: u64,
+}
+
+impl CrashBudget {
+    /// Whether the next run should be a recording. Runs in progress count with their planned time.
+    pub fn is_due<'a>(&self, running: impl Iterator<Item = &'a TestSpec>) -> bool {
+        let planned = |spec: &TestSpec| spec.time_limit.into_iter().chain(spec.crash_states).sum();
+        self.credit
+            + running
+                .map(|spec| self.credit_for(spec, planned(spec)))
+                .sum::<f64>()
+            > 0.0
+    }
+
+    /// Whether recordings keep having no image that can be checked.
+    pub fn is_futile(&self) -> bool {
+        self.failed_runs >= MAX_FAILED_RUNS + self.useful_runs
+    }
+
+    /// How long to search the crash states of a recording.
+    pub fn search_seconds(&self, schedule: Schedule, nodes: Option<u16>) -> u64 {
+        let restart = self.restart(nodes).as_secs_f64();
+        let seconds = (IMAGES_PER_RUN * restart).clamp(MIN_SEARCH_SECONDS, MAX_SEARCH_SECONDS);
+        // Such a recording costs more, and has more shapes.
+        let factor = if schedule == Schedule::CatchUp { 2.0 } else { 1.0 };
+        (factor * seconds).max(MIN_RESTARTS * restart).ceil() as u64
+    }
+
+    /// How long one restart takes.
+    pub fn restart(&self, nodes: Option<u16>) -> Duration {
+        let measured = self
+            .restart_seconds
+            .get(&nodes)
+            .or(self.restart_seconds.values().next());
+        Duration::from_secs_f64(*measured.unwrap_or(&ASSUMED_RESTART_SECONDS))
+    }
+
+    /// Counts a run. `is_new` says whether it was the first to try some shape.
+    pub fn add(&mut self, spec: &TestSpec, line: &RunLine, is_new: bool) {
+        self.credit += self.credit_for(spec, Duration::from_millis(line.took_ms));
+        let Some(counts) = &line.crash_states else { return };
+        self.stale_runs = if is_new { 0 } else { self.stale_runs + 1 };
+        // An early failure says little about the cost: it may have waited for a recovery that never came.
+        if line.outcome == RunOutcome::Invalid && (counts.images as f64) < MIN_RESTARTS {
+            return;
+        }
+        if counts.images > counts.unknown {
+            (self.failed_runs, self.useful_runs) = (0, self.useful_runs + 1);
+            let seconds = counts.took_ms as f64 / 1e3 / (counts.images + counts.single_node) as f64;
+            self.restart_seconds.insert(spec.nodes, seconds);
+        } else {
+            self.failed_runs += 1;
+        }
+    }
+
+    fn credit_for(&self, spec: &TestSpec, time: Duration) -> f64 {
+        let slowness = self.restart(spec.nodes).as_secs_f64() / SLOW_RESTART_SECONDS;
+        let penalty = slowness
+            .max(f64::from(self.stale_runs) / STALE_RUNS)
+            .clamp(1.0, MAX_PENALTY);
+        time.as_secs_f64()
+            * if spec.crash_states.is_some() {
+                -penalty
+            } else {
+                1.0
+            }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use perjury_engine::Target;
+    use serde_json::json;
+
+    use super::*;
+
+    /// The percentage of two hours that recordings get.
+    fn share(restart_ms: u64, has_new_shapes: bool) -> u64 {
+        let (mut budget, mut spent_ms) = (CrashBudget::default(), [0, 0]);
+        while spent_ms[0] + spent_ms[1] < 7_200_000 {
+            let mut spec = TestSpec::new(Target::Bundled(Default::default()), 1);
+            let mut line = RunLine::new(1, None, RunOutcome::Valid);
+            line.took_ms = 35_000;
+            if budget.is_due([].iter()) {
+                let seconds = budget.search_seconds(Schedule::CrashStates, None);
+                let images = (1_000 * seconds).div_ceil(restart_ms);
+                spec.crash_states = Some(Duration::from_secs(seconds));
+                line.took_ms = 4_000 + images * restart_ms;
+                line.crash_states =
+                    serde_json::from_value(json!({"images": images, "took_ms": images * restart_ms})).ok();
+            }
+            budget.add(&spec, &line, has_new_shapes);
+            spent_ms[usize::from(spec.crash_states.is_some())] += line.took_ms;
+        }
+        100 * spent_ms[1] / (spent_ms[0] + spent_ms[1])
+    }
+
+    #[test]
+    fn crash_states_get_half_of_the_time_unless_they_are_slow_or_exhausted() {
+        for restart_ms in [50, 4_000] {
+            assert!((48..=52).contains(&share(restart_ms, true)));
+        }
+        assert!((15..25).contains(&share(32_000, true)));
+        assert!((14..30).contains(&share(50, false)));
+    }
+}
