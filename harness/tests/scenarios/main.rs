@@ -9,6 +9,7 @@ mod clients;
 mod commands;
 mod failpoints;
 mod fresh_keys;
+mod hunts;
 mod needs;
 mod one_mount;
 mod plans;
@@ -45,6 +46,7 @@ fn main() -> ExitCode {
         .chain(rows.map(Row::into_trial))
         .chain(fresh_keys::trials())
         .chain(restart_site::trials())
+        .chain(hunts::trials())
         .chain(one_mount::trials())
         .chain(commands::trials());
     libtest_mimic::run(&arguments, trials.collect()).exit_code()

@@ -254,19 +254,22 @@ impl Choices {
             main_faults.retain(|fault| MAIN_FAULTS.contains(&fault.name));
         }
 
+        let network = feasible::chosen_network(&planned).map(|kind| kind.name());
+        let mut with_driver = system_file.clone();
+        // If the driver does not start, a run reports that and keeps its log.
+        let _ = repertoire::ask_driver(&mut with_driver, nodes, network);
         let workloads = match base.workload.clone().map(|name| vec![name]).or(known_workloads) {
             Some(names) => names,
             // A client or a workload in this process does not say which operations it has.
             None if planned.system_file.as_ref().is_some_and(|file| file.embedded) => Vec::new(),
             None => {
-                let network = feasible::chosen_network(&planned).map(|kind| kind.name());
                 let mut names = repertoire::workloads(system_file, nodes, network, events)?;
                 if base.expect.is_some() || base.isolation.is_some() {
                     names = with_expectation(environment, &base, names)?;
                 }
                 names.retain(|name| !skip.contains(name));
                 // If none supports the load options that the user set, planning says why.
-                let supports_load = |name: &String| load::validate(&base, system_file, name).is_ok();
+                let supports_load = |name: &String| load::validate(&base, &with_driver, name).is_ok();
                 if names.iter().any(supports_load) {
                     names.retain(supports_load);
                 }
@@ -279,7 +282,7 @@ impl Choices {
         settings.retain(|name, _| !system_file.settings.contains_key(name));
         let choices = Choices {
             base: base.clone(),
-            system_file: system_file.clone(),
+            system_file: with_driver,
             workloads,
             settings,
             faults,
