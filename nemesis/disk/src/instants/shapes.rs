@@ -6,6 +6,7 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::labels::{Shape, Track};
+use super::steps::{Action, Step};
 use super::{Candidate, Search, gaps};
 use crate::crash::Crash;
 use crate::recording::CrashState;
@@ -28,6 +29,9 @@ const HARMLESS: f64 = 0.3;
 
 /// The score of a gap that is near nothing of interest. The highest is about 2.
 const BASE_SCORE: f64 = 0.25;
+
+/// The factor for a gap in the writing of a temporary file, which a recovery usually ignores.
+const TEMPORARY: f64 = 0.4;
 
 struct Offer {
     score: f64,
@@ -104,6 +108,29 @@ fn nearness(search: &Search<'_>, track: &Track<'_>) -> Vec<f64> {
     nearness
 }
 
+/// The steps on files that are created, synced at most once, and then renamed.
+fn temporary_steps(steps: &[Step]) -> Vec<usize> {
+    let (mut created, mut found) = (BTreeMap::new(), Vec::new());
+    for (index, step) in steps.iter().enumerate() {
+        match step.action {
+            Action::Create => _ = created.insert(step.file, Vec::new()),
+            Action::Rename => {
+                let own: Vec<usize> = created.remove(&step.file).unwrap_or_default();
+                if own
+                    .iter()
+                    .filter(|index| steps[**index].action == Action::Sync)
+                    .count()
+                    <= 1
+                {
+                    found.extend(own);
+                }
+            }
+            _ => _ = created.entry(step.file).and_modify(|own| own.push(index)),
+        }
+    }
+    found
+}
+
 fn queues(
     search: &Search<'_>,
     suspects: &[Candidate],
@@ -124,6 +151,9 @@ fn queues(
         for (interest, shape) in interest.iter_mut().zip(&track.shapes) {
             *interest += BASE_SCORE * (1.0 + rarity(counts[shape]));
             *interest *= rng.random_range(0.9..1.0);
+        }
+        for index in temporary_steps(&track.steps) {
+            interest[index] *= TEMPORARY;
         }
         gaps::crashes(search, track, |gap, state, weight| {
             if seen.insert((state.at, state.kind)) {
@@ -171,12 +201,14 @@ pub(super) fn candidates(
     shapes.truncate(MAX_SHAPES);
     let (quota, mut ranked) = (MAX_CANDIDATES / shapes.len().max(1), Vec::new());
     for (_, shape, mut queues) in shapes {
-        for _ in 0..quota {
+        let earlier: usize = queues.values().map(|queue| queue.earlier).sum();
+        for images in earlier..earlier + quota {
             let Some(queue) = best(&mut queues) else { break };
             let offer = &queue.offers[queue.taken % queue.offers.len()];
             let state = offer.state.clone();
+            // Several kinds at one instant often show the same, so other shapes get their turn between them.
             ranked.push((
-                queue.priority(),
+                queue.priority() / (1.0 + images as f64).sqrt(),
                 Candidate {
                     state,
                     shape: shape.clone(),

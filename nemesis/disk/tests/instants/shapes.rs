@@ -150,6 +150,6 @@ fn the_middle_of_a_rare_procedure_comes_early() {
         let rank = by_shape(&disks, seed)
             .iter()
             .position(|one| window.contains(&one.state.at));
-        assert!(rank.is_some_and(|rank| rank < 12), "seed {seed}: {rank:?}");
+        assert!(rank.is_some_and(|rank| rank < 8), "seed {seed}: {rank:?}");
     }
 }
