@@ -112,7 +112,11 @@ impl Test {
             adjust: &adjust,
             covered: Default::default(),
             baseline: Default::default(),
-            runs: u64::MAX,
+            runs: if cargo_test::image().is_some() {
+                1
+            } else {
+                u64::MAX
+            },
             store: &setup.store,
             limit: Some(limit),
             jobs: None,
@@ -255,10 +259,7 @@ impl Launcher for Threads<'_> {
             check_limit: self.setup.check_limit,
             events: Events::default(),
         };
-        FinishedRun::new(
-            perjury_engine::run(&mut *self.setup.environment(), spec, &options)?,
-            store,
-        )
+        FinishedRun::new(self.setup.run(spec, &options)?, store)
     }
 
     fn interrupt(&self) {

@@ -69,6 +69,23 @@ pub(super) struct Setup {
 }
 
 impl Setup {
+    /// Runs a test, unless `PERJURY_IMAGE` asks for a restart on the image of a stored run.
+    pub fn run(&self, spec: &TestSpec, options: &RunOptions) -> perjury_engine::Result<StoredRun> {
+        let Some(run) = cargo_test::image() else {
+            return perjury_engine::run(&mut *self.environment(), spec, options);
+        };
+        let folder = RunStore::at(&self.store).find(&run)?;
+        let image = SavedImage::of(&folder)?.ok_or_else(|| {
+            perjury_engine::Error::Usage(format!("run {run} is not a restart on a crash state"))
+        })?;
+        let mut record = folder.read_test()?;
+        credentials::restore(&mut record, &self.spec.settings)?;
+        // A setting may be the path of a program that was built again.
+        record.settings.extend(self.spec.settings.iter().cloned());
+        perjury_engine::record::renew(&mut record);
+        perjury_engine::replay_image(&mut *self.environment(), &record, image, options)
+    }
+
     pub fn environment(&self) -> Box<dyn Environment> {
         match self.spec.target {
             Target::Maelstrom { .. } => Box::new(MaelstromNodes),
@@ -246,11 +263,7 @@ impl Test {
             check_limit: setup.check_limit,
             events: Events::new(print_event),
         };
-        let run = match cargo_test::image() {
-            Some(id) => replay(&setup, &id, &options),
-            None => perjury_engine::run(&mut *setup.environment(), &setup.spec, &options),
-        };
-        let run = run.map_err(Error::of_engine)?;
+        let run = setup.run(&setup.spec, &options).map_err(Error::of_engine)?;
         let report = Report::new(run.folder, run.evidence, run.summary.exit_code);
         match report.exit_code {
             exit::HARNESS => Err(Error::harness(report)),
@@ -315,20 +328,6 @@ impl fmt::Debug for Test {
             .field("system", &self.spec.target.name())
             .finish_non_exhaustive()
     }
-}
-
-/// Restarts the system on the image of a stored run.
-fn replay(setup: &Setup, run: &str, options: &RunOptions) -> perjury_engine::Result<StoredRun> {
-    let folder = RunStore::at(&setup.store).find(run)?;
-    let image = SavedImage::of(&folder)?.ok_or_else(|| {
-        perjury_engine::Error::Usage(format!("run {run} is not a restart on a crash state"))
-    })?;
-    let mut record = folder.read_test()?;
-    credentials::restore(&mut record, &setup.spec.settings)?;
-    // A setting may be the path of a program that was built again.
-    record.settings.extend(setup.spec.settings.iter().cloned());
-    perjury_engine::record::renew(&mut record);
-    perjury_engine::replay_image(&mut *setup.environment(), &record, image, options)
 }
 
 fn existing(path: &Path) -> Result<String> {

@@ -70,6 +70,7 @@ const OPTIONS: &[(&str, &[&str])] = &[
             "target",
             "failpoints",
             "overlap",
+            "crash-states",
             "plan",
             "traitor",
             "unsafe",
