@@ -66,6 +66,8 @@ pub(crate) fn classify(evidence: &Evidence) -> Vec<Write<'_>> {
     // The last reads of a truncated history are not the final ones.
     if findings.is_empty()
         || evidence.history_problem.is_some()
+        // Permitted losses would be drawn as violations.
+        || perjury_workloads::prefix::power_failures(&evidence.history).next().is_some()
         || !evidence.history.operations.iter().all(only_grows)
     {
         return Vec::new();

@@ -39,7 +39,8 @@ impl AppendWorkload {
                     .ops_per_key
                     .unwrap_or(options.load.ops_per_collection(OPS_PER_KEY)),
             )
-            .with_cold_keys(options.load.cold_keys),
+            .with_cold_keys(options.load.cold_keys)
+            .listing_all(options.reads_all_keys),
             elements: ValueGenerator::new(None),
         }
     }
@@ -76,6 +77,10 @@ impl Workload for AppendWorkload {
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(Online::new(Cell::append_list())))
+    }
+
+    fn detects_holes(&self) -> bool {
+        true
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -63,7 +63,8 @@ impl CasWorkload {
             300
         };
         let keys = RotatingKeys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share))
-            .with_cold_keys(options.load.cold_keys);
+            .with_cold_keys(options.load.cold_keys)
+            .listing_all(options.reads_all_keys);
         CasWorkload {
             seen: vec![SeenValues::default(); keys.slot_count().len()],
             keys,
@@ -160,6 +161,10 @@ impl Workload for CasWorkload {
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(Online::new(model(self.deletes > 0))))
+    }
+
+    fn detects_holes(&self) -> bool {
+        self.values.is_unique()
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -42,6 +42,10 @@ impl ValueGenerator {
         }
     }
 
+    pub(crate) fn is_unique(&self) -> bool {
+        self.limit.is_none()
+    }
+
     /// Whether a register can hold this value. Final reads do not wait for agreement on phantom values, which could
     /// keep changing.
     pub(crate) fn is_possible(&self, value: &Value) -> bool {

@@ -42,7 +42,8 @@ impl DeleteWorkload {
         let share = options.ops_per_key.unwrap_or(OPS_PER_KEY);
         DeleteWorkload {
             keys: RotatingKeys::new(options.keys.unwrap_or(KEYS), share)
-                .with_cold_keys(options.load.cold_keys),
+                .with_cold_keys(options.load.cold_keys)
+                .listing_all(options.reads_all_keys),
             values: ValueGenerator::new(options.values),
             promise: options.promise,
             convergence: options.agreement_time(),
@@ -98,6 +99,10 @@ impl Workload for DeleteWorkload {
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
         common::online_checker(Cell::key_value(), self.promise)
+    }
+
+    fn detects_holes(&self) -> bool {
+        self.values.is_unique() && self.promise == Promise::Linearizable
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

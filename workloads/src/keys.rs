@@ -19,6 +19,7 @@ pub(crate) struct RotatingKeys {
     used: Vec<Key>,
     share: u64,
     counts_reads: bool,
+    lists_all: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -36,6 +37,7 @@ impl RotatingKeys {
             used: Vec::new(),
             share: share.max(1),
             counts_reads: true,
+            lists_all: false,
         };
         for _ in 0..count.max(1) {
             let fresh = keys.fresh_key();
@@ -61,6 +63,11 @@ impl RotatingKeys {
         };
         self.active.extend(std::iter::repeat_n(unused, self.cold));
         self
+    }
+
+    /// Sets whether [`Self::used_keys`] ignores its limit.
+    pub(crate) fn listing_all(self, lists_all: bool) -> Self {
+        RotatingKeys { lists_all, ..self }
     }
 
     fn choose_slot(&self, rng: &mut ChaCha8Rng) -> usize {
@@ -112,6 +119,7 @@ impl RotatingKeys {
 
     /// The keys used so far, at most the `limit` newest.
     pub(crate) fn used_keys(&self, limit: usize) -> &[Key] {
+        let limit = if self.lists_all { usize::MAX } else { limit };
         &self.used[self.used.len().saturating_sub(limit)..]
     }
 }

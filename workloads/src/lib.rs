@@ -33,6 +33,7 @@ pub mod maelstrom;
 pub mod once;
 pub mod operations;
 pub mod orders;
+pub mod prefix;
 pub mod probe;
 pub mod queue;
 pub mod recorded;

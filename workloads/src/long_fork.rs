@@ -37,6 +37,8 @@ struct KeyGroup {
 #[derive(Clone, Debug)]
 pub struct LongFork {
     groups: Vec<KeyGroup>,
+    /// The groups that were replaced, if they get final reads.
+    replaced: Option<Vec<KeyGroup>>,
     made: usize,
     size: usize,
     reads: u32,
@@ -54,6 +56,7 @@ impl LongFork {
         let groups = options.keys.map_or(GROUPS, |keys| keys.div_ceil(size)).max(1);
         let mut workload = LongFork {
             groups: Vec::new(),
+            replaced: options.reads_all_keys.then(Vec::new),
             made: 0,
             size,
             reads: options.reads.unwrap_or(READS_PERCENT).min(95),
@@ -93,6 +96,9 @@ impl Workload for LongFork {
             return read(&self.groups[position]);
         }
         if self.groups[position].unwritten.is_empty() {
+            if let Some(replaced) = &mut self.replaced {
+                replaced.push(self.groups[position].clone());
+            }
             self.groups[position] = self.build_group();
         }
         let group = &mut self.groups[position];
@@ -103,7 +109,12 @@ impl Workload for LongFork {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        self.groups.iter().map(read).collect()
+        self.replaced
+            .iter()
+            .flatten()
+            .chain(&self.groups)
+            .map(read)
+            .collect()
     }
 
     fn retries_unknown(&self) -> bool {

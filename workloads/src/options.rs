@@ -36,6 +36,8 @@ pub struct Options {
     pub properties: Properties,
     /// For an external system: the load options.
     pub load: Load,
+    /// Whether the final reads cover all keys, and not only the newest.
+    pub reads_all_keys: bool,
 }
 
 impl Options {

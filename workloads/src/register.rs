@@ -42,7 +42,8 @@ impl RegisterWorkload {
         let share = if options.values.is_some() { 100 } else { 300 };
         RegisterWorkload {
             keys: RotatingKeys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share))
-                .with_cold_keys(options.load.cold_keys),
+                .with_cold_keys(options.load.cold_keys)
+                .listing_all(options.reads_all_keys),
             values: ValueGenerator::new(options.values),
             promise: options.promise,
             convergence: options.agreement_time(),
@@ -87,6 +88,10 @@ impl Workload for RegisterWorkload {
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
         common::online_checker(Cell::register(), self.promise)
+    }
+
+    fn detects_holes(&self) -> bool {
+        self.values.is_unique() && self.promise == Promise::Linearizable
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

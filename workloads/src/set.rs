@@ -125,6 +125,10 @@ impl Workload for SetWorkload {
         common::with_agreement(findings, history, self.agreement_time, state_of)
     }
 
+    fn detects_holes(&self) -> bool {
+        true
+    }
+
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Add, 10), (Function::Read, 1)])
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::Watch;
-use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};
+use perjury_checker::transactions::{Isolation, IsolationLevel, Level, Online, Order, TransactionModel};
 use perjury_checker::{Function, History, Key, Operation, Outcome, Value, replicated};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -62,7 +62,8 @@ impl TransactionsWorkload {
                     .unwrap_or(options.load.ops_per_collection(OPS_PER_KEY)),
                 options.writes_per_key,
             )
-            .with_cold_keys(options.load.cold_keys),
+            .with_cold_keys(options.load.cold_keys)
+            .listing_all(options.reads_all_keys),
             values: ValueGenerator::new(None),
             length: options.txn_length.unwrap_or(LENGTH).max(1),
             reads: options.reads.unwrap_or(READS_PERCENT),
@@ -83,6 +84,14 @@ impl TransactionsWorkload {
     }
 }
 
+/// Whether a level is strong enough that a committed write cannot vanish as a lost update.
+pub fn keeps_every_write(level: IsolationLevel) -> bool {
+    let order = Order::Free;
+    [Isolation::SnapshotIsolation, Isolation::RepeatableRead]
+        .into_iter()
+        .any(|isolation| level.implies(Level { isolation, order }.into()))
+}
+
 /// A transaction of these steps.
 pub(crate) fn transaction_call(steps: Vec<Value>) -> Call {
     Call {
@@ -98,7 +107,10 @@ pub(crate) fn step(f: &str, key: &Key, value: Value) -> Value {
 }
 
 /// The keys and values of a transaction's steps of one kind.
-fn steps_named<'a>(f: &'a str, transaction: &'a Value) -> impl Iterator<Item = (&'a Key, &'a Value)> {
+pub(crate) fn steps_named<'a>(
+    f: &'a str,
+    transaction: &'a Value,
+) -> impl Iterator<Item = (&'a Key, &'a Value)> {
     common::elements_of(transaction)
         .iter()
         .filter_map(move |step| match common::elements_of(step) {
@@ -209,6 +221,12 @@ impl Workload for TransactionsWorkload {
 
     fn coverage_gap(&self, history: &History) -> Option<Gap> {
         missing_commits(history)
+    }
+
+    fn detects_holes(&self) -> bool {
+        // A lost update looks like a hole.
+        keeps_every_write(self.isolation)
+            && (self.model == TransactionModel::ListAppend || self.isolation.order() == Order::Realtime)
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -127,6 +127,11 @@ pub trait Workload: Send {
     /// Checks the history, and returns one finding per property.
     fn check(&self, history: &History, options: &Options) -> Vec<Classified>;
 
+    /// Whether [`prefix::check`](crate::prefix::check) applies: each write has a unique value, and its loss is a violation.
+    fn detects_holes(&self) -> bool {
+        false
+    }
+
     /// The findings of [`Workload::check`], without their kinds.
     fn findings(&self, history: &History, options: &Options) -> Vec<Finding> {
         anomaly::unzip(self.check(history, options)).0

@@ -8,7 +8,7 @@ use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{History, Options as CheckOptions, Verdict};
 use perjury_results::TestRecord;
 use perjury_runner::Runner;
-use perjury_workloads::Workload;
+use perjury_workloads::{Workload, prefix};
 
 use crate::environment::Environment;
 use crate::error::{Error, Result};
@@ -62,14 +62,14 @@ pub(crate) fn check_workload(
     declared: Option<Promise>,
 ) -> Vec<Classified> {
     let Some(declared) = declared else {
-        return workload.check(history, options);
+        return prefix::check(workload, history, options);
     };
     // Replica sets in responses are checked against the declared guarantee: expecting a stronger one adds no replicas.
     let mut seen = history.clone();
     for operation in &mut seen.operations {
         operation.completion.quorum = None;
     }
-    let mut findings = workload.check(&seen, options);
+    let mut findings = prefix::check(workload, &seen, options);
     findings.extend(quorum::evidence(history, declared).map(Classified::from));
     findings
 }
@@ -99,6 +99,7 @@ pub(crate) fn workload_options(
         txn_length: record.txn_length,
         reads: record.reads,
         load: record.load,
+        reads_all_keys: record.crash_states_ms.is_some(),
         promise: promise_of(environment, record),
         isolation: record.isolation_level().unwrap_or_default(),
         convergence: timing::convergence(record),

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
+use perjury_checker::transactions::Order;
 use perjury_nemesis::paced::{MIN_PACED_LIMIT_MS, Pace, PacedPlan, paced_plan};
 use perjury_nemesis::{Nemesis, NemesisError, Options, Plan, stream};
 use perjury_results::TestRecord;
 use perjury_runner::Failover;
+use perjury_workloads::transactions::keeps_every_write;
 
 use crate::profile::Profile;
 use crate::spec::TestSpec;
@@ -19,6 +21,9 @@ const FAILPOINT_TIME_LIMIT: Duration = Duration::from_secs(100);
 
 const RECORDING_TIME_LIMIT: Duration = Duration::from_secs(4);
 const RECORDING_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The wait for replicas in a search of crash states, if it can only tell a lost write from a stale read.
+const SHORT_CONVERGENCE_MS: u64 = 100;
 
 const DEFAULT_RECOVERY_LIMIT_MS: u64 = 20_000;
 
@@ -141,9 +146,20 @@ pub(crate) fn redelivery_ms(record: &TestRecord) -> u64 {
     }
 }
 
+/// Whether a final read that lacks an acknowledged write is a violation, however soon its replica catches up.
+fn forbids_lag(record: &TestRecord, promise: Promise) -> bool {
+    let level = record.isolation_level().unwrap_or_default();
+    match &*record.workload {
+        "set" => matches!(promise, Promise::Linearizable | Promise::Regular),
+        "txn-append" => level.order() == Order::Realtime && keeps_every_write(level),
+        _ => false,
+    }
+}
+
 /// How long an external system has to redeliver a message, or a replica to catch up.
 pub fn convergence(record: &TestRecord) -> Option<Duration> {
     let limit_ms = match record.external_promise()? {
+        promise if record.crash_states_ms.is_some() && forbids_lag(record, promise) => SHORT_CONVERGENCE_MS,
         // A run without a spec is checked against the time that it waited.
         Promise::Linearizable | Promise::Regular if record.spec.is_none() => {
             record.recovery_limit_ms.min(EARLIER_CONVERGENCE_MS)

@@ -70,7 +70,7 @@ impl FinishedTest {
 
     /// The workload's findings about the history, with their kinds.
     pub fn check(&self, options: &perjury_checker::Options) -> Vec<Classified> {
-        self.workload.check(&self.history, options)
+        perjury_workloads::prefix::check(&*self.workload, &self.history, options)
     }
 }
 

@@ -36,7 +36,7 @@ mod timers;
 mod traffic;
 
 pub use checkpoint::Checkpoint;
-pub use faults::CRASH_FAULT_ID;
+pub use faults::{CRASH_FAULT_ID, cuts_power};
 pub use finished::FinishedTest;
 pub use fresh_keys::trial::{TrialFailure, VALUES as TRIAL_VALUES};
 pub use options::{External, Failover, Lull, Options, OptionsError, Traffic};

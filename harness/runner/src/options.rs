@@ -135,6 +135,9 @@ pub struct External {
     /// Whether the run is a recording for crash states: it can be cut, and is too short for the usual coverage.
     #[serde(default)]
     pub keeps_checkpoints: bool,
+    /// Whether a power failure may lose the latest writes.
+    #[serde(default)]
+    pub has_prefix_durability: bool,
 }
 
 /// How long a system takes to replace its leader, according to its system file.

@@ -8,6 +8,7 @@ use perjury_checker::{
 };
 use perjury_nemesis::Node;
 use perjury_workloads::Call;
+use perjury_workloads::prefix::{POWER_FAILURE, Survivors};
 
 use crate::step::{Action, Notice};
 
@@ -31,11 +32,13 @@ pub(crate) struct HistoryRecorder {
     names: Vec<Arc<str>>,
     watch: Option<Box<dyn Watch>>,
     proven: bool,
+    /// Only if a power failure may lose the latest writes.
+    survivors: Option<Survivors>,
 }
 
 impl HistoryRecorder {
     /// `watch` is the online checker, which receives every client event.
-    pub(crate) fn new(nodes: u16, watch: Option<Box<dyn Watch>>) -> Self {
+    pub(crate) fn new(nodes: u16, watch: Option<Box<dyn Watch>>, has_prefix_durability: bool) -> Self {
         let names = (1..=nodes)
             .map(|number| Node(number).to_string().into())
             .collect();
@@ -45,6 +48,7 @@ impl HistoryRecorder {
             names,
             watch,
             proven: false,
+            survivors: has_prefix_durability.then(Survivors::default),
         }
     }
 
@@ -158,6 +162,9 @@ impl HistoryRecorder {
             node,
         };
         self.emit_event(event, out);
+        if let Some(survivors) = &mut self.survivors {
+            survivors.on_completed(&self.history.operations, &self.history.operations[id]);
+        }
         &self.history.operations[id]
     }
 
@@ -191,8 +198,30 @@ impl HistoryRecorder {
     /// Records an event of the nemesis that has the next index.
     pub(crate) fn copy_nemesis(&mut self, event: Event, out: &mut Vec<Action>) {
         self.next_index += 1;
+        if let Some(survivors) = self
+            .survivors
+            .as_mut()
+            .filter(|_| event.f.name() == POWER_FAILURE)
+        {
+            survivors.on_power_failure(event.index);
+            // The online checker would report a permitted loss.
+            self.watch = None;
+        }
         self.history.faults.push(event.clone());
         out.push(Action::Notice(Notice::Event(event)));
+    }
+
+    pub(crate) fn has_prefix_durability(&self) -> bool {
+        self.survivors.is_some()
+    }
+
+    /// The part of a final read's `lag` that no power failure explains.
+    pub(crate) fn unexplained_lag(&self, read: usize, lag: u64) -> u64 {
+        let operations = &self.history.operations;
+        let survivors = self.survivors.as_ref().filter(|_| lag > 0);
+        survivors
+            .and_then(|known| known.lag_of(operations, &operations[read]))
+            .unwrap_or(lag)
     }
 
     /// How many operations were invoked.

@@ -5,6 +5,7 @@ pub mod crash_states;
 pub mod credentials;
 pub mod data_paths;
 pub mod driver;
+mod durability;
 pub mod environment;
 pub mod failed_writes;
 pub mod feasible;

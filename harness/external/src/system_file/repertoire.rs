@@ -7,7 +7,7 @@ use perjury_results::TestRecord;
 use super::environment::{ExternalCluster, ExternalConfig, missing_operations};
 use super::schema::SystemFile;
 use super::try_system::{Report, Trial};
-use super::{feasible, workloads};
+use super::{durability, feasible, workloads};
 
 /// The operations in a driver's hello. The driver is started for that, without the cluster.
 fn driver_operations(
@@ -135,6 +135,10 @@ pub fn workloads(
                 _ => names.extend(more),
             }
         }
+    }
+    let checks_durability = |name: &&str| durability::workload_obstacle(system_file, name).is_none();
+    if names.iter().any(checks_durability) {
+        names.retain(checks_durability);
     }
     if names.is_empty() {
         return Err(Error::Usage(format!(

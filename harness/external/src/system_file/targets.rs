@@ -92,7 +92,8 @@ pub fn for_planning(system_file: &SystemFile, spec: &TestSpec, nodes: u16) -> Re
     Ok(FileOptions {
         defined: defined.collect(),
         victims,
-        shared_disk: system_file.shared_disk,
+        // A prefix is only defined if the power fails everywhere, as it does with a shared disk.
+        shared_disk: system_file.shared_disk || system_file.has_prefix_durability,
         failpoints: Names::new(&spec.failpoints),
         serving: match role.is_empty() && system_file.has_roles {
             true => (1..=nodes).map(Node).filter(serves_clients).collect(),

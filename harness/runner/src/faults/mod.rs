@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use perjury_checker::EventKind;
 use perjury_nemesis::{Fault, Link, Node, Plan, PlanStep, ResolvedFault, Situation, StepKind, describe};
 use perjury_verdict::{HarnessError, HarnessErrorKind};
+use perjury_workloads::prefix::POWER_FAILURE;
 
 use crate::coverage::CoverageCounter;
 use crate::record::HistoryRecorder;
@@ -55,6 +56,20 @@ pub(crate) struct FaultContext<'a> {
     pub(crate) actions: &'a mut Vec<Action>,
 }
 
+impl FaultContext<'_> {
+    fn permit_loss(&mut self) {
+        let description = "a power failure may have lost the latest writes";
+        self.recorder.record_nemesis(
+            self.now_ns,
+            EventKind::Info,
+            POWER_FAILURE,
+            description,
+            None,
+            self.actions,
+        );
+    }
+}
+
 /// The state of a plan's faults.
 #[derive(Debug)]
 pub(crate) struct FaultSchedule {
@@ -65,6 +80,12 @@ pub(crate) struct FaultSchedule {
     progress: BTreeMap<u32, FaultProgress>,
     nodes: u16,
     external: bool,
+}
+
+/// Whether a fault's nodes lose their unsynced writes at its injection, and stay down until it is healed.
+pub fn cuts_power(fault: &ResolvedFault) -> bool {
+    let properties = fault.properties();
+    properties.uses_disk && properties.stops_at_once
 }
 
 fn severs(cut: &BTreeSet<Link>, one: Node, other: Node) -> bool {
@@ -362,6 +383,18 @@ impl FaultSchedule {
             }
         }
         out.actions.push(Action::Notice(Notice::Fault(record.clone())));
+        let is_healing = entry.state == FaultState::Healing;
+        if self.permits_loss(id, out) {
+            out.permit_loss();
+            out.actions.extend(is_healing.then_some(Action::Heal { id }));
+        }
+    }
+
+    /// Whether a fault may lose the latest writes. No node may restart until the history has recorded that.
+    fn permits_loss(&self, id: u32, out: &FaultContext<'_>) -> bool {
+        let fault = self.resolved(id).filter(|fault| cuts_power(fault));
+        let hit = fault.and_then(ResolvedFault::nodes).map(BTreeSet::len);
+        out.recorder.has_prefix_durability() && hit == Some(self.nodes.into())
     }
 
     /// Heals a fault, even if its injection failed: part of it may have taken effect.
@@ -389,7 +422,9 @@ impl FaultSchedule {
         }
         entry.state = FaultState::Healing;
         entry.tries += 1;
-        out.actions.push(Action::Heal { id });
+        if !(self.permits_loss(id, out) && self.is_injecting(id)) {
+            out.actions.push(Action::Heal { id });
+        }
     }
 
     /// Records the result of a heal.

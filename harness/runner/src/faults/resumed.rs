@@ -3,7 +3,7 @@
 use perjury_checker::{EventKind, Value};
 use perjury_nemesis::{Fault, Node, ResolvedFault};
 
-use super::{FaultContext, FaultProgress, FaultSchedule, FaultState};
+use super::{FaultContext, FaultProgress, FaultSchedule, FaultState, cuts_power};
 use crate::step::{Action, FaultEffect, FaultRecord, Notice};
 
 /// The id of the crash from which a resumed run recovers.
@@ -27,6 +27,13 @@ impl FaultSchedule {
             if record.healed_at.is_none() {
                 record.healed_at = Some(out.now_ns);
                 record_end(record, out);
+                // The image may be from after the power failed, and before that was reported.
+                if record.injected_at.is_none()
+                    && cuts_power(&record.fault)
+                    && out.recorder.has_prefix_durability()
+                {
+                    out.permit_loss();
+                }
             }
             out.actions.push(Action::Notice(Notice::Fault(record.clone())));
         }

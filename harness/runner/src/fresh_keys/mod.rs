@@ -48,6 +48,8 @@ pub(crate) struct FreshKeys {
     first_reads: Vec<(Key, Node)>,
     /// The acknowledged keys that a final read did not find.
     missing: BTreeSet<Key>,
+    /// Whether missing keys may be legal, so that they are no reason to stop reading.
+    may_lose_writes: bool,
 }
 
 fn read(key: Key) -> Call {
@@ -59,7 +61,7 @@ fn read(key: Key) -> Call {
 }
 
 impl FreshKeys {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64, may_lose_writes: bool) -> Self {
         FreshKeys {
             rng: stream(seed, "fresh keys"),
             is_acknowledged: BTreeMap::new(),
@@ -72,6 +74,7 @@ impl FreshKeys {
             readers: BTreeMap::new(),
             first_reads: Vec::new(),
             missing: BTreeSet::new(),
+            may_lose_writes,
         }
     }
 
@@ -160,7 +163,7 @@ impl FreshKeys {
 
     fn next_key(&mut self, node: Node) -> Option<Key> {
         let position = self.readers.entry(node).or_default();
-        if self.missing.len() >= ENOUGH_MISSING {
+        if self.missing.len() >= ENOUGH_MISSING && !self.may_lose_writes {
             return None;
         }
         if let Some(key) = self.unread.pop_front() {

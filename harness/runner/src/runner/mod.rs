@@ -145,7 +145,8 @@ impl Runner {
         } else {
             None
         };
-        let recorder = HistoryRecorder::new(options.nodes, watch);
+        let has_prefix_durability = external.is_some_and(|one| one.has_prefix_durability);
+        let recorder = HistoryRecorder::new(options.nodes, watch, has_prefix_durability);
         Ok(Runner {
             retries: workload.retries_unknown() && !options.once,
             workload,
@@ -185,7 +186,7 @@ impl Runner {
             final_reads: FinalReads::default(),
             fresh_keys: external
                 .filter(|one| one.fresh_keys)
-                .map(|_| FreshKeys::new(options.seed)),
+                .map(|_| FreshKeys::new(options.seed, has_prefix_durability)),
             key_trial: None,
             pace: RateLimiter::new(&options),
             watch: external.map(|external| FailoverWatch::new(options.nodes, external)),

@@ -162,6 +162,7 @@ impl Runner {
                 self.workload.lag_of(operation),
                 self.workload.next_final_call(operation),
             );
+            let lag = self.recorder.unexplained_lag(open.operation, lag);
             let pause_ns = self.backoff_ns(LAG_PAUSE_NS);
             self.final_reads
                 .on_success(&open, lag, self.now_ns, pause_ns, &mut self.timers);

@@ -7,6 +7,7 @@ use perjury_checker::{Event, EventKind, Outcome, Process};
 use perjury_nemesis::{Crash, Fault, Node, Plan, ResolvedFault, stream};
 use perjury_verdict::requests::Stage;
 use perjury_workloads::Call;
+use perjury_workloads::prefix::CRASHED;
 
 use super::Runner;
 use super::restart::Restart;
@@ -14,9 +15,6 @@ use crate::checkpoint::{Checkpoint, CheckpointSource, GeneratedCall};
 use crate::options::OptionsError;
 use crate::record::OperationResult;
 use crate::step::{Action, Phase};
-
-/// The error of an operation that was open at the cut.
-const CRASHED: &str = "crash";
 
 /// How a run continues after a checkpoint.
 #[derive(Clone, Debug)]

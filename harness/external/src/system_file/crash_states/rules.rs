@@ -8,8 +8,8 @@ use perjury_nemesis::faults::power_failure;
 use perjury_nemesis::{CATALOGUE, ExternalSort, FaultSort, kinds};
 use perjury_workloads::lock::ACQUIRE;
 
-use crate::system_file::data_paths;
 use crate::system_file::schema::{FaultTable, SystemFile, required_keys};
+use crate::system_file::{data_paths, durability};
 
 /// The live faults that any crash at an arbitrary instant includes.
 const KILLS: &[&str] = &["kill", "file-kill"];
@@ -76,7 +76,8 @@ fn file_obstacle(system_file: &SystemFile, workload: Option<&str>) -> Option<Str
     } else if workload.is_some_and(|name| required_keys(name).contains(&ACQUIRE)) {
         "the leases of locks expire between a recording and its restarts"
     } else {
-        return data_paths::outside_user(system_file);
+        return data_paths::outside_user(system_file)
+            .or_else(|| durability::workload_obstacle(system_file, workload?));
     };
     Some(reason.to_owned())
 }

@@ -180,6 +180,11 @@ impl ExternalCluster {
                 Err("skipped, because another fault is active on a node of the shared disk".to_owned());
             return self.faults.done.push(Input::Injected { id, result });
         }
+        let must_hit_all = self.system_file.has_prefix_durability && perjury_runner::cuts_power(&fault);
+        if must_hit_all && !self.layout.processes.iter().all(is_target) {
+            let result = Err("skipped, because another fault is active on a node".to_owned());
+            return self.faults.done.push(Input::Injected { id, result });
+        }
         if self.start_procedure(id, &fault) {
             return;
         }

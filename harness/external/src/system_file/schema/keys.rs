@@ -175,6 +175,12 @@ pub(super) const NODE: &[Key] = &[
         example: r#""2m""#,
     },
     Key {
+        name: "durability",
+        kind: Kind::String,
+        about: "`prefix` if a power failure may lose the latest writes, but leaves no hole before a surviving one. It implies `durable_setup`. Default: `full`.",
+        example: r#""prefix""#,
+    },
+    Key {
         name: "durable_setup",
         kind: Kind::Boolean,
         about: "Whether everything written before the clients start survives a simulated power failure. Default: false.",

@@ -293,6 +293,8 @@ pub struct SystemFile {
     pub failover: Failover,
     /// Whether everything that nodes write before the clients start survives a power failure.
     pub durable_setup: bool,
+    /// Whether a power failure may lose the latest writes.
+    pub has_prefix_durability: bool,
     /// Whether disk faults cover the shared directory, instead of those of the nodes.
     pub shared_disk: bool,
     /// Whether nodes reach each other at localhost, if the file states that.

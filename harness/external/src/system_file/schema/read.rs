@@ -32,6 +32,7 @@ pub fn read(file: &str, folder: &Path, text: &str, needs_client: bool) -> Result
         problems: Vec::new(),
         failover: Failover::Unknown,
         durable_setup: false,
+        has_prefix_durability: false,
         shared_disk: false,
         localhost: None,
         max_outage: None,
@@ -67,6 +68,7 @@ pub(super) struct SystemFileReader<'t> {
     problems: Vec<Problem>,
     failover: Failover,
     durable_setup: bool,
+    has_prefix_durability: bool,
     shared_disk: bool,
     localhost: Option<bool>,
     max_outage: Option<Duration>,
@@ -180,7 +182,9 @@ impl SystemFileReader<'_> {
             promise,
             isolation,
             failover: self.failover,
-            durable_setup: self.durable_setup,
+            // The loss of its tables would be legal, and leave nothing to test.
+            durable_setup: self.durable_setup || self.has_prefix_durability,
+            has_prefix_durability: self.has_prefix_durability,
             shared_disk: self.shared_disk,
             localhost: self.localhost,
             max_outage: self.max_outage,
@@ -265,6 +269,7 @@ impl SystemFileReader<'_> {
         match &**key.get_ref() {
             "failover" => self.read_failover(key, item),
             "max_outage" => self.max_outage = self.read_duration(key, item),
+            "durability" => self.read_durability(key, item),
             "durable_setup" => self.durable_setup |= self.read_flag(key, item),
             "localhost" => self.localhost = Some(self.read_flag(key, item)),
             "shared_disk" => self.shared_disk |= self.read_flag(key, item),
@@ -421,6 +426,17 @@ impl SystemFileReader<'_> {
             self.add_problem(Some(self.line_at(item.span().start)), what);
         }
         duration
+    }
+
+    fn read_durability(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) {
+        match self.read_word(key, item).as_deref() {
+            Some("prefix") => self.has_prefix_durability = true,
+            Some("full") | None => {}
+            Some(word) => {
+                let what = format!("`durability` must be \"full\" or \"prefix\"; found {word:?}");
+                self.add_problem(Some(self.line_at(item.span().start)), what);
+            }
+        }
     }
 
     fn read_failover(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) {

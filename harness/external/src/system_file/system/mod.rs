@@ -30,7 +30,9 @@ use super::crash_states::{self, Site};
 use super::driver::EmbeddedDriver;
 use super::environment::{ExternalCluster, ExternalConfig};
 use super::schema::{DEFAULT_SCRIPT_TIMEOUT, DEFAULT_START_TIMEOUT, SystemFile};
-use super::{checker, credentials, failed_writes, feasible, load, repertoire, systems, targets, workloads};
+use super::{
+    checker, credentials, durability, failed_writes, feasible, load, repertoire, systems, targets, workloads,
+};
 
 /// Builds a workload that is not in the catalogue.
 pub type CustomWorkload = Box<dyn Fn() -> Box<dyn Workload>>;
@@ -342,7 +344,8 @@ impl Environment for ExternalSystem {
 
     fn unsupported_faults(&self, record: &TestRecord, nemesis: &Nemesis) -> Result<UnsupportedFaults> {
         let (system_file, network) = (self.system_file(record)?, feasible::chosen_network(record));
-        let unsupported = feasible::unsupported_faults(nemesis, network, &system_file, record.nodes)?;
+        let mut unsupported = feasible::unsupported_faults(nemesis, network, &system_file, record.nodes)?;
+        unsupported.extend(durability::unsupported_faults(&system_file, record, nemesis));
         if record.crash_states_ms.is_some() {
             let sorts = nemesis.parts().into_iter();
             crash_states::faults::validate_sorts(
@@ -356,6 +359,7 @@ impl Environment for ExternalSystem {
     fn validate(&self, record: &TestRecord) -> Result<()> {
         let system_file = self.system_file(record)?;
         targets::validate_plan(&system_file, record.nodes, &record.plan)?;
+        durability::validate(&system_file, record)?;
         targets::validate_programs(&system_file, &record.plan)?;
         if record.crash_states_ms.is_some() {
             crash_states::faults::validate_plan(&system_file, &record.plan)?;
@@ -559,6 +563,7 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
             .map(|role| role.nodes(record.nodes).collect())
             .collect(),
         max_outage_ms: system_file.max_outage.map(|limit| limit.as_millis() as u64),
+        has_prefix_durability: system_file.has_prefix_durability,
         keeps_checkpoints: record.crash_states_ms.is_some(),
     }
 }

@@ -1,0 +1,86 @@
+//! `durability = "prefix"`: the tests in which a power failure's permitted loss can be told from a violation.
+
+use perjury_engine::{Error, Result, UnsupportedFaults};
+use perjury_nemesis::faults::failpoint::Effect;
+use perjury_nemesis::faults::power_failure;
+use perjury_nemesis::{Fault, FaultSort, Nemesis, Situation};
+use perjury_results::{TestRecord, implied_promise};
+use perjury_workloads::Options;
+
+use super::schema::SystemFile;
+
+const UNKNOWN_INSTANT: &str =
+    "with durability = \"prefix\", use --crash-states instead of file-power-failure";
+
+/// Why a workload cannot check the file's power failures, under the file's own guarantees.
+pub(super) fn workload_obstacle(system_file: &SystemFile, workload: &str) -> Option<String> {
+    let options = Options {
+        promise: system_file
+            .promise
+            .unwrap_or_else(|| implied_promise(system_file.isolation)),
+        isolation: system_file.isolation.unwrap_or_default(),
+        ..Options::default()
+    };
+    obstacle(system_file, workload, &options)
+}
+
+fn test_obstacle(system_file: &SystemFile, record: &TestRecord) -> Option<String> {
+    let options = Options {
+        promise: record.external_promise().unwrap_or_default(),
+        isolation: record.isolation_level().unwrap_or_default(),
+        values: record.values.map(|_| u32::MAX),
+        ..Options::default()
+    };
+    obstacle(system_file, &record.workload, &options)
+}
+
+fn obstacle(system_file: &SystemFile, workload: &str, options: &Options) -> Option<String> {
+    let has_own_checker = system_file.workloads.iter().any(|table| table.name == workload);
+    let detects_holes = || perjury_workloads::build(workload, options).is_ok_and(|one| one.detects_holes());
+    (system_file.has_prefix_durability && (has_own_checker || !detects_holes())).then(|| {
+        format!(
+            "this test of the workload {workload} cannot check durability = \"prefix\"\nhint: use set or txn-append; if reads are never stale, also append, txn-register, register, cas or delete; all without --values and `check`"
+        )
+    })
+}
+
+/// The requested faults that a test cannot check, each with the reason.
+pub(super) fn unsupported_faults(
+    system_file: &SystemFile,
+    record: &TestRecord,
+    nemesis: &Nemesis,
+) -> UnsupportedFaults {
+    let with_reason = |sort| Some((sort, fault_obstacle(system_file, record, sort)?));
+    nemesis.parts().into_iter().filter_map(with_reason).collect()
+}
+
+fn fault_obstacle(system_file: &SystemFile, record: &TestRecord, sort: FaultSort) -> Option<String> {
+    if !system_file.has_prefix_durability || !power_failure::ALL.contains(&sort) {
+        return None;
+    }
+    // A node restarts within that fault, so the history does not show which writes came before the failure.
+    test_obstacle(system_file, record).or_else(|| sort.failpoint().map(|_| UNKNOWN_INSTANT.to_owned()))
+}
+
+/// Rejects a test with a power failure that cannot be checked.
+pub(super) fn validate(system_file: &SystemFile, record: &TestRecord) -> Result<()> {
+    let problem = |fault: &Fault| {
+        let resolved = Situation::external(record.nodes).resolve(fault);
+        if fault
+            .failpoint()
+            .is_some_and(|one| one.effect == Effect::FilePowerFailure)
+        {
+            Some(UNKNOWN_INSTANT.to_owned())
+        } else if !perjury_runner::cuts_power(&resolved) {
+            None
+        } else if resolved.nodes()?.len() < usize::from(record.nodes) {
+            Some("with durability = \"prefix\", its target must list all nodes".to_owned())
+        } else {
+            test_obstacle(system_file, record)
+        }
+    };
+    let mut faults = record.plan.faults().filter(|_| system_file.has_prefix_durability);
+    let in_plan = faults.find_map(|(id, fault)| Some(format!("fault {id} of the plan: {}", problem(fault)?)));
+    let problem = in_plan.or_else(|| record.crash_states_ms.and(test_obstacle(system_file, record)));
+    problem.map_or(Ok(()), |problem| Err(Error::Usage(problem)))
+}

@@ -1,0 +1,255 @@
+//! Runs that continue a cut history on the image of that instant.
+
+use std::collections::BTreeSet;
+
+use perjury_checker::quorum::Promise;
+use perjury_checker::{Function, History, Outcome};
+use perjury_runner::{Checkpoint, Failure, FinishedTest, Notice, Phase, Summary, exit};
+use perjury_workloads::defined::DefinedWorkload;
+
+use crate::durable::{Cluster, Defect, MS, power_failure};
+
+const WORKLOADS: [&str; 16] = [
+    "register",
+    "cas",
+    "delete",
+    "append",
+    "set",
+    "counter",
+    "txn-append",
+    "txn-register",
+    "bank",
+    "long-fork",
+    "queue",
+    "kafka",
+    "kafka-txn",
+    "watch",
+    "lock",
+    "unique-ids",
+];
+
+pub fn verdict(test: &FinishedTest) -> Summary {
+    test.summarize(&perjury_checker::Options {
+        threads: std::num::NonZero::<usize>::MIN,
+        ..Default::default()
+    })
+}
+
+/// One instant for each different pair of history and image.
+pub fn instants(cluster: &Cluster, test: &FinishedTest) -> BTreeSet<u64> {
+    let span = test.crashable_ns();
+    let events = test
+        .history
+        .clone()
+        .into_events()
+        .into_iter()
+        .map(|event| event.time + 1);
+    let changes = events.chain(cluster.log.iter().map(|(at_ns, _)| *at_ns));
+    changes
+        .filter(|at_ns| span.contains(at_ns))
+        .chain([span.start, span.end])
+        .collect()
+}
+
+fn took_ns(test: &FinishedTest) -> u64 {
+    test.began(Phase::Done).unwrap() - test.began(Phase::Start).unwrap()
+}
+
+/// Restarts a correct cluster, and checks the run and its notices.
+fn restart_correctly(cluster: &Cluster, test: &FinishedTest, at_ns: u64) -> (Cluster, FinishedTest) {
+    let mut image = cluster.image(at_ns);
+    let resumed = image.restart(&test.checkpoint_at(at_ns));
+    let (summary, name) = (verdict(&resumed), cluster.workload);
+    assert_eq!(summary.exit_code, exit::VALID, "{name} at {at_ns}: {summary:?}");
+    assert!(resumed.accepted_write, "{name} at {at_ns}");
+    let events = image.notices.iter().filter_map(|notice| match notice {
+        Notice::Event(event) => Some(event.clone()),
+        _ => None,
+    });
+    assert_eq!(History::from_events(events).unwrap(), resumed.history);
+    let operations = &resumed.history.operations;
+    let (old, new) = operations.split_at(operations.partition_point(|one| one.invoked.time < at_ns));
+    assert!(old.iter().map(|one| one.process).max() < new.iter().map(|one| one.process).min());
+    for (kept, original) in old.iter().zip(&test.history.operations) {
+        match original.completion.at.unwrap().time < at_ns {
+            true => assert_eq!(kept, original),
+            false => assert_eq!(kept.completion.outcome, Outcome::Info),
+        }
+    }
+    let healed = resumed.faults.iter().filter(|fault| fault.healed_at.is_some());
+    assert_eq!(
+        BTreeSet::from_iter(healed.map(|fault| fault.id)).len(),
+        resumed.faults.len()
+    );
+    (image, resumed)
+}
+
+#[test]
+fn a_correct_store_passes_at_every_instant_and_after_a_crash_of_its_recovery() {
+    for (seed, workload) in (0..).zip(WORKLOADS) {
+        let mut cluster = Cluster::new(workload, 1 + seed as u16 % 2, seed);
+        let recording = cluster.record();
+        let summary = verdict(&recording);
+        assert_eq!(summary.exit_code, exit::VALID, "{workload}: {summary:?}");
+        for at_ns in instants(&cluster, &recording) {
+            let (_, resumed) = restart_correctly(&cluster, &recording, at_ns);
+            // A lock is held for a while by design.
+            assert!(
+                workload == "lock" || took_ns(&resumed) < 150 * MS,
+                "{workload}: {:?}",
+                resumed.phases
+            );
+        }
+        let during_kill = recording.faults[0].injected_at.unwrap() + 1;
+        let (image, resumed) = restart_correctly(&cluster, &recording, during_kill);
+        assert_eq!(
+            resumed.crashable_ns(),
+            during_kill + 1..resumed.began(Phase::Final).unwrap()
+        );
+        for at_ns in instants(&image, &resumed).into_iter().step_by(5) {
+            restart_correctly(&image, &resumed, at_ns);
+        }
+    }
+}
+
+#[test]
+fn followers_may_reject_requests_as_they_did_in_the_recording() {
+    let mut cluster = Cluster::new("register", 3, 1);
+    cluster.followers_reject = true;
+    let recording = cluster.record();
+    for at_ns in instants(&cluster, &recording) {
+        restart_correctly(&cluster, &recording, at_ns);
+    }
+}
+
+/// The last image of a recording, and its checkpoint.
+fn last_image(mut cluster: Cluster) -> (Cluster, Checkpoint) {
+    let recording = cluster.record();
+    let at_ns = recording.crashable_ns().end;
+    (cluster.image(at_ns), recording.checkpoint_at(at_ns))
+}
+
+#[test]
+fn the_loss_of_any_key_is_detected() {
+    for workload in [
+        "register",
+        "cas",
+        "append",
+        "set",
+        "counter",
+        "txn-append",
+        "txn-register",
+        "long-fork",
+        "kafka",
+    ] {
+        let (image, checkpoint) = last_image(Cluster::new(workload, 1, 3));
+        let keys = BTreeSet::from_iter(image.log.iter().flat_map(|(_, values)| values.keys()));
+        assert!(workload != "register" || keys.iter().any(|key| &***key == "new0"));
+        // The keys of the trial have no digits.
+        for key in keys.into_iter().filter(|key| key.contains(char::is_numeric)) {
+            let mut broken = image.clone();
+            broken
+                .log
+                .iter_mut()
+                .for_each(|(_, values)| drop(values.remove(key)));
+            let summary = verdict(&broken.restart(&checkpoint));
+            assert_eq!(
+                summary.exit_code,
+                exit::VIOLATION,
+                "{workload} {key}: {summary:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn each_defect_of_a_recovery_has_its_usual_failure() {
+    let (image, checkpoint) = last_image(Cluster::new("register", 3, 3));
+    let restart = |defect, exit_code| {
+        let mut image = image.clone();
+        image.defect = Some(defect);
+        let resumed = image.restart(&checkpoint);
+        let summary = verdict(&resumed);
+        assert_eq!(summary.exit_code, exit_code, "{defect:?}: {summary:?}");
+        assert!(defect != Defect::CannotStart || took_ns(&resumed) < MS);
+        summary.failures.clone()
+    };
+    let failures = |defect| restart(defect, exit::VIOLATION);
+    assert!(matches!(
+        failures(Defect::CannotStart)[..],
+        [Failure::NodeDied { .. }]
+    ));
+    for defect in [Defect::NeverServes, Defect::NeverServesAfterKill] {
+        assert!(matches!(failures(defect)[..], [Failure::DidNotRecover { .. }]));
+    }
+    assert!(matches!(
+        failures(Defect::ReadErrors)[..],
+        [Failure::FinalReadsFailed { .. }]
+    ));
+    assert!(matches!(
+        failures(Defect::ReadOnly)[..],
+        [Failure::NoWriteAccepted { .. }]
+    ));
+    assert_eq!(failures(Defect::LosesNewWrites), []);
+    assert_eq!(failures(Defect::MaintenanceLosesData), []);
+    restart(Defect::MaintenanceFails, exit::VALID);
+}
+
+#[test]
+fn a_second_restart_does_not_hide_a_replica_that_stays_behind() {
+    for workload in ["register", "set", "counter"] {
+        let mut cluster = Cluster::new(workload, 3, 3);
+        cluster.settings.promise = Promise::Eventual;
+        let (mut image, checkpoint) = last_image(cluster);
+        image.defect = Some(Defect::EmptyReplica);
+        let summary = verdict(&image.restart(&checkpoint));
+        assert_eq!(summary.exit_code, exit::VIOLATION, "{workload}: {summary:?}");
+    }
+}
+
+#[test]
+fn nothing_follows_the_final_calls_of_a_users_workload() {
+    let mut cluster = Cluster::new("own", 1, 3);
+    cluster.options.external.as_mut().unwrap().has_own_operations = true;
+    let workload = || {
+        Box::new(DefinedWorkload::new(
+            &["add".into()],
+            &["read".into()],
+            &Default::default(),
+        ))
+    };
+    let recording = cluster.run(cluster.runner(workload()));
+    let at_ns = recording.crashable_ns().end;
+    let added = [0, 1].map(|seed| {
+        let runner = cluster
+            .runner(workload())
+            .resume(&recording.checkpoint_at(at_ns), power_failure(seed));
+        let resumed = cluster.image(at_ns).run(runner.unwrap());
+        assert_eq!(verdict(&resumed).coverage.missing, [""; 0]);
+        assert!(
+            resumed
+                .history
+                .operations
+                .is_sorted_by_key(|one| one.f == Function::Read)
+        );
+        resumed.operations - recording.operations
+    });
+    assert_eq!(added, [0, 24]);
+}
+
+#[test]
+fn a_stored_checkpoint_resumes_only_its_own_test() {
+    let (image, checkpoint) = last_image(Cluster::new("cas", 1, 3));
+    let json = serde_json::to_string(&checkpoint).unwrap();
+    assert_eq!(serde_json::from_str::<Checkpoint>(&json).unwrap(), checkpoint);
+    let error = |cluster: &Cluster, json: &str| {
+        let runner = cluster.runner(cluster.build_workload());
+        runner
+            .resume(&serde_json::from_str(json).unwrap(), power_failure(0))
+            .unwrap_err()
+            .0
+    };
+    assert!(error(&Cluster::new("set", 1, 3), &json).contains("the workload generates"));
+    assert!(error(&image, &json.replacen("\"invoke\"", "\"ok\"", 1)).contains("event 0 does not fit"));
+    assert!(error(&image, &json.replace("\"client\":2", "\"client\":3")).contains("more than 3 clients"));
+}
