@@ -62,6 +62,8 @@ fn a_hole_fails_and_so_does_a_loss_in_a_kill() {
         let mut cluster = cluster(workload, 3);
         // The lost writes then include many fresh keys.
         cluster.options.time_limit_ms = 600;
+        // The loss of a key would tear a longer transaction.
+        cluster.settings.txn_length = Some(1);
         let recording = cluster.record();
         let span = recording.crashable_ns();
         let (checkpoint, prefix) = (
