@@ -109,29 +109,11 @@ fn check_each_period(
 
 /// The history before the event `until`, without the results that a power failure may have undone.
 fn weaken(history: &History, survivors: &Survivors, until: u64) -> History {
-    let weaken = |operation: &Operation| {
-        let completion = &operation.completion;
-        let stands = operation.returned() < until && survivors.is_kept(operation, until);
-        if stands || !is_ok(operation) && !operation.precondition_failed() {
-            return operation.clone();
-        }
-        let completion = Completion {
-            outcome: if is_ok(operation) {
-                Outcome::Info
-            } else {
-                Outcome::Fail
-            },
-            at: completion.at,
-            value: operation.argument.clone(),
-            error: Some("a power failure may have undone it".into()),
-            node: completion.node.clone(),
-            ..Completion::pending()
+    let weaken =
+        |operation: &Operation| match operation.returned() < until && survivors.is_kept(operation, until) {
+            true => operation.clone(),
+            false => without_result(operation),
         };
-        Operation {
-            completion,
-            ..operation.clone()
-        }
-    };
     let operations = history
         .operations
         .iter()
@@ -140,5 +122,29 @@ fn weaken(history: &History, survivors: &Survivors, until: u64) -> History {
     History {
         operations: operations.map(weaken).collect(),
         faults: faults.cloned().collect(),
+    }
+}
+
+/// An operation whose result a crash may have undone.
+pub fn without_result(operation: &Operation) -> Operation {
+    if !is_ok(operation) && !operation.precondition_failed() {
+        return operation.clone();
+    }
+    let completion = &operation.completion;
+    let completion = Completion {
+        outcome: if is_ok(operation) {
+            Outcome::Info
+        } else {
+            Outcome::Fail
+        },
+        at: completion.at,
+        value: operation.argument.clone(),
+        error: Some("a power failure may have undone it".into()),
+        node: completion.node.clone(),
+        ..Completion::pending()
+    };
+    Operation {
+        completion,
+        ..operation.clone()
     }
 }

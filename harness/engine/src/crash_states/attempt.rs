@@ -5,11 +5,14 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use perjury_checker::anomaly::Classified;
+use perjury_checker::{History, Verdict};
 use perjury_disk::{Crash, CrashState};
 use perjury_results::{RunOutcome, RunStore, Scratch, TestRecord, Timestamp};
 use perjury_runner::{Checkpoint, FinishedTest, Notice};
 
 use super::explain;
+use crate::checks;
 use crate::environment::{Environment, RunContext};
 use crate::error::Result;
 use crate::event_loop::Interrupter;
@@ -33,29 +36,13 @@ impl Recorded<'_> {
         instant(history.start).max(trusted.start)..instant(history.end).min(trusted.end)
     }
 
-    pub fn checkpoint(&self, state: &CrashState) -> Checkpoint {
-        let at = state.at.saturating_sub(self.recording.time_zero);
-        self.finished.checkpoint_at(at.as_nanos() as u64)
+    /// The time of a crash in the history.
+    pub fn history_ns(&self, state: &CrashState) -> u64 {
+        state.at.saturating_sub(self.recording.time_zero).as_nanos() as u64
     }
 
-    /// The last image, with all recorded writes. If the system fails on it, no failure on another image shows anything.
-    pub fn control(&self) -> Option<CrashState> {
-        let (span, disks) = (self.span(), &self.recording.disks);
-        let ends = disks
-            .iter()
-            .flat_map(|disk| &disk.periods)
-            .map(|period| period.span.end.min(span.end));
-        let instants = BTreeSet::from_iter(ends.filter(|end| *end > span.start));
-        let mut instants = instants
-            .into_iter()
-            .rev()
-            .map(|end| end - Duration::from_nanos(1));
-        Some(CrashState {
-            at: instants.find(|at| disks.iter().all(|disk| disk.period_at(*at).is_some()))?,
-            kind: Crash::Kill,
-            seed: 0,
-            lost_pages: None,
-        })
+    pub fn checkpoint(&self, state: &CrashState) -> Checkpoint {
+        self.finished.checkpoint_at(self.history_ns(state))
     }
 }
 
@@ -75,6 +62,22 @@ pub(super) const LOGS: &str = "nodes";
 impl Attempt {
     pub fn outcome(&self) -> RunOutcome {
         self.decision.summary.outcome
+    }
+
+    /// Whether operations of its history prove a violation.
+    pub fn has_anomaly(&self) -> bool {
+        let mut violations = self
+            .decision
+            .summary
+            .findings
+            .iter()
+            .filter(|finding| finding.verdict == Verdict::Invalid);
+        violations.any(|finding| {
+            finding
+                .witnesses
+                .iter()
+                .any(|witness| !witness.operations.is_empty())
+        })
     }
 
     /// The kinds of its failures.
@@ -180,19 +183,10 @@ impl<'a> Restarter<'a> {
         }
     }
 
-    /// Returns why the control of a recording does not pass.
-    pub fn check_control(&mut self, run: Recorded<'_>) -> Result<Option<String>> {
-        let Some(state) = run.control() else {
-            let reason = run.recording.skipped.first().cloned();
-            return Ok(reason.or_else(|| Some("no instant of the recording has an image".to_owned())));
-        };
-        let attempt = self.decide_state(run, &state, false)?;
-        Ok((attempt.outcome() != RunOutcome::Valid).then(|| {
-            format!(
-                "the system does not pass on the last image, so it may keep state elsewhere or let data expire ({})",
-                attempt.problem()
-            )
-        }))
+    /// The workload's findings about a history.
+    pub fn check(&self, history: &History) -> Result<Vec<Classified>> {
+        let options = checks::options_within(self.options.check_limit);
+        checks::check(self.environment, self.record, history, &options)
     }
 
     /// Whether the programs of one disk exit if only they are started.

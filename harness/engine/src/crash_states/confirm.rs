@@ -7,6 +7,7 @@ use perjury_disk::{Crash, CrashState, Image};
 use perjury_results::RunOutcome;
 
 use super::attempt::{Attempt, Recorded, Restarter};
+use super::controls;
 use crate::error::Result;
 
 /// How often an image is tried again until it fails a second time.
@@ -33,11 +34,11 @@ impl Failing {
         run: Recorded<'_>,
         shrinks: bool,
     ) -> Result<Option<String>> {
-        // Since the first control, restarts have changed any state outside the disks, and data may have expired.
-        if let Some(problem) = restarter.check_control(run)? {
-            return Ok(Some(problem));
-        }
+        let (failed_at, found) = (Instant::now(), self.state.clone());
         self.find_mildest(restarter, run)?;
+        if let Some(doubt) = controls::find_doubt(restarter, run, &self.attempt, failed_at)? {
+            return Ok(Some(doubt));
+        }
         if shrinks && self.state.kind == Crash::LosePages {
             self.shrink_pages(restarter, run)?;
         }
@@ -47,8 +48,10 @@ impl Failing {
             self.repeats.1 += u32::from(attempt.outcome() != RunOutcome::Interrupted);
         }
         // One history proves an anomaly, but the machine can make one start fail.
-        let needs_repeat = !self.attempt.decision.verdict.system_failures.is_empty();
-        Ok((needs_repeat && self.repeats.0 < 2)
+        let needs_repeat =
+            !self.attempt.decision.verdict.system_failures.is_empty() && !self.attempt.has_anomaly();
+        let has_recurred = self.repeats.0 > 1 || self.state != found;
+        Ok((needs_repeat && !has_recurred)
             .then(|| format!("it occurred in 1 of {} restarts", self.repeats.1)))
     }
 

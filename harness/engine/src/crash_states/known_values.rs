@@ -1,6 +1,6 @@
 //! The values that clients knew to be stored, and the bytes by which a journal shows them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use perjury_checker::history::access::{elements_of, is_ok};
@@ -18,6 +18,25 @@ pub(super) fn of(history: &History, record: &TestRecord, time_zero: Duration) ->
         record.load.value_size.is_some_and(|size| size > 0),
         time_zero,
     )
+}
+
+/// Whether a restart read a value that only the rest of its recording wrote.
+pub(super) fn reads_later_value(recording: &History, restart: &History) -> bool {
+    let [all, earlier] =
+        [recording, restart].map(|history| BTreeSet::from_iter(history.operations.iter().flat_map(writes)));
+    let later = &all - &earlier;
+    let mut results = restart.operations.iter().flat_map(reads);
+    results.any(|(key, result)| values_in(result).any(|value| later.contains(&(key, value))))
+}
+
+/// The written values that a result shows.
+fn values_in(result: &Value) -> impl Iterator<Item = i64> {
+    let elements = elements_of(result).iter().chain([result]);
+    // A log or a watch returns pairs of a position and a value.
+    elements.filter_map(|element| match elements_of(element).last().unwrap_or(element) {
+        Value::Int(value) => Some(*value),
+        _ => None,
+    })
 }
 
 /// The operations that wrote one value to one key, and when a client first read it.
@@ -105,11 +124,8 @@ fn uses(history: &History) -> BTreeMap<&str, BTreeMap<i64, Uses<'_>>> {
         };
         for (key, result) in reads(operation) {
             let Some(values) = keys.get_mut(key) else { continue };
-            for element in elements_of(result).iter().chain([result]) {
-                // A log or a watch returns pairs of a position and a value.
-                if let Value::Int(value) = elements_of(element).last().unwrap_or(element)
-                    && let Some(uses) = values.get_mut(value)
-                {
+            for value in values_in(result) {
+                if let Some(uses) = values.get_mut(&value) {
                     uses.first_read = Some(uses.first_read.map_or(at.time, |first| first.min(at.time)));
                 }
             }

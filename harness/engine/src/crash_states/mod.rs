@@ -5,6 +5,7 @@
 
 mod attempt;
 mod confirm;
+mod controls;
 mod explain;
 mod known_values;
 mod reproducer;

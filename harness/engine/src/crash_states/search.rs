@@ -10,6 +10,7 @@ use perjury_workloads::{CrashStateCounts, Gap, GapKind};
 
 use super::attempt::{Attempt, Recorded, Restarter};
 use super::confirm::Failing;
+use super::controls::{self, Control};
 use super::reproducer::Finding;
 use super::{explain, known_values};
 use crate::environment::Environment;
@@ -34,6 +35,8 @@ const ENOUGH_PER_SHAPE: u64 = 24;
 
 /// A search ends after this many images without a verdict.
 const MAX_UNKNOWN: u64 = 5;
+
+const LAST_SHAPE: &str = "end of the recording → crash";
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 
@@ -97,14 +100,12 @@ struct SingleNodes {
 impl Search<'_> {
     fn run(&mut self, run: Recorded<'_>) -> Result<()> {
         self.counts.skipped.clone_from(&run.recording.skipped);
-        if let Some(problem) = self.restarter.check_control(run)? {
-            self.gap = Some(format!("no crash state was checked: {problem}"));
-            if !self.counts.skipped.contains(&problem) {
-                self.counts.skipped.push(problem);
-            }
+        let control = controls::check_last_image(&mut self.restarter, run)?;
+        let restart_cost = self.began.elapsed();
+        self.on_control(run, &control)?;
+        if self.has_new_failure || matches!(control, Control::Failed { .. }) {
             return Ok(());
         }
-        let restart_cost = self.began.elapsed();
         let Instants { suspects, by_shape } = self.choose(run, true);
         let mut single = self.plan_single_nodes(run, &by_shape, restart_cost)?;
         let earlier = &self.restarter.record.earlier_crashes.shapes;
@@ -125,6 +126,40 @@ impl Search<'_> {
             self.start_single_nodes(run, &mut single)?;
             if self.is_over() {
                 break;
+            }
+        }
+        Ok(())
+    }
+
+    fn on_control(&mut self, run: Recorded<'_>, control: &Control) -> Result<()> {
+        match control {
+            Control::Passed => {}
+            Control::PartlyPassed(problem) => {
+                self.gap = Some(format!("a failure on the last image is not confirmed: {problem}"));
+                let state = controls::last_state(run).filter(|state| state.is_trusted(&run.recording.disks));
+                if let Some(state) = state {
+                    let shape = LAST_SHAPE.to_owned();
+                    self.try_image(
+                        run,
+                        &Candidate {
+                            state,
+                            shape,
+                            disk: 0,
+                        },
+                        None,
+                        false,
+                    )?;
+                }
+            }
+            Control::Failed { reason, details } => {
+                let details = details.as_ref().map(|details| format!(" ({details})"));
+                self.gap = Some(format!(
+                    "crash states were skipped: {reason}{}",
+                    details.unwrap_or_default()
+                ));
+                if !self.counts.skipped.contains(reason) && !self.restarter.is_interrupted() {
+                    self.counts.skipped.push(reason.clone());
+                }
             }
         }
         Ok(())
@@ -256,7 +291,7 @@ impl Search<'_> {
         restart_cost: Duration,
     ) -> Result<SingleNodes> {
         let (began, mut single) = (Instant::now(), SingleNodes::default());
-        if let Some((control, first)) = run.control().zip(by_shape.first())
+        if let Some((control, first)) = controls::last_state(run).zip(by_shape.first())
             && run.recording.disks.len() > 1
             && !self.restarter.exits_alone(run, &control, first.disk)?
             && began.elapsed() < restart_cost / 2

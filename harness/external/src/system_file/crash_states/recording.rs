@@ -128,6 +128,7 @@ impl Site {
             has_credentials: !Secrets::of(&self.system_file, None).is_empty(),
             skipped: problems.chain(skipped).collect(),
             trusted,
+            doubt: None,
             cluster: self.describe()?,
             images: Box::new(images),
         })

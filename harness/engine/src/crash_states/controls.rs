@@ -1,0 +1,146 @@
+//! The evidence that the images of a recording hold all of the system's state. On a wrong image, a correct system fails too.
+
+use std::time::{Duration, Instant};
+
+use perjury_checker::history::access::is_ok;
+use perjury_checker::{History, Verdict};
+use perjury_disk::{Crash, CrashState};
+use perjury_results::RunOutcome;
+use perjury_runner::Phase;
+use perjury_workloads::{is_write, prefix};
+
+use super::attempt::{Attempt, Recorded, Restarter};
+use super::known_values;
+use crate::error::Result;
+
+/// The longest wait for the data of the last image to expire.
+const MAX_AGING: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+const UNTRUSTED: &str = "the system does not recover from the last image, so its data may be elsewhere or expire; \
+                         `--nemesis kill --target all` shows whether it survives a live crash";
+
+/// The result of a restart on the last image.
+pub(super) enum Control {
+    Passed,
+    /// The image holds the data, but the system lost its newest writes, or failed when it was used or restarted.
+    PartlyPassed(String),
+    /// The reason is the same in every run with this cause.
+    Failed {
+        reason: String,
+        details: Option<String>,
+    },
+}
+
+/// The last image, with all recorded writes.
+pub(super) fn last_state(run: Recorded<'_>) -> Option<CrashState> {
+    let (span, disks) = (run.span(), &run.recording.disks);
+    let periods = disks.iter().flat_map(|disk| &disk.periods);
+    let ends = periods
+        .map(|period| period.span.end.min(span.end))
+        .filter(|end| *end > span.start);
+    let instants = ends.map(|end| end - Duration::from_nanos(1));
+    Some(CrashState {
+        at: instants
+            .filter(|at| disks.iter().all(|disk| disk.period_at(*at).is_some()))
+            .max()?,
+        kind: Crash::Kill,
+        seed: 0,
+        lost_pages: None,
+    })
+}
+
+pub(super) fn check_last_image(restarter: &mut Restarter<'_>, run: Recorded<'_>) -> Result<Control> {
+    let failed = |reason: &str, details| Control::Failed {
+        reason: reason.to_owned(),
+        details,
+    };
+    let Some(state) = last_state(run) else {
+        let skipped = run.recording.skipped.first();
+        return Ok(failed(
+            skipped.map_or("no instant of the recording has an image", String::as_str),
+            None,
+        ));
+    };
+    let attempt = restarter.decide_state(run, &state, false)?;
+    Ok(match attempt.outcome() {
+        RunOutcome::Valid => Control::Passed,
+        RunOutcome::Invalid if has_older_data(restarter, &attempt, run.history_ns(&state))? => {
+            Control::PartlyPassed(attempt.problem())
+        }
+        RunOutcome::Invalid => failed(UNTRUSTED, Some(attempt.problem())),
+        _ => failed(
+            "the restart on the last image has no verdict",
+            Some(attempt.problem()),
+        ),
+    })
+}
+
+/// The history of a restart up to the end of its first reads.
+fn first_part(attempt: &Attempt) -> History {
+    let run = &attempt.ran.finished;
+    let (end, mut history) = (run.began(Phase::Main).unwrap_or(u64::MAX), run.history.clone());
+    history
+        .operations
+        .retain(|operation| operation.invoked.time < end);
+    history.faults.retain(|event| event.time < end);
+    history
+}
+
+/// Whether the first reads after a crash at `at_ns` found the older half of the writes. A system that responds too early loses
+/// the newest, whereas data that expires or that an image lacks includes the oldest.
+fn has_older_data(restarter: &Restarter<'_>, attempt: &Attempt, at_ns: u64) -> Result<bool> {
+    let (run, mut history) = (&attempt.ran.finished, first_part(attempt));
+    let earlier = history
+        .operations
+        .partition_point(|operation| operation.invoked.time < at_ns);
+    let earlier = &mut history.operations[..earlier];
+    let writes = Vec::from_iter(
+        earlier
+            .iter()
+            .filter(|one| is_ok(one) && is_write(&one.f, &one.argument)),
+    );
+    let has_read = run.began(Phase::Main).is_some() || run.has_final_reads;
+    // A checker of the user cannot be run on a part of the history.
+    if writes.is_empty() || !has_read || run.test.has_own_operations || !run.checked.findings.is_empty() {
+        return Ok(false);
+    }
+    let middle = writes[writes.len() / 2].returned();
+    for operation in earlier
+        .iter_mut()
+        .filter(|operation| operation.returned() > middle)
+    {
+        *operation = prefix::without_result(operation);
+    }
+    let findings = restarter.check(&history)?;
+    Ok(findings.iter().all(|finding| finding.verdict != Verdict::Invalid))
+}
+
+/// Why a restart that failed at `failed_at` may have had a wrong image, if it may.
+pub(super) fn find_doubt(
+    restarter: &mut Restarter<'_>,
+    run: Recorded<'_>,
+    attempt: &Attempt,
+    failed_at: Instant,
+) -> Result<Option<String>> {
+    if let Some(doubt) = &run.recording.doubt {
+        return Ok(Some(doubt.clone()));
+    }
+    if known_values::reads_later_value(&run.finished.history, &first_part(attempt)) {
+        return Ok(Some(
+            "the system returned a value that was written after the crash, so it keeps data outside its disk"
+                .to_owned(),
+        ));
+    }
+    let has_exit = !attempt.ran.finished.output.exits.is_empty();
+    // If any data of the recording had expired at the failure, all of it has after this time.
+    let aging = run.span().end.saturating_sub(run.span().start).min(MAX_AGING);
+    while !has_exit && failed_at.elapsed() < aging && !restarter.is_interrupted() {
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    // Since the first control, restarts have also changed any state outside the disks.
+    Ok(match check_last_image(restarter, run)? {
+        Control::Failed { reason, .. } => Some(reason),
+        Control::Passed | Control::PartlyPassed(_) => None,
+    })
+}
