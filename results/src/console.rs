@@ -197,8 +197,8 @@ fn write_crash_states(out: &mut String, evidence: &Evidence, paint: Styler) -> s
             let tried = words::plural(tried.into(), "restart");
             writeln!(
                 out,
-                "  {} in {failed} of {tried} on the image",
-                paint.dim("recurred ")
+                "  {} {failed} of {tried} on the image failed",
+                paint.dim("confirmed")
             )?;
         }
     }

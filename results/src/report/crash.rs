@@ -25,7 +25,7 @@ pub(super) struct Drawing {
     pub title: &'static str,
     pub kind: String,
     pub meaning: &'static str,
-    pub at: String,
+    pub at_ns: u64,
     pub losses: Vec<String>,
     pub lanes: Vec<String>,
     /// The rows before the crash, and those after it.
@@ -33,8 +33,7 @@ pub(super) struct Drawing {
 }
 
 pub(super) struct Row {
-    /// In nanoseconds after the crash.
-    offset: i128,
+    at_ns: u64,
     pub lane: usize,
     pub class: &'static str,
     pub text: String,
@@ -42,9 +41,12 @@ pub(super) struct Row {
     pub omitted_before: u64,
 }
 
-impl Row {
-    pub fn when(&self) -> String {
-        format!("{:+.3} ms", self.offset as f64 / 1e6)
+impl Drawing {
+    pub fn when(&self, row: &Row) -> String {
+        match row.at_ns {
+            0 => "at startup".to_owned(),
+            at => format!("{:+.3} ms", (at as f64 - self.at_ns as f64) / 1e6),
+        }
     }
 }
 
@@ -70,27 +72,23 @@ fn draw(evidence: &Evidence, title: &'static str, crash: &CrashRecord) -> Drawin
         client_rows(evidence, crash.at_ns),
     );
     for disk in crash.disks.iter().filter(|disk| !disk.operations.is_empty()) {
-        rows.extend(
-            disk.operations
-                .iter()
-                .map(|one| file_row(one, lanes.len(), crash.at_ns)),
-        );
+        rows.extend(disk.operations.iter().map(|one| file_row(one, lanes.len())));
         lanes.push(format!("disk {}", words::sanitize(&disk.name, 40)));
     }
-    rows.sort_by_key(|row| row.offset);
-    let after = rows.split_off(rows.partition_point(|row| row.offset <= 0));
+    rows.sort_by_key(|row| row.at_ns);
+    let after = rows.split_off(rows.partition_point(|row| row.at_ns <= crash.at_ns));
     Drawing {
         title,
         kind: words::capitalize(crash.kind.describe()),
         meaning: crash.kind.meaning(),
-        at: words::format_moment(crash.at_ns),
+        at_ns: crash.at_ns,
         losses: crash.losses(MAX_LOSSES),
         lanes,
         halves: [rows, after],
     }
 }
 
-fn file_row(operation: &FileOperation, lane: usize, crash_ns: u64) -> Row {
+fn file_row(operation: &FileOperation, lane: usize) -> Row {
     let (class, tag) = match operation.fate {
         Fate::Synced => ("synced", ""),
         Fate::Unsynced => ("unsynced", "not synced"),
@@ -104,7 +102,7 @@ fn file_row(operation: &FileOperation, lane: usize, crash_ns: u64) -> Row {
         None => String::new(),
     };
     Row {
-        offset: i128::from(operation.at_ns) - i128::from(crash_ns),
+        at_ns: operation.at_ns,
         lane,
         class,
         text: operation.describe() + &range,
@@ -118,8 +116,13 @@ fn client_rows(evidence: &Evidence, crash_ns: u64) -> Vec<Row> {
         .verdict
         .as_ref()
         .and_then(|verdict| verdict.violation()?.witnesses.first());
-    let marked = BTreeSet::from_iter(witness.iter().flat_map(|one| &one.operations).map(|one| one.id));
-    let is_marked = |(_, one): &&(u64, &Operation)| marked.contains(&one.id);
+    let marked = BTreeSet::from_iter(
+        witness
+            .iter()
+            .flat_map(|one| &one.operations)
+            .map(|one| one.invoked.index),
+    );
+    let is_marked = |(_, one): &&(u64, &Operation)| marked.contains(&one.invoked.index);
     let is_update = |(_, one): &&(u64, &Operation)| {
         one.completion.outcome == Outcome::Ok && is_write(&one.f, &one.argument)
     };
@@ -144,7 +147,7 @@ fn client_rows(evidence: &Evidence, crash_ns: u64) -> Vec<Row> {
             (true, true) => ("response marked", "counterexample, after the restart"),
         };
         Row {
-            offset: i128::from(*at) - i128::from(crash_ns),
+            at_ns: *at,
             lane: 0,
             class,
             text: describe_response(operation),
@@ -158,11 +161,11 @@ fn client_rows(evidence: &Evidence, crash_ns: u64) -> Vec<Row> {
 fn describe_response(operation: &Operation) -> String {
     let key = operation.key.as_deref().filter(|key| !key.is_empty());
     format!(
-        "#{} {}{} {}",
-        operation.id,
+        "#{} {}{}: {}",
+        operation.invoked.index,
         words::describe_call(operation, 60),
         key.map(|key| format!(" on {}", words::sanitize(key, 40)))
             .unwrap_or_default(),
-        words::describe_result(operation, 60, 0)
+        words::describe_result(operation, 60, 0).trim_start_matches("→ ")
     )
 }

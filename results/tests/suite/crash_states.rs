@@ -87,7 +87,7 @@ fn every_output_names_the_crash_and_keeps_paths_as_text() {
 
 #[test]
 fn the_report_draws_operations_on_their_side_of_the_crash() {
-    let mut evidence = finding("db");
+    let mut evidence = finding("db").with_client_names();
     let page = report::render(&evidence).unwrap();
     let mut rest = page.as_str();
     for part in [

@@ -8,8 +8,9 @@ use rand_chacha::ChaCha8Rng;
 use super::labels::{Shape, Track};
 use super::steps::{Action, Step};
 use super::{Candidate, Search, gaps};
+use crate::PAGE;
 use crate::crash::Crash;
-use crate::recording::CrashState;
+use crate::recording::{CrashState, Page};
 
 const MAX_SHAPES: usize = 500;
 const MAX_CANDIDATES: usize = 4_000;
@@ -33,10 +34,49 @@ const BASE_SCORE: f64 = 0.25;
 /// The factor for a gap in the writing of a temporary file, which a recovery usually ignores.
 const TEMPORARY: f64 = 0.4;
 
+/// How many steps before a crash are searched for overwritten blocks.
+const MAX_BLOCKS: usize = 256;
+
 struct Offer {
     score: f64,
     state: CrashState,
-    disk: usize,
+    track: usize,
+    /// The index of the next step.
+    gap: usize,
+}
+
+impl Offer {
+    /// Its crash, as the `round`th of its shape and kind.
+    fn candidate(&self, search: &Search<'_>, shape: &str, round: usize) -> Candidate {
+        let (track, mut state) = (&search.tracks[self.track], self.state.clone());
+        if state.kind == Crash::LosePages && round == 0 {
+            state.lost_pages = Some(self.block_headers(track)).filter(|pages| !pages.is_empty());
+        }
+        Candidate {
+            state,
+            shape: shape.to_owned(),
+            disk: track.disk,
+        }
+    }
+
+    /// The first page of each unsynced overwrite of several pages, where a block usually has its checksum. Few of a block's
+    /// pages may have changed, so a random choice often keeps or loses all of those.
+    fn block_headers(&self, track: &Track<'_>) -> BTreeSet<Page> {
+        let recent = track.steps[..self.gap].iter().rev().take(MAX_BLOCKS);
+        let unsynced = recent.filter(|step| step.action == Action::Overwrite && step.synced > self.state.at);
+        let header = |step: &Step| {
+            let bytes = step
+                .bytes
+                .as_ref()
+                .filter(|bytes| bytes.end - bytes.start > PAGE)?;
+            Some(Page {
+                disk: track.disk,
+                file: step.file,
+                number: bytes.start / PAGE,
+            })
+        };
+        unsynced.filter_map(header).collect()
+    }
 }
 
 /// The offers of one shape and one kind of crash, the best first.
@@ -146,8 +186,8 @@ fn queues(
             .map(|suspect| (suspect.state.at, suspect.state.kind)),
     );
     let mut shapes: BTreeMap<Shape, BTreeMap<Crash, Queue>> = BTreeMap::new();
-    for track in &search.tracks {
-        let (mut interest, disk) = (nearness(search, track), track.disk);
+    for (number, track) in search.tracks.iter().enumerate() {
+        let mut interest = nearness(search, track);
         for (interest, shape) in interest.iter_mut().zip(&track.shapes) {
             *interest += BASE_SCORE * (1.0 + rarity(counts[shape]));
             *interest *= rng.random_range(0.9..1.0);
@@ -159,7 +199,12 @@ fn queues(
             if seen.insert((state.at, state.kind)) {
                 let (shape, score) = (track.shapes[gap], weight * interest[gap]);
                 let queue = shapes.entry(shape).or_default().entry(state.kind).or_default();
-                queue.offers.push(Offer { score, state, disk });
+                queue.offers.push(Offer {
+                    score,
+                    state,
+                    track: number,
+                    gap,
+                });
             }
         });
     }
@@ -205,16 +250,9 @@ pub(super) fn candidates(
         for images in earlier..earlier + quota {
             let Some(queue) = best(&mut queues) else { break };
             let offer = &queue.offers[queue.taken % queue.offers.len()];
-            let state = offer.state.clone();
+            let candidate = offer.candidate(search, &shape, queue.earlier + queue.taken);
             // Several kinds at one instant often show the same, so other shapes get their turn between them.
-            ranked.push((
-                queue.priority() / (1.0 + images as f64).sqrt(),
-                Candidate {
-                    state,
-                    shape: shape.clone(),
-                    disk: offer.disk,
-                },
-            ));
+            ranked.push((queue.priority() / (1.0 + images as f64).sqrt(), candidate));
             queue.taken += 1;
         }
     }

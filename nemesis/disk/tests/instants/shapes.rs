@@ -123,6 +123,8 @@ fn a_partial_overwrite_of_a_block_comes_first() {
     let first = by_shape(&[script.finish()], 0).remove(0);
     assert_eq!(first.shape, "sync wal → overwrite db → crash → sync db");
     assert_eq!(first.state.kind, Crash::LosePages);
+    let lost = first.state.lost_pages.iter().flatten().map(|page| page.number);
+    assert_eq!(Vec::from_iter(lost), [1]);
 }
 
 /// The pattern of a follower in etcd. Its own snapshots have the same steps, except for the renames.
