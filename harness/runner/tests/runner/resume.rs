@@ -1,11 +1,14 @@
 //! Runs that continue a cut history on the image of that instant.
 
 use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
 
+use perjury_checker::anomaly::Classified;
 use perjury_checker::quorum::Promise;
-use perjury_checker::{Function, History, Outcome};
+use perjury_checker::{Function, History, Outcome, Value};
 use perjury_runner::{Checkpoint, Failure, FinishedTest, Notice, Phase, Summary, exit};
 use perjury_workloads::defined::DefinedWorkload;
+use perjury_workloads::{Call, MinimumCoverage, Workload};
 
 use crate::durable::{Cluster, Defect, MS, power_failure};
 use crate::size::size;
@@ -262,4 +265,64 @@ fn a_stored_checkpoint_resumes_only_its_own_test() {
     assert!(error(&Cluster::new("set", 1, 3), &json).contains("the workload generates"));
     assert!(error(&image, &json.replacen("\"invoke\"", "\"ok\"", 1)).contains("event 0 does not fit"));
     assert!(error(&image, &json.replace("\"client\":2", "\"client\":3")).contains("more than 3 clients"));
+}
+
+/// Writes new keys, and returns the final read of each only once.
+#[derive(Clone, Default)]
+struct Shared(Arc<Mutex<(i64, Vec<Call>)>>);
+
+impl Workload for Shared {
+    fn name(&self) -> &'static str {
+        "shared"
+    }
+
+    fn next(&mut self, _: usize, _: &mut rand_chacha::ChaCha8Rng) -> Call {
+        let (count, reads) = &mut *self.0.lock().unwrap();
+        *count += 1;
+        let call = |f, value| Call {
+            f,
+            key: format!("k{count}").into(),
+            value,
+        };
+        reads.push(call(Function::Read, Value::Nil));
+        call(Function::Write, Value::Int(*count))
+    }
+
+    fn final_calls(&mut self) -> Vec<Call> {
+        std::mem::take(&mut self.0.lock().unwrap().1)
+    }
+
+    fn is_shared(&self) -> bool {
+        true
+    }
+
+    fn retries_unknown(&self) -> bool {
+        false
+    }
+
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        Cluster::new("register", 1, 0)
+            .build_workload()
+            .check(history, options)
+    }
+
+    fn minimum_coverage(&self) -> MinimumCoverage {
+        MinimumCoverage::default()
+    }
+}
+
+#[test]
+fn a_shared_workload_continues_and_keeps_its_final_reads() {
+    let (mut cluster, workload) = (Cluster::new("own", 1, 3), Box::new(Shared::default()));
+    let recording = cluster.run(cluster.runner(workload.clone()));
+    let at_ns = recording.crashable_ns().start + 10 * MS;
+    for (image_ns, exit_code) in [(at_ns, exit::VALID), (at_ns - 5 * MS, exit::VIOLATION)] {
+        let runner = cluster
+            .runner(workload.clone())
+            .resume(&recording.checkpoint_at(at_ns), power_failure(1));
+        assert_eq!(
+            verdict(&cluster.image(image_ns).run(runner.unwrap())).exit_code,
+            exit_code
+        );
+    }
 }
