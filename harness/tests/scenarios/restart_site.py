@@ -12,6 +12,8 @@ identity = f"{host} {port} {data} {password}"
 if not os.path.islink(f"{data}/identity"):
     os.symlink(identity, f"{data}/identity")
     os.symlink(os.urandom(8).hex(), f"{data}/token")
+elif mode == "once":
+    sys.exit("it seems to be running")
 assert os.readlink(f"{data}/identity") == identity
 token = os.readlink(f"{data}/token")
 log, copy, lock = open(f"{data}/sets", "a+"), open(extra, "a"), threading.Lock()

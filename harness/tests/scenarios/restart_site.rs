@@ -16,6 +16,9 @@ init = "sh -c 'cp site.txt {{ shared }}/store.py; INIT'"
 start = """python3 {{ shared }}/store.py {{ http.listen.host }} {{ http.listen.port }} {{ data }} {{ password }}
   EXTRA {{ mode|default('sync') }}"""
 
+[fault.copy]
+do = "cp {{ data }}/sets {{ data }}/backup"
+
 [client]
 setup = "GET /login/me"
 from_setup.token = "json"
@@ -34,7 +37,7 @@ pub fn trials() -> Vec<Trial> {
             "",
             "-n none",
             2,
-            "changed:\\s+\\S+shared/copy",
+            "changed:\\s+shared/copy",
         ),
         (
             "working-directory",
@@ -44,6 +47,15 @@ pub fn trials() -> Vec<Trial> {
             2,
             "changed:\\s+\\S+/copy",
         ),
+        (
+            "reused-pid",
+            LOG,
+            "echo 1 > {{ data }}/pid",
+            "-n none --set mode=once",
+            2,
+            "another\\s+process",
+        ),
+        ("command", LOG, "", "-n copy", 0, "changing the data"),
         ("daemon", LOG, "sleep 600 &", "-n none", 2, "`sh`\\s+left"),
         ("full-disk", LOG, "", "-n disk-full", 254, "cannot be combined"),
     ];

@@ -29,6 +29,8 @@ pub struct Instrumentation {
     pub trigger: Option<Trigger>,
     /// Whether the disk keeps a [recording](super::disk::recording).
     pub recording: Option<RecordingOptions>,
+    /// Whether fsyncs return at once. That saves time where the data only has to survive a kill.
+    pub skips_fsyncs: bool,
 }
 
 /// How a disk behaves while it is recorded.

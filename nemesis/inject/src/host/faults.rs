@@ -77,7 +77,12 @@ impl Faults {
             trigger,
             shared_disk,
             recording,
+            skips_fsyncs,
         } = instrumentation;
+        if skips_fsyncs {
+            // Without it, the program is only slower.
+            let _ = super::seccomp::skip_fsyncs();
+        }
         if let Some((owner, _)) = shared_disk {
             namespaces::join_mounts(owner)?;
         }

@@ -97,6 +97,33 @@ pub enum Event {
     Withdrawal,
 }
 
+/// Makes `fsync` and `fdatasync` succeed without effect, in this thread and all that it starts from now on.
+pub fn skip_fsyncs() -> nix::Result<()> {
+    let rules = [libc::SYS_fsync, libc::SYS_fdatasync].map(|number| vec![Condition::number(number)]);
+    // The error number is 0.
+    install_filter(&rules, libc::SECCOMP_RET_ERRNO, 0).map(drop)
+}
+
+fn install_filter(rules: &[Rule], action: u32, flags: libc::c_ulong) -> nix::Result<libc::c_long> {
+    let mut code = compile(ARCHITECTURE.ok_or(Errno::ENOSYS)?, rules, action);
+    let program = libc::sock_fprog {
+        len: code.len() as u16,
+        filter: code.as_mut_ptr(),
+    };
+    // This keeps the kernel from turning on slow speculation mitigations.
+    let flags = flags | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+    let install = || {
+        let mode = libc::SECCOMP_SET_MODE_FILTER;
+        // SAFETY: `program` and the instructions that it points to outlive the call, which copies them.
+        Errno::result(unsafe { libc::syscall(libc::SYS_seccomp, mode, flags, &raw const program) })
+    };
+    match install() {
+        // Without CAP_SYS_ADMIN, a process has to give up setuid programs first.
+        Err(Errno::EACCES) => nix::sys::prctl::set_no_new_privs().and_then(|()| install()),
+        result => result,
+    }
+}
+
 /// Receives the intercepted calls. They fail once it is dropped.
 #[derive(Debug)]
 pub struct Listener {
@@ -111,26 +138,9 @@ impl Listener {
     /// # Errors
     /// Before Linux 5.7, or if a container runtime already intercepts calls: a process can have only one listener.
     pub fn install(rules: &[Rule]) -> io::Result<Self> {
-        let mut code = compile(ARCHITECTURE.ok_or(io::ErrorKind::Unsupported)?, rules);
-        let program = libc::sock_fprog {
-            len: code.len() as u16,
-            filter: code.as_mut_ptr(),
-        };
-        // TSYNC_ESRCH has no effect here, but kernels that are too old for `Reply::Continue` reject it. SPEC_ALLOW keeps the
-        // kernel from turning on slow speculation mitigations.
-        let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER
-            | libc::SECCOMP_FILTER_FLAG_TSYNC_ESRCH
-            | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
-        let try_install = |flags: libc::c_ulong| {
-            let mode = libc::SECCOMP_SET_MODE_FILTER;
-            // SAFETY: `program` and the instructions that it points to outlive the call, which copies them.
-            Errno::result(unsafe { libc::syscall(libc::SYS_seccomp, mode, flags, &raw const program) })
-        };
-        let install = |flags| match try_install(flags) {
-            // Without CAP_SYS_ADMIN, a process has to give up setuid programs first.
-            Err(Errno::EACCES) => nix::sys::prctl::set_no_new_privs().and_then(|()| try_install(flags)),
-            result => result,
-        };
+        // TSYNC_ESRCH has no effect here, but kernels that are too old for `Reply::Continue` reject it.
+        let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_TSYNC_ESRCH;
+        let install = |flags| install_filter(rules, libc::SECCOMP_RET_USER_NOTIF, flags);
         let (descriptor, defers_signals) = match install(flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
         {
             Err(Errno::EINVAL) => (install(flags)?, false),
@@ -223,7 +233,7 @@ impl Listener {
 }
 
 /// Compiles rules to classic BPF: three instructions per condition, the last of which skips to the next rule on a mismatch.
-fn compile(architecture: u32, rules: &[Rule]) -> Vec<sock_filter> {
+fn compile(architecture: u32, rules: &[Rule], action: u32) -> Vec<sock_filter> {
     let instruction = |code: u32, k: u32, (jt, jf): (u8, u8)| sock_filter {
         code: code as u16,
         jt,
@@ -254,11 +264,7 @@ fn compile(architecture: u32, rules: &[Rule]) -> Vec<sock_filter> {
                 ),
             ]);
         }
-        code.push(instruction(
-            libc::BPF_RET | libc::BPF_K,
-            libc::SECCOMP_RET_USER_NOTIF,
-            (0, 0),
-        ));
+        code.push(instruction(libc::BPF_RET | libc::BPF_K, action, (0, 0)));
     }
     code.push(instruction(
         libc::BPF_RET | libc::BPF_K,

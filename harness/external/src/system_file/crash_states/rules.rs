@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use perjury_disk::Crash;
 use perjury_inject::host::allowed;
-use perjury_nemesis::faults::power_failure;
+use perjury_nemesis::faults::{lagging_follower, power_failure};
 use perjury_nemesis::{CATALOGUE, ExternalSort, FaultSort, kinds};
 use perjury_workloads::lock::ACQUIRE;
 
@@ -42,7 +42,7 @@ pub fn crash_kinds(system_file: &SystemFile) -> Vec<Crash> {
     let is_built_in = |name: &&String| system_file.faults.iter().all(|table| *table.name != ***name);
     let names = system_file.hunt.skip.iter().filter(is_built_in);
     // It consists of kills, but skipping it does not exclude others.
-    let names = names.filter(|name| *name != "lagging-follower");
+    let names = names.filter(|name| *name != lagging_follower::NAME);
     let skipped = Vec::from_iter(names.flat_map(|name| parts_of(name)));
     let allows = |names: &[&str]| {
         let mut parts = names.iter().flat_map(|name| parts_of(name));
@@ -132,6 +132,7 @@ mod tests {
                 &[Kill, LoseData, LoseEntries, TearInHalf, TearAtSector, LosePages][..],
             ),
             ("kill", &[]),
+            ("lagging-follower', 'disk", &[Kill]),
             ("file-kill", &[]),
             ("disk", &[Kill]),
             ("disk-crash", &[Kill]),

@@ -183,11 +183,18 @@ impl ExternalCluster {
         let changed = before.keys().chain(after.keys()).cloned();
         let changed =
             changed.filter(|path| before.get(path) != after.get(path) || watch.mapped.contains(path));
-        let (disposable, mut files): (BTreeSet<_>, BTreeSet<_>) =
+        let (disposable, files): (BTreeSet<_>, BTreeSet<_>) =
             changed.partition(|path| is_tool_file(path) || is_disposable_file(path));
-        files.extend(self.written_elsewhere(&watch));
-        let files =
-            list_some(&files).map(|files| format!("files outside the recorded disks changed: {files}"));
+        let hint = match files.iter().any(|path| path.starts_with(&self.layout.shared)) {
+            true => "; `shared_disk = true` records {{ shared }}",
+            false => "",
+        };
+        // Without the root, the message is the same in each run of a hunt.
+        let files = files
+            .iter()
+            .flat_map(|path| path.strip_prefix(self.layout.root()).map(Path::to_owned));
+        let files = list_some(&files.chain(self.written_elsewhere(&watch)).collect())
+            .map(|files| format!("files outside the recorded disks changed: {files}{hint}"));
         let daemon = self.queries.daemon().map(|program| {
             format!("the command `{program}` left a process running, which a restart would lack")
         });

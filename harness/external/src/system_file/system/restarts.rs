@@ -51,6 +51,9 @@ impl ExternalSystem {
         let runner = runner.resume(restart.checkpoint, resume).map_err(Error::usage)?;
         let mut config = self.config(record, system_file.clone(), context);
         config.disks = restart.records;
+        // A replay shows the failure with nothing between the system and its files.
+        config.instrumentation.skips_fsyncs =
+            !restart.records && matches!(restart.image, ImageSource::Recorded(..));
         config.instrumentation.recording = restart.records.then_some(RecordingOptions {
             seed: restart.seed,
             max_delay: Duration::ZERO,
@@ -120,10 +123,11 @@ impl ExternalSystem {
             true => (0..site.layout.processes.len()).collect(),
             false => vec![disk],
         };
-        let config = ExternalConfig {
+        let mut config = ExternalConfig {
             layout: Some(site.layout.clone()),
             ..ExternalConfig::new(system_file, record.nodes, logs.to_owned())
         };
+        config.instrumentation.skips_fsyncs = true;
         let mut cluster = ExternalCluster::prepare(config, site.take_net()?).map_err(Error::harness)?;
         let exits = cluster.exits_early(&programs);
         site.net = Some(cluster.into_net());

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use perjury_runner::Phase;
 use perjury_verdict::data::{CheckOutput, Integrity, IntegrityCheck, IntegrityResult, Occasion, Query};
 
-use super::{POLL_INTERVAL, SHORTEST_PAUSE, Steps, Subject, meaning};
+use super::{POLL_INTERVAL, Steps, Subject, meaning};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
@@ -134,8 +134,8 @@ pub(super) fn watch(
     };
     // A restart waits for this thread.
     let is_restart = steps.call(|cluster| cluster.resumption.is_some()) == Ok(true);
-    let pause = if is_restart {
-        2 * SHORTEST_PAUSE
+    let longest = if is_restart {
+        POLL_INTERVAL / 5
     } else {
         POLL_INTERVAL
     };
@@ -154,7 +154,7 @@ pub(super) fn watch(
         if checked_starts.iter().all(|start| *start > 1) {
             let _ = steps.call(|cluster| cluster.data_checks.has_checked_all = true);
         }
-        std::thread::sleep(pause);
+        std::thread::sleep(steps.recovery_pause(longest));
     }
     let is_undamaged = |subject: &&Subject| {
         let index = subject.index;
