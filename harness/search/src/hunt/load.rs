@@ -1,5 +1,7 @@
 //! Chooses the load options of a hunt's run.
 
+use std::ops::RangeInclusive;
+
 use perjury_engine::TestSpec;
 use perjury_external::system_file::load::{self, LoadOption};
 use perjury_external::system_file::schema::SystemFile;
@@ -14,14 +16,15 @@ const VALUE_SIZES: [u32; 4] = [1 << 10, 4 << 10, 32 << 10, 256 << 10];
 const MAX_BYTES_PER_SECOND: f64 = 14e6;
 const MAX_BYTES_PER_RUN: f64 = 1e9;
 
-/// A recording chooses among the three largest of these that fit.
-const RECORDED_VALUE_SIZES: [u32; 6] = [64, 256, 1 << 10, 4 << 10, 16 << 10, 64 << 10];
+/// The range of a recording's maximum value size.
+const RECORDED_VALUE_SIZES: RangeInclusive<u32> = 64..=128 << 10;
 
 /// The limit for a recording, on all nodes together. Its journal has each value several times.
 const MAX_RECORDED_BYTES: f64 = 1.1e8;
 
 /// The connections of a pipelined recording. A server may use its I/O threads only while several are busy.
-const PIPELINES: u32 = 8;
+const PIPELINES: u32 = 5;
+const MAX_CLIENTS: u32 = 160;
 
 /// With more, checking a key's history may take too long.
 const MAX_CLIENTS_PER_KEY: u32 = 4;
@@ -40,7 +43,12 @@ pub(super) fn vary(test: &mut TestSpec, system_file: &SystemFile, rng: &mut ChaC
     let Some(workload) = test.workload.clone().filter(|name| !has_own_checker(name)) else {
         return;
     };
-    for option in LoadOption::ALL {
+    let mut options = LoadOption::ALL;
+    if test.crash_states.is_some() {
+        // The value size depends on it.
+        options.sort_by_key(|option| *option != LoadOption::Pipeline);
+    }
+    for option in options {
         if rng.random_bool(probability(option, test.crash_states.is_some()))
             && is_harmless(option, system_file)
             && test.load.field(option).is_none()
@@ -79,7 +87,7 @@ fn is_harmless(option: LoadOption, system_file: &SystemFile) -> bool {
 fn probability(option: LoadOption, is_recording: bool) -> f64 {
     match (option, is_recording) {
         (LoadOption::ValueSize, true) => 0.95,
-        (LoadOption::Pipeline, true) => 0.7,
+        (LoadOption::Pipeline, true) => 0.8,
         (LoadOption::ValueSize, false)
         | (LoadOption::Deletes | LoadOption::ColdKeys | LoadOption::Bursts, true) => 0.5,
         (LoadOption::Reconnects, true) => 0.0,
@@ -89,7 +97,12 @@ fn probability(option: LoadOption, is_recording: bool) -> f64 {
 }
 
 fn fill_pipelines(test: &mut TestSpec, workload: &str) {
-    let clients = test.load.pipeline.unwrap_or(1).saturating_mul(PIPELINES).min(128);
+    let clients = test
+        .load
+        .pipeline
+        .unwrap_or(1)
+        .saturating_mul(PIPELINES)
+        .min(MAX_CLIENTS);
     test.concurrency = clients.into();
     if matches!(workload, "register" | "cas" | "delete" | "append") {
         test.keys = Some(clients / MAX_CLIENTS_PER_KEY);
@@ -111,15 +124,7 @@ fn candidates(option: LoadOption, test: &TestSpec, system_file: &SystemFile, wor
     match option {
         LoadOption::ValueSize if test.crash_states.is_some() => {
             let nodes = f64::from(system_file.cluster_size(test.nodes).unwrap_or(1));
-            // A store may write a whole list for each append.
-            let copies = match workload {
-                "txn-append" => 16.0,
-                "txn-register" => 4.0,
-                _ => 1.0,
-            };
-            let limit = MAX_RECORDED_BYTES / (rate * seconds * nodes * copies);
-            let sizes = up_to(&RECORDED_VALUE_SIZES, limit.max(RECORDED_VALUE_SIZES[0].into()));
-            sizes.into_iter().rev().take(3).collect()
+            recorded_value_sizes(test, workload, rate * seconds * nodes)
         }
         LoadOption::ValueSize => {
             // Collections and transactions move many values per operation.
@@ -133,13 +138,33 @@ fn candidates(option: LoadOption, test: &TestSpec, system_file: &SystemFile, wor
                 MAX_BYTES_PER_SECOND.min(MAX_BYTES_PER_RUN / seconds) / rate / values_per_operation,
             )
         }
-        LoadOption::Pipeline if test.crash_states.is_some() => vec![8, 16],
+        // A system behind a driver may be far slower than Redis.
+        LoadOption::Pipeline if test.crash_states.is_some() && !system_file.clients.has_driver() => vec![32],
         LoadOption::Pipeline => vec![2, 5],
         LoadOption::Bursts => vec![1],
         LoadOption::ColdKeys => vec![20, 100],
         LoadOption::Deletes | LoadOption::Aborts => vec![50, 200],
         LoadOption::Reconnects => up_to(&[10, 50], 1000.0 * MAX_RECONNECTS_PER_SECOND / rate),
         LoadOption::TxnPause => up_to(&[20, 100], test.request_timeout.as_millis() as f64 / 10.0),
+    }
+}
+
+fn recorded_value_sizes(test: &TestSpec, workload: &str, operations: f64) -> Vec<u32> {
+    // A store may write a whole list for each append.
+    let copies = match workload {
+        "txn-append" => 16.0,
+        "txn-register" => 4.0,
+        _ => 1.0,
+    };
+    let (least, most) = RECORDED_VALUE_SIZES.into_inner();
+    let largest = 1
+        << ((MAX_RECORDED_BYTES / operations / copies) as u32)
+            .clamp(least, most)
+            .ilog2();
+    match test.load.has(LoadOption::Pipeline) {
+        // Only large responses leave a server with a backlog while it reads further requests.
+        true => vec![largest],
+        false => [1, 4, 16].map(|divisor| least.max(largest / divisor)).into(),
     }
 }
 
@@ -152,6 +177,34 @@ mod tests {
     use perjury_external::system_file::systems;
 
     use super::*;
+
+    #[test]
+    fn recordings_are_padded_within_their_limit_and_often_have_full_pipelines() {
+        let text = "[node]\ncount = 1\nstart = 'x {{ tcp.listen }}'\n[client]\nurl = 'redis://{{ tcp }}'\n\
+            read = 'GET {{ key }}'\nwrite = 'SET {{ key }} {{ value|pad }}'";
+        let file =
+            SystemFile::parse_cluster("x.toml", ".".as_ref(), text, &Default::default()).expect("valid");
+        let (mut padded, mut pipelined) = (0, 0);
+        for seed in 0..100 {
+            let mut test = TestSpec::new(Target::Bundled(Default::default()), seed);
+            (test.workload, test.rate) = (Some("register".to_owned()), 50.0 * (seed + 1) as f64);
+            test.time_limit = Some(Duration::from_secs(4));
+            test.crash_states = test.time_limit;
+            vary(&mut test, &file, &mut perjury_nemesis::stream(seed, "hunt"));
+            load::validate(&test, &file, "register").expect("supported");
+            assert!(f64::from(test.load.value_size.unwrap_or(0)) * test.rate * 4.0 <= MAX_RECORDED_BYTES);
+            padded += u32::from(test.load.has(LoadOption::ValueSize));
+            if let Some(clients) = test.load.pipeline {
+                pipelined += 1;
+                assert!(test.concurrency.total(1) >= 4 * clients as usize);
+                assert!(test.keys > Some(10) && test.load.fresh_keys == Some(true));
+            }
+        }
+        assert!(
+            padded > 85 && (50..95).contains(&pipelined),
+            "{padded} {pipelined}"
+        );
+    }
 
     #[test]
     fn every_supported_option_is_chosen_unless_the_user_set_it() {

@@ -40,6 +40,8 @@ pub struct RecordingOptions {
     pub seed: u64,
     /// One operation in four is delayed: usually by up to a tenth of this, and rarely by up to all of it.
     pub max_delay: Duration,
+    /// Every fsync takes this much longer.
+    pub sync_delay: Duration,
 }
 
 /// Holds the first thread that reaches one of some points.

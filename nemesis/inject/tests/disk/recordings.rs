@@ -90,6 +90,7 @@ fn recorded(seed: u64, max_delay_ms: u64) -> Instrumentation {
         recording: Some(RecordingOptions {
             seed,
             max_delay: Duration::from_millis(max_delay_ms),
+            ..RecordingOptions::default()
         }),
         ..Instrumentation::default()
     }

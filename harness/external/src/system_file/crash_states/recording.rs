@@ -11,6 +11,7 @@ use perjury_inject::host::disk::recording::{load, now};
 use perjury_inject::host::failpoints::RecordingOptions;
 use perjury_nemesis::stream;
 use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind};
+use perjury_workloads::{Load, LoadOption};
 use rand::RngExt;
 
 use super::images::Images;
@@ -22,12 +23,16 @@ use crate::system_file::protocol::secrets::Secrets;
 /// The longest delays of file operations. They widen the windows in which a response overtakes its write.
 const MAX_DELAYS_MS: [u64; 5] = [0, 1, 10, 10, 20];
 
+/// In a pipeline, a response waits behind others, and would otherwise be recorded only after the fsync that it overtook.
+const PIPELINED_SYNC_DELAY: Duration = Duration::from_millis(10);
+
 /// How the disks of a test are recorded.
-pub(crate) fn recording_options(seed: u64) -> RecordingOptions {
+pub(crate) fn recording_options(seed: u64, load: Load) -> RecordingOptions {
     let delay_ms = MAX_DELAYS_MS[stream(seed, "recording/delay").random_range(..MAX_DELAYS_MS.len())];
     RecordingOptions {
         seed,
         max_delay: Duration::from_millis(delay_ms),
+        sync_delay: PIPELINED_SYNC_DELAY * u32::from(load.has(LoadOption::Pipeline)),
     }
 }
 

@@ -238,7 +238,8 @@ impl ExternalSystem {
             net = self.site.insert(site).take_net().map_err(cannot)?;
         }
         let mut instrumentation = feasible::instrumentation(&record.plan);
-        instrumentation.recording = records.then(|| crash_states::recording_options(record.seed));
+        instrumentation.recording =
+            records.then(|| crash_states::recording_options(record.seed, record.load));
         let remedy = match system_file.is_remote() || self.client.is_some() {
             true => "",
             false => ", or use --network namespaces",

@@ -57,6 +57,7 @@ impl ExternalSystem {
         config.instrumentation.recording = restart.records.then_some(RecordingOptions {
             seed: restart.seed,
             max_delay: Duration::ZERO,
+            sync_delay: Duration::ZERO,
         });
         let not_started = |this: &Self, error: &StartError| {
             Ok(ExecutedTest::not_started(

@@ -94,7 +94,7 @@ impl Disk {
         if lock(&self.handles).take_error(handle) || action != Action::Continue {
             return reply(Err(intended(Errno::IO)));
         }
-        self.delay_at_random();
+        self.delay_sync();
         let Some(id) = self.start_sync(bytes.map_or(Scope::File(file), |bytes| Scope::Bytes(file, bytes)))
         else {
             self.with_recording(|writer| writer.note_waiting(thread, Some(file)));

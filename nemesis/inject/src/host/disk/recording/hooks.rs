@@ -26,6 +26,12 @@ impl Disk {
         std::thread::sleep(self.with_recording(Writer::next_delay).unwrap_or_default());
     }
 
+    /// The same before an fsync, which may also have a fixed delay.
+    pub(in crate::host::disk) fn delay_sync(&self) {
+        let delay = self.with_recording(|writer| writer.sync_delay + writer.next_delay());
+        std::thread::sleep(delay.unwrap_or_default());
+    }
+
     /// Runs `apply`, which executes a write. The kernel has already put its bytes into the page cache, where readers see them
     /// unless they are beyond the file's end.
     pub(in crate::host::disk) fn observe_write<T>(

@@ -34,6 +34,7 @@ pub struct Writer {
     error: Option<io::Error>,
     has_ended: bool,
     max_delay: Duration,
+    pub(super) sync_delay: Duration,
     rng: ChaCha8Rng,
     /// The last instants at which each thread and each file is known to have had no write in transit.
     threads: HashMap<u32, Duration>,
@@ -69,6 +70,7 @@ impl Writer {
             error: None,
             has_ended: false,
             max_delay: options.max_delay,
+            sync_delay: options.sync_delay,
             rng: perjury_nemesis::stream(options.seed, &stream),
             threads: HashMap::new(),
             files: HashMap::new(),
@@ -228,7 +230,11 @@ mod tests {
     fn delays(seed: u64, max_delay: Duration) -> Vec<Duration> {
         let parent = tempfile::tempdir().unwrap();
         let below = File::open(parent.path()).unwrap().into();
-        let options = RecordingOptions { seed, max_delay };
+        let options = RecordingOptions {
+            seed,
+            max_delay,
+            ..RecordingOptions::default()
+        };
         let mut writer =
             Writer::create(&parent.path().join("n1"), below, &Image::default(), options).unwrap();
         (0..1000)
