@@ -67,15 +67,16 @@ fn execute_step(log: &mut Log, f: &str, key: &Key, argument: &Value) -> Result<V
     Ok(Value::Nil)
 }
 
-/// Whether the remaining operations and power failures have a legal order after `log`.
+/// Whether the remaining operations and power failures have a legal order after `log`, whose first entries are `durable`.
 fn is_legal(
     log: &Log,
+    durable: usize,
     operations: &[&Operation],
     failures: &[u64],
-    tried: &mut BTreeSet<(u64, usize, Log)>,
+    tried: &mut BTreeSet<(u64, usize, usize, Log)>,
 ) -> bool {
     let remaining = operations.iter().map(|one| 1 << one.id).sum();
-    if !tried.insert((remaining, failures.len(), log.clone())) {
+    if !tried.insert((remaining, failures.len(), durable, log.clone())) {
         return false;
     }
     let next_end = operations
@@ -94,7 +95,7 @@ fn is_legal(
         let (result, end) = (execute(&mut log, &call), &first.completion);
         let rest = Vec::from_iter(operations.iter().copied().filter(|one| one.id != first.id));
         (end.outcome == Outcome::Info || result == end.observed.clone().map_or(Ok(end.value.clone()), Err))
-            && is_legal(&log, &rest, failures, tried)
+            && is_legal(&log, durable, &rest, failures, tried)
     };
     next_end == u64::MAX
         || operations
@@ -102,7 +103,8 @@ fn is_legal(
             .filter(|one| one.invoked.index < next_end.min(next_failure))
             .any(can_go_first)
         || next_failure < next_end
-            && (0..=log.len()).any(|kept| is_legal(&log[..kept].to_vec(), operations, &failures[1..], tried))
+            && (durable..=log.len())
+                .any(|kept| is_legal(&log[..kept].to_vec(), kept, operations, &failures[1..], tried))
 }
 
 struct Run {
@@ -235,6 +237,7 @@ fn no_legal_history_is_rejected_and_sequential_ones_are_decided_exactly() {
             let failures = Vec::from_iter(run.history.faults.iter().map(|event| event.index));
             let is_legal = is_legal(
                 &Log::new(),
+                0,
                 &Vec::from_iter(&run.history.operations),
                 &failures,
                 &mut BTreeSet::new(),
@@ -291,8 +294,7 @@ fn a_counterexample_names_the_hole_and_the_survivor() {
     let finding = &hole("register", None)[0];
     assert_eq!(
         finding.sentence,
-        "A power failure left a hole: #0 (write 1) is lost, but #1 (write 2), which began after it had completed, survived. \
-         #2 shows the loss, and #3 the survivor."
+        "A power failure left a hole: `write 1` on k0 is lost, but `write 2` on k1, which began after it had completed, survived."
     );
     assert_eq!(finding.witnesses[0].operations.len(), 4);
 }
@@ -307,4 +309,23 @@ fn an_indeterminate_write_is_a_survivor_only_if_it_cannot_have_arrived_late() {
 fn a_workload_that_cannot_detect_holes_is_undecided() {
     let verdicts = hole("counter", None).into_iter().map(|one| one.verdict);
     assert_eq!(Vec::from_iter(verdicts), [Verdict::Unknown]);
+}
+
+#[test]
+fn what_survived_one_power_failure_of_a_single_node_survives_the_next() {
+    for (reader, verdict) in [("n1", Verdict::Invalid), ("n2", Verdict::Valid)] {
+        let mut run = Run::new("register");
+        let call = |f, value| Call {
+            f,
+            key: "k0".into(),
+            value,
+        };
+        run.perform(call(Function::Write, 1.into()), [0, 0]).node = Some("n1".into());
+        run.fail_power();
+        run.perform(call(Function::Read, Value::Nil), [0, 0]).node = Some(reader.into());
+        run.fail_power();
+        run.log.clear();
+        run.read_everything();
+        assert_eq!(run.check()[0].verdict, verdict);
+    }
 }

@@ -28,7 +28,7 @@ pub(super) fn find(
         .flat_map(|read| misses_of(read, &history.operations, survivors));
     let hole = misses.chain(unexplained).find_map(|miss| {
         let survivor = survivors.after(miss.earlier, miss.read.invoked.index).last()??;
-        Some(describe(history, miss, Some(survivor)))
+        (miss.earlier.returned() < survivor.began).then(|| describe(history, miss, Some(survivor)))
     });
     let unreported = unexplained.filter(|_| violations.next().is_none());
     hole.or_else(|| Some(describe(history, unreported?, None)))
@@ -61,20 +61,22 @@ fn misses_of<'h>(read: &'h Operation, operations: &'h [Operation], survivors: &S
 }
 
 fn describe(history: &History, miss: Miss<'_>, survivor: Option<Survivor>) -> Classified {
-    let name = |one: &Operation| format!("#{} ({})", one.id, describe_call(one, WIDTH));
+    let name = |one: &Operation| match &one.key {
+        Some(key) => format!("`{}` on {}", describe_call(one, WIDTH), sanitize(key, WIDTH)),
+        None => format!("`{}`", describe_call(one, WIDTH)),
+    };
     let (earlier, read, key) = (name(miss.earlier), miss.read.id, sanitize(miss.key, WIDTH));
     let mut ids = vec![miss.earlier.id, read];
     let sentence = match survivor {
         Some(survivor) => {
             ids.extend([survivor.write, survivor.read]);
             format!(
-                "A power failure left a hole: {earlier} is lost, but {}, which began after it had completed, survived. #{read} shows the loss, and #{} the survivor.",
+                "A power failure left a hole: {earlier} is lost, but {}, which began after it had completed, survived.",
                 name(&history.operations[survivor.write]),
-                survivor.read
             )
         }
         None => format!(
-            "{key} had a value after {earlier}, but #{read} found none. Neither a delete nor a power failure explains that."
+            "{key} had a value after {earlier}, but a later read found none. Neither a delete nor a power failure explains that."
         ),
     };
     ids.sort_unstable();

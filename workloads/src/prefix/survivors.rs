@@ -1,6 +1,7 @@
 //! Derives from the reads after each power failure which operations must have survived it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use perjury_checker::{Function, History, Key, Operation, Outcome, Value};
 
@@ -17,12 +18,13 @@ pub struct Survivors {
     /// For each write, when the last read that saw it began.
     last_seen: BTreeMap<usize, u64>,
     has_repeated_values: bool,
+    nodes: BTreeSet<Arc<str>>,
 }
 
 /// A write that took effect before a power failure, and a read that saw it afterwards.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Survivor {
-    began: u64,
+    pub began: u64,
     pub write: usize,
     pub read: usize,
 }
@@ -60,6 +62,7 @@ impl Survivors {
 
     /// Notes what one of the `operations` wrote and read.
     pub fn on_completed(&mut self, operations: &[Operation], operation: &Operation) {
+        self.nodes.extend(operation.node.clone());
         for (key, value) in writes(operation) {
             let writers = self.writers.entry(key.clone()).or_default();
             self.has_repeated_values |= writers.insert(value.clone(), operation.id).is_some();
@@ -114,6 +117,13 @@ impl Survivors {
 
     /// Whether an operation has to survive all power failures before the event `until`.
     pub(super) fn is_kept(&self, operation: &Operation, until: u64) -> bool {
+        // What survived one failure is on disk. In a cluster, that may be the disk of a node that loses the next election.
+        let first = self
+            .failures
+            .range(end_of(operation)..)
+            .next()
+            .filter(|_| self.nodes.len() <= 1);
+        let until = first.map_or(until, |(index, _)| until.min(index.saturating_add(1)));
         self.after(operation, until)
             .all(|survivor| survivor.is_some_and(|one| operation.returned() < one.began))
     }

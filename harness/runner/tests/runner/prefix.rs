@@ -35,11 +35,13 @@ fn any_prefix_passes_without_a_wait_also_after_several_power_failures() {
         let recording = cluster.record();
         assert_eq!(verdict(&recording).exit_code, exit::VALID, "{workload}");
         for (lag, at_ns) in (0..20).cycle().zip(instants(&cluster, &recording)).step_by(3) {
-            let mut image = cluster.image(at_ns.saturating_sub(lag * MS));
+            // What has survived one power failure is durable.
+            let durable_ns = recording.faults[0].injected_at.unwrap().min(at_ns);
+            let mut image = cluster.image(at_ns.saturating_sub(lag * MS).max(durable_ns));
             let first = image.restart(&recording.checkpoint_at(at_ns));
             let again_ns = at_ns + 1 + (first.crashable_ns().end - at_ns) * lag / 20;
             let second = image
-                .image(again_ns.saturating_sub(5 * MS))
+                .image(again_ns.saturating_sub(5 * MS).max(at_ns))
                 .restart(&first.checkpoint_at(again_ns));
             for summary in [&first, &second].map(verdict) {
                 assert_eq!(
