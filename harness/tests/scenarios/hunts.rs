@@ -6,7 +6,7 @@ use crate::needs::Need::Fuse;
 use crate::sandbox::Sandbox;
 use crate::scenario;
 
-const HUNT: &str = "hunt --system ledger.toml --seed 1 --rate 100 -t 2s --store hunts";
+const HUNT: &str = "hunt --system ledger.toml --seed 1 --rate 100 -t 2s --recovery-limit 3s --store hunts";
 
 pub fn trials() -> Vec<Trial> {
     vec![

@@ -5,16 +5,18 @@ use std::ops::Range;
 
 use perjury_nemesis::NamedNemesis;
 use perjury_results::hunt::HuntCoverage;
-use perjury_runner::FaultRecord;
+use perjury_runner::{CRASH_FAULT_ID, FaultRecord};
 
 use super::choices::has_kind;
 
 /// The most shapes that a hunt remembers. Files with random names could make them endless.
 const MAX_SHAPES: usize = 5_000;
 
-/// The faults that took effect and when they were active, in the order of their injection.
+/// The live faults that took effect and when they were active, in the order of their injection.
 fn effective(faults: &[FaultRecord]) -> Vec<(&FaultRecord, Range<u64>)> {
-    let faults = faults.iter().filter(|fault| fault.effect.took_effect);
+    let faults = faults
+        .iter()
+        .filter(|fault| fault.effect.took_effect && fault.id != CRASH_FAULT_ID);
     let mut spans: Vec<_> = faults
         .filter_map(|fault| Some((fault, fault.injected_at?..fault.healed_at.or(fault.injected_at)?)))
         .collect();

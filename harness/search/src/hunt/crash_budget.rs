@@ -86,7 +86,9 @@ impl CrashBudget {
         }
         if counts.images > counts.unknown {
             (self.failed_runs, self.useful_runs) = (0, self.useful_runs + 1);
-            let seconds = counts.took_ms as f64 / 1e3 / (counts.images + counts.single_node) as f64;
+            // The time includes the control, and starts of single nodes, which are far cheaper.
+            let restarts = 1 + counts.images + counts.single_node / 10;
+            let seconds = counts.took_ms as f64 / 1e3 / restarts as f64;
             self.restart_seconds.insert(spec.nodes, seconds);
         } else {
             self.failed_runs += 1;
@@ -127,7 +129,8 @@ mod tests {
                 spec.crash_states = Some(Duration::from_secs(seconds));
                 line.took_ms = 4_000 + images * restart_ms;
                 line.crash_states =
-                    serde_json::from_value(json!({"images": images, "took_ms": images * restart_ms})).ok();
+                    serde_json::from_value(json!({"images": images - 1, "took_ms": images * restart_ms}))
+                        .ok();
             }
             budget.add(&spec, &line, has_new_shapes);
             spent_ms[usize::from(spec.crash_states.is_some())] += line.took_ms;

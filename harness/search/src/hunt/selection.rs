@@ -12,7 +12,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::choices::{Choices, MAIN_FAULTS, Part, Recipe, are_distinct, effect_of};
+use super::choices::{Choices, MAIN_FAULTS, NODES, Part, Recipe, are_distinct, effect_of};
 use super::schedule::Schedule;
 
 /// The first runs, which find most bugs of a system that has not been tested before. Each fault comes alone: a node that cannot
@@ -207,7 +207,11 @@ impl<'a> Selection<'a> {
                 weight(coverage.faults.get(fault.name), here(fault.name))
             }
             Part::Workload(name) if schedule.is_recorded() => recorded_share(name) / (1.0 + here(name)),
-            Part::Setting(name) if schedule.is_recorded() => 1.0 / (1.0 + here(&name)),
+            Part::Setting(name) if schedule.is_recorded() => {
+                // A single node restarts sooner, and has no replica that hides a loss.
+                let share = if name == format!("{NODES}=1") { 2.0 } else { 1.0 };
+                share / (1.0 + here(&name))
+            }
 
             Part::Fault(fault, _) if schedule == Schedule::Plain && effect_of(fault).is_some() => 0.0,
             Part::Fault(fault, chosen) if schedule.overlaps() => {

@@ -36,7 +36,7 @@ const OTHER_FAULTS: [&str; 6] = [
 const SATURATED_RATE: f64 = 1_500.0;
 
 /// The name of the number of nodes in the coverage. No setting can have it.
-const NODES: &str = "--nodes";
+pub(super) const NODES: &str = "--nodes";
 
 /// What the runs of a hunt are chosen from.
 #[derive(Debug)]
