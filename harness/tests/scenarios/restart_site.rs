@@ -16,6 +16,12 @@ init = "sh -c 'cp site.txt {{ shared }}/store.py; INIT'"
 start = """python3 {{ shared }}/store.py {{ http.listen.host }} {{ http.listen.port }} {{ data }} {{ password }}
   EXTRA {{ mode|default('sync') }}"""
 
+[fault.temporary]
+do = "sh -c 'touch {{ shared }}/x; rm {{ shared }}/x'"
+
+[fault.failing]
+do = "false"
+
 [fault.copy]
 do = "cp {{ data }}/sets {{ data }}/backup"
 
@@ -56,6 +62,16 @@ pub fn trials() -> Vec<Trial> {
             "another\\s+process",
         ),
         ("command", LOG, "", "-n copy", 0, "changing the data"),
+        ("text-log", "wal.log", "", "-n none", 0, "image"),
+        (
+            "temporary-file",
+            LOG,
+            "",
+            "-n temporary --set mode=lazy ",
+            2,
+            "changed:\\s+shared",
+        ),
+        ("failing-fault", LOG, "", "-n failing", 2, "never\\s+succeeded"),
         ("daemon", LOG, "sleep 600 &", "-n none", 2, "`sh`\\s+left"),
         ("full-disk", LOG, "", "-n disk-full", 254, "cannot be combined"),
     ];

@@ -5,10 +5,13 @@ use perjury_nemesis::faults::custom::Defined;
 use perjury_nemesis::{
     DiskFault, ExternalFault, ExternalSort, Fault, FaultSort, Node, Plan, Target, TargetClass, stream,
 };
+use perjury_verdict::FaultRecord;
+use perjury_workloads::{Gap, GapKind};
 use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::{allows_fault, maintenance_faults};
-use crate::system_file::schema::SystemFile;
+use crate::system_file::schema::{CLIENT_PREFIX, SystemFile};
+use crate::system_file::syntax::is_http;
 
 /// A restart runs at most this many maintenance faults, so that its cost does not grow with the file.
 const MAX_MAINTENANCE: usize = 3;
@@ -48,6 +51,37 @@ pub fn validate_plan(system_file: &SystemFile, plan: &Plan) -> Result<()> {
     validate_sorts(system_file, sorts)
 }
 
+/// A gap for each fault of the file that a recording tried, but that never succeeded.
+pub fn never_injected(system_file: &SystemFile, faults: &[FaultRecord]) -> Vec<Gap> {
+    let gaps = system_file.faults.iter().filter_map(|table| {
+        let mut tries = faults.iter().filter(|fault| fault.kind == *table.name);
+        let error = tries.clone().find_map(|fault| fault.error.as_ref())?;
+        let message = format!("the fault {} never succeeded: {error}", table.name);
+        tries
+            .all(|fault| !fault.effect.took_effect)
+            .then(|| Gap::new(GapKind::FaultNotInjected, message))
+    });
+    gaps.collect()
+}
+
+/// The faults of several steps that were incomplete at the crash. One may have frozen a node, and not thawed it.
+pub fn unfinished(system_file: &SystemFile, faults: &[FaultRecord], crash_ns: u64) -> Vec<String> {
+    let is_request = |line: &str| is_http(line) || line.starts_with(CLIENT_PREFIX);
+    let is_unfinished = |fault: &FaultRecord| {
+        (fault.injected_at.is_none() || fault.error.is_some())
+            && fault.healed_at.is_some_and(|at| at < crash_ns)
+    };
+    let tables = system_file.faults.iter().filter(|table| {
+        !matches!(&*table.action, [line] if is_request(line.template.source()))
+            && faults
+                .iter()
+                .any(|fault| fault.kind == *table.name && is_unfinished(fault))
+    });
+    tables
+        .map(|table| format!("`do` of {} was incomplete at the crash", table.name))
+        .collect()
+}
+
 /// The maintenance faults of a restart.
 pub fn choose_maintenance(system_file: &SystemFile, nodes: u16, seed: u64) -> Vec<Fault> {
     let (mut names, mut rng) = (
@@ -79,4 +113,35 @@ pub fn choose_maintenance(system_file: &SystemFile, nodes: u16, seed: u64) -> Ve
         Some(Fault::External { target, action })
     });
     faults.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_fault_of_several_steps_that_the_crash_ended_is_unfinished() {
+        for (action, injected_at, healed_at, expected) in [
+            ("GET /freeze\nGET /thaw", None, 9, 1),
+            ("sh backup", None, 9, 1),
+            ("GET /compact", None, 9, 0),
+            ("sh backup", Some(5), 9, 0),
+            ("sh backup", None, 20, 0),
+        ] {
+            let text = format!("[node]\nstart = 'x {{{{ http.listen }}}}'\n[fault.a]\ndo = {action:?}");
+            let file = SystemFile::parse_cluster("x.toml", "/".as_ref(), &text, &Default::default()).unwrap();
+            let fault = FaultRecord {
+                id: 1,
+                kind: "a".to_owned(),
+                description: String::new(),
+                fault: perjury_nemesis::ResolvedFault::Pause { nodes: [].into() },
+                leader: None,
+                injected_at,
+                healed_at: Some(healed_at),
+                effect: Default::default(),
+                error: None,
+            };
+            assert_eq!(unfinished(&file, &[fault], 10).len(), expected, "{action}");
+        }
+    }
 }

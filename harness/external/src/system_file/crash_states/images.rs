@@ -14,7 +14,7 @@ use crate::system_file::environment::outside_state::{entries_of, is_harness_file
 use crate::system_file::layout::Layout;
 
 /// The files under the root that are on no disk. They are the same in all images.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct Images(Arc<Period>);
 
 impl Images {

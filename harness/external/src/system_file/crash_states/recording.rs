@@ -10,12 +10,12 @@ use perjury_inject::host::allowed;
 use perjury_inject::host::disk::recording::{load, now};
 use perjury_inject::host::failpoints::RecordingOptions;
 use perjury_nemesis::stream;
-use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind};
+use perjury_runner::FinishedTest;
 use perjury_workloads::{Load, LoadOption};
 use rand::RngExt;
 
 use super::images::Images;
-use super::{Site, crash_kinds};
+use super::{Site, crash_kinds, faults};
 use crate::system_file::environment::ExternalCluster;
 use crate::system_file::environment::outside_state::OutsideState;
 use crate::system_file::protocol::secrets::Secrets;
@@ -65,18 +65,15 @@ impl Site {
         outside
             .problems
             .extend(finished.harness_errors.first().map(|error| error.message.clone()));
-        match self.collect(outside, began, start_ns) {
-            Ok(recording) => Some(recording),
-            // A disk may never have been mounted, which must not hide the failure.
-            Err(_) if !finished.failures.is_empty() => None,
-            Err(error) => {
-                let message = format!("cannot read the recording: {error}");
-                finished
-                    .harness_errors
-                    .push(HarnessError::new(HarnessErrorKind::DiskFailed, message));
-                None
-            }
+        if self.images.is_none() {
+            let gaps = faults::never_injected(&self.system_file, &finished.faults);
+            finished.coverage.add_gaps(gaps);
+            self.doubt.clone_from(&outside.doubt);
         }
+        Some(
+            self.collect(outside, began, start_ns)
+                .unwrap_or_else(|error| unreadable(&error)),
+        )
     }
 
     /// The recording of the last cluster, whose event loop began at `began`, which is `start_ns` in its history.
@@ -133,10 +130,27 @@ impl Site {
             has_credentials: !Secrets::of(&self.system_file, None).is_empty(),
             skipped: problems.chain(skipped).collect(),
             trusted,
-            doubt: None,
+            doubt: self.doubt.clone().or(outside.doubt),
             cluster: self.describe()?,
             images: Box::new(images),
         })
+    }
+}
+
+/// A recording without images. The run itself is as good as any other.
+fn unreadable(error: &io::Error) -> Recording {
+    Recording {
+        disks: Vec::new(),
+        time_zero: Duration::ZERO,
+        kinds: Vec::new(),
+        has_credentials: false,
+        skipped: vec![format!(
+            "all images, because the recording cannot be read: {error}"
+        )],
+        trusted: Range::default(),
+        doubt: None,
+        cluster: serde_json::Value::Null,
+        images: Box::new(Images::default()),
     }
 }
 

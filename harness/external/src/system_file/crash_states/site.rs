@@ -48,6 +48,8 @@ pub(crate) struct Site {
     network: String,
     pub(super) images: Option<Images>,
     pub(super) shared_memory: Vec<PathBuf>,
+    /// That of the first recording, which its recoveries inherit.
+    pub(super) doubt: Option<String>,
     /// Removes the root.
     pub guard: Arc<Guard>,
 }
@@ -69,6 +71,7 @@ impl Site {
             network: net.name().to_owned(),
             net: Some(net),
             images: None,
+            doubt: None,
             shared_memory: Vec::new(),
             guard: Arc::new(guard),
         }

@@ -23,7 +23,7 @@ pub const FRESH_DIRECTORY_HINT: &str =
 /// The nodes' working directories, and the time before their first start.
 #[derive(Debug)]
 pub(super) struct OutsideFiles {
-    folders: BTreeSet<PathBuf>,
+    pub folders: BTreeSet<PathBuf>,
     pub logs: PathBuf,
     pub since: SystemTime,
 }

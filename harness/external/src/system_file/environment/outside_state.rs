@@ -12,7 +12,7 @@ use perjury_inject::host::{beside, processes};
 use regex::Regex;
 
 use super::ExternalCluster;
-use super::outside_files::list_some;
+use super::outside_files::{FRESH_DIRECTORY_HINT, list_some};
 use crate::system_file::layout::Layout;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -25,7 +25,7 @@ const OWN_SUFFIXES: [&str; 2] = [".assertions-", ".file-"];
 /// How much of a file is read to recognize a log.
 const HEAD_BYTES: u64 = 8 << 10;
 
-/// The length and modification time of regular files.
+/// The length and modification time of regular files and directories.
 type Listing = BTreeMap<PathBuf, (u64, Option<SystemTime>)>;
 
 #[derive(Debug)]
@@ -44,7 +44,9 @@ pub(super) struct Watch {
 pub(crate) struct OutsideState {
     /// The reasons why none of them can be trusted.
     pub problems: Vec<String>,
-    /// The logs, pid files and lock files under the root that have changed.
+    /// A change that may be harmless, or may not be that of a node.
+    pub doubt: Option<String>,
+    /// The files under the root that have changed, such as logs. Images omit them.
     pub disposable: Vec<PathBuf>,
     /// The files in `/dev/shm` that the nodes have created.
     pub shared_memory: Vec<PathBuf>,
@@ -69,14 +71,15 @@ pub(crate) fn entries_of(directory: &Path) -> impl Iterator<Item = PathBuf> + us
     entries.map(|entry| entry.path())
 }
 
-/// The regular files at or below these paths.
+/// The regular files and directories at or below these paths.
 pub(crate) fn list_files(mut pending: Vec<PathBuf>) -> Listing {
     let mut files = Listing::new();
     while let Some(path) = pending.pop() {
-        match path.symlink_metadata() {
-            Ok(file) if file.is_dir() => pending.extend(entries_of(&path)),
-            Ok(file) if file.is_file() => drop(files.insert(path, (file.len(), file.modified().ok()))),
-            _ => {}
+        if let Ok(file) = path.symlink_metadata()
+            && (file.is_dir() || file.is_file())
+        {
+            pending.extend(file.is_dir().then(|| entries_of(&path)).into_iter().flatten());
+            files.insert(path, (file.len(), file.modified().ok()));
         }
     }
     files
@@ -95,20 +98,44 @@ fn is_disposable(path: &Path, head: &[u8]) -> bool {
     static TIME: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\d:\d\d:\d\d").expect("it is valid"));
     let words = words_of(path);
     let is_named = |names: &str| names.split(' ').any(|name| words.iter().any(|word| word == name));
-    let is_text = head
-        .iter()
-        .all(|byte| *byte >= b' ' || b"\t\r\n\x1b".contains(byte));
-    let has_messages = head.is_empty() || is_text && TIME.is_match(&String::from_utf8_lossy(head));
+    let has_messages = head.is_empty() || is_text(head) && TIME.is_match(&String::from_utf8_lossy(head));
     is_named("pid pidfile lock lockfile lck") && head.len() < 512
         || is_named("log logfile out err stdout stderr")
             && !is_named("wal journal commit data redo tx txn")
             && has_messages
 }
 
-fn is_disposable_file(path: &Path) -> bool {
+/// The beginning of a file, which is empty if the file is gone.
+fn head_of(path: &Path) -> Option<Vec<u8>> {
     let mut head = Vec::new();
     let read = File::open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
-    (read.is_ok() || !path.exists()) && is_disposable(path, &head)
+    (read.is_ok() || !path.exists()).then_some(head)
+}
+
+fn is_harmless(path: &Path) -> bool {
+    is_tool_file(path) || head_of(path).is_some_and(|head| is_disposable(path, &head))
+}
+
+fn is_text(bytes: &[u8]) -> bool {
+    bytes
+        .iter()
+        .all(|byte| *byte >= b' ' || b"\t\r\n\x1b".contains(byte))
+}
+
+/// Whether a change probably concerns data, unlike that of a text log, a temporary file or its directory.
+fn seems_to_hold_data(path: &Path) -> bool {
+    let is_log = words_of(path).iter().any(|word| word == "log");
+    path.is_file() && !(is_log && head_of(path).is_some_and(|head| is_text(&head)))
+}
+
+/// Whether no entry of a directory is as new as its last change, which then removed one.
+fn has_lost_entry(directory: &Path) -> bool {
+    let modified = |path: &Path| path.symlink_metadata().and_then(|file| file.modified()).ok();
+    entries_of(directory)
+        .map(|entry| modified(&entry))
+        .max()
+        .flatten()
+        < modified(directory)
 }
 
 /// The files of a process's writable shared mappings.
@@ -183,18 +210,30 @@ impl ExternalCluster {
         let changed = before.keys().chain(after.keys()).cloned();
         let changed =
             changed.filter(|path| before.get(path) != after.get(path) || watch.mapped.contains(path));
-        let (disposable, files): (BTreeSet<_>, BTreeSet<_>) =
-            changed.partition(|path| is_tool_file(path) || is_disposable_file(path));
+        let changed = BTreeSet::from_iter(changed);
+        let (written, nearby) = self.written_elsewhere(&watch);
+        let suspects = changed
+            .iter()
+            .filter(|path| !is_harmless(path))
+            .cloned()
+            .chain(written);
+        let (files, unclear): (Vec<_>, Vec<_>) = suspects.partition(|path| seems_to_hold_data(path));
         let hint = match files.iter().any(|path| path.starts_with(&self.layout.shared)) {
             true => "; `shared_disk = true` records {{ shared }}",
             false => "",
         };
         // Without the root, the message is the same in each run of a hunt.
-        let files = files
-            .iter()
-            .flat_map(|path| path.strip_prefix(self.layout.root()).map(Path::to_owned));
-        let files = list_some(&files.chain(self.written_elsewhere(&watch)).collect())
-            .map(|files| format!("files outside the recorded disks changed: {files}{hint}"));
+        let list = |files: &[PathBuf]| {
+            let files = files
+                .iter()
+                .map(|path| path.strip_prefix(self.layout.root()).unwrap_or(path));
+            list_some(&files.map(Path::to_owned).collect())
+        };
+        let files =
+            list(&files).map(|files| format!("files outside the recorded disks changed: {files}{hint}"));
+        let doubt = list(&[unclear, nearby].concat()).map(|files| {
+format!("the nodes may keep data outside their disks, where these changed: {files} ({FRESH_DIRECTORY_HINT})")
+});
         let daemon = self.queries.daemon().map(|program| {
             format!("the command `{program}` left a process running, which a restart would lack")
         });
@@ -205,21 +244,21 @@ impl ExternalCluster {
         let problems = files.into_iter().chain(daemon);
         Some(OutsideState {
             problems: problems.map(|problem| self.secrets.redact(&problem)).collect(),
-            disposable: disposable.into_iter().collect(),
+            doubt: doubt.map(|doubt| self.secrets.redact(&doubt)),
+            disposable: changed
+                .into_iter()
+                .filter(|path| !path.is_dir() || !before.contains_key(path))
+                .collect(),
             shared_memory: watch.mapped.into_iter().filter(is_own_memory).collect(),
             command_spans: self.programs.disk_log.command_spans(),
         })
     }
 
-    /// The files outside the root in which the nodes may have kept data since the history began.
-    fn written_elsewhere(&self, watch: &Watch) -> Vec<PathBuf> {
+    /// The files outside the root that the nodes have written since the history began, and those that changed near them.
+    fn written_elsewhere(&self, watch: &Watch) -> (Vec<PathBuf>, Vec<PathBuf>) {
         let root = self.layout.root().canonicalize().unwrap_or_default();
         let is_relevant = |path: &PathBuf| {
-            !path.starts_with(&root)
-                && !path.starts_with(&self.outside_files.logs)
-                && path.is_file()
-                && !is_tool_file(path)
-                && !is_disposable_file(path)
+            !path.starts_with(&root) && !path.starts_with(&self.outside_files.logs) && !is_harmless(path)
         };
         let has_changed = |path: &PathBuf| {
             let modified = path.metadata().and_then(|file| file.modified());
@@ -232,6 +271,12 @@ impl ExternalCluster {
             .filter_map(|path| path.canonicalize().ok());
         let named = named.filter(|path| !root.starts_with(path) && !path.starts_with(&root));
         let nearby = self.outside_files.scan(named.collect()).into_keys();
+        let folders = self
+            .outside_files
+            .folders
+            .iter()
+            .filter(|folder| !root.starts_with(folder));
+        let nearby = nearby.chain(folders.filter(|folder| has_lost_entry(folder)).cloned());
         let mut nearby = BTreeSet::from_iter(nearby.filter(|path| has_changed(path) && !is_in_store(path)));
         if !nearby.is_empty() {
             let others = processes::read_parents().unwrap_or_default().into_keys();
@@ -242,17 +287,16 @@ impl ExternalCluster {
         let mapped = watch
             .mapped
             .iter()
-            .filter(|path| !path.starts_with(SHARED_MEMORY));
+            .filter(|path| !path.starts_with(SHARED_MEMORY) && path.is_file());
         let opened = watch
             .opened
             .difference(&watch.mapped)
-            .filter(|path| has_changed(path));
-        mapped
-            .chain(opened)
-            .cloned()
-            .chain(nearby)
-            .filter(is_relevant)
-            .collect()
+            .filter(|path| has_changed(path) || !path.exists() && !path.starts_with(SHARED_MEMORY));
+        let written = mapped.chain(opened).filter(|path| is_relevant(path)).cloned();
+        (
+            written.collect(),
+            nearby.into_iter().filter(is_relevant).collect(),
+        )
     }
 }
 

@@ -41,6 +41,11 @@ impl ExternalSystem {
         site.install(&restart.image).map_err(cannot_install)?;
         let (system_file, baseline) = (site.system_file.clone(), site.integrity_baseline.clone());
         let (pid_files, net) = (site.pid_files(), site.take_net()?);
+        if let ImageSource::Saved { folder, .. } = restart.image
+            && system_file.groups.iter().any(|group| group.init.is_some())
+        {
+            context.events.note(format_args!("`init` does not run again; to test a fix of a program that it built, replace that program in {}", folder.display()));
+        }
         let resume = Resume {
             description: restart.description.to_owned(),
             is_power_failure: restart.is_power_failure,
@@ -69,7 +74,8 @@ impl ExternalSystem {
             Ok(cluster) => cluster,
             Err(error) => return not_started(self, &error),
         };
-        cluster.resume(runner.start_ns(), restart, baseline);
+        let start_ns = runner.start_ns();
+        cluster.resume(start_ns, restart, baseline);
         // A program may refuse to start while the process of its pid file seems to run.
         let find_reused = || {
             pid_files
@@ -77,9 +83,11 @@ impl ExternalSystem {
                 .find(|(pid, _)| Path::new(&format!("/proc/{pid}")).exists())
         };
         let reused = find_reused();
-        let (finished, cluster) = context.drive(runner, cluster.interrupter(), |step, listener| {
+        let (mut finished, cluster) = context.drive(runner, cluster.interrupter(), |step, listener| {
             cluster.run(step, listener)
         });
+        let unfinished = faults::unfinished(&system_file, &finished.faults, start_ns);
+        finished.unconfirmed_heals.extend(unfinished);
         let has_exit = finished
             .failures
             .iter()
