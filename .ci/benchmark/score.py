@@ -40,7 +40,9 @@ class Run:
 
     def has_partial_loss(self) -> bool:
         """Whether a crash may have torn a write or undone a rename."""
-        return self.crash not in (None, "kill", "lose-data") or self.has_fault("^disk-(crash|torn|lose-(pages|entries))")
+        return self.crash not in (None, "kill", "lose-data") or self.has_fault(
+            "^disk-(crash|torn|lose-(pages|entries))"
+        )
 
     def is_single(self) -> bool:
         return "--nodes=1" in self.settings
