@@ -1,9 +1,9 @@
 //! Confirms a failure on an image, and finds the mildest crash that causes it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use perjury_disk::{Crash, CrashState, Image};
+use perjury_disk::{Crash, CrashState, Image, instants};
 use perjury_results::RunOutcome;
 
 use super::attempt::{Attempt, Recorded, Restarter};
@@ -12,6 +12,9 @@ use crate::error::Result;
 
 /// How often an image is tried again until it fails a second time.
 const MAX_REPEATS: u32 = 4;
+
+/// How many earlier kills are tried in place of a power failure.
+const MAX_EARLIER_KILLS: usize = 2;
 
 /// No further set of lost pages is tried after this time.
 const SHRINK_LIMIT: Duration = Duration::from_secs(20);
@@ -36,6 +39,7 @@ impl Failing {
     ) -> Result<Option<String>> {
         let (failed_at, found) = (Instant::now(), self.state.clone());
         self.find_mildest(restarter, run)?;
+        self.try_earlier_kills(restarter, run)?;
         if let Some(doubt) = controls::find_doubt(restarter, run, &self.attempt, failed_at)? {
             return Ok(Some(doubt));
         }
@@ -96,6 +100,32 @@ impl Failing {
                 break;
             }
             passed.push(images);
+        }
+        Ok(())
+    }
+
+    /// A kill just before a file's unsynced writes lacks them too. It suffices if the system relied on them before it wrote them.
+    fn try_earlier_kills(&mut self, restarter: &mut Restarter<'_>, run: Recorded<'_>) -> Result<()> {
+        let (at, mut first_writes) = (self.state.at, BTreeMap::new());
+        let periods = run.recording.disks.iter().filter_map(|disk| disk.period_at(at));
+        for (disk, period) in periods.enumerate() {
+            for step in instants::steps(&period.journal) {
+                if step.action.writes() && (step.at..step.synced).contains(&at) {
+                    first_writes.entry((disk, step.file)).or_insert(step.at);
+                }
+            }
+        }
+        let times = BTreeSet::from_iter(first_writes.into_values());
+        for time in times.into_iter().rev().take(MAX_EARLIER_KILLS) {
+            let state = CrashState {
+                at: time - Duration::from_nanos(1),
+                kind: Crash::Kill,
+                seed: self.state.seed,
+                lost_pages: None,
+            };
+            if self.state.kind != Crash::Kill && run.span().contains(&state.at) {
+                self.try_instead(restarter, run, state)?;
+            }
         }
         Ok(())
     }
