@@ -7,6 +7,7 @@
 mod campaign;
 mod case;
 mod convergence;
+mod crashes;
 mod dialect;
 mod driver;
 mod election;
@@ -35,6 +36,7 @@ use truth::{History, Step, Witness};
 
 // The first argument of each role. The second is the seed.
 const NODE: &str = "as-node";
+const SAVING_NODE: &str = "as-saving-node";
 const DRIVER: &str = "as-driver";
 const CHECKER: &str = "as-checker";
 const CRASH: &str = "as-failpoint";
@@ -49,12 +51,20 @@ const QUICK_SEEDS: [u64; 3] = [26, 31, 35];
 const DEFAULT_JOBS: u64 = 6;
 
 fn main() -> io::Result<ExitCode> {
+    // The check whether this machine can mount a disk starts this program as a supervisor.
+    if let Some(code) = perjury_inject::run_helper(std::env::args_os().skip(1)) {
+        return Ok(code);
+    }
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if let [role, seed, rest @ ..] = &arguments[..]
         && let Ok(case) = seed.parse().map(Case::generate)
     {
         match (&**role, rest) {
             (NODE, _) => return node::main(case, rest).map(|()| ExitCode::SUCCESS),
+            (SAVING_NODE, _) => {
+                let method = crashes::Case::generate(case.seed).method;
+                return crashes::server::main(method, rest).map(|()| ExitCode::SUCCESS);
+            }
             (DRIVER, []) => return driver::main(&case).map(|()| ExitCode::SUCCESS),
             (CHECKER, [history]) => return driver::check_rows(&case, history),
             (CRASH, [address]) => return node::crash(address).map(|()| ExitCode::SUCCESS),
@@ -62,22 +72,30 @@ fn main() -> io::Result<ExitCode> {
         }
     }
     let trials = match std::env::var_os("CONFORMANCE_COUNT") {
-        Some(_) => vec![Trial::test("campaign", full_campaign)],
-        None => vec![
-            Trial::test("a_slice_of_the_seeds_has_no_wrong_verdict", quick_slice),
-            Trial::test(
-                "each_load_option_detects_a_bug_that_needs_it",
-                load::each_option_detects_its_bug,
-            ),
-            Trial::test("a_driver_gets_large_values", load::a_driver_gets_large_values),
-            Trial::test("a_campaign_has_every_habit_bug_and_workload", covers_everything),
-            Trial::test(
-                "a_witness_counts_only_if_the_clients_observed_it",
-                confirms_witnesses,
-            ),
-        ],
+        Some(_) => {
+            campaign_trials().map_err(|error| io::Error::other(error.message().unwrap_or_default()))?
+        }
+        None => quick_trials(),
     };
     Ok(libtest_mimic::run(&Arguments::from_args(), trials).exit_code())
+}
+
+fn quick_trials() -> Vec<Trial> {
+    let mut trials = vec![
+        Trial::test("a_slice_of_the_seeds_has_no_wrong_verdict", quick_slice),
+        Trial::test(
+            "each_load_option_detects_a_bug_that_needs_it",
+            load::each_option_detects_its_bug,
+        ),
+        Trial::test("a_driver_gets_large_values", load::a_driver_gets_large_values),
+        Trial::test("a_campaign_has_every_habit_bug_and_workload", covers_everything),
+        Trial::test(
+            "a_witness_counts_only_if_the_clients_observed_it",
+            confirms_witnesses,
+        ),
+    ];
+    trials.extend((0..crashes::QUICK_SEEDS).map(crash_trial));
+    trials
 }
 
 fn setting(name: &str, default: u64) -> Result<u64, Failed> {
@@ -85,18 +103,33 @@ fn setting(name: &str, default: u64) -> Result<u64, Failed> {
     value.map_err(|error| format!("{name}: {error}").into())
 }
 
-fn full_campaign() -> Result<(), Failed> {
-    let (first, count) = (
-        setting("CONFORMANCE_FIRST_SEED", 1)?,
-        setting("CONFORMANCE_COUNT", 0)?,
-    );
-    let jobs = setting("CONFORMANCE_JOBS", DEFAULT_JOBS)?.max(1) as usize;
+/// Each seed has a case of each store.
+fn campaign_trials() -> Result<Vec<Trial>, Failed> {
+    let first = setting("CONFORMANCE_FIRST_SEED", 1)?;
+    let seeds = first..first + setting("CONFORMANCE_COUNT", 0)?;
     let pattern = regex::Regex::new(&std::env::var("CONFORMANCE_MATCH").unwrap_or_default())?;
-    let cases = (first..first + count).map(Case::generate);
-    let cases: Vec<_> = cases.filter(|case| pattern.is_match(&case.to_string())).collect();
-    if cases.is_empty() {
+    let mut trials = Vec::from_iter(seeds.clone().map(crash_trial));
+    trials.retain(|trial| pattern.is_match(trial.name()));
+    let cases = Vec::from_iter(
+        seeds
+            .map(Case::generate)
+            .filter(|case| pattern.is_match(&case.to_string())),
+    );
+    if !cases.is_empty() {
+        trials.push(Trial::test("campaign", || full_campaign(cases)));
+    }
+    if trials.is_empty() {
         return Err("no case is selected".into());
     }
+    Ok(trials)
+}
+
+fn crash_trial(seed: u64) -> Trial {
+    crashes::Case::generate(seed).into_trial()
+}
+
+fn full_campaign(cases: Vec<Case>) -> Result<(), Failed> {
+    let jobs = setting("CONFORMANCE_JOBS", DEFAULT_JOBS)?.max(1) as usize;
     let outcomes = campaign::run(cases, jobs, campaign::print_outcome)?;
     let shares = campaign::check_shares(&outcomes);
     campaign::check_verdicts(&outcomes).and(shares)

@@ -124,7 +124,7 @@ pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
 }
 
 /// The path and the body of the next request.
-fn read_request(reader: &mut impl BufRead) -> Option<(String, String)> {
+pub fn read_request(reader: &mut impl BufRead) -> Option<(String, String)> {
     let mut lines = reader.by_ref().lines();
     let path = lines.next()?.ok()?.split(' ').nth(1)?.to_owned();
     let mut length = 0;

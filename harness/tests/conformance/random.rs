@@ -8,6 +8,7 @@ pub enum Stream {
     Case,
     Dialect,
     Failover,
+    Crashes,
 }
 
 pub struct Random(ChaCha8Rng);

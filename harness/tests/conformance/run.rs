@@ -66,7 +66,7 @@ pub struct Outcome {
 }
 
 /// The program under test.
-fn perjury() -> PathBuf {
+pub fn perjury() -> PathBuf {
     let chosen = std::env::var_os("CONFORMANCE_PERJURY").and_then(|path| std::path::absolute(path).ok());
     chosen.unwrap_or_else(|| env!("CARGO_BIN_EXE_perjury").into())
 }
@@ -169,7 +169,7 @@ fn recheck(
     Ok(None)
 }
 
-fn command(folder: &Path) -> io::Result<Command> {
+pub fn command(folder: &Path) -> io::Result<Command> {
     let mut command = Command::new(perjury());
     // These would change the options, or report the bugs to the CI job.
     for (name, _) in std::env::vars_os() {
@@ -191,7 +191,7 @@ fn command(folder: &Path) -> io::Result<Command> {
 }
 
 /// Waits for the program, and interrupts it if the ending says so. Returns `None` if there is no exit code.
-fn wait(ending: Ending, folder: &Path, mut child: Child) -> io::Result<Option<i32>> {
+pub fn wait(ending: Ending, folder: &Path, mut child: Child) -> io::Result<Option<i32>> {
     let began = Instant::now();
     let mut delay = match ending {
         Ending::Interrupt { after_ms } => Some(Duration::from_millis(after_ms)),
