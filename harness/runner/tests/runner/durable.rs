@@ -179,9 +179,7 @@ impl Cluster {
             ("dequeue", _) if items.is_empty() => return Ok(Value::Nil),
             ("dequeue", _) => (items[1..].to_vec().into(), items[0].clone()),
             ("cas", _) if parts[0] == old => (parts[1].clone(), Value::Nil),
-            ("acquire", _) if old == Value::Nil => (argument.clone(), Value::Nil),
-            ("release", _) if old == *argument => (Value::Nil, Value::Nil),
-            ("cas" | "acquire" | "release", _) => return Err(old),
+            ("cas", _) => return Err(old),
             (_, "unique-ids") => (Value::Int(number(&old) + 1), Value::Int(number(&old))),
             _ => (argument.clone(), Value::Nil),
         };

@@ -13,7 +13,8 @@ use perjury_workloads::{Call, MinimumCoverage, Workload};
 use crate::durable::{Cluster, Defect, MS, power_failure};
 use crate::size::size;
 
-const WORKLOADS: [&str; 16] = [
+/// Locks have no crash states, because their leases expire.
+const WORKLOADS: [&str; 15] = [
     "register",
     "cas",
     "delete",
@@ -28,7 +29,6 @@ const WORKLOADS: [&str; 16] = [
     "kafka",
     "kafka-txn",
     "watch",
-    "lock",
     "unique-ids",
 ];
 
@@ -98,12 +98,7 @@ fn a_correct_store_passes_at_every_instant_and_after_a_crash_of_its_recovery() {
         assert_eq!(summary.exit_code, exit::VALID, "{workload}: {summary:?}");
         for at_ns in instants(&cluster, &recording).into_iter().step_by(size(3, 1)) {
             let (_, resumed) = restart_correctly(&cluster, &recording, at_ns);
-            // A lock is held for a while by design.
-            assert!(
-                workload == "lock" || took_ns(&resumed) < 150 * MS,
-                "{workload}: {:?}",
-                resumed.phases
-            );
+            assert!(took_ns(&resumed) < 150 * MS, "{workload}: {:?}", resumed.phases);
         }
         let during_kill = recording.faults[0].injected_at.unwrap() + 1;
         let (image, resumed) = restart_correctly(&cluster, &recording, during_kill);
