@@ -185,11 +185,11 @@ fn check_finding(folder: &Path, count: usize, mildest: &[&str]) -> io::Result<Op
     let crashes = stored(folder, "crashes.json");
     let crashes = crashes["crashes"].as_array().into_iter().flatten();
     let kinds = Vec::from_iter(crashes.filter_map(|crash| crash["kind"].as_str()));
-    for line in ["check latest", "replay latest"] {
-        let code = perjury(folder, line)?;
+    for command in ["check", "replay"] {
+        let code = perjury(folder, &format!("{command} {RUNS}/latest"))?;
         if code != Some(1) {
             return Ok(Some(Mistake::Wrong(format!(
-                "`{line}` has the exit code {code:?}"
+                "`{command}` has the exit code {code:?}"
             ))));
         }
     }
