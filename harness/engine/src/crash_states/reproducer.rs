@@ -242,7 +242,7 @@ pub fn replay_image(
         .events
         .send(Event::Started(&shown, environment.introduce(&shown).as_deref()));
     options.events.note(format_args!(
-        "restarting on a copy of {}",
+        "restarting on a copy of {}\nhint: `init` does not run again; to test a fix of a program that it built, replace that program there",
         folder.join(IMAGE).display()
     ));
     let mut attempt = Restarter::new(environment, record, options).run(&Restart {

@@ -41,11 +41,6 @@ impl ExternalSystem {
         site.install(&restart.image).map_err(cannot_install)?;
         let (system_file, baseline) = (site.system_file.clone(), site.integrity_baseline.clone());
         let (pid_files, net) = (site.pid_files(), site.take_net()?);
-        if let ImageSource::Saved { folder, .. } = restart.image
-            && system_file.groups.iter().any(|group| group.init.is_some())
-        {
-            context.events.note(format_args!("`init` does not run again; to test a fix of a program that it built, replace that program in {}", folder.display()));
-        }
         let resume = Resume {
             description: restart.description.to_owned(),
             is_power_failure: restart.is_power_failure,
