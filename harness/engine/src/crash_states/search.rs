@@ -315,6 +315,7 @@ impl Search<'_> {
                 single.false_exits += u32::from(self.try_image(run, &candidate, None, false)?.is_some());
             } else {
                 self.counts.single_node += 1;
+                *self.shapes.entry(candidate.shape).or_default() += 1;
             }
             single.took += began.elapsed();
         }
