@@ -43,9 +43,10 @@ const CUMULATIVE_SHARE: f64 = 8.0;
 /// collections hide no lost write.
 fn recorded_share(workload: &str) -> f64 {
     match workload {
-        "register" | "cas" | "txn-register" | "set" => 8.0,
-        "txn-append" | "append" => 5.0,
-        "delete" | "queue" => 2.0,
+        "set" => 30.0,
+        "append" => 15.0,
+        "cas" | "txn-register" | "txn-append" => 8.0,
+        "register" | "delete" | "queue" => 3.0,
         _ => 1.0,
     }
 }
