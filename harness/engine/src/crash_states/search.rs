@@ -118,8 +118,7 @@ impl Search<'_> {
             .filter(is_wanted)
             .map(|(_, one)| one);
         for candidate in interleave(suspects, by_shape.collect()) {
-            let records =
-                self.counts.images > 1 && self.in_recoveries < self.began.elapsed().mul_f64(RECOVERY_SHARE);
+            let records = self.is_recovery_due();
             if let Some(passed) = self.try_image(run, &candidate, None, records)? {
                 self.crash_recovery(run, &candidate, &passed)?;
             }
@@ -163,6 +162,13 @@ impl Search<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Single crashes come first, so that a finding has no second one that it does not need.
+    fn is_recovery_due(&self) -> bool {
+        let elapsed = self.began.elapsed();
+        (self.counts.images > 3 * self.shapes.len() as u64 || elapsed > self.limit / 2)
+            && self.in_recoveries < elapsed.mul_f64(RECOVERY_SHARE)
     }
 
     fn is_over(&self) -> bool {
