@@ -18,7 +18,9 @@ class Connection:
     async def send(self, request: dict[str, Any]) -> dict[str, Any]:
         """Sends a request and returns its outcome."""
         method, body = ("GET", "") if request["f"] == "read" else ("PUT", json.dumps(request.get("value")))
-        self.writer.write(f"{method} /kv/{request['key']} HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+        self.writer.write(
+            f"{method} /kv/{request['key']} HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+        )
         loop = asyncio.get_running_loop()
         self.outstanding.append(outcome := loop.create_future())
         timeout = loop.call_later(request["timeout_ms"] / 1000, self.writer.transport.abort)

@@ -16,7 +16,7 @@ elif mode == "once":
     sys.exit("it seems to be running")
 assert os.readlink(f"{data}/identity") == identity
 token = os.readlink(f"{data}/token")
-log, copy, lock = open(f"{data}/sets", "a+"), open(extra, "a"), threading.Lock()
+log, copy, lock = open(f"{data}/sets", "a+"), open(extra, "a"), threading.Lock()  # noqa: SIM115
 log.seek(0)
 rows = [line.split() for line in log if line.startswith("+") and line.endswith(";\n") and "\0" not in line]
 
