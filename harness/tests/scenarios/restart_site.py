@@ -19,6 +19,10 @@ token = os.readlink(f"{data}/token")
 log, copy, lock = open(f"{data}/sets", "a+"), open(extra, "a"), threading.Lock()  # noqa: SIM115
 log.seek(0)
 rows = [line.split() for line in log if line.startswith("+") and line.endswith(";\n") and "\0" not in line]
+if mode == "truncates":
+    log.truncate(0)
+elif mode == "expires":
+    del rows[:5]
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -27,9 +31,10 @@ class Handler(BaseHTTPRequestHandler):
         with lock:
             if value:
                 rows.append(["+", key, *value, ";"])
-                print("\n" + " ".join(rows[-1]), file=log, flush=True)
+                log.flush()
+                print("\n" + " ".join(rows[-1]), file=log, flush=mode != "buffers")
                 print("10:20:30", key, file=copy, flush=True)
-                if mode == "sync":
+                if mode != "lazy":
                     os.fsync(log.fileno())
             body = json.dumps([int(row[2]) for row in rows if row[1] == key] if given == token else token)
         self.wfile.write(f"HTTP/1.0 200 OK\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())

@@ -1,6 +1,8 @@
 //! Restarts on crash states get the paths, addresses and credentials of their recording, and no state from outside its disks.
 
-use std::fs;
+use std::process::Command;
+use std::time::Duration;
+use std::{env, fs, io};
 
 use libtest_mimic::{Failed, Trial};
 
@@ -61,6 +63,30 @@ pub fn trials() -> Vec<Trial> {
             2,
             "another\\s+process",
         ),
+        (
+            "newest-write-lost",
+            LOG,
+            "",
+            "--set mode=buffers",
+            1,
+            "Crash: kill",
+        ),
+        (
+            "second-start-fails",
+            LOG,
+            "",
+            "--set mode=truncates",
+            1,
+            "Crash: kill",
+        ),
+        (
+            "oldest-writes-lost",
+            LOG,
+            "",
+            "--set mode=expires",
+            2,
+            "or\\s+expire",
+        ),
         ("command", LOG, "", "-n copy", 0, "changing the data"),
         ("text-log", "wal.log", "", "-n none", 0, "image"),
         (
@@ -98,15 +124,50 @@ pub fn trials() -> Vec<Trial> {
             },
         )
     });
-    outcomes.into_iter().chain(replays).collect()
+    let library = scenario(LIBRARY, &[Fuse, Python], replay_in_library);
+    outcomes.into_iter().chain(replays).chain([library]).collect()
 }
 
-fn search(sandbox: &Sandbox, extra: &str, init: &str, arguments: &str) -> Result<Outcome, Failed> {
+const LIBRARY: &str = "restart-site::replay-in-library";
+
+/// Finds a failure with `perjury::Test`, and then runs itself again with the variable that its report prints.
+fn replay_in_library(sandbox: &Sandbox) -> Result<(), Failed> {
+    write_store(sandbox, LOG, "")?;
+    let test = perjury::Test::from_file(sandbox.path("site.toml"))?
+        .workload("set")
+        .time_limit(Duration::from_secs(1));
+    // Without its image, this test would be valid.
+    if env::var_os("PERJURY_IMAGE").is_some() {
+        test.run()?.assert_invalid();
+        return Ok(());
+    }
+    let test = test.set("mode", "lazy").store(sandbox.path("runs"));
+    let report = test.crash_states(Duration::from_secs(60)).run()?.to_string();
+    let run = report
+        .split_whitespace()
+        .find_map(|word| word.strip_prefix("PERJURY_IMAGE="));
+    let replay = Command::new(env::current_exe()?)
+        .arg(LIBRARY)
+        .env("PERJURY_IMAGE", run.ok_or(&report)?)
+        .env("PERJURY_STORE", sandbox.path("runs"))
+        .output()?;
+    assert!(
+        String::from_utf8_lossy(&replay.stdout).contains("1 passed"),
+        "{replay:?}"
+    );
+    Ok(())
+}
+
+fn write_store(sandbox: &Sandbox, extra: &str, init: &str) -> io::Result<()> {
     fs::write(sandbox.path("site.txt"), include_str!("restart_site.py"))?;
     fs::write(
         sandbox.path("site.toml"),
         FILE.replace("EXTRA", extra).replace("INIT", init),
-    )?;
+    )
+}
+
+fn search(sandbox: &Sandbox, extra: &str, init: &str, arguments: &str) -> Result<Outcome, Failed> {
+    write_store(sandbox, extra, init)?;
     sandbox.perjury(&format!(
         "test --system site.toml --workload set --seed 1 --time-limit 2s --store runs {arguments}"
     ))

@@ -226,6 +226,19 @@ mod tests {
     }
 
     #[test]
+    fn a_value_is_later_if_the_restart_lacks_its_write() {
+        let recording = perjury_checker::formats::read(HISTORY.as_bytes(), None)
+            .unwrap()
+            .history;
+        let mut restart = recording.clone();
+        restart.operations.truncate(2);
+        assert!(!reads_later_value(&recording, &restart));
+        restart.operations.remove(0);
+        assert!(reads_later_value(&recording, &restart));
+        assert!(!reads_later_value(&restart, &restart));
+    }
+
+    #[test]
     fn an_unpadded_value_is_found_by_its_fresh_key_or_its_encodings() {
         let known = known(false);
         let encodings = vec![
