@@ -125,7 +125,8 @@ mod tests {
             line.took_ms = 35_000;
             if budget.is_due([].iter()) {
                 let seconds = budget.search_seconds(Schedule::CrashStates, None);
-                let images = (1_000 * seconds).div_ceil(restart_ms);
+                // Every search has its control and one image.
+                let images = (1_000 * seconds).div_ceil(restart_ms).max(2);
                 spec.crash_states = Some(Duration::from_secs(seconds));
                 line.took_ms = 4_000 + images * restart_ms;
                 line.crash_states =
