@@ -26,6 +26,8 @@ pub struct Checkpoint {
     pub(crate) requests: Requests,
     /// The nodes that serve reads themselves, likewise.
     pub(crate) readers: BTreeSet<Node>,
+    /// The requests of the whole run. Their ids must not repeat, because a driver may use them as idempotency keys.
+    pub(crate) attempts: u64,
 }
 
 /// What a workload has generated. Generating the same calls again gives a new workload the same state.
@@ -54,6 +56,7 @@ pub(crate) struct CheckpointSource {
     pub calls: CallLog,
     pub requests: Requests,
     pub readers: BTreeSet<Node>,
+    pub attempts: u64,
 }
 
 impl CheckpointSource {
@@ -71,6 +74,7 @@ impl CheckpointSource {
             calls,
             requests: self.requests.clone(),
             readers: self.readers.clone(),
+            attempts: self.attempts,
         }
     }
 }

@@ -41,20 +41,25 @@ impl Runner {
     ///
     /// # Errors
     /// If the checkpoint is malformed, or belongs to another test.
-    pub fn resume(self, checkpoint: &Checkpoint, resume: Resume) -> Result<Runner, OptionsError> {
+    pub fn resume(mut self, checkpoint: &Checkpoint, resume: Resume) -> Result<Runner, OptionsError> {
         let invalid = |problem: &str| OptionsError(format!("cannot resume the history: {problem}"));
         let mut options = self.options;
         let external = options.external.as_mut();
         let external = external.ok_or_else(|| invalid("that needs a system file"))?;
         external.waits.clear();
         external.keeps_checkpoints = true;
-        let reads_once = external.has_own_operations;
+        let reads_once = external.has_own_operations
+            && match self.workload.is_shared() {
+                true => !checkpoint.calls.finals.is_empty(),
+                false => !self.workload.final_calls().is_empty(),
+            };
         options.seed = resume.seed;
         let mut runner = Runner::new(options, self.workload, Plan::default())?;
         let mut notices = Vec::new();
         runner
             .replay(checkpoint, &mut notices)
             .map_err(|problem| invalid(&problem))?;
+        runner.next_attempt = checkpoint.attempts;
         runner.seen.requests = checkpoint.requests.clone();
         runner.set_followers_reject(checkpoint.requests.followers_reject);
         runner.forget_recovery();
@@ -141,6 +146,7 @@ impl Runner {
             calls,
             requests: self.seen.requests.clone(),
             readers: self.baseline.readers.clone(),
+            attempts: self.next_attempt,
         }
     }
 

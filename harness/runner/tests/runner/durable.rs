@@ -1,6 +1,6 @@
 //! An external cluster in virtual time whose state is a log of writes, so that it has an image for every instant.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use perjury_checker::history::PRECONDITION_FAILED;
@@ -49,6 +49,8 @@ pub struct Cluster {
     pub defect: Option<Defect>,
     pub log: Vec<Entry>,
     pub notices: Vec<Notice>,
+    /// The ids of all requests, which must not repeat after a restart.
+    ids: BTreeSet<u64>,
     is_down: bool,
     was_killed: bool,
 }
@@ -92,6 +94,7 @@ impl Cluster {
             defect: None,
             log: Vec::new(),
             notices: Vec::new(),
+            ids: BTreeSet::new(),
             is_down: false,
             was_killed: false,
         }
@@ -266,7 +269,10 @@ impl Cluster {
             }
             for action in actions.drain(..) {
                 match action {
-                    Action::Send(attempt) => next.push(Happening::Apply(attempt)),
+                    Action::Send(attempt) => {
+                        assert!(self.ids.insert(attempt.id));
+                        next.push(Happening::Apply(attempt));
+                    }
                     Action::Inject { id, fault } => {
                         let result = self.inject(&fault, start_ns);
                         next.push(Happening::Tell(Input::Injected { id, result }));

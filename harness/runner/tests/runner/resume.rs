@@ -246,6 +246,22 @@ fn nothing_follows_the_final_calls_of_a_users_workload() {
 }
 
 #[test]
+fn a_users_workload_without_final_calls_is_used_in_every_restart() {
+    let mut cluster = Cluster::new("own", 1, 3);
+    cluster.options.external.as_mut().unwrap().has_own_operations = true;
+    let workload = || Box::new(DefinedWorkload::new(&["add".into()], &[], &Default::default()));
+    let recording = cluster.run(cluster.runner(workload()));
+    let at_ns = recording.crashable_ns().end;
+    for seed in [0, 1] {
+        let runner = cluster
+            .runner(workload())
+            .resume(&recording.checkpoint_at(at_ns), power_failure(seed));
+        let resumed = cluster.image(at_ns).run(runner.unwrap());
+        assert_eq!(resumed.operations - recording.operations, 24);
+    }
+}
+
+#[test]
 fn a_stored_checkpoint_resumes_only_its_own_test() {
     let (image, checkpoint) = last_image(Cluster::new("cas", 1, 3));
     let json = serde_json::to_string(&checkpoint).unwrap();
