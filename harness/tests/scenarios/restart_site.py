@@ -23,6 +23,10 @@ if mode == "truncates":
     log.truncate(0)
 elif mode == "expires":
     del rows[:5]
+if path := os.environ.get("ANTITHESIS_SDK_LOCAL_OUTPUT"):
+    assertion = {"message": "recovered", "assert_type": "sometimes", "hit": True, "must_hit": True}
+    with open(path, "a") as output:
+        print(json.dumps({"antithesis_assert": {**assertion, "condition": bool(rows)}}), file=output)
 
 
 class Handler(BaseHTTPRequestHandler):

@@ -125,7 +125,62 @@ pub fn trials() -> Vec<Trial> {
         )
     });
     let library = scenario(LIBRARY, &[Fuse, Python], replay_in_library);
-    outcomes.into_iter().chain(replays).chain([library]).collect()
+    outcomes
+        .into_iter()
+        .chain(replays)
+        .chain(with_other_features())
+        .chain([library])
+        .collect()
+}
+
+fn with_other_features() -> [Trial; 4] {
+    const HUNT: &str = "hunt --crash-states --runs 1";
+    let known = "[hunt]\nknown = ['/lost write/']";
+    let checker = "[workload.set]\ncheck = 'true'";
+    // The last field goes at the end of `[node]`.
+    let cases = [
+        (
+            "assertion-of-recovery",
+            HUNT,
+            "sync",
+            0,
+            "no violation",
+            "assertions = true",
+        ),
+        ("known-failure", HUNT, "buffers", 0, "known ones", known),
+        (
+            "own-checker",
+            "test --crash-states 1s",
+            "buffers",
+            1,
+            "Crash: kill",
+            checker,
+        ),
+        (
+            "unconfirmed-in-hunt",
+            "hunt --crash-states --runs 1 -n temporary",
+            "lazy",
+            2,
+            "unconfirmed",
+            "",
+        ),
+    ];
+    cases.map(|(name, command, mode, exit, pattern, lines)| {
+        scenario(
+            &format!("restart-site::{name}"),
+            &[Fuse, Python],
+            move |sandbox| {
+                write_store(sandbox, LOG, "")?;
+                sandbox.edit("site.toml", r"(?s)\[fault.failing.*backup.", "")?;
+                sandbox.edit("site.toml", r"\[fault.temporary", &format!("{lines}\n$0"))?;
+                let faults = if command.contains(" -n ") { "" } else { "-n none" };
+                let options = "--system site.toml --workload set --seed 1 --time-limit 2s --store runs";
+                sandbox
+                    .perjury(&format!("{command} {faults} {options} --set mode={mode}"))?
+                    .expect(exit, &[pattern])
+            },
+        )
+    })
 }
 
 const LIBRARY: &str = "restart-site::replay-in-library";

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use perjury_checker::anomaly::Classified;
 use perjury_checker::{History, Verdict};
@@ -20,6 +20,9 @@ use crate::events::{Event, Events};
 use crate::executed::ExecutedTest;
 use crate::restart::{ImageSource, Recording, Restart};
 use crate::stored::{Decision, RunOptions};
+
+/// A restart that takes longer is reported, since it could look like a hang.
+const SLOW_RESTART: Duration = Duration::from_secs(15);
 
 /// A run that can be crashed.
 #[derive(Clone, Copy)]
@@ -209,7 +212,14 @@ impl<'a> Restarter<'a> {
             }
         });
         let mut notices = Vec::new();
-        let mut keep = |notice: &Notice| notices.push(notice.clone());
+        let mut began = Some(Instant::now());
+        let mut keep = |notice: &Notice| {
+            notices.push(notice.clone());
+            if began.take_if(|began| began.elapsed() > SLOW_RESTART).is_some() {
+                let note = "this restart is slow; --recovery-limit sets how long it waits for the system and its data";
+                self.options.events.note(note);
+            }
+        };
         let mut context = RunContext::new(self.record, logs, &events, self.options.check_limit, &mut keep);
         let mut ran = self.environment.restart(self.record, restart, &mut context)?;
         let elapsed = context.finish(self.record, &mut ran.finished).elapsed();

@@ -102,7 +102,13 @@ fn has_older_data(restarter: &Restarter<'_>, attempt: &Attempt, at_ns: u64) -> R
     );
     let has_read = run.began(Phase::Main).is_some() || run.has_final_reads;
     // A checker of the user cannot be run on a part of the history.
-    if writes.is_empty() || !has_read || run.test.has_own_operations || !run.checked.findings.is_empty() {
+    let needs_own_checker = run.test.has_own_operations
+        || run
+            .checked
+            .findings
+            .iter()
+            .any(|one| one.verdict != Verdict::Valid);
+    if writes.is_empty() || !has_read || needs_own_checker {
         return Ok(false);
     }
     let middle = writes[writes.len() / 2].returned();
@@ -140,6 +146,7 @@ pub(super) fn find_doubt(
     }
     // Since the first control, restarts have also changed any state outside the disks.
     Ok(match check_last_image(restarter, run)? {
+        Control::Failed { .. } if restarter.is_interrupted() => Some("the test was interrupted".to_owned()),
         Control::Failed { reason, .. } => Some(reason),
         Control::Passed | Control::PartlyPassed(_) => None,
     })

@@ -2,13 +2,15 @@
 
 use std::fs::{self, DirBuilder};
 use std::io;
+use std::mem::take;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use perjury_disk::{Crash, CrashState};
 use perjury_results::crash_states::{CRASHES_FILE, CrashRecord, Crashes};
-use perjury_results::{NODE_DATA, RunFolder, RunStore, SCHEMA, TestRecord};
+use perjury_results::{NODE_DATA, RunFolder, RunOutcome, RunStore, SCHEMA, TestRecord};
 use perjury_runner::Checkpoint;
+use perjury_workloads::{Gap, GapKind};
 use serde::{Deserialize, Serialize};
 
 use super::attempt::{Attempt, LOGS, Recorded, Restarter};
@@ -151,12 +153,21 @@ fn store_attempt(
     options: &RunOptions,
 ) -> Result<StoredRun> {
     let Attempt {
-        ran,
+        mut ran,
         decision,
         notices,
         time_zero,
         scratch,
     } = attempt;
+    // A restart ends at its first failure on purpose. The gap would make a run with a known failure unknown.
+    if decision.summary.outcome == RunOutcome::Invalid {
+        let coverage = &mut ran.finished.coverage;
+        let gaps = take(&mut coverage.gap_kinds)
+            .into_iter()
+            .zip(take(&mut coverage.missing));
+        let gaps = gaps.filter(|(kind, _)| *kind != GapKind::CutShort);
+        coverage.add_gaps(gaps.map(|(kind, message)| Gap::new(kind, message)));
+    }
     let decision = decision.update(&record, &ran.finished);
     let mut begin = || -> Result<_> {
         let mut writer = RunStore::at(&options.store).create(&record)?;
@@ -206,7 +217,7 @@ impl SavedImage {
         let (folder, restart) = read().map_err(|error| {
             let search = serde_json::from_slice::<Crashes>(&crashes).map(|crashes| crashes.found_by);
             let hint =
-                search.map(|line| format!("\nhint: archives have no images; to search again, run: {line}"));
+                search.map(|line| format!("\nhint: archives have no images, and a replay uses that of the original run; to search again, run: {line}"));
             Error::Usage(format!(
                 "cannot read the image in {}: {error}{}",
                 folder.display(),
@@ -242,7 +253,7 @@ pub fn replay_image(
         .events
         .send(Event::Started(&shown, environment.introduce(&shown).as_deref()));
     options.events.note(format_args!(
-        "restarting on a copy of {}\nhint: `init` does not run again; to test a fix of a program that it built, replace that program there",
+        "restarting on a copy of {}\nhint: this tests only the recovery; a fix of the write path, or of a program that `init` builds, needs a new search",
         folder.join(IMAGE).display()
     ));
     let mut attempt = Restarter::new(environment, record, options).run(&Restart {

@@ -1,6 +1,6 @@
 //! Divides the time of a search among the images of a recording.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use perjury_disk::instants::{self, Candidate, Instants, Query};
@@ -62,6 +62,7 @@ pub(crate) fn search(
         shapes: Shapes::new(),
         in_recoveries: Duration::ZERO,
         in_confirmation: Duration::ZERO,
+        held_assertions: BTreeSet::new(),
         gap: None,
         finding: None,
         has_new_failure: false,
@@ -82,6 +83,8 @@ struct Search<'a> {
     shapes: Shapes,
     in_recoveries: Duration,
     in_confirmation: Duration,
+    /// Those of the system's assertions that a restart has satisfied.
+    held_assertions: BTreeSet<String>,
     /// The first reason why the search does not show that the system survives crashes.
     gap: Option<String>,
     finding: Option<Finding>,
@@ -214,6 +217,11 @@ impl Search<'_> {
         self.counts.images += 1;
         self.counts.during_recovery += u64::from(first_crash.is_some());
         *self.shapes.entry(candidate.shape.clone()).or_default() += 1;
+        if let Some(assertions) = &attempt.ran.finished.output.assertions {
+            let held = assertions.states.iter().filter(|(_, state)| state.has_held);
+            self.held_assertions
+                .extend(held.map(|(message, _)| message.clone()));
+        }
         if self.began.elapsed() >= self.next_progress {
             self.next_progress = self.began.elapsed() + PROGRESS_EVERY;
             self.note(format_args!(
@@ -342,13 +350,21 @@ impl Search<'_> {
             self.gap.get_or_insert_with(|| problem.to_owned());
         }
         recorded.finished.interrupted |= self.restarter.is_interrupted();
-        let gap = self.gap.filter(|_| !recorded.finished.interrupted);
+        let gap = self
+            .gap
+            .filter(|_| !recorded.finished.interrupted || self.counts.unknown > 0);
         recorded
             .finished
             .coverage
             .add_gaps(gap.map(|message| Gap::new(GapKind::CrashStatesNotChecked, message)));
         let result = self.finding.as_mut().map_or(recorded, Finding::run);
         result.finished.coverage.crash_states = Some(self.counts);
+        if let Some(assertions) = &mut result.finished.output.assertions {
+            for message in self.held_assertions {
+                let state = assertions.states.entry(message).or_default();
+                (state.was_reached, state.has_held) = (true, true);
+            }
+        }
         result.files.push((
             SHAPES_FILE,
             serde_json::to_vec_pretty(&self.shapes).map_err(Error::harness)?,

@@ -10,7 +10,7 @@ use perjury_workloads::Options;
 use super::schema::SystemFile;
 
 const UNKNOWN_INSTANT: &str =
-    "with durability = \"prefix\", use --crash-states instead of file-power-failure";
+    "with durability = \"prefix\", only --crash-states can place a power failure at a file operation";
 
 /// Why a workload cannot check the file's power failures, under the file's own guarantees.
 pub(super) fn workload_obstacle(system_file: &SystemFile, workload: &str) -> Option<String> {

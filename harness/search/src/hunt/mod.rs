@@ -375,8 +375,10 @@ impl Hunt<'_> {
         (line.took_ms, line.is_repeat) = (run.took.as_millis() as u64, run.is_repeat);
         if run.spec.crash_states.is_some() {
             line.crash_states.get_or_insert_default();
-            // A recording without a trusted image must not make its workload unknown.
-            line.workload.take_if(|_| line.outcome == RunOutcome::Unknown);
+            // Beside live faults, a recording without a trusted image must not make its workload unknown.
+            let has_live_faults = self.choices.only_crash_states().is_none();
+            line.workload
+                .take_if(|_| has_live_faults && line.outcome == RunOutcome::Unknown);
         }
         line.crash_obstacle = planner.learn(&run.spec, &line, tally);
         if let Some(reason) = &line.crash_obstacle {

@@ -308,7 +308,8 @@ impl Tally {
             harness_errors,
             exceeded_budgets: 0,
             lacks_images: self.crash_states.are_required
-                && self.crash_states.images <= self.crash_states.unknown,
+                && (self.crash_states.images == 0 || self.crash_states.unknown > 0),
+            unknown_images: self.crash_states.unknown,
             unknown_workloads: unknown.map(|(workload, _)| workload.clone()).collect(),
             unsatisfied_assertions: self
                 .assertions

@@ -26,8 +26,10 @@ pub struct Totals {
     pub unknown_workloads: Vec<String>,
     /// The assertions that some run has to satisfy, and none did.
     pub unsatisfied_assertions: Vec<String>,
-    /// Whether the hunt was for crash states only, and checked none.
+    /// Whether the hunt was for crash states only, and checked none or left some without a verdict.
     pub lacks_images: bool,
+    /// The crash states without a verdict, including failures that were not confirmed.
+    pub unknown_images: u64,
 }
 
 impl Totals {
@@ -76,10 +78,14 @@ impl Totals {
     /// The reason for the exit code, in one line.
     pub fn conclusion(&self) -> String {
         let runs = plural(self.runs, "run");
+        let images = plural(self.unknown_images, "crash state");
         match self.exit_code() {
             exit::VIOLATION if self.failed > 0 => format!("{} of {runs} failed", self.failed),
             exit::VIOLATION => format!("{} exceeded", plural(self.exceeded_budgets, "cost budget")),
             exit::HARNESS => format!("{} of {runs} had a harness error", self.harness_errors),
+            exit::UNKNOWN if self.lacks_images && self.unknown_images > 0 => {
+                format!("unknown: {images} had an unconfirmed failure or no verdict")
+            }
             exit::UNKNOWN if self.lacks_images => "unknown: no crash state was checked".to_owned(),
             exit::UNKNOWN if self.runs == 0 => "unknown: no run finished".to_owned(),
             exit::UNKNOWN if self.unknown == self.runs => {
@@ -97,6 +103,9 @@ impl Totals {
                 "unknown: no run of {} was valid or invalid",
                 self.unknown_workloads.join(" or ")
             ),
+            _ if self.unknown_images > 0 => {
+                format!("no new failure in {runs}, but {images} had an unconfirmed failure or no verdict")
+            }
             _ if self.known > 0 => {
                 format!("no new failure in {runs}, of which {} had known ones", self.known)
             }

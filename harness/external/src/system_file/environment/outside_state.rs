@@ -219,7 +219,7 @@ impl ExternalCluster {
             .chain(written);
         let (files, unclear): (Vec<_>, Vec<_>) = suspects.partition(|path| seems_to_hold_data(path));
         let hint = match files.iter().any(|path| path.starts_with(&self.layout.shared)) {
-            true => "; `shared_disk = true` records {{ shared }}",
+            true => "; `shared_disk = true` records {{ shared }} instead of {{ data }}",
             false => "",
         };
         // Without the root, the message is the same in each run of a hunt.
