@@ -1,5 +1,6 @@
 //! Stores a restart that failed with its image, and repeats it.
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::mem::take;
@@ -76,6 +77,10 @@ impl Finding {
             crashes,
             repeats,
         }
+    }
+
+    pub(super) fn kinds(&self) -> BTreeSet<String> {
+        self.attempt.kinds()
     }
 
     pub(super) fn run(&mut self) -> &mut ExecutedTest {

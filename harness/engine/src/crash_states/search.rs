@@ -1,5 +1,6 @@
 //! Divides the time of a search among the images of a recording.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
@@ -292,9 +293,33 @@ impl Search<'_> {
         {
             if !self.is_over() {
                 self.try_image(recovery, candidate, Some(&first_crash), false)?;
+                if self.has_new_failure {
+                    self.try_without_first_crash(run, candidate)?;
+                }
             }
         }
         self.in_recoveries += began.elapsed();
+        Ok(())
+    }
+
+    /// Replaces a finding with two crashes if one like the second has the same failure in the recording itself.
+    fn try_without_first_crash(&mut self, run: Recorded<'_>, second: &Candidate) -> Result<()> {
+        let kinds = self.finding.as_ref().map(Finding::kinds).unwrap_or_default();
+        let mut candidates = self.choose(run, false).by_shape;
+        candidates.retain(|one| one.state.kind == second.state.kind);
+        candidates.sort_by_key(|one| {
+            let ends = one.shape.bytes().rev().zip(second.shape.bytes().rev());
+            Reverse(ends.take_while(|(a, b)| a == b).count())
+        });
+        for candidate in candidates.iter().take(IMAGES_PER_RECOVERY) {
+            if self.restarter.is_interrupted() {
+                break;
+            }
+            let attempt = self.restarter.try_state(run, &candidate.state, false)?;
+            if attempt.kinds().is_superset(&kinds) {
+                return self.on_failure(run, candidate, None, attempt);
+            }
+        }
         Ok(())
     }
 
