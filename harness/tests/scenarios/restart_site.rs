@@ -147,7 +147,7 @@ fn with_other_features() -> [Trial; 4] {
             "no violation",
             "assertions = true",
         ),
-        ("known-failure", HUNT, "buffers", 0, "known ones", known),
+        ("known-failure", HUNT, "lazy", 0, "known ones", known),
         (
             "own-checker",
             "test --crash-states 1s",

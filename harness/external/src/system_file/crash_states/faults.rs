@@ -53,9 +53,18 @@ pub fn validate_plan(system_file: &SystemFile, plan: &Plan) -> Result<()> {
 
 /// A gap for each fault of the file that a recording tried, but that never succeeded.
 pub fn never_injected(system_file: &SystemFile, faults: &[FaultRecord]) -> Vec<Gap> {
+    let is_own = |one: &FaultRecord| system_file.faults.iter().any(|table| one.kind == *table.name);
+    // Other faults, such as restarts, can make a few tries fail.
+    let tolerated = if faults.iter().all(is_own) { 0 } else { 3 };
     let gaps = system_file.faults.iter().filter_map(|table| {
-        let mut tries = faults.iter().filter(|fault| fault.kind == *table.name);
-        let error = tries.clone().find_map(|fault| fault.error.as_ref())?;
+        // A fault is empty if it was skipped because its nodes were down.
+        let mut tries = faults
+            .iter()
+            .filter(|one| one.kind == *table.name && !one.fault.is_empty());
+        let error = tries
+            .clone()
+            .filter_map(|fault| fault.error.as_ref())
+            .nth(tolerated)?;
         let message = format!("the fault {} never succeeded: {error}", table.name);
         tries
             .all(|fault| !fault.effect.took_effect)
@@ -120,6 +129,40 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_fault_that_was_skipped_or_met_a_kill_has_not_failed() {
+        let text = "[node]\nstart = 'x {{ http.listen }}'\n[fault.a]\ndo = 'GET /compact'";
+        let file = SystemFile::parse_cluster("x.toml", "/".as_ref(), text, &Default::default()).unwrap();
+        for targets in [0, 1] {
+            let nodes = (1..=targets).map(perjury_nemesis::Node).collect();
+            let fault = FaultRecord {
+                fault: perjury_nemesis::ResolvedFault::Pause { nodes },
+                error: Some("error".to_owned()),
+                ..record()
+            };
+            let kill = FaultRecord {
+                kind: "kill".to_owned(),
+                ..record()
+            };
+            assert!(never_injected(&file, &[fault.clone(), kill]).is_empty());
+            assert_eq!(never_injected(&file, &[fault]).len(), usize::from(targets));
+        }
+    }
+
+    fn record() -> FaultRecord {
+        FaultRecord {
+            id: 1,
+            kind: "a".to_owned(),
+            description: String::new(),
+            fault: perjury_nemesis::ResolvedFault::Pause { nodes: [].into() },
+            leader: None,
+            injected_at: None,
+            healed_at: None,
+            effect: Default::default(),
+            error: None,
+        }
+    }
+
+    #[test]
     fn only_a_fault_of_several_steps_that_the_crash_ended_is_unfinished() {
         for (action, injected_at, healed_at, expected) in [
             ("GET /freeze\nGET /thaw", None, 9, 1),
@@ -131,15 +174,9 @@ mod tests {
             let text = format!("[node]\nstart = 'x {{{{ http.listen }}}}'\n[fault.a]\ndo = {action:?}");
             let file = SystemFile::parse_cluster("x.toml", "/".as_ref(), &text, &Default::default()).unwrap();
             let fault = FaultRecord {
-                id: 1,
-                kind: "a".to_owned(),
-                description: String::new(),
-                fault: perjury_nemesis::ResolvedFault::Pause { nodes: [].into() },
-                leader: None,
                 injected_at,
                 healed_at: Some(healed_at),
-                effect: Default::default(),
-                error: None,
+                ..record()
             };
             assert_eq!(unfinished(&file, &[fault], 10).len(), expected, "{action}");
         }
