@@ -26,7 +26,7 @@ pub struct Checkpoint {
     pub(crate) requests: Requests,
     /// The nodes that serve reads themselves, likewise.
     pub(crate) readers: BTreeSet<Node>,
-    /// The requests of the whole run. Their ids must not repeat, because a driver may use them as idempotency keys.
+    /// The number of requests in the whole run. Their ids must not repeat, because a driver may use them as idempotency keys.
     pub(crate) attempts: u64,
 }
 

@@ -39,7 +39,9 @@ impl Failing {
     ) -> Result<Option<String>> {
         let (failed_at, found) = (Instant::now(), self.state.clone());
         self.find_mildest(restarter, run)?;
-        self.try_earlier_kills(restarter, run)?;
+        if self.state.kind != Crash::Kill {
+            self.try_earlier_kills(restarter, run)?;
+        }
         if let Some(doubt) = controls::find_doubt(restarter, run, &self.attempt, failed_at)? {
             return Ok(Some(doubt));
         }
@@ -123,8 +125,8 @@ impl Failing {
                 seed: self.state.seed,
                 lost_pages: None,
             };
-            if self.state.kind != Crash::Kill && run.span().contains(&state.at) {
-                self.try_instead(restarter, run, state)?;
+            if run.span().contains(&state.at) && self.try_instead(restarter, run, state)? {
+                break;
             }
         }
         Ok(())

@@ -10,8 +10,7 @@ use perjury_workloads::{Gap, GapKind};
 use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::{allows_fault, maintenance_faults};
-use crate::system_file::schema::{CLIENT_PREFIX, SystemFile};
-use crate::system_file::syntax::is_http;
+use crate::system_file::schema::{SystemFile, is_request};
 
 /// A restart runs at most this many maintenance faults, so that its cost does not grow with the file.
 const MAX_MAINTENANCE: usize = 3;
@@ -75,13 +74,12 @@ pub fn never_injected(system_file: &SystemFile, faults: &[FaultRecord]) -> Vec<G
 
 /// The faults of several steps that were incomplete at the crash. One may have frozen a node, and not thawed it.
 pub fn unfinished(system_file: &SystemFile, faults: &[FaultRecord], crash_ns: u64) -> Vec<String> {
-    let is_request = |line: &str| is_http(line) || line.starts_with(CLIENT_PREFIX);
     let is_unfinished = |fault: &FaultRecord| {
         (fault.injected_at.is_none() || fault.error.is_some())
             && fault.healed_at.is_some_and(|at| at < crash_ns)
     };
     let tables = system_file.faults.iter().filter(|table| {
-        !matches!(&*table.action, [line] if is_request(line.template.source()))
+        !matches!(&*table.action, [line] if is_request(line))
             && faults
                 .iter()
                 .any(|fault| fault.kind == *table.name && is_unfinished(fault))

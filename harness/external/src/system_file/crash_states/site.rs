@@ -48,7 +48,7 @@ pub(crate) struct Site {
     network: String,
     pub(super) images: Option<Images>,
     pub(super) shared_memory: Vec<PathBuf>,
-    /// That of the first recording, which its recoveries inherit.
+    /// A weak sign of outside state in the first recording. It also applies to the recorded recoveries.
     pub(super) doubt: Option<String>,
     /// Removes the root.
     pub guard: Arc<Guard>,

@@ -78,7 +78,9 @@ pub(crate) fn list_files(mut pending: Vec<PathBuf>) -> Listing {
         if let Ok(file) = path.symlink_metadata()
             && (file.is_dir() || file.is_file())
         {
-            pending.extend(file.is_dir().then(|| entries_of(&path)).into_iter().flatten());
+            if file.is_dir() {
+                pending.extend(entries_of(&path));
+            }
             files.insert(path, (file.len(), file.modified().ok()));
         }
     }
@@ -122,13 +124,13 @@ fn is_text(bytes: &[u8]) -> bool {
         .all(|byte| *byte >= b' ' || b"\t\r\n\x1b".contains(byte))
 }
 
-/// Whether a change probably concerns data, unlike that of a text log, a temporary file or its directory.
+/// Whether the path is probably a data file. Text logs, deleted files and directories are not.
 fn seems_to_hold_data(path: &Path) -> bool {
     let is_log = words_of(path).iter().any(|word| word == "log");
     path.is_file() && !(is_log && head_of(path).is_some_and(|head| is_text(&head)))
 }
 
-/// Whether no entry of a directory is as new as its last change, which then removed one.
+/// Whether a directory is newer than all of its entries, which suggests that one was deleted.
 fn has_lost_entry(directory: &Path) -> bool {
     let modified = |path: &Path| path.symlink_metadata().and_then(|file| file.modified()).ok();
     entries_of(directory)
@@ -232,8 +234,8 @@ impl ExternalCluster {
         let files =
             list(&files).map(|files| format!("files outside the recorded disks changed: {files}{hint}"));
         let doubt = list(&[unclear, nearby].concat()).map(|files| {
-format!("the nodes may keep data outside their disks, where these changed: {files} ({FRESH_DIRECTORY_HINT})")
-});
+            format!("the nodes may keep data outside their disks, where these changed: {files} ({FRESH_DIRECTORY_HINT})")
+        });
         let daemon = self.queries.daemon().map(|program| {
             format!("the command `{program}` left a process running, which a restart would lack")
         });
