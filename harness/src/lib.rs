@@ -37,6 +37,7 @@
 //! - `PERJURY_SEED`: the seed of tests that set none. A failed test prints the command with its seed.
 //! - `PERJURY_HUNT_RUN`: the run that a hunt begins with. A failed hunt prints the command that sets it.
 //! - `PERJURY_IMAGE`: the run on whose crash image a test or hunt restarts the system. Such a failure prints the command.
+//! - `PERJURY_KEEP_DATA`: the megabytes of the nodes' data that a failed run keeps, like `--keep-data`.
 //! - `PERJURY_STORE`: the folder that runs are kept in.
 //!
 //! # Features

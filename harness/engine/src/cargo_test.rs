@@ -18,15 +18,25 @@ fn variable(name: &str) -> Option<std::ffi::OsString> {
 /// # Errors
 /// If it is not a number.
 pub fn seed() -> Result<Option<u64>> {
-    let Some(text) = variable("PERJURY_SEED") else {
+    integer("PERJURY_SEED")
+}
+
+/// `PERJURY_KEEP_DATA`, if it is set.
+///
+/// # Errors
+/// If it is not a number.
+pub fn keep_data_mb() -> Result<Option<u32>> {
+    integer("PERJURY_KEEP_DATA")
+}
+
+fn integer<T: std::str::FromStr>(name: &str) -> Result<Option<T>> {
+    let Some(text) = variable(name) else {
         return Ok(None);
     };
-    let seed = text.to_str().and_then(|text| text.trim().parse().ok());
-    seed.map(Some).ok_or_else(|| {
-        Error::usage(format!(
-            "PERJURY_SEED is {text:?}; expected a non-negative integer"
-        ))
-    })
+    let value = text.to_str().and_then(|text| text.trim().parse().ok());
+    value
+        .map(Some)
+        .ok_or_else(|| Error::usage(format!("{name} is {text:?}; expected a non-negative integer")))
 }
 
 /// Names the run on whose image a test restarts its system, instead of running as usual.

@@ -279,6 +279,9 @@ impl Test {
                 .map_err(Error::of_engine)?
                 .unwrap_or_else(perjury_engine::repeat::draw_seed),
         };
+        if !matches!(spec.target, Target::Maelstrom { .. }) {
+            spec.keep_data_mb = cargo_test::keep_data_mb().map_err(Error::of_engine)?;
+        }
         spec.expect = self
             .expect
             .map(|name| name.parse())

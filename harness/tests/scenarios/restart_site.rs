@@ -1,13 +1,14 @@
 //! Restarts on crash states get the paths, addresses and credentials of their recording, and no state from outside its disks.
 
-use std::process::Command;
 use std::time::Duration;
 use std::{env, fs, io};
 
 use libtest_mimic::{Failed, Trial};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
 use crate::needs::Need::{Fuse, Python};
-use crate::sandbox::{Outcome, Sandbox};
+use crate::sandbox::{Outcome, Sandbox, eventually};
 use crate::scenario;
 
 const FILE: &str = r#"
@@ -35,6 +36,8 @@ members = ["GET /{{ token }}/{{ key }}", "json"]
 "#;
 
 const LOG: &str = "{{ shared }}/server.log";
+const TEST: &str = "test --system site.toml --workload set --seed 1 --time-limit 2s --store runs";
+const LOSES_DATA: &str = "--crash-states 60s -n none --set mode=lazy";
 
 pub fn trials() -> Vec<Trial> {
     let outcomes = [
@@ -116,7 +119,7 @@ pub fn trials() -> Vec<Trial> {
             &format!("restart-site::replay-on-{network}"),
             &[Fuse, Python],
             move |sandbox| {
-                let arguments = format!("--crash-states 60s -n none --set mode=lazy --network {network}");
+                let arguments = format!("{LOSES_DATA} --network {network}");
                 search(sandbox, LOG, "", &arguments)?.expect(1, &["lost"])?;
                 let replay = sandbox.perjury("replay runs/latest")?;
                 assert!(!replay.output.contains("AssertionError"), "{}", replay.output);
@@ -124,12 +127,24 @@ pub fn trials() -> Vec<Trial> {
             },
         )
     });
-    let library = scenario(LIBRARY, &[Fuse, Python], replay_in_library);
+    let others = [
+        scenario(LIBRARY, &[Fuse, Python], replay_in_library),
+        scenario(
+            "restart-site::ci-keeps-no-credentials",
+            &[Fuse, Python],
+            ci_keeps_no_credentials,
+        ),
+        scenario(
+            "restart-site::interrupted-confirmation",
+            &[Fuse, Python],
+            interrupted_confirmation,
+        ),
+    ];
     outcomes
         .into_iter()
         .chain(replays)
         .chain(with_other_features())
-        .chain([library])
+        .chain(others)
         .collect()
 }
 
@@ -185,8 +200,16 @@ fn with_other_features() -> [Trial; 4] {
 
 const LIBRARY: &str = "restart-site::replay-in-library";
 
-/// Finds a failure with `perjury::Test`, and then runs itself again with the variable that its report prints.
+/// Runs itself twice more: to find a failure with `perjury::Test`, and then with the variable that the report prints.
 fn replay_in_library(sandbox: &Sandbox) -> Result<(), Failed> {
+    let rerun = |name: &str, value: &str| {
+        let mut command = sandbox.command(env::current_exe()?, LIBRARY);
+        command
+            .env("CI", "true")
+            .env("PERJURY_STORE", sandbox.path("runs"))
+            .env(name, value);
+        sandbox.run(&mut command)?.expect(0, &["1 passed"])
+    };
     write_store(sandbox, LOG, "")?;
     let test = perjury::Test::from_file(sandbox.path("site.toml"))?
         .workload("set")
@@ -196,21 +219,36 @@ fn replay_in_library(sandbox: &Sandbox) -> Result<(), Failed> {
         test.run()?.assert_invalid();
         return Ok(());
     }
+    if env::var_os("PERJURY_KEEP_DATA").is_none() {
+        return rerun("PERJURY_KEEP_DATA", "10");
+    }
     let test = test.set("mode", "lazy").store(sandbox.path("runs"));
     let report = test.crash_states(Duration::from_secs(60)).run()?.to_string();
     let run = report
         .split_whitespace()
         .find_map(|word| word.strip_prefix("PERJURY_IMAGE="));
-    let replay = Command::new(env::current_exe()?)
-        .arg(LIBRARY)
-        .env("PERJURY_IMAGE", run.ok_or(&report)?)
-        .env("PERJURY_STORE", sandbox.path("runs"))
-        .output()?;
-    assert!(
-        String::from_utf8_lossy(&replay.stdout).contains("1 passed"),
-        "{replay:?}"
-    );
+    rerun("PERJURY_IMAGE", run.ok_or(&report)?)
+}
+
+fn ci_keeps_no_credentials(sandbox: &Sandbox) -> Result<(), Failed> {
+    write_store(sandbox, LOG, "")?;
+    let mut command = sandbox.command("perjury", &format!("{TEST} {LOSES_DATA}"));
+    let outcome = sandbox.run(command.env("CI", "true"))?;
+    outcome.expect(1, &["image was not kept", r"rerun +perjury test"])?;
+    assert!(!sandbox.path("runs/latest/node-data").exists());
     Ok(())
+}
+
+fn interrupted_confirmation(sandbox: &Sandbox) -> Result<(), Failed> {
+    write_store(sandbox, LOG, "")?;
+    // A confirmation waits for as long as the recording took, which leaves time for the signal.
+    let arguments = format!("{TEST} {LOSES_DATA}").replace("2s", "6s");
+    let child = sandbox.spawn(&mut sandbox.command("perjury", &arguments))?;
+    assert!(eventually(120, || sandbox.log().contains("confirming a failure")));
+    kill(Pid::from_raw(child.id() as i32), Signal::SIGINT)?;
+    sandbox
+        .wait(child)?
+        .expect(130, &[r"because\s+the\s+test\s+was\s+interrupted"])
 }
 
 fn write_store(sandbox: &Sandbox, extra: &str, init: &str) -> io::Result<()> {
@@ -223,7 +261,5 @@ fn write_store(sandbox: &Sandbox, extra: &str, init: &str) -> io::Result<()> {
 
 fn search(sandbox: &Sandbox, extra: &str, init: &str, arguments: &str) -> Result<Outcome, Failed> {
     write_store(sandbox, extra, init)?;
-    sandbox.perjury(&format!(
-        "test --system site.toml --workload set --seed 1 --time-limit 2s --store runs {arguments}"
-    ))
+    sandbox.perjury(&format!("{TEST} {arguments}"))
 }

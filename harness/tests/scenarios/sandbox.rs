@@ -69,6 +69,7 @@ impl Sandbox {
         command
             .args(arguments.split_whitespace())
             .current_dir(&self.folder)
+            .env_remove("CI")
             .env("PATH", &self.search_path)
             .env(MARKER, self.folder.path())
             .stdin(Stdio::null());

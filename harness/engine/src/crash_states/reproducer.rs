@@ -94,7 +94,9 @@ fn save_image(record: &TestRecord, run: Recorded<'_>, state: &CrashState, folder
     recording.images.write(&recording.disks, state, &image)?;
     let megabytes = size_of(&image)?.div_ceil(1 << 20).max(1);
     if megabytes > data_limit_mb(record, recording.has_credentials).into() {
-        return Err(io::Error::other(format!("it needs --keep-data {megabytes}")));
+        return Err(io::Error::other(format!(
+            "it needs --keep-data {megabytes} or PERJURY_KEEP_DATA={megabytes}"
+        )));
     }
     let restart = RestartRecord {
         schema: SCHEMA,
