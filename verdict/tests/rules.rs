@@ -8,6 +8,7 @@ use perjury_verdict::{
     DiskConflict, DiskConflictKind, ExcuseKind, Failure, HarnessError, HarnessErrorKind, Observations,
     Outage, RunOutcome, Summary, UnreadableResponses, decide, describe_rules,
 };
+use perjury_workloads::{Gap, GapKind};
 use rand::seq::IndexedRandom;
 use serde_json::json;
 
@@ -448,4 +449,16 @@ fn without_contact_info_a_follower_is_healthy_only_with_a_known_error() {
             "{error}"
         );
     }
+}
+
+#[test]
+fn an_incomplete_restart_is_a_gap_unless_it_failed() {
+    let stop: Change = |run| {
+        run.coverage
+            .add_gaps([Gap::new(GapKind::IncompleteRestart, "stopped")])
+    };
+    assert_eq!(verdict(&[stop]).outcome, RunOutcome::Unknown);
+    let failed = verdict(&[stop, crash]);
+    assert_eq!(failed.outcome, RunOutcome::Invalid);
+    assert!(failed.coverage.missing.is_empty() && failed.coverage.gap_kinds.is_empty());
 }

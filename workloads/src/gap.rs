@@ -61,6 +61,8 @@ pub enum GapKind {
     DiskConflict,
     /// Crash states were requested, but none could be checked, or a failure on one could not be confirmed.
     CrashStatesNotChecked,
+    /// A restart on a crash state ended before it had written to the system and restarted it again.
+    IncompleteRestart,
     /// A kind that a later version wrote.
     #[serde(other)]
     Other,

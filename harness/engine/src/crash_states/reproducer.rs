@@ -3,15 +3,13 @@
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder};
 use std::io;
-use std::mem::take;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use perjury_disk::{Crash, CrashState};
 use perjury_results::crash_states::{CRASHES_FILE, CrashRecord, Crashes};
-use perjury_results::{NODE_DATA, RunFolder, RunOutcome, RunStore, SCHEMA, TestRecord};
+use perjury_results::{NODE_DATA, RunFolder, RunStore, SCHEMA, TestRecord};
 use perjury_runner::Checkpoint;
-use perjury_workloads::{Gap, GapKind};
 use serde::{Deserialize, Serialize};
 
 use super::attempt::{Attempt, LOGS, Recorded, Restarter};
@@ -160,21 +158,12 @@ fn store_attempt(
     options: &RunOptions,
 ) -> Result<StoredRun> {
     let Attempt {
-        mut ran,
+        ran,
         decision,
         notices,
         time_zero,
         scratch,
     } = attempt;
-    // A restart ends at its first failure on purpose. The gap would make a run with a known failure unknown.
-    if decision.summary.outcome == RunOutcome::Invalid {
-        let coverage = &mut ran.finished.coverage;
-        let gaps = take(&mut coverage.gap_kinds)
-            .into_iter()
-            .zip(take(&mut coverage.missing));
-        let gaps = gaps.filter(|(kind, _)| *kind != GapKind::CutShort);
-        coverage.add_gaps(gaps.map(|(kind, message)| Gap::new(kind, message)));
-    }
     let decision = decision.update(&record, &ran.finished);
     let mut begin = || -> Result<_> {
         let mut writer = RunStore::at(&options.store).create(&record)?;

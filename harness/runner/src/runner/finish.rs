@@ -127,7 +127,7 @@ impl Runner {
         coverage.add_gaps(match &self.restart {
             Some(restart) if restart.is_complete() || !self.failures.is_empty() => None,
             Some(_) => Some(Gap::new(
-                GapKind::CutShort,
+                GapKind::IncompleteRestart,
                 "the run ended before the recovered cluster was written to and restarted",
             )),
             None if self.recorder.history().operations.iter().any(has_written) => None,
