@@ -123,12 +123,22 @@ impl<'a> Selection<'a> {
         recipes.shuffle(rng);
         let is_untried =
             |name: &String| !self.attempts.contains_key(name) && coverage.faults.get(name) <= Some(&0);
+        let is_futile = |recipe: &Recipe| recipe.faults.iter().any(|name| self.is_futile(name, coverage));
+        // In an interpreter or a virtual machine, file operations are the only points at which a node can be crashed.
+        let has_function_kills = recipes
+            .iter()
+            .any(|one| one.schedule == Schedule::FunctionKills && !is_futile(one));
+        let share = |schedule: Schedule| match schedule {
+            Schedule::FileCrashes if !has_function_kills => {
+                schedule.weight() + Schedule::FunctionKills.weight()
+            }
+            _ => schedule.weight(),
+        };
         let due = recipes.into_iter().min_by_key(|recipe| {
             // Most kinds of faults occur only in a few schedules, which get more runs until each kind was tried.
-            let weight = recipe.schedule.weight() + 2 * u64::from(recipe.faults.iter().any(is_untried));
-            let is_futile = recipe.faults.iter().any(|name| self.is_futile(name, coverage));
+            let weight = share(recipe.schedule) + 2 * u64::from(recipe.faults.iter().any(is_untried));
             (
-                is_futile,
+                is_futile(recipe),
                 1_000 * (2 * self.runs.get(&recipe.schedule).unwrap_or(&0) + 1) / weight,
             )
         });
@@ -424,6 +434,17 @@ mod tests {
                 .count()
         };
         assert!(runs("hold-kill") == 3 && runs("") >= 6);
+    }
+
+    #[test]
+    fn an_interpreter_is_crashed_at_file_points_instead_of_functions() {
+        let tests = hunt(1, 20, "hold", &mut HuntCoverage::default());
+        let is_crash = |name| ["file-kill", "file-power-failure"].contains(&name);
+        let runs = tests
+            .iter()
+            .filter(|test| test.nemesis.split(',').all(is_crash))
+            .count();
+        assert!(runs >= 5, "{runs}");
     }
 
     #[test]
