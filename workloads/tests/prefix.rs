@@ -13,7 +13,7 @@ use perjury_checker::{
     Completion, Event, EventKind, Function, History, Key, Moment, Operation, Options, Outcome, Process,
     Value, Verdict,
 };
-use perjury_workloads::prefix::{CRASHED, POWER_FAILURE, check};
+use perjury_workloads::prefix::{CLUSTER_POWER_FAILURE, CRASHED, POWER_FAILURE, check};
 use perjury_workloads::{Call, Workload, build};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -211,11 +211,26 @@ impl Run {
                 run.read_everything();
             }
         }
-        run.history.operations.sort_by_key(|one| one.invoked.index);
+        run.sorted()
+    }
+
+    fn sorted(mut self) -> Self {
+        self.history.operations.sort_by_key(|one| one.invoked.index);
         (0..)
-            .zip(&mut run.history.operations)
+            .zip(&mut self.history.operations)
             .for_each(|(id, one)| one.id = id);
-        run
+        self
+    }
+
+    fn in_cluster(mut self) -> Self {
+        for event in &mut self.history.faults {
+            event.f = CLUSTER_POWER_FAILURE.into();
+        }
+        self
+    }
+
+    fn is_rejected(&self) -> bool {
+        self.check().iter().any(|one| one.verdict == Verdict::Invalid)
     }
 
     fn check(&self) -> Vec<Classified> {
@@ -313,19 +328,67 @@ fn a_workload_that_cannot_detect_holes_is_undecided() {
 
 #[test]
 fn what_survived_one_power_failure_of_a_single_node_survives_the_next() {
-    for (reader, verdict) in [("n1", Verdict::Invalid), ("n2", Verdict::Valid)] {
-        let mut run = Run::new("register");
-        let call = |f, value| Call {
-            f,
-            key: "k0".into(),
-            value,
-        };
-        run.perform(call(Function::Write, 1.into()), [0, 0]).node = Some("n1".into());
-        run.fail_power();
-        run.perform(call(Function::Read, Value::Nil), [0, 0]).node = Some(reader.into());
-        run.fail_power();
-        run.log.clear();
-        run.read_everything();
-        assert_eq!(run.check()[0].verdict, verdict);
+    let mut run = Run::new("register");
+    let call = |f, value| Call {
+        f,
+        key: "k0".into(),
+        value,
+    };
+    run.perform(call(Function::Write, 1.into()), [0, 0]);
+    run.fail_power();
+    run.perform(call(Function::Read, Value::Nil), [0, 0]);
+    run.fail_power();
+    run.log.clear();
+    run.read_everything();
+    assert!(run.is_rejected());
+    assert_eq!(run.in_cluster().check()[0].verdict, Verdict::Valid);
+}
+
+#[test]
+fn a_cluster_may_recover_a_prefix_of_any_earlier_log() {
+    for name in WORKLOADS {
+        let mut illegal_on_one_node = 0;
+        for seed in 0..size(150, 6_000) {
+            let (mut run, mut rng) = (Run::new(name), ChaCha8Rng::seed_from_u64(seed));
+            let mut logs = Vec::new();
+            for _ in 0..4 {
+                for _ in 0..rng.random_range(1..9) {
+                    let call = run.workload.next(0, &mut rng);
+                    let operation = run.perform(call, [(); 2].map(|()| rng.random_range(0..=seed % 3)));
+                    if rng.random_ratio(1, 10) {
+                        operation.completion = Completion::pending();
+                    }
+                }
+                run.fail_power();
+                logs.push(run.log.clone());
+                run.log.clone_from(&logs[rng.random_range(0..logs.len())]);
+                run.log
+                    .truncate(run.log.len().saturating_sub(rng.random_range(0..3)));
+                if logs.len() == 4 || rng.random() {
+                    run.read_everything();
+                }
+            }
+            let run = run.sorted();
+            illegal_on_one_node += u32::from(run.is_rejected());
+            let run = run.in_cluster();
+            assert!(!run.is_rejected(), "{name}, seed {seed}: {:?}", run.check());
+        }
+        assert!(illegal_on_one_node > 20, "{name}: {illegal_on_one_node}");
+    }
+}
+
+#[test]
+fn a_hole_in_a_cluster_counts_even_if_the_next_power_failure_loses_everything() {
+    for name in WORKLOADS {
+        for seed in 0..size(100, 3_000) {
+            let mut run = Run::random(name, seed, 1, 0);
+            let expected = run.is_rejected();
+            run = run.in_cluster();
+            assert_eq!(run.is_rejected(), expected, "{name}, seed {seed}");
+            run.fail_power();
+            run.log.clear();
+            run.read_everything();
+            assert_eq!(run.in_cluster().is_rejected(), expected, "{name}, seed {seed}");
+        }
     }
 }

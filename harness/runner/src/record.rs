@@ -8,7 +8,7 @@ use perjury_checker::{
 };
 use perjury_nemesis::Node;
 use perjury_workloads::Call;
-use perjury_workloads::prefix::{POWER_FAILURE, Survivors};
+use perjury_workloads::prefix::{Survivors, permits_loss};
 
 use crate::step::{Action, Notice};
 
@@ -198,12 +198,8 @@ impl HistoryRecorder {
     /// Records an event of the nemesis that has the next index.
     pub(crate) fn copy_nemesis(&mut self, event: Event, out: &mut Vec<Action>) {
         self.next_index += 1;
-        if let Some(survivors) = self
-            .survivors
-            .as_mut()
-            .filter(|_| event.f.name() == POWER_FAILURE)
-        {
-            survivors.on_power_failure(event.index);
+        if let Some(survivors) = self.survivors.as_mut().filter(|_| permits_loss(&event)) {
+            survivors.on_power_failure(&event);
             // The online checker would report a permitted loss.
             self.watch = None;
         }

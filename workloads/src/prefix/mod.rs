@@ -3,10 +3,15 @@
 //! A write that is read after a power failure has survived it, and so must every write that completed before that one began.
 //! The other operations before the failure become indeterminate, and the workload's own checkers decide. They also check the
 //! history up to each failure, so that those operations still have to be consistent with each other.
+//!
+//! In a cluster, writes that one failure lost can return after the next, from a node that had not synced the truncation of its
+//! log. A read there is therefore evidence only until the next failure.
 
 mod accesses;
 mod holes;
 mod survivors;
+
+use std::ops::ControlFlow;
 
 use perjury_checker::anomaly::Classified;
 use perjury_checker::history::final_phase::Mark;
@@ -16,8 +21,11 @@ use crate::common::is_ok;
 use crate::workload::{Workload, is_write};
 pub use survivors::Survivors;
 
-/// The function of the nemesis event that permits a loss. All nodes are down at that time.
+/// The function of the nemesis event that permits a loss on a single node, which is down at that time.
 pub const POWER_FAILURE: &str = "latest-writes-may-be-lost";
+
+/// The same for a system of several nodes, which are all down.
+pub const CLUSTER_POWER_FAILURE: &str = "latest-writes-may-be-lost-in-cluster";
 
 /// The error of an operation whose client crashed with the cluster, so that it cannot take effect later.
 pub const CRASHED: &str = "crashed-with-cluster";
@@ -27,7 +35,7 @@ const PROPERTY: &str = "prefix durability";
 /// The properties that are undecided in a history without final reads.
 const NEED_FINAL_READS: [&str; 3] = ["set", "durability", "convergence"];
 
-/// The workload's findings about a history, apart from the losses that its [`POWER_FAILURE`] events permit.
+/// The workload's findings about a history, apart from the losses that its [`power_failures`] permit.
 pub fn check(workload: &dyn Workload, history: &History, options: &Options) -> Vec<Classified> {
     let finding = |verdict, sentence: String| {
         let finding = Finding::new(PROPERTY, verdict, sentence, String::new());
@@ -43,7 +51,10 @@ pub fn check(workload: &dyn Workload, history: &History, options: &Options) -> V
         return vec![finding(Verdict::Unknown, sentence.to_owned())];
     }
     let unexplained = survivors.infer_deletes(&history.operations);
-    let mut findings = check_each_period(workload, history, &survivors, options);
+    let mut findings = match check_each_period(workload, history, &survivors, options) {
+        ControlFlow::Break(explained) => return explained,
+        ControlFlow::Continue(findings) => findings,
+    };
     let worst = findings.iter().map(|finding| finding.verdict).max();
     if let Some(hole) = holes::find(history, &survivors, &findings, unexplained) {
         findings.insert(0, hole);
@@ -67,21 +78,32 @@ pub fn check(workload: &dyn Workload, history: &History, options: &Options) -> V
 
 /// The events of a history that permit a loss.
 pub fn power_failures(history: &History) -> impl Iterator<Item = &Event> {
-    history
-        .faults
-        .iter()
-        .filter(|event| event.f.name() == POWER_FAILURE)
+    history.faults.iter().filter(|event| permits_loss(event))
 }
 
-/// Checks the history up to each power failure, and then all of it. Stops at the first violation.
+/// Whether an event is a [`POWER_FAILURE`] or a [`CLUSTER_POWER_FAILURE`].
+pub fn permits_loss(event: &Event) -> bool {
+    matches!(event.f.name(), POWER_FAILURE | CLUSTER_POWER_FAILURE)
+}
+
+/// Checks the history up to each power failure, and then all of it. Breaks at a violation before a failure, with its hole.
 fn check_each_period(
     workload: &dyn Workload,
     history: &History,
     survivors: &Survivors,
     options: &Options,
-) -> Vec<Classified> {
+) -> ControlFlow<Vec<Classified>, Vec<Classified>> {
     let mut undecided = Vec::new();
     for failure in power_failures(history) {
+        let (so_far, mut known_so_far);
+        let (history, survivors, unexplained) = if survivors.is_cluster {
+            so_far = weaken(history, &Survivors::default(), failure.index);
+            known_so_far = Survivors::of(&so_far);
+            let unexplained = known_so_far.infer_deletes(&so_far.operations);
+            (&so_far, &known_so_far, unexplained)
+        } else {
+            (history, survivors, None)
+        };
         let mut part = weaken(history, survivors, failure.index);
         if !part.operations.iter().any(is_ok) {
             continue;
@@ -91,9 +113,12 @@ fn check_each_period(
             ..failure.clone()
         });
         let mut findings = workload.check(&part, options);
+        if let Some(hole) = holes::find(history, survivors, &findings, unexplained) {
+            findings.insert(0, hole);
+        }
         if findings.iter().any(|one| one.verdict == Verdict::Invalid) {
             findings.retain(|one| one.verdict == Verdict::Invalid);
-            return findings;
+            return ControlFlow::Break(findings);
         }
         findings.retain(|one| one.verdict == Verdict::Unknown && !NEED_FINAL_READS.contains(&&*one.property));
         undecided.extend(findings);
@@ -104,7 +129,7 @@ fn check_each_period(
             finding.clone_from(earlier);
         }
     }
-    findings
+    ControlFlow::Continue(findings)
 }
 
 /// The history before the event `until`, without the results that a power failure may have undone.

@@ -1,12 +1,11 @@
 //! Derives from the reads after each power failure which operations must have survived it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use perjury_checker::{Function, History, Key, Operation, Outcome, Value};
+use perjury_checker::{Event, Function, History, Key, Operation, Outcome, Value};
 
 use super::accesses::{reads, values_in, writes};
-use super::{CRASHED, power_failures};
+use super::{CLUSTER_POWER_FAILURE, CRASHED, power_failures};
 use crate::common::is_ok;
 
 /// What is known to have survived the power failures of a history. Operations are named by their ids.
@@ -18,7 +17,7 @@ pub struct Survivors {
     /// For each write, when the last read that saw it began.
     last_seen: BTreeMap<usize, u64>,
     has_repeated_values: bool,
-    nodes: BTreeSet<Arc<str>>,
+    pub(super) is_cluster: bool,
 }
 
 /// A write that took effect before a power failure, and a read that saw it afterwards.
@@ -48,24 +47,36 @@ fn end_of(operation: &Operation) -> u64 {
 impl Survivors {
     pub(super) fn of(history: &History) -> Self {
         let mut survivors = Survivors::default();
-        power_failures(history).for_each(|event| survivors.on_power_failure(event.index));
+        power_failures(history).for_each(|event| survivors.on_power_failure(event));
         for operation in &history.operations {
             survivors.on_completed(&history.operations, operation);
         }
         survivors
     }
 
-    /// Notes a power failure, with the index of its event.
-    pub fn on_power_failure(&mut self, index: u64) {
-        self.failures.insert(index, None);
+    /// Notes the event of a power failure.
+    pub fn on_power_failure(&mut self, event: &Event) {
+        self.failures.insert(event.index, None);
+        self.is_cluster |= event.f.name() == CLUSTER_POWER_FAILURE;
+        if self.is_cluster {
+            self.failures.values_mut().for_each(|survivor| *survivor = None);
+            self.last_seen.clear();
+        }
+    }
+
+    /// Whether a read says something about the latest state.
+    fn is_evidence(&self, read: &Operation) -> bool {
+        !self.is_cluster || self.failures.range(read.invoked.index..).next().is_none()
     }
 
     /// Notes what one of the `operations` wrote and read.
     pub fn on_completed(&mut self, operations: &[Operation], operation: &Operation) {
-        self.nodes.extend(operation.node.clone());
         for (key, value) in writes(operation) {
             let writers = self.writers.entry(key.clone()).or_default();
             self.has_repeated_values |= writers.insert(value.clone(), operation.id).is_some();
+        }
+        if !self.is_evidence(operation) {
+            return;
         }
         for (key, state) in reads(operation) {
             for value in values_in(state) {
@@ -122,7 +133,7 @@ impl Survivors {
             .failures
             .range(end_of(operation)..)
             .next()
-            .filter(|_| self.nodes.len() <= 1);
+            .filter(|_| !self.is_cluster);
         let until = first.map_or(until, |(index, _)| until.min(index.saturating_add(1)));
         self.after(operation, until)
             .all(|survivor| survivor.is_some_and(|one| operation.returned() < one.began))
@@ -166,6 +177,9 @@ impl Survivors {
         while std::mem::take(&mut has_news) {
             for (&key, of_key) in &keys {
                 for &read in of_key.iter().filter(|one| reads(one) == [(key, &Value::Nil)]) {
+                    if !self.is_evidence(read) {
+                        continue;
+                    }
                     match self.explain_nil(of_key, read) {
                         Some((earlier, deletes)) if deletes.is_empty() => {
                             return Some(Miss { key, earlier, read });

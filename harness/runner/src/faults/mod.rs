@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use perjury_checker::EventKind;
 use perjury_nemesis::{Fault, Link, Node, Plan, PlanStep, ResolvedFault, Situation, StepKind, describe};
 use perjury_verdict::{HarnessError, HarnessErrorKind};
-use perjury_workloads::prefix::POWER_FAILURE;
+use perjury_workloads::prefix::{CLUSTER_POWER_FAILURE, POWER_FAILURE};
 
 use crate::coverage::CoverageCounter;
 use crate::record::HistoryRecorder;
@@ -57,12 +57,16 @@ pub(crate) struct FaultContext<'a> {
 }
 
 impl FaultContext<'_> {
-    fn permit_loss(&mut self) {
+    fn permit_loss(&mut self, nodes: u16) {
         let description = "a power failure may have lost the latest writes";
         self.recorder.record_nemesis(
             self.now_ns,
             EventKind::Info,
-            POWER_FAILURE,
+            if nodes > 1 {
+                CLUSTER_POWER_FAILURE
+            } else {
+                POWER_FAILURE
+            },
             description,
             None,
             self.actions,
@@ -385,7 +389,7 @@ impl FaultSchedule {
         out.actions.push(Action::Notice(Notice::Fault(record.clone())));
         let is_healing = entry.state == FaultState::Healing;
         if self.permits_loss(id, out) {
-            out.permit_loss();
+            out.permit_loss(self.nodes);
             out.actions.extend(is_healing.then_some(Action::Heal { id }));
         }
     }

@@ -32,7 +32,7 @@ impl FaultSchedule {
                     && cuts_power(&record.fault)
                     && out.recorder.has_prefix_durability()
                 {
-                    out.permit_loss();
+                    out.permit_loss(self.nodes);
                 }
             }
             out.actions.push(Action::Notice(Notice::Fault(record.clone())));
