@@ -63,6 +63,11 @@ impl FinishedTest {
         self.checkpoints.cut(&self.history, &self.faults, at_ns)
     }
 
+    /// Whether another process can rebuild the workload's state from a checkpoint.
+    pub fn can_resume_elsewhere(&self) -> bool {
+        !self.workload.is_shared()
+    }
+
     /// Checks the history with the workload's checkers, and returns the verdict.
     pub fn summarize(&self, options: &perjury_checker::Options) -> Summary {
         decide(self, self.check(options).into())

@@ -74,6 +74,11 @@ impl Setup {
         let Some(run) = cargo_test::image() else {
             return perjury_engine::run(&mut *self.environment(), spec, options);
         };
+        if self.workload.is_some() {
+            return Err(perjury_engine::Error::usage(
+                "PERJURY_IMAGE does not work with a custom workload, whose state is not saved; unset it to search again",
+            ));
+        }
         let folder = RunStore::at(&self.store).find(&run)?;
         let image = SavedImage::of(&folder)?.ok_or_else(|| {
             perjury_engine::Error::Usage(format!("run {run} is not a restart on a crash state"))
@@ -209,6 +214,8 @@ impl Test {
     }
 
     /// Records a short run, and then restarts the system for up to `limit` on the disks that crashes would have left.
+    ///
+    /// The data then goes back in time, so a [`Client`] has to keep revisions and session tokens in its connections.
     pub fn crash_states(mut self, limit: Duration) -> Self {
         self.spec.crash_states = Some(limit);
         self

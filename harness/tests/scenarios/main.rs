@@ -14,6 +14,7 @@ mod needs;
 mod one_mount;
 mod plans;
 mod rates;
+mod restart_library;
 mod restart_site;
 mod row;
 mod sandbox;
@@ -46,6 +47,7 @@ fn main() -> ExitCode {
         .chain(rows.map(Row::into_trial))
         .chain(fresh_keys::trials())
         .chain(restart_site::trials())
+        .chain(restart_library::trials())
         .chain(hunts::trials())
         .chain(one_mount::trials())
         .chain(commands::trials());

@@ -35,7 +35,7 @@ add = "GET /{{ token }}/{{ key }}/{{ value }}"
 members = ["GET /{{ token }}/{{ key }}", "json"]
 "#;
 
-const LOG: &str = "{{ shared }}/server.log";
+pub const LOG: &str = "{{ shared }}/server.log";
 const TEST: &str = "test --system site.toml --workload set --seed 1 --time-limit 2s --store runs";
 const LOSES_DATA: &str = "--crash-states 60s -n none --set mode=lazy";
 
@@ -251,7 +251,7 @@ fn interrupted_confirmation(sandbox: &Sandbox) -> Result<(), Failed> {
         .expect(130, &[r"because\s+the\s+test\s+was\s+interrupted"])
 }
 
-fn write_store(sandbox: &Sandbox, extra: &str, init: &str) -> io::Result<()> {
+pub fn write_store(sandbox: &Sandbox, extra: &str, init: &str) -> io::Result<()> {
     fs::write(sandbox.path("site.txt"), include_str!("restart_site.py"))?;
     fs::write(
         sandbox.path("site.toml"),

@@ -136,7 +136,7 @@ pub(crate) fn store_finding(
         CRASHES_FILE,
         serde_json::to_vec_pretty(&crashes).map_err(Error::harness)?,
     ));
-    if attempt.scratch.path().join(NODE_DATA).exists() {
+    if attempt.scratch.path().join(NODE_DATA).exists() && attempt.ran.finished.can_resume_elsewhere() {
         record.command = replay_command(&record, &options.store);
     }
     store_attempt(environment, record, attempt, options)
