@@ -37,6 +37,8 @@ fn ledger(name: &str, expected: Expected, seconds: u32, options: &str) -> Row {
 #[rustfmt::skip]
 fn each_fault() -> impl Iterator<Item = Row> {
     let at = |effect, hold_ms, point| (effect, plan([(1500, 3000, failpoint(effect, hold_ms, &[point]))]));
+    // One fault misses the bug if the next write has synced the log, which also commits the rename.
+    let lose_entries = [500, 1300, 2100, 2900].map(|at_ms| (at_ms, at_ms + 400, external("n1", json!({"lose-entries": {}}))));
     let faults = [
         (at("hold", 500, "add"), Ptrace, "shared-buffer", ""),
         (at("hold-kill", 250, "commit"), Ptrace, "acks-early", ""),
@@ -45,7 +47,7 @@ fn each_fault() -> impl Iterator<Item = Row> {
         (at("file-power-failure", 0, "after rename manifest"), Fuse, "renames-unsynced", ""),
         (at("file-error", 0, "before write log"), Fuse, "ignores-errors", "--failpoints before.write.log"),
         (at("disk-fsync-error", 0, "before fsync log"), Fuse, "retries-fsync", "--failpoints log"),
-        (("disk-lose-entries", once(external("n1", json!({"lose-entries": {}})))), Fuse, "no-directory-sync", ""),
+        (("disk-lose-entries", plan(lose_entries)), Fuse, "no-directory-sync", ""),
     ];
     faults.into_iter().flat_map(|((nemesis, plan), need, bug, options)| {
         // Two writers without the lock can also rename the same file, which ends the program.
@@ -102,7 +104,7 @@ fn misspelled_point() -> Row {
 #[rustfmt::skip]
 fn clock_fault_in_a_held_write() -> Row {
     let jump = fault("clock", "n1", json!({"bend": {"jump": {"offset_ms": 5000}}}));
-    ledger("clock", VALID, 5, "").plan(plan([(100, 1500, failpoint("file-delay", 1500, &["before write log"])), (900, 4900, jump)])).needs(Ptrace)
+    ledger("clock", VALID, 5, "--request-timeout 5s").plan(plan([(100, 1500, failpoint("file-delay", 1500, &["before write log"])), (900, 4900, jump)])).needs(Ptrace)
 }
 
 /// Only the file's own `archive` makes the node write to that file. The last write comes when even a slow failpoint is armed.
@@ -139,7 +141,7 @@ fn shared_disk() -> [Row; 4] {
         row("unsynced", Invalid("lost write|incompatible order"), "--recovery-limit 3s").nemesis("disk-lose-unsynced")
             .plan(once(power_failure("n1,n2"))).prints("unsynced bytes .* db-wal"),
         row("synced", VALID, "--set sync=FULL").nemesis("disk-lose-unsynced,file-power-failure --interval 2s").plan(plan([(3000, 3500, power_failure("n1,n2"))])),
-        row("synced-at-a-failpoint", VALID, "--set sync=FULL").plan(plan([(1500, 4500, external("n1,n2", after_wal_write))])),
+        row("synced-at-a-failpoint", VALID, "--set sync=FULL --request-timeout 5s").plan(plan([(1500, 4500, external("n1,n2", after_wal_write))])),
         ledger("shared-disk::unused", Unknown(GapKind::FaultWithoutEffect), 3, "").plan(once(power_failure("n1")))
             .edits("ledger.toml", "count = 1", "count = 1\nshared_disk = true").prints("`shared_disk`"),
     ]
