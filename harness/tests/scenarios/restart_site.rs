@@ -234,7 +234,7 @@ fn ci_keeps_no_credentials(sandbox: &Sandbox) -> Result<(), Failed> {
     write_store(sandbox, LOG, "")?;
     let mut command = sandbox.command("perjury", &format!("{TEST} {LOSES_DATA}"));
     let outcome = sandbox.run(command.env("CI", "true"))?;
-    outcome.expect(1, &["image was not kept", r"rerun +perjury test"])?;
+    outcome.expect(1, &["image was not kept", "rerun .* test --system"])?;
     assert!(!sandbox.path("runs/latest/node-data").exists());
     Ok(())
 }
