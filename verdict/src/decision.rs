@@ -118,16 +118,8 @@ pub fn decide(run: &Observations, mut checked: Checked) -> Summary {
         .sort_by_key(|one| one.property != REPLICA_STATE || one.verdict != Verdict::Invalid);
     (summary.outcome, summary.exit_code) = summary.conclude(run);
     // A restart ends at its first failure on purpose. The gap would make a run with a known failure unknown.
-    let gaps = &mut summary.coverage;
-    if summary.outcome == RunOutcome::Invalid
-        && let Some(index) = gaps
-            .gap_kinds
-            .iter()
-            .position(|kind| *kind == GapKind::IncompleteRestart)
-        && index < gaps.missing.len()
-    {
-        gaps.gap_kinds.remove(index);
-        gaps.missing.remove(index);
+    if summary.outcome == RunOutcome::Invalid {
+        summary.coverage.remove_gap(GapKind::IncompleteRestart);
     }
     Summary(summary)
 }

@@ -210,6 +210,15 @@ impl Coverage {
             self.gap_kinds.push(gap.kind);
         }
     }
+
+    /// Removes the first gap of a kind, if there is one.
+    pub fn remove_gap(&mut self, kind: GapKind) {
+        let mut gaps = self.gap_kinds.iter().zip(&self.missing);
+        if let Some(index) = gaps.position(|(own, _)| *own == kind) {
+            self.gap_kinds.remove(index);
+            self.missing.remove(index);
+        }
+    }
 }
 
 /// How many failpoints the nodes passed, and at how many a fault was injected.

@@ -340,7 +340,7 @@ fn what_survived_one_power_failure_of_a_single_node_survives_the_next() {
     run.fail_power();
     run.log.clear();
     run.read_everything();
-    assert!(run.is_rejected());
+    assert_eq!(run.check()[0].verdict, Verdict::Invalid);
     assert_eq!(run.in_cluster().check()[0].verdict, Verdict::Valid);
 }
 

@@ -2,15 +2,13 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 
 use libtest_mimic::{Failed, Trial};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 
 use crate::needs::Need::{self, Parallel, Python};
-use crate::sandbox::{Outcome, Sandbox, eventually, example};
+use crate::sandbox::{Outcome, Sandbox, example};
 use crate::scenario;
 use crate::size::size;
 
@@ -61,17 +59,14 @@ fn signal_during(sandbox: &Sandbox, fault: &str, signal: Signal) -> Result<Outco
     let cluster = size("--nodes 3 --rate 25 --seed 1", "");
     let arguments =
         format!("test -n {fault} --interval 2s --time-limit 5m --store runs --name signal {cluster}");
-    let child = sandbox.spawn(sandbox.command("perjury", &arguments).process_group(0))?;
-    let is_under_way = eventually(120, || {
+    let mut processes = Vec::new();
+    let outcome = sandbox.signal_when(&arguments, signal, || {
+        processes = sandbox.processes();
         let history = history(sandbox).and_then(|path| fs::read_to_string(path).ok());
         let log = sandbox.log();
         let count = |prefix| log.matches(&format!("{prefix} {fault} ")).count();
         history.is_some_and(|text| text.lines().count() >= size(50, 2000)) && count("s ") > count("healed:")
-    });
-    let processes = sandbox.processes();
-    kill(Pid::from_raw(child.id().try_into()?), signal)?;
-    let outcome = sandbox.wait(child)?;
-    assert!(is_under_way, "the run did not reach a fault:\n{}", outcome.output);
+    })?;
     // Otherwise the check for leftover processes would prove nothing.
     for role in ["perjury node", "perjury guard"] {
         let is_visible = processes.iter().any(|process| process.contains(role));

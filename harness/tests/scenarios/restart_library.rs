@@ -13,6 +13,8 @@ use crate::restart_site::{LOG, write_store};
 use crate::sandbox::Sandbox;
 use crate::scenario;
 
+const NO_REPLAY: &str = "restart-library::no-replay";
+
 pub fn trials() -> Vec<Trial> {
     vec![
         scenario("restart-library::synced", &[Fuse, Python], |sandbox| {
@@ -28,6 +30,15 @@ pub fn trials() -> Vec<Trial> {
                 "{text}"
             );
             Ok(())
+        }),
+        scenario(NO_REPLAY, &[Fuse, Python], |sandbox| {
+            if std::env::var_os("PERJURY_IMAGE").is_some() {
+                return search(sandbox, "sync", 1).map(drop);
+            }
+            let mut rerun = sandbox.command(std::env::current_exe()?, NO_REPLAY);
+            sandbox
+                .run(rerun.env("PERJURY_IMAGE", "latest"))?
+                .expect(101, &["does not work with a custom workload"])
         }),
     ]
 }

@@ -4,11 +4,10 @@ use std::time::Duration;
 use std::{env, fs, io};
 
 use libtest_mimic::{Failed, Trial};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 
 use crate::needs::Need::{Fuse, Python};
-use crate::sandbox::{Outcome, Sandbox, eventually};
+use crate::sandbox::{Outcome, Sandbox};
 use crate::scenario;
 
 const FILE: &str = r#"
@@ -36,7 +35,7 @@ members = ["GET /{{ token }}/{{ key }}", "json"]
 "#;
 
 pub const LOG: &str = "{{ shared }}/server.log";
-const TEST: &str = "test --system site.toml --workload set --seed 1 --time-limit 2s --store runs";
+const OPTIONS: &str = "--system site.toml --workload set --seed 1 --time-limit 2s --store runs";
 const LOSES_DATA: &str = "--crash-states 60s -n none --set mode=lazy";
 
 pub fn trials() -> Vec<Trial> {
@@ -189,9 +188,8 @@ fn with_other_features() -> [Trial; 4] {
                 sandbox.edit("site.toml", r"(?s)\[fault.failing.*backup.", "")?;
                 sandbox.edit("site.toml", r"\[fault.temporary", &format!("{lines}\n$0"))?;
                 let faults = if command.contains(" -n ") { "" } else { "-n none" };
-                let options = "--system site.toml --workload set --seed 1 --time-limit 2s --store runs";
                 sandbox
-                    .perjury(&format!("{command} {faults} {options} --set mode={mode}"))?
+                    .perjury(&format!("{command} {faults} {OPTIONS} --set mode={mode}"))?
                     .expect(exit, &[pattern])
             },
         )
@@ -232,7 +230,7 @@ fn replay_in_library(sandbox: &Sandbox) -> Result<(), Failed> {
 
 fn ci_keeps_no_credentials(sandbox: &Sandbox) -> Result<(), Failed> {
     write_store(sandbox, LOG, "")?;
-    let mut command = sandbox.command("perjury", &format!("{TEST} {LOSES_DATA}"));
+    let mut command = sandbox.command("perjury", &format!("test {OPTIONS} {LOSES_DATA}"));
     let outcome = sandbox.run(command.env("CI", "true"))?;
     outcome.expect(1, &["image was not kept", "rerun .* test --system"])?;
     assert!(!sandbox.path("runs/latest/node-data").exists());
@@ -242,12 +240,11 @@ fn ci_keeps_no_credentials(sandbox: &Sandbox) -> Result<(), Failed> {
 fn interrupted_confirmation(sandbox: &Sandbox) -> Result<(), Failed> {
     write_store(sandbox, LOG, "")?;
     // A confirmation waits for as long as the recording took, which leaves time for the signal.
-    let arguments = format!("{TEST} {LOSES_DATA}").replace("2s", "6s");
-    let child = sandbox.spawn(&mut sandbox.command("perjury", &arguments))?;
-    assert!(eventually(120, || sandbox.log().contains("confirming a failure")));
-    kill(Pid::from_raw(child.id() as i32), Signal::SIGINT)?;
+    let arguments = format!("test {OPTIONS} {LOSES_DATA}").replace("2s", "6s");
     sandbox
-        .wait(child)?
+        .signal_when(&arguments, Signal::SIGINT, || {
+            sandbox.log().contains("confirming a failure")
+        })?
         .expect(130, &[r"because\s+the\s+test\s+was\s+interrupted"])
 }
 
@@ -261,5 +258,5 @@ pub fn write_store(sandbox: &Sandbox, extra: &str, init: &str) -> io::Result<()>
 
 fn search(sandbox: &Sandbox, extra: &str, init: &str, arguments: &str) -> Result<Outcome, Failed> {
     write_store(sandbox, extra, init)?;
-    sandbox.perjury(&format!("{TEST} {arguments}"))
+    sandbox.perjury(&format!("test {OPTIONS} {arguments}"))
 }

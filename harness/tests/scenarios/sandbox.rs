@@ -3,11 +3,14 @@
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use libtest_mimic::Failed;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use regex::Regex;
 use tempfile::TempDir;
 
@@ -101,6 +104,25 @@ impl Sandbox {
 
     pub fn perjury(&self, arguments: &str) -> Result<Outcome, Failed> {
         self.run(&mut self.command("perjury", arguments))
+    }
+
+    /// Runs `perjury`, and signals it once the condition holds.
+    pub fn signal_when(
+        &self,
+        arguments: &str,
+        signal: Signal,
+        condition: impl FnMut() -> bool,
+    ) -> Result<Outcome, Failed> {
+        let child = self.spawn(self.command("perjury", arguments).process_group(0))?;
+        let has_held = eventually(120, condition);
+        kill(Pid::from_raw(child.id().try_into()?), signal)?;
+        let outcome = self.wait(child)?;
+        assert!(
+            has_held,
+            "the time for the signal never came:\n{}",
+            outcome.output
+        );
+        Ok(outcome)
     }
 
     /// The `/proc` entries and command lines of this sandbox's processes.

@@ -11,14 +11,13 @@ mod accesses;
 mod holes;
 mod survivors;
 
-use std::ops::ControlFlow;
-
 use perjury_checker::anomaly::Classified;
 use perjury_checker::history::final_phase::Mark;
 use perjury_checker::{Completion, Event, Finding, History, Operation, Options, Outcome, Verdict};
 
 use crate::common::is_ok;
 use crate::workload::{Workload, is_write};
+use survivors::Miss;
 pub use survivors::Survivors;
 
 /// The function of the nemesis event that permits a loss on a single node, which is down at that time.
@@ -51,14 +50,8 @@ pub fn check(workload: &dyn Workload, history: &History, options: &Options) -> V
         return vec![finding(Verdict::Unknown, sentence.to_owned())];
     }
     let unexplained = survivors.infer_deletes(&history.operations);
-    let mut findings = match check_each_period(workload, history, &survivors, options) {
-        ControlFlow::Break(explained) => return explained,
-        ControlFlow::Continue(findings) => findings,
-    };
-    let worst = findings.iter().map(|finding| finding.verdict).max();
-    if let Some(hole) = holes::find(history, &survivors, &findings, unexplained) {
-        findings.insert(0, hole);
-    } else if worst == Some(Verdict::Valid) {
+    let mut findings = check_each_period(workload, history, &survivors, unexplained, options);
+    if findings.iter().map(|finding| finding.verdict).max() == Some(Verdict::Valid) {
         let writes = history
             .operations
             .iter()
@@ -86,13 +79,14 @@ pub fn permits_loss(event: &Event) -> bool {
     matches!(event.f.name(), POWER_FAILURE | CLUSTER_POWER_FAILURE)
 }
 
-/// Checks the history up to each power failure, and then all of it. Breaks at a violation before a failure, with its hole.
+/// Checks the history up to each power failure, and then all of it. Stops at the first violation, and adds its hole.
 fn check_each_period(
     workload: &dyn Workload,
     history: &History,
     survivors: &Survivors,
+    unexplained: Option<Miss<'_>>,
     options: &Options,
-) -> ControlFlow<Vec<Classified>, Vec<Classified>> {
+) -> Vec<Classified> {
     let mut undecided = Vec::new();
     for failure in power_failures(history) {
         let (so_far, mut known_so_far);
@@ -118,7 +112,7 @@ fn check_each_period(
         }
         if findings.iter().any(|one| one.verdict == Verdict::Invalid) {
             findings.retain(|one| one.verdict == Verdict::Invalid);
-            return ControlFlow::Break(findings);
+            return findings;
         }
         findings.retain(|one| one.verdict == Verdict::Unknown && !NEED_FINAL_READS.contains(&&*one.property));
         undecided.extend(findings);
@@ -129,7 +123,10 @@ fn check_each_period(
             finding.clone_from(earlier);
         }
     }
-    ControlFlow::Continue(findings)
+    if let Some(hole) = holes::find(history, survivors, &findings, unexplained) {
+        findings.insert(0, hole);
+    }
+    findings
 }
 
 /// The history before the event `until`, without the results that a power failure may have undone.

@@ -2,6 +2,7 @@
 
 use perjury_nemesis::Crash;
 use perjury_runner::{Phase, Resume, exit};
+use perjury_workloads::prefix::{CLUSTER_POWER_FAILURE, POWER_FAILURE, power_failures};
 
 use crate::durable::{Cluster, Defect, MS, power_failure};
 use crate::resume::{instants, verdict};
@@ -106,5 +107,19 @@ fn a_hole_fails_and_so_does_a_loss_in_a_kill() {
             exit::VIOLATION,
             "{workload}"
         );
+    }
+}
+
+#[test]
+fn the_history_says_whether_a_power_failure_was_of_a_cluster() {
+    for (nodes, expected) in [(1, POWER_FAILURE), (3, CLUSTER_POWER_FAILURE)] {
+        let mut cluster = Cluster::new("set", nodes, 1);
+        cluster.options.external.as_mut().unwrap().has_prefix_durability = true;
+        cluster.crash = Crash::LoseUnsynced;
+        let recording = cluster.record();
+        let at_ns = recording.crashable_ns().end - 1;
+        let restart = cluster.image(at_ns).restart(&recording.checkpoint_at(at_ns));
+        let last = power_failures(&restart.history).last().unwrap();
+        assert_eq!(last.f.name(), expected);
     }
 }
