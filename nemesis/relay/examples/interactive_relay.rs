@@ -1,5 +1,5 @@
 //! `interactive_relay PROTOCOL PORT` relays to a port on loopback. It prints its own port, then each point, and reads
-//! `continue`, `fail` or `close` for it. `.ci/relay` uses it.
+//! `continue`, `fail`, `close` or `reset` for it. `.ci/relay` uses it.
 
 use std::error::Error;
 use std::io::BufRead;
@@ -19,6 +19,7 @@ impl Hooks for Prompt {
         match lines.next().and_then(Result::ok).as_deref() {
             Some("fail") => Decision::Fail,
             Some("close") => Decision::Close,
+            Some("reset") => Decision::Reset,
             _ => Decision::Continue,
         }
     }

@@ -110,7 +110,11 @@ impl<'a> Link<'a> {
         }) {
             Decision::Continue => Ok(false),
             Decision::Fail if can_fail => Ok(true),
-            Decision::Fail | Decision::Close => Err(Stop::Reset),
+            Decision::Fail | Decision::Reset => Err(Stop::Reset),
+            Decision::Close => {
+                self.responses.held = None;
+                Err(Stop::Finish)
+            }
         }
     }
 

@@ -31,10 +31,12 @@ pub struct Point {
 pub enum Decision {
     /// Passes the request or response on.
     Continue,
-    /// Returns an error. Without [`Point::can_fail`], this is `Close`.
+    /// Returns an error. Without [`Point::can_fail`], this is `Reset`.
     Fail,
-    /// Resets the caller's connection.
+    /// Ends the caller's connection cleanly.
     Close,
+    /// Resets it. Some clients retry after only one of the two.
+    Reset,
 }
 
 /// Called on the thread of each connection.

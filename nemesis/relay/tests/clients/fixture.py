@@ -84,7 +84,7 @@ class RelayTest(unittest.TestCase):
                 )
 
         for side in ("before", "after"):
-            for decision in ("continue", "fail", "close"):
+            for decision in ("continue", "fail", "close", "reset"):
                 with self.subTest(f"{decision} {side} {name}"):
                     check(side, decision)
 

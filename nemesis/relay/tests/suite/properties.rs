@@ -112,8 +112,10 @@ fn decisions_keep_their_guarantees() {
         let is_after = rng.random();
         let decision = if rng.random() {
             Decision::Fail
-        } else {
+        } else if rng.random() {
             Decision::Close
+        } else {
+            Decision::Reset
         };
         let name = format!(
             "{} {}",
@@ -132,7 +134,7 @@ fn decisions_keep_their_guarantees() {
 
         let earlier = responses(&exchanges[..index]);
         let error = match protocol {
-            _ if decision == Decision::Close => None,
+            _ if decision != Decision::Fail => None,
             Protocol::Http => Some("HTTP/1.1 504"),
             Protocol::S3 => Some("HTTP/1.1 500"),
             _ if is_after => None,
