@@ -1,4 +1,4 @@
-"""Serves one writer of a table in a shared folder. Usage: FORMAT_host.py HOST PORT FOLDER NAME=VALUE...
+"""Serves one writer of a table in a shared folder or on S3. Usage: FORMAT_host.py HOST PORT FOLDER NAME=VALUE...
 
 A transaction reads one version of the table, and commits its changed rows against that version.
 """
@@ -79,7 +79,7 @@ class Table(ABC):
         values, reads = self.get(keys), []
         if written - values.keys():
             # Neither format enforces unique keys, so empty rows are inserted first, under a lock.
-            with open(FOLDER + ".lock", "a") as lock:
+            with open(OPTIONS.get("lock", FOLDER + ".lock"), "a") as lock:
                 try:
                     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 except BlockingIOError:

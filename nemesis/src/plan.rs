@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::faults::enums::Fault;
 use crate::faults::failpoint::During;
 use crate::faults::partition;
-use crate::target::{Target, check_target};
+use crate::target::{Node, Target, check_target};
 
 /// A fault schedule. It is generated from a seed and stored with the run, and `--plan` reads it back.
 ///
@@ -192,6 +192,30 @@ impl Plan {
         self.faults().map(|(_, fault)| fault.kind()).collect()
     }
 
+    /// Widens targets until kills, power failures and pauses each hit every role. A short plan could otherwise miss a role.
+    pub fn reach_roles(&mut self, roles: &[Vec<Node>]) {
+        let mut by_kind = BTreeMap::<_, Vec<&mut Target>>::new();
+        for step in &mut self.steps {
+            if let StepKind::Inject(fault @ (Fault::Kill { .. } | Fault::Pause { .. })) = &mut step.what {
+                by_kind
+                    .entry(fault.kind())
+                    .or_default()
+                    .extend(fault.target_mut());
+            }
+        }
+        for mut targets in by_kind.into_values() {
+            for (role, turn) in roles.iter().zip((0..targets.len()).cycle()) {
+                let hits = |target: &&mut Target| matches!(target, Target::Nodes(nodes) if role.iter().any(|node| nodes.contains(node)));
+                if !targets.iter().any(hits) {
+                    match &mut *targets[turn] {
+                        Target::Nodes(nodes) => nodes.extend(role.first()),
+                        other => *other = Target::Nodes(role.iter().take(1).copied().collect()),
+                    }
+                }
+            }
+        }
+    }
+
     /// Fixes the failpoints of the fault with this id.
     pub fn set_points(&mut self, id: u32, points: &[String]) {
         for step in self.steps.iter_mut().filter(|step| step.id == id) {
@@ -240,6 +264,25 @@ mod tests {
 
     fn parse(steps: &str) -> Result<Plan, String> {
         Plan::parse(&format!("{{\"steps\": [{steps}]}}"), 5).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_short_plan_can_be_widened_to_every_role() {
+        let (roles, mut widened) = ([vec![Node(1)], vec![Node(2), Node(3), Node(4)]], 0);
+        for seed in 0..50 {
+            let options = crate::Options::new(4, 10_000);
+            let original =
+                crate::plan(&"kill".parse().unwrap(), &options, &mut crate::stream(seed, "")).unwrap();
+            let mut plan = original.clone();
+            plan.reach_roles(&roles);
+            widened += u32::from(plan != original);
+            let hit = plan
+                .faults()
+                .flat_map(|(_, fault)| crate::Situation::external(4).resolve(fault).nodes().cloned());
+            let hit = BTreeSet::from_iter(hit.flatten());
+            assert!(hit.contains(&Node(1)) && hit.len() > 1, "{plan:?}");
+        }
+        assert!((1..50).contains(&widened));
     }
 
     #[test]

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use perjury_nemesis::faults::failpoint::is_file_point;
+use perjury_nemesis::faults::failpoint::PointKind;
 use perjury_nemesis::{ExternalFault, ResolvedFault};
 use perjury_verdict::FaultRecord;
 use perjury_workloads::FailpointCounts;
 
-use crate::words::{count, plural, sanitize};
+use crate::words::{count, join_with_and, plural, sanitize};
 
 /// The file of a run that lists its failpoints.
 pub const FILE: &str = "failpoints.json";
@@ -20,30 +20,39 @@ pub type HitsByKind = BTreeMap<String, Hits>;
 
 /// `None` if no failpoint was seen.
 pub fn counts(hits: &Hits) -> Option<FailpointCounts> {
-    let count = |files: bool, least: u64| {
+    let count = |kind: PointKind, least: u64| {
         hits.iter()
-            .filter(|(name, hits)| is_file_point(name) == files && **hits >= least)
+            .filter(|(name, hits)| PointKind::of(name) == kind && **hits >= least)
             .count() as u64
     };
     (!hits.is_empty()).then(|| FailpointCounts {
-        functions_seen: count(false, 0),
-        functions_tried: count(false, 1),
-        file_points_seen: count(true, 0),
-        file_points_tried: count(true, 1),
+        functions_seen: count(PointKind::Function, 0),
+        functions_tried: count(PointKind::Function, 1),
+        file_points_seen: count(PointKind::File, 0),
+        file_points_tried: count(PointKind::File, 1),
+        request_points_seen: count(PointKind::Request, 0),
+        request_points_tried: count(PointKind::Request, 1),
+        unreadable_protocols: count(PointKind::Unreadable, 0),
     })
 }
 
 /// Such as `tried 41 of 2,310 functions and 6 of 38 file points`.
 pub fn describe(counts: FailpointCounts) -> String {
     let parts = [
-        (counts.functions_tried, counts.functions_seen, "function"),
-        (counts.file_points_tried, counts.file_points_seen, "file point"),
+        (counts.functions_tried, counts.functions_seen, PointKind::Function),
+        (counts.file_points_tried, counts.file_points_seen, PointKind::File),
+        (
+            counts.request_points_tried,
+            counts.request_points_seen,
+            PointKind::Request,
+        ),
+        (0, counts.unreadable_protocols, PointKind::Unreadable),
     ];
     let parts = parts.into_iter().filter(|(_, seen, _)| *seen > 0);
     let parts: Vec<_> = parts
-        .map(|(tried, seen, noun)| format!("{} of {}", count(tried), plural(seen, noun)))
+        .map(|(tried, seen, kind)| format!("{} of {}", count(tried), plural(seen, kind.noun())))
         .collect();
-    format!("tried {}", parts.join(" and "))
+    format!("tried {}", join_with_and(&parts))
 }
 
 /// The points that a plan names and that no fault reached, if there are any. They may be misspelled.

@@ -64,5 +64,5 @@ fn depends_on_machine(sort: FaultSort) -> bool {
     matches!(sort, ClockJump | ClockStrobe | DiskFull | DiskSlow)
         || power_failure::ALL.contains(&sort)
         || [kinds::PARTITION, kinds::PACKETS].contains(&sort.kind())
-        || sort.failpoint().is_some()
+        || sort.failpoint().is_some_and(|effect| !effect.is_at_request())
 }

@@ -229,6 +229,13 @@ pub struct FailpointCounts {
     pub functions_tried: u64,
     pub file_points_seen: u64,
     pub file_points_tried: u64,
+    #[serde(default)]
+    pub request_points_seen: u64,
+    #[serde(default)]
+    pub request_points_tried: u64,
+    /// The kinds of traffic to a store that the relay could not read.
+    #[serde(default)]
+    pub unreadable_protocols: u64,
 }
 
 /// The extent of a search of crash states.

@@ -70,7 +70,10 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
             options.file.clone_from(&profile.file);
             options.interval_ms = spec.interval.map(|interval| interval.as_millis() as u64);
             options.targets = spec.fault_target.into_iter().collect();
-            let timing = Timing::generate(&nemesis, &options, spec, &profile).map_err(Error::usage)?;
+            let mut timing = Timing::generate(&nemesis, &options, spec, &profile).map_err(Error::usage)?;
+            if let Some(file) = &profile.file {
+                timing.paced.plan.reach_roles(&file.roles);
+            }
             let faults = timing.paced.plan.faults().filter(|_| external);
             record.spare_targets = faults
                 .map(|(id, fault)| (id, options.spare_targets(fault)))

@@ -130,6 +130,9 @@ pub struct External {
     pub variants: usize,
     /// The nodes of each role; empty if it has no roles.
     pub roles: Vec<Vec<Node>>,
+    /// Whether some roles depend on a store, so that a fault of one node may stop all operations.
+    #[serde(default)]
+    pub has_stores: bool,
     /// The longest outage that it guarantees while a majority is connected, in milliseconds.
     pub max_outage_ms: Option<u64>,
     /// Whether the run is a recording for crash states: it can be cut, and is too short for the usual coverage.

@@ -21,6 +21,7 @@ mod random;
 mod replica;
 mod request;
 mod run;
+mod services;
 mod state;
 mod truth;
 
@@ -37,6 +38,7 @@ use truth::{History, Step, Witness};
 // The first argument of each role. The second is the seed.
 const NODE: &str = "as-node";
 const SAVING_NODE: &str = "as-saving-node";
+const SERVICE: &str = "as-service";
 const DRIVER: &str = "as-driver";
 const CHECKER: &str = "as-checker";
 const CRASH: &str = "as-failpoint";
@@ -65,6 +67,7 @@ fn main() -> io::Result<ExitCode> {
                 let method = crashes::Case::generate(case.seed).method;
                 return crashes::server::main(method, rest).map(|()| ExitCode::SUCCESS);
             }
+            (SERVICE, _) => return services::server::main(case.seed, rest).map(|()| ExitCode::SUCCESS),
             (DRIVER, []) => return driver::main(&case).map(|()| ExitCode::SUCCESS),
             (CHECKER, [history]) => return driver::check_rows(&case, history),
             (CRASH, [address]) => return node::crash(address).map(|()| ExitCode::SUCCESS),
@@ -87,6 +90,10 @@ fn quick_trials() -> Vec<Trial> {
             "each_load_option_detects_a_bug_that_needs_it",
             load::each_option_detects_its_bug,
         ),
+        Trial::test(
+            "a_service_in_a_crash_loop_has_not_recovered",
+            services::crash_loop,
+        ),
         Trial::test("a_driver_gets_large_values", load::a_driver_gets_large_values),
         Trial::test("a_campaign_has_every_habit_bug_and_workload", covers_everything),
         Trial::test(
@@ -95,6 +102,7 @@ fn quick_trials() -> Vec<Trial> {
         ),
     ];
     trials.extend((0..crashes::QUICK_SEEDS).map(crash_trial));
+    trials.extend((0..services::QUICK_SEEDS).map(services::trial));
     trials
 }
 
@@ -109,6 +117,8 @@ fn campaign_trials() -> Result<Vec<Trial>, Failed> {
     let seeds = first..first + setting("CONFORMANCE_COUNT", 0)?;
     let pattern = regex::Regex::new(&std::env::var("CONFORMANCE_MATCH").unwrap_or_default())?;
     let mut trials = Vec::from_iter(seeds.clone().map(crash_trial));
+    // There are few kinds of services.
+    trials.extend(seeds.clone().step_by(7).map(services::trial));
     trials.retain(|trial| pattern.is_match(trial.name()));
     let cases = Vec::from_iter(
         seeds

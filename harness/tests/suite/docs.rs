@@ -162,14 +162,15 @@ fn the_system_file_reference_is_the_schema() {
             .as_str()
             .unwrap_or("These keys come before the first table.");
         page += &format!("\n## {title}\n\n{about}\n");
-        if title.contains("role") {
-            continue;
-        }
+
         page += "\n| Key | Meaning | Example |\n|---|---|---|\n";
         let keys = table
             .get("properties")
             .unwrap_or(&table["additionalProperties"]["properties"]);
         for (key, property) in keys.as_object().expect("keys") {
+            if title.contains("role") && tables["node"]["properties"].get(key).is_some() {
+                continue;
+            }
             if let (Some(about), Some(example)) = (
                 property["description"].as_str(),
                 property["x-toml-example"].as_str(),

@@ -11,11 +11,12 @@ fn root() -> PathBuf {
 }
 
 /// Each crate's folder, and the other crates that it may depend on.
-const ALLOWED_DEPENDENCIES: [(&str, &str); 18] = [
+const ALLOWED_DEPENDENCIES: [(&str, &str); 19] = [
     ("checker", ""),
     ("nemesis", ""),
     ("nemesis/disk", ""),
-    ("nemesis/inject", "disk nemesis"),
+    ("nemesis/inject", "disk nemesis relay"),
+    ("nemesis/relay", ""),
     ("workloads", "checker"),
     ("verdict", "checker nemesis workloads"),
     ("harness/runner", "checker nemesis verdict workloads"),
@@ -26,7 +27,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 18] = [
     ),
     (
         "harness/external",
-        "checker disk engine inject nemesis results runner verdict workloads",
+        "checker disk engine inject nemesis relay results runner verdict workloads",
     ),
     (
         "harness/search",

@@ -26,7 +26,9 @@ message M { string key = 1; string value = 2; bool success = 3; string error = 4
 
 #[test]
 fn each_template_is_a_valid_system_file_also_with_its_optional_keys() {
-    for protocol in ["http", "grpc", "text", "redis", "sql", "driver", "embedded"] {
+    for protocol in [
+        "http", "grpc", "text", "redis", "sql", "driver", "embedded", "service",
+    ] {
         let folder = tempfile::tempdir().expect("a folder");
         let (code, printed) = init(folder.path(), &[protocol, "--name", "store"]);
         assert_eq!(code, Some(0));

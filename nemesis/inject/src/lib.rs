@@ -17,6 +17,7 @@ pub fn run_helper(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitC
         subprocess::GUARD => Some(host::guard::main()),
         subprocess::COMMAND => Some(host::command::main()),
         subprocess::RELAY => Some(net::relay::main()),
+        subprocess::STORE_RELAY => Some(net::store_relay::main(arguments)),
         subprocess::SUPERVISOR => Some(host::supervisor::main(arguments)),
         #[cfg(target_os = "linux")]
         subprocess::NAMESPACES => Some(net::namespaces::helper::main(arguments)),

@@ -28,5 +28,8 @@ pub const CLIENTS: &str = "clients";
 /// The first argument of the relay between clients and nodes.
 pub const RELAY: &str = "relay";
 
+/// The first argument of the relay between a node and its stores.
+pub const STORE_RELAY: &str = "store-relay";
+
 /// The first argument of the agent on another host.
 pub const AGENT: &str = "agent";

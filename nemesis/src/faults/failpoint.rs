@@ -1,4 +1,4 @@
-//! Faults at a function or a file operation. The run chooses the point, and records it in the plan.
+//! Faults at a function, a file operation or a request to a store. The run chooses the point, and records it in the plan.
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
@@ -6,13 +6,55 @@ use serde::{Deserialize, Serialize};
 
 use super::catalogue::{FaultSort, NamedNemesis};
 use super::enums::{Fault, kinds};
+use super::file_options::FileOptions;
 use super::generator::FaultGenerator;
 pub use super::name::Names;
 use super::{Definition, ExternalFault, ExternalSort, Properties};
-use crate::target::{Target, TargetClass};
+use crate::target::{Node, Target, TargetClass};
 
 /// The longest hold in a plan.
 const MAX_HOLD_MS: u64 = 5_000;
+
+/// The same for a request, which may have to outlast its caller's timeout.
+const MAX_REQUEST_HOLD_MS: u64 = 120_000;
+
+/// The start of an entry in a list of points that stands for traffic which the relay cannot read.
+pub const UNREADABLE: &str = "unreadable: ";
+
+/// What a failpoint's name refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PointKind {
+    /// Such as `kv::wal::sync`.
+    Function,
+    /// Such as `after fsync wal`.
+    File,
+    /// Such as `after COMMIT`.
+    Request,
+    /// Such as `unreadable: TLS`. No fault applies to it.
+    Unreadable,
+}
+
+impl PointKind {
+    /// The kind of the point with this name.
+    pub fn of(name: &str) -> Self {
+        match name.strip_prefix("before ").or(name.strip_prefix("after ")) {
+            Some(rest) if rest.starts_with(|c: char| c.is_ascii_uppercase()) => PointKind::Request,
+            Some(_) => PointKind::File,
+            None if name.starts_with(UNREADABLE) => PointKind::Unreadable,
+            None => PointKind::Function,
+        }
+    }
+
+    /// The noun with which reports count such points.
+    pub fn noun(self) -> &'static str {
+        match self {
+            PointKind::Function => "function",
+            PointKind::File => "file point",
+            PointKind::Request => "request point",
+            PointKind::Unreadable => "unreadable protocol",
+        }
+    }
+}
 
 /// What happens at a failpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -26,17 +68,46 @@ pub enum Effect {
     FilePowerFailure,
     FileError,
     DiskFsyncError,
+    RequestError,
+    RequestClose,
+    RequestKill,
+    // Plans follow this order, and a long delay may use up the time limit.
+    RequestDelay,
 }
 
 impl Effect {
-    /// Whether its points are functions, and not file operations.
-    pub fn is_at_function(self) -> bool {
-        matches!(self, Effect::Hold | Effect::HoldKill)
+    /// The kind of its points.
+    pub fn point_kind(self) -> PointKind {
+        use Effect::*;
+        match self {
+            Hold | HoldKill => PointKind::Function,
+            FileDelay | FileKill | FilePowerFailure | FileError | DiskFsyncError => PointKind::File,
+            RequestError | RequestClose | RequestDelay | RequestKill => PointKind::Request,
+        }
     }
 
-    /// Whether it delays threads at one point after another, until it is healed.
-    pub fn is_delay(self) -> bool {
-        matches!(self, Effect::Hold | Effect::FileDelay)
+    /// Whether its points are functions.
+    pub fn is_at_function(self) -> bool {
+        self.point_kind() == PointKind::Function
+    }
+
+    /// Whether its points are file operations.
+    pub fn is_at_file(self) -> bool {
+        self.point_kind() == PointKind::File
+    }
+
+    /// Whether its points are requests to a store.
+    pub fn is_at_request(self) -> bool {
+        self.point_kind() == PointKind::Request
+    }
+
+    /// Whether it acts at one point after another, until it is healed.
+    pub fn is_series(self) -> bool {
+        self.is_delay() || matches!(self, Effect::RequestError | Effect::RequestClose)
+    }
+
+    fn is_delay(self) -> bool {
+        matches!(self, Effect::Hold | Effect::FileDelay | Effect::RequestDelay)
     }
 
     /// Whether the node gets an I/O error, after which it may exit.
@@ -45,7 +116,7 @@ impl Effect {
     }
 
     fn is_crash(self) -> bool {
-        !self.is_delay() && !self.is_error()
+        !self.is_series() && !self.is_error()
     }
 }
 
@@ -68,7 +139,7 @@ pub enum During {
 pub struct Failpoint {
     /// What happens there.
     pub effect: Effect,
-    /// The points. A delay takes them in turn, and any other effect the first that is reached. If empty, the run chooses.
+    /// The points. A series takes them in turn, and any other effect the first that is reached. If empty, the run chooses.
     #[serde(default, skip_serializing_if = "Names::is_empty")]
     pub at: Names,
     /// Regular expressions, of which a chosen point has to match one.
@@ -123,7 +194,7 @@ impl FaultSort {
 pub fn describe_points(points: &[String]) -> String {
     match points {
         [] => String::new(),
-        [point] if is_file_point(point) => format!(" {point}"),
+        [point] if PointKind::of(point) != PointKind::Function => format!(" {point}"),
         [function] => {
             let package = function.split(['(', '[', '<', ':']).next().unwrap_or_default();
             // The last part of a Go import path may be only a version.
@@ -137,14 +208,8 @@ pub fn describe_points(points: &[String]) -> String {
             let start = starts.find(|start| !is_version(&function[*start..]));
             format!(" at {}", &function[start.unwrap_or(0)..])
         }
-        [first, ..] if is_file_point(first) => format!(" at {} file points", points.len()),
-        _ => format!(" at {} functions", points.len()),
+        [first, ..] => format!(" at {} {}s", points.len(), PointKind::of(first).noun()),
     }
-}
-
-/// Whether a failpoint's name is that of a file operation.
-pub fn is_file_point(name: &str) -> bool {
-    name.starts_with("before ") || name.starts_with("after ")
 }
 
 pub(super) const fn sort(effect: Effect) -> FaultSort {
@@ -198,6 +263,36 @@ impl Definition for Failpoint {
             about: "fail one fsync and drop its pages, then restart the node (system files only)",
             parts: &[sort(Effect::DiskFsyncError)],
         },
+        NamedNemesis {
+            name: "request-error",
+            about: "return a store's error before or after a request takes effect (system files only)",
+            parts: &[sort(Effect::RequestError)],
+        },
+        NamedNemesis {
+            name: "request-close",
+            about: "close the connection to a store before or after a request (system files only)",
+            parts: &[sort(Effect::RequestClose)],
+        },
+        NamedNemesis {
+            name: "request-delay",
+            about: "hold a request to a store, or its response (system files only)",
+            parts: &[sort(Effect::RequestDelay)],
+        },
+        NamedNemesis {
+            name: "request-kill",
+            about: "kill the node just before or after a request to a store (system files only)",
+            parts: &[sort(Effect::RequestKill)],
+        },
+        NamedNemesis {
+            name: "requests",
+            about: "all four faults at requests to a store (system files only)",
+            parts: &[
+                sort(Effect::RequestError),
+                sort(Effect::RequestClose),
+                sort(Effect::RequestDelay),
+                sort(Effect::RequestKill),
+            ],
+        },
     ];
 
     fn kind_of(effect: Effect) -> &'static str {
@@ -213,8 +308,9 @@ impl Definition for Failpoint {
 
     fn colour_of(effect: Effect) -> &'static str {
         match effect {
-            Effect::Hold | Effect::FileDelay => kinds::PAUSE,
-            Effect::HoldKill | Effect::FileKill => kinds::KILL,
+            Effect::Hold | Effect::FileDelay | Effect::RequestDelay => kinds::PAUSE,
+            Effect::RequestError | Effect::RequestClose => kinds::PACKETS,
+            Effect::HoldKill | Effect::FileKill | Effect::RequestKill => kinds::KILL,
             _ => kinds::DISK,
         }
     }
@@ -223,6 +319,7 @@ impl Definition for Failpoint {
         // A running node has hundreds of functions, but most of its file points are in recovery.
         let (elections, rejoins) = match effect {
             Effect::HoldKill => (1, 5),
+            Effect::RequestKill => (0, 0),
             _ if effect.is_crash() => (45, 20),
             _ => (0, 0),
         };
@@ -234,6 +331,12 @@ impl Definition for Failpoint {
         };
         let target = match during {
             During::Election => generator.draw_target_of_class(TargetClass::All),
+            _ if effect.is_at_request() => {
+                let all = if effect.is_series() { 2 } else { 0 };
+                generator.among(generator.file.map_or(&[], |file| &file.callers), |generator| {
+                    generator.draw_target(&[(TargetClass::One, 1), (TargetClass::All, all)])
+                })
+            }
             _ if effect.is_delay() => generator.draw_target(DELAY_TARGETS),
             _ => generator.draw_target(&[(TargetClass::One, 1)]),
         };
@@ -244,6 +347,11 @@ impl Definition for Failpoint {
             Effect::FileDelay => &[25, 250, 1_500],
             Effect::FileKill | Effect::FilePowerFailure => &[0, 20, 250],
             Effect::FileError | Effect::DiskFsyncError => &[0],
+            // Other nodes work during a hold. The longest ones outlast common timeouts and leases.
+            Effect::RequestError | Effect::RequestClose | Effect::RequestKill => &[0, 0, 50, 700],
+            Effect::RequestDelay => &[
+                50, 50, 50, 300, 300, 700, 700, 700, 1_500, 1_500, 6_000, 6_000, 12_000, 35_000,
+            ],
         };
         let fault = Failpoint {
             effect,
@@ -256,18 +364,31 @@ impl Definition for Failpoint {
         (target, fault)
     }
 
+    fn spare_targets(self, file: &FileOptions) -> Option<&[Node]> {
+        Some(if self.effect.is_at_request() {
+            &file.callers
+        } else {
+            &[]
+        })
+    }
+
     fn validate(self) -> Result<(), String> {
         if self.effect.is_error() && self.hold_ms > 0 {
             return Err(format!("\"hold_ms\" does not apply to {}", self.kind()));
         }
         let least_ms = u64::from(self.effect.is_delay());
-        if !(least_ms..=MAX_HOLD_MS).contains(&self.hold_ms) {
-            return Err(format!("\"hold_ms\" must be from {least_ms} to {MAX_HOLD_MS}"));
+        let most_ms = if self.effect.is_at_request() {
+            MAX_REQUEST_HOLD_MS
+        } else {
+            MAX_HOLD_MS
+        };
+        if !(least_ms..=most_ms).contains(&self.hold_ms) {
+            return Err(format!("\"hold_ms\" must be from {least_ms} to {most_ms}"));
         }
         if !self.at.is_empty() && !self.matching.is_empty() {
             return Err("use either \"at\" or \"matching\"".to_owned());
         }
-        if self.during != During::Service && !self.effect.is_crash() {
+        if self.during != During::Service && (!self.effect.is_crash() || self.effect.is_at_request()) {
             return Err(format!("\"during\" of {} must be \"service\"", self.kind()));
         }
         match self.at.to_vec().into_iter().find(|point| !self.applies_to(point)) {
@@ -281,9 +402,9 @@ impl Definition for Failpoint {
 
     fn properties(self) -> Properties {
         Properties {
-            stops_node: !self.effect.is_delay(),
+            stops_node: !self.effect.is_series(),
             is_action: true,
-            uses_disk: !self.effect.is_at_function(),
+            uses_disk: self.effect.is_at_file(),
             ..Properties::NONE
         }
     }
@@ -295,10 +416,13 @@ impl Definition for Failpoint {
             During::Election => "a lagging node in an election".to_owned(),
         };
         match self.effect {
+            Effect::RequestDelay => format!("delay {nodes} by up to {} ms", self.hold_ms),
             Effect::FileDelay => format!("delay {nodes} by {} ms", self.hold_ms),
             Effect::Hold => format!("hold {nodes} for {} ms", self.hold_ms),
             Effect::HoldKill => format!("hold and kill {nodes}"),
-            Effect::FileKill => format!("kill {nodes}"),
+            Effect::FileKill | Effect::RequestKill => format!("kill {nodes}"),
+            Effect::RequestError => format!("return errors to {nodes}"),
+            Effect::RequestClose => format!("close connections of {nodes}"),
             Effect::FilePowerFailure => format!("cut the power of {nodes}"),
             Effect::FileError => format!("return EIO to {nodes}"),
             Effect::DiskFsyncError => format!("return EIO to {nodes} and drop pages"),
@@ -310,18 +434,20 @@ impl Failpoint {
     /// Whether its effect is possible at a point.
     pub fn applies_to(self, point: &str) -> bool {
         match self.effect {
+            effect if effect.point_kind() != PointKind::of(point) => false,
             Effect::DiskFsyncError => point.starts_with("before fsync "),
             // A change to a directory that reports an error has not happened.
             Effect::FileError => ["before ", "after write ", "after fsync "]
                 .iter()
                 .any(|start| point.starts_with(start)),
-            effect => effect.is_at_function() != is_file_point(point),
+            _ => true,
         }
     }
 
     /// How long a plan of failpoints keeps it active.
     pub(crate) fn duration_ms(self) -> u64 {
         match self.during {
+            _ if self.effect.is_at_request() && self.effect.is_series() => 2_000 + self.hold_ms,
             _ if self.effect.is_delay() => 4_000,
             During::Service if self.effect.is_crash() => 500,
             _ => 1_500,
@@ -349,16 +475,18 @@ mod tests {
 
     #[test]
     fn a_plan_keeps_its_points_and_rejects_impossible_ones() {
-        for nemesis in Failpoint::NEMESES {
+        for nemesis in Failpoint::NEMESES.iter().filter(|one| one.parts.len() == 1) {
             let mut plan = plan(nemesis.name, FileOptions::default());
             assert_eq!(plan.kinds(), [nemesis.name].into());
-            for point in ["main.run", "before fsync log"] {
+            let own = match nemesis.name.split('-').next() {
+                Some("hold") => "main.run",
+                Some("request") => "before COMMIT",
+                _ => "before fsync log",
+            };
+            for point in ["main.run", "before fsync log", "before COMMIT", "unreadable: TLS"] {
                 plan.set_points(1, &[point.to_owned()]);
                 let parsed = Plan::parse(&serde_json::to_string(&plan).unwrap(), 3).ok();
-                assert_eq!(
-                    parsed.as_ref(),
-                    (nemesis.name.starts_with("hold") == (point == "main.run")).then_some(&plan)
-                );
+                assert_eq!(parsed.as_ref(), (point == own).then_some(&plan));
             }
         }
     }

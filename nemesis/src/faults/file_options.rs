@@ -28,6 +28,10 @@ pub struct FileOptions {
     pub victims: Vec<Node>,
     /// The nodes whose responses may be dropped; empty for those of any other fault.
     pub serving: Vec<Node>,
+    /// The nodes whose requests to a store may fail.
+    pub callers: Vec<Node>,
+    /// The nodes of each role, if a plan has to reach them all.
+    pub roles: Vec<Vec<Node>>,
     /// The nodes that may leave the cluster.
     pub members: Vec<Node>,
     /// The nodes that have several releases, each with their number.
@@ -67,10 +71,9 @@ mod tests {
             defined: vec![wipe, compact],
             role: role.iter().copied().map(Node).collect(),
             serving: vec![Node(4), Node(5)],
-            members: Vec::new(),
-            shared_disk: false,
-            failpoints: Names::default(),
+
             releases: (1..=3).map(|node| (Node(node), 3)).collect(),
+            ..FileOptions::default()
         };
         let nemesis = Nemesis::parse(nemesis, Some(&file)).unwrap();
         let options = Options {

@@ -99,7 +99,7 @@ impl Builder<'_> {
             && faults
                 .iter()
                 .filter_map(Fault::failpoint)
-                .any(|fault| !fault.effect.is_delay());
+                .any(|fault| !fault.effect.is_series());
         if is_operation(&faults[1]) && (is_aimed || self.rng.random_bool(0.5)) {
             faults.reverse();
         }

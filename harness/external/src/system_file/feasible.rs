@@ -29,12 +29,19 @@ pub fn breaks_disks(plan: &Plan) -> bool {
     plan.faults().any(|(_, fault)| fault.uses_disk())
 }
 
+/// Whether a plan has faults at requests to a store.
+pub fn breaks_requests(plan: &Plan) -> bool {
+    plan.faults()
+        .filter_map(|(_, fault)| fault.failpoint())
+        .any(|fault| fault.effect.is_at_request())
+}
+
 /// What the supervisors have to observe for a plan.
 pub fn instrumentation(plan: &Plan) -> Instrumentation {
     let failpoints = || plan.faults().filter_map(|(_, fault)| fault.failpoint());
     Instrumentation {
         functions: failpoints().any(|fault| fault.effect.is_at_function()),
-        files: failpoints().any(|fault| !fault.effect.is_at_function()),
+        files: failpoints().any(|fault| fault.effect.is_at_file()),
         entries: plan.faults().any(|(_, fault)| {
             matches!(
                 fault,
@@ -53,7 +60,7 @@ fn needs_tracer(sort: FaultSort) -> bool {
 }
 
 fn needs_disk(sort: FaultSort) -> bool {
-    power_failure::ALL.contains(&sort) || sort.failpoint().is_some() && !needs_tracer(sort)
+    power_failure::ALL.contains(&sort) || sort.failpoint().is_some_and(Effect::is_at_file)
 }
 
 /// Whether a sort of faults puts the nodes' data on simulated disks.

@@ -31,6 +31,16 @@ impl SystemFile {
         };
         let has_init = self.groups.iter().any(|group| group.init.is_some());
         let missing = self.groups.iter().enumerate().filter_map(|(index, group)| {
+            if let Some(store) = group
+                .included_store()
+                .filter(|_| !group.launch.env.contains_key("PATH"))
+            {
+                let what = format!(
+                    "the store needs {}, which was not found\nhint: to install it: {}",
+                    store.program, store.install
+                );
+                return (!self.has_program(store.program)).then(|| self.problem_at(Some(group.line), what));
+            }
             let process = layout.processes.iter().find(|process| process.group == index)?;
             // An invalid template or an unclosed quote is reported when the cluster starts.
             let mut context = layout.build_context(self, process);

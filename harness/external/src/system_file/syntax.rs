@@ -1,5 +1,14 @@
 //! The syntax of requests, which both the validation of a system file and the clients need.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
+
+/// The characters that are percent-encoded in a URL.
+pub(super) const URL_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
 /// A request to the built-in driver: check whether the address in `key` accepts connections.
 pub const ACCEPTS: &str = "accepts";
 

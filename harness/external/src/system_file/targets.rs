@@ -89,7 +89,24 @@ pub fn for_planning(system_file: &SystemFile, spec: &TestSpec, nodes: u16) -> Re
     };
     let serves_clients =
         |node: &Node| groups_on(system_file, nodes, *node).any(|group| system_file.serves_clients(group));
+    let mut callers = callers(system_file, nodes);
+    // If `--target` names a store, the faults are on the links to it.
+    if callers.iter().any(|node| role.contains(node)) {
+        callers.clone_from(&role);
+    }
+    // With a leader, the plan already gives every node its turn.
+    let reaches_roles = system_file.has_stores()
+        && !system_file.reports_leader()
+        && role.is_empty()
+        && spec.fault_target.is_none();
     Ok(FileOptions {
+        callers,
+        roles: system_file
+            .groups
+            .iter()
+            .filter(|_| reaches_roles)
+            .map(|group| group.nodes(nodes).collect())
+            .collect(),
         defined: defined.collect(),
         victims,
         // A prefix is only defined if the power fails everywhere, as it does with a shared disk.
@@ -111,6 +128,21 @@ pub fn for_planning(system_file: &SystemFile, spec: &TestSpec, nodes: u16) -> Re
             .collect(),
         role,
     })
+}
+
+fn callers(system_file: &SystemFile, nodes: u16) -> Vec<Node> {
+    let roles = system_file
+        .groups
+        .iter()
+        .filter(|group| system_file.is_caller(group));
+    roles.flat_map(|group| group.nodes(nodes)).collect()
+}
+
+fn request_obstacle(system_file: &SystemFile, nodes: u16) -> Option<String> {
+    if system_file.is_remote() {
+        return Some("requests on other hosts cannot be relayed".to_owned());
+    }
+    callers(system_file, nodes).is_empty().then(|| format!("no role of {} uses a store\nhint: add store = \"postgres\" under [role.db], and pass {{{{ db.url }}}} to your service", system_file.file))
 }
 
 fn pattern_problem(patterns: &[String]) -> Option<String> {
@@ -178,6 +210,9 @@ pub fn obstacle(system_file: &SystemFile, nodes: u16, sort: FaultSort) -> Option
                 (!has_victim).then(|| "only a minority is corrupted, which takes at least 3 nodes".to_owned())
             })
         }
+        FaultSort::External(ExternalSort::Failpoint(effect)) if effect.is_at_request() => {
+            request_obstacle(system_file, nodes)
+        }
         FaultSort::Membership => match &system_file.membership {
             None => Some(format!("{file} has no [membership] table")),
             Some(table) => {
@@ -205,7 +240,7 @@ pub fn obstacle(system_file: &SystemFile, nodes: u16, sort: FaultSort) -> Option
             }
             (0..most).find_map(|release| Some(system_file.missing_in_release(release).first()?.to_string()))
         }
-        _ => None,
+        _ => system_file.store_obstacle(sort),
     }
 }
 
@@ -242,7 +277,8 @@ pub fn validate_plan(system_file: &SystemFile, nodes: u16, plan: &Plan) -> Resul
         }
         Fault::Leave { .. } => obstacle(system_file, nodes, FaultSort::Membership),
         Fault::External { action, .. } => match action {
-            ExternalFault::Failpoint(fault) => pattern_problem(&fault.matching.to_vec()),
+            ExternalFault::Failpoint(fault) => pattern_problem(&fault.matching.to_vec())
+                .or_else(|| request_obstacle(system_file, nodes).filter(|_| fault.effect.is_at_request())),
             ExternalFault::Corrupt(fault) => corruption_obstacle(system_file, fault.damage),
             ExternalFault::Upgrade(Upgrade { release }) => obstacle(system_file, nodes, upgrade::SORT)
                 .or_else(|| {

@@ -97,7 +97,7 @@ impl Runner {
                 .is_some_and(|one| one.waits.is_empty());
         let asked = self.faults.due_kinds(needs_all);
         let mut minimum = self.workload.minimum_coverage();
-        if self.options.has_traitors {
+        if self.options.has_traitors || self.options.external.as_ref().is_some_and(|one| one.has_stores) {
             minimum.during_each_fault = 0;
         }
         let mut coverage = self

@@ -27,6 +27,8 @@ pub(super) enum Schedule {
     Interruptions,
     /// Power failures every second or two, after a slow disk or with a partial loss.
     PowerFailures,
+    /// Faults at one request to a store after another.
+    Requests,
     /// Partitions that last until each failover. Only the opening has it.
     Failovers,
     /// A recording of a few seconds, with maintenance and restarts.
@@ -37,7 +39,7 @@ pub(super) enum Schedule {
 
 impl Schedule {
     /// Those that share the runs with live faults.
-    pub(super) const LIVE: [Schedule; 10] = [
+    pub(super) const LIVE: [Schedule; 11] = [
         Self::Plain,
         Self::Restarts,
         Self::Saturated,
@@ -48,6 +50,7 @@ impl Schedule {
         Self::FileErrors,
         Self::Interruptions,
         Self::PowerFailures,
+        Self::Requests,
     ];
 
     /// Those that share the recordings.
@@ -64,6 +67,8 @@ impl Schedule {
     /// Its share of the runs.
     pub(super) fn weight(self) -> u64 {
         match self {
+            // Most other faults test the store more than the service.
+            Schedule::Requests => 20,
             Schedule::FunctionKills => 4,
             Schedule::Plain
             | Schedule::FileErrors
@@ -80,6 +85,9 @@ impl Schedule {
             Effect::Hold => Schedule::Holds,
             Effect::FileKill | Effect::FilePowerFailure => Schedule::FileCrashes,
             Effect::FileDelay | Effect::FileError | Effect::DiskFsyncError => Schedule::FileErrors,
+            Effect::RequestError | Effect::RequestClose | Effect::RequestDelay | Effect::RequestKill => {
+                Schedule::Requests
+            }
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use perjury_engine::TestSpec;
-use perjury_nemesis::faults::failpoint::{Effect, is_file_point};
+use perjury_nemesis::faults::failpoint::{Effect, PointKind};
 use perjury_nemesis::faults::graceful_restart;
 use perjury_nemesis::{ExternalSort, FaultSort, NamedNemesis, stream};
 use perjury_results::hunt::HuntCoverage;
@@ -15,9 +15,10 @@ use rand_chacha::ChaCha8Rng;
 use super::choices::{Choices, MAIN_FAULTS, NODES, Part, Recipe, are_distinct, effect_of};
 use super::schedule::Schedule;
 
-/// The first runs, which find most bugs of a system that has not been tested before. Each fault comes alone: a node that cannot
+/// The first runs, which find most bugs of a system that has not been tested before. Each fault of a node comes alone: a node that cannot
 /// restart would hide what partitions show.
-const OPENING: [(&str, Schedule); 3] = [
+const OPENING: [(&str, Schedule); 4] = [
+    ("request-close", Schedule::Requests),
     ("partition", Schedule::Failovers),
     ("kill", Schedule::Restarts),
     (graceful_restart::KIND, Schedule::Restarts),
@@ -97,6 +98,9 @@ impl<'a> Selection<'a> {
                 _ => self.weight(part, schedule, coverage),
             };
             if let Some(recipe) = self.choices.choose(seed, schedule, &weights) {
+                if schedule == Schedule::Requests {
+                    return recipe;
+                }
                 return Recipe {
                     faults: vec![fault.to_owned()],
                     ..recipe
@@ -190,7 +194,10 @@ impl<'a> Selection<'a> {
         let holds = || self.choices.all_faults().filter(is_hold).map(|fault| fault.name);
         // One run shows that a node, such as an interpreter, has no function that can be held.
         let failures = if holds().any(|hold| hold == name)
-            && coverage.failpoints.keys().all(|point| is_file_point(point))
+            && coverage
+                .failpoints
+                .keys()
+                .all(|point| PointKind::of(point) != PointKind::Function)
         {
             holds().map(|hold| self.live_attempts(hold)).sum()
         } else if coverage.faults.get(name) > Some(&0) {
@@ -292,7 +299,7 @@ fn vary(mut parent: Recipe, fresh: Recipe, rng: &mut ChaCha8Rng) -> Recipe {
 
 #[cfg(test)]
 mod tests {
-    use super::super::choices::tests::choices;
+    use super::super::choices::tests::{choices, choices_of};
     use super::*;
 
     /// The tests of a hunt in which every fault but `futile` takes effect. If that is `hold`, no function is seen.
@@ -328,7 +335,7 @@ mod tests {
         for seed in 0..10 {
             let (mut selection, mut coverage) = (Selection::new(&choices), choices.scope());
             selection.plan_opening(&coverage);
-            for (fault, _) in OPENING {
+            for &(fault, _) in &OPENING[1..] {
                 let test = choices.test_of(&selection.select_live(seed, &coverage)).unwrap();
                 assert_eq!(
                     (&*test.nemesis, test.interval.is_none()),
@@ -338,8 +345,20 @@ mod tests {
             }
             coverage.faults.insert("partition".to_owned(), 1);
             selection.plan_opening(&coverage);
-            assert_eq!(selection.opening, OPENING[1..]);
+            assert_eq!(selection.opening, OPENING[2..]);
         }
+    }
+
+    #[test]
+    fn a_service_gets_request_faults_first_and_most() {
+        let choices =
+            choices_of("[role.db]\nstore = 'redis'\n[role.api]\ncount = 2\nstart = 'api {{ db.url }}'");
+        let (mut selection, coverage) = (Selection::new(&choices), choices.scope());
+        selection.plan_opening(&coverage);
+        let runs = Vec::from_iter(
+            (0..40).map(|seed| selection.select_live(seed, &coverage).schedule == Schedule::Requests),
+        );
+        assert!(runs[0] && runs.iter().filter(|is| **is).count() >= 12, "{runs:?}");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use perjury_checker::{Finding, Verdict};
-use perjury_nemesis::faults::failpoint::{During, Effect};
+use perjury_nemesis::faults::failpoint::During;
 use perjury_nemesis::{Node, Plan, PlanStep, StepKind};
 use perjury_results::Evidence;
 use perjury_runner::Phase;
@@ -86,10 +86,14 @@ impl Case {
         points.into_iter().collect()
     }
 
-    /// Variants whose delays are all at one half of their failpoints, and so more often at each.
+    /// Variants whose series of faults are all at one half of their failpoints, and so more often at each.
     pub fn narrower(&self) -> Vec<Self> {
         let mut cases = Vec::new();
-        for effect in [Effect::Hold, Effect::FileDelay] {
+        let effects = self
+            .plan
+            .faults()
+            .filter_map(|(_, fault)| Some(fault.failpoint()?.effect));
+        for effect in BTreeSet::from_iter(effects.filter(|effect| effect.is_series())) {
             let faults = self
                 .plan
                 .faults()

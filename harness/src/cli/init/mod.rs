@@ -40,6 +40,8 @@ pub enum Protocol {
     Driver,
     /// An embedded database, behind a small host program. Also writes host.py.
     Embedded,
+    /// An HTTP service that keeps its state in PostgreSQL, Redis or S3.
+    Service,
 }
 
 /// The name goes into a file name and a command, so it is restricted to characters that need no quotes.
@@ -69,6 +71,7 @@ pub fn init_command(args: &InitArgs) -> Outcome {
         Protocol::Sql => include_str!("sql.toml"),
         Protocol::Driver => include_str!("driver.toml"),
         Protocol::Embedded => include_str!("embedded.toml"),
+        Protocol::Service => include_str!("service.toml"),
     };
     let system_file = format!("{}.toml", args.name);
     let mut files = vec![(

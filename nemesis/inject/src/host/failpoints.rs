@@ -1,12 +1,13 @@
 //! Failpoints: the functions and file operations at which a supervisor can stop its program.
 //!
-//! The tracer and the disk report each point that the program passes. The control node chooses among them, and arms a [`Trigger`].
+//! The tracer, the disk and the relay to a store report each point that the program passes. The control node chooses among them, and arms a [`Trigger`].
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::PathBuf;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use perjury_relay::Access;
 use serde::{Deserialize, Serialize};
 
 use super::processes;
@@ -53,15 +54,17 @@ pub struct Trigger {
     pub points: Vec<String>,
 }
 
-/// How a held file operation ends.
+/// How a held file operation or request ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
     /// As if it had not been held.
     Continue,
-    /// It returns EIO.
+    /// It returns EIO, or the store's error.
     Fail,
     /// The fsync returns EIO, and the file's dirty pages never reach the disk.
     DropPages,
+    /// The request's connection is closed.
+    Close,
 }
 
 /// A failpoint that a program has passed.
@@ -82,6 +85,17 @@ pub enum Class {
     Before(Operation),
     /// After a file operation, before it returns.
     After(Operation),
+    /// A request to a store.
+    Request {
+        /// What it does.
+        access: Access,
+        /// Whether it has taken effect.
+        is_after: bool,
+        /// Whether the store could return an error here.
+        can_fail: bool,
+    },
+    /// Traffic to a store that has no points.
+    Unreadable,
 }
 
 /// Whose code a function is.
@@ -158,7 +172,7 @@ fn without_numbers(path: &str) -> String {
 
 /// The failpoints of one program, shared by the supervisor's threads.
 #[derive(Debug)]
-pub(super) struct Failpoints {
+pub(crate) struct Failpoints {
     state: Mutex<State>,
     changed: Condvar,
     on_reached: fn(u64, &Point),
@@ -208,8 +222,13 @@ impl Failpoints {
     /// Blocks a thread's file operation until its trigger is released. The operation fails if the process is killed or crashes,
     /// because that cannot complete while FUSE owes it a reply.
     pub fn wait(&self, id: u64, thread: u32) -> Action {
+        self.wait_unless(id, || processes::is_dying(thread.cast_signed()))
+    }
+
+    /// Blocks until a trigger is released, or fails once `gives_up` holds.
+    pub fn wait_unless(&self, id: u64, gives_up: impl Fn() -> bool) -> Action {
         let mut state = self.state();
-        while state.holding.get(&id) == Some(&None) && !processes::is_dying(thread.cast_signed()) {
+        while state.holding.get(&id) == Some(&None) && !gives_up() {
             (state, _) = self
                 .changed
                 .wait_timeout(state, POLL_INTERVAL)

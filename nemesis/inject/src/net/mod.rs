@@ -23,6 +23,7 @@ mod proxies;
 pub mod relay;
 #[cfg(target_os = "linux")]
 mod sockets;
+pub mod store_relay;
 
 pub use faults::Hits;
 pub use loopback::LoopbackNet;

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use perjury_nemesis::faults::failpoint::is_file_point;
+use perjury_nemesis::faults::failpoint::PointKind;
 
 use crate::hunt::HuntCoverage;
 use crate::words::{self, count};
@@ -37,19 +37,21 @@ impl Coverage {
                 .iter()
                 .map(move |(other, times)| (format!("{one} + {other}"), times))
         });
-        let points = |files: bool| {
+        let points = |kind: PointKind| {
             coverage
                 .failpoints
                 .iter()
-                .filter(move |(name, _)| is_file_point(name) == files)
+                .filter(move |(name, _)| PointKind::of(name) == kind)
         };
         let mut dimensions = vec![
             Dimension::new("workloads", "runs", coverage.workloads.iter()),
             Dimension::new("settings", "runs", coverage.settings.iter()),
             Dimension::new("fault kinds", "faults", coverage.faults.iter()),
             Dimension::new("fault pairs", "overlaps", pairs),
-            Dimension::new("functions", "faults", points(false)),
-            Dimension::new("file points", "faults", points(true)),
+            Dimension::new("functions", "faults", points(PointKind::Function)),
+            Dimension::new("file points", "faults", points(PointKind::File)),
+            Dimension::new("request points", "faults", points(PointKind::Request)),
+            Dimension::new("unreadable protocols", "faults", points(PointKind::Unreadable)),
             Dimension::new("crash shapes", "images", coverage.shapes.iter()),
         ];
         dimensions.retain(|dimension| dimension.total() > 0);

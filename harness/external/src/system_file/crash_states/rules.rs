@@ -90,7 +90,8 @@ pub fn allows_fault(system_file: &SystemFile, sort: FaultSort) -> bool {
             let mut tables = system_file.faults.iter();
             tables.any(|table| table.name == name && is_maintenance(table))
         }
-        FaultSort::External(ExternalSort::Failpoint(effect)) => !effect.is_error(),
+        // A node may have stored the address of its relay.
+        FaultSort::External(ExternalSort::Failpoint(effect)) => !effect.is_error() && !effect.is_at_request(),
         FaultSort::External(ExternalSort::Corrupt(_) | ExternalSort::Upgrade(())) => false,
         FaultSort::DiskSlow => true,
         _ if power_failure::ALL.contains(&sort) => true,

@@ -229,6 +229,9 @@ impl TemplateClient<'_> {
             }
             _ => {}
         }
+        if let Some(request_id) = &request.request_id {
+            context = context! { request_id => request_id.as_str(), ..context };
+        }
         let size = Value::from_pairs([(padding::SIZE_VARIABLE, request.delivery.value_size)]);
         let context = context! { ..size, ..context };
         let explain = |why| match request.leader.is_none() && action.uses("leader") {

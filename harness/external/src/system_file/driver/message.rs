@@ -75,6 +75,9 @@ pub const PIPELINE: &str = "pipeline";
 pub struct Request {
     /// Matches the response to the request.
     pub id: u64,
+    /// For an idempotent operation: a UUID that all of its attempts share.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_id: Option<String>,
     /// The client, counted from 0.
     pub client: usize,
     /// With `--pipeline`: requests to one node with the same number share a connection.

@@ -1,6 +1,7 @@
 //! Turns a workload's calls into requests to a driver, and its responses into the runner's `Answer`s.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Value};
@@ -168,6 +169,7 @@ impl ExternalCluster {
             }
             (_, value) => request.value = to_json(value),
         }
+        request.request_id = self.new_request_id(&request.f);
         request.connection = self.deliveries.connection(&request, self.procedures.is_ending);
         if !has_driver {
             request.delivery = self
@@ -184,6 +186,9 @@ impl ExternalCluster {
 
     /// Passes the response to a client's attempt on to the runner.
     pub(super) fn on_response(&mut self, response: Response, inbox: &mut Inbox) {
+        let Some(response) = self.resends.on_response(response, Instant::now()) else {
+            return;
+        };
         let attempt = response.id;
         let rerouted = self.rerouted.remove(&attempt);
         let call = inbox.take_pending(attempt);

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use perjury_inject::host::failpoints::{Class, Operation, Origin, Point, Trigger};
 use perjury_inject::host::supervisor::Report;
 use perjury_nemesis::ExternalFault;
-use perjury_nemesis::faults::failpoint::{During, Effect, Failpoint};
+use perjury_nemesis::faults::failpoint::{During, Effect, Failpoint, UNREADABLE};
+use perjury_relay::Access;
 use perjury_results::failpoints::HitsByKind;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -99,11 +100,29 @@ fn share(class: Class) -> f64 {
         Class::Function(Origin::Component) | Class::Before(Operation::Rename) => 4.0,
         Class::Function(Origin::Library) => 1.0,
         Class::Before(_) | Class::After(_) => 2.0,
+        // The hardest case for a caller is a commit that it does not learn of.
+        Class::Request {
+            access: Access::Commit,
+            is_after: true,
+            ..
+        } => 20.0,
+        Class::Request {
+            access: Access::Commit,
+            ..
+        } => 8.0,
+        Class::Request {
+            access: Access::Write,
+            ..
+        } => 4.0,
+        Class::Request { .. } => 2.0,
+        Class::Unreadable => 0.0,
     }
 }
 
 fn weigh(points: Vec<(&String, &Known)>, fault: Failpoint, earlier: &HitsByKind) -> Vec<Candidate> {
     let earlier = earlier.get(ExternalFault::Failpoint(fault).kind());
+    // Requests have few points, and their bugs also need the right timing, so repeats are worth more.
+    let decay = if fault.effect.is_at_request() { 1 } else { 5 };
     let mut sizes = BTreeMap::<Class, f64>::new();
     for (_, known) in &points {
         *sizes.entry(known.class).or_default() += 1.0;
@@ -115,7 +134,7 @@ fn weigh(points: Vec<(&String, &Known)>, fault: Failpoint, earlier: &HitsByKind)
             .map_or(0.0, |hits| *hits as f64);
         Candidate {
             name: name.clone(),
-            weight: share(known.class) / sizes[&known.class] / (f64::from(1 + attempts) + hits).powi(5),
+            weight: share(known.class) / sizes[&known.class] / (f64::from(1 + attempts) + hits).powi(decay),
         }
     };
     points.into_iter().map(candidate).collect()
@@ -140,8 +159,10 @@ impl State {
 
     fn eligible(&self, fault: Failpoint, patterns: &RegexSet) -> impl Iterator<Item = (&String, &Known)> {
         let all = self.points.iter();
-        all.filter(move |(name, _)| {
-            fault.applies_to(name) && (patterns.is_empty() || patterns.is_match(name))
+        all.filter(move |(name, known)| {
+            let lacks_error = fault.effect == Effect::RequestError
+                && matches!(known.class, Class::Request { can_fail: false, .. });
+            !lacks_error && fault.applies_to(name) && (patterns.is_empty() || patterns.is_match(name))
         })
     }
 }
@@ -259,6 +280,35 @@ impl Failpoints {
             frequent: weigh(frequent, fault, &state.earlier),
             rare: weigh(rare, fault, &state.earlier),
         }
+    }
+
+    /// The requests that these programs have sent since their first survey.
+    pub fn requests(&self, fault: Failpoint, patterns: &RegexSet, programs: &[usize]) -> Vec<Candidate> {
+        let state = self.state();
+        let is_sent = |known: &Known| {
+            known.in_service
+                && programs
+                    .iter()
+                    .any(|program| known.passed_at.contains_key(program))
+        };
+        weigh(
+            state
+                .eligible(fault, patterns)
+                .filter(|(_, known)| is_sent(known))
+                .collect(),
+            fault,
+            &state.earlier,
+        )
+    }
+
+    /// The kinds of traffic that the relays could not read.
+    pub fn unreadable(&self) -> Vec<String> {
+        let state = self.state();
+        state
+            .points
+            .keys()
+            .filter_map(|name| Some(name.strip_prefix(UNREADABLE)?.to_owned()))
+            .collect()
     }
 
     /// The candidates for a program that restarts. Until one has, the first start is the best guess.

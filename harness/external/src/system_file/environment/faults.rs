@@ -26,6 +26,8 @@ pub(super) struct ActiveFaults {
     pub done: Vec<Input>,
     /// The number of injections so far.
     pub injections: u64,
+    /// When the latest heal ended.
+    pub healed_at: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -52,6 +54,13 @@ struct ActiveFault {
 impl ActiveFaults {
     /// Takes the injections and heals that ended since the last call.
     pub fn take_finished(&mut self) -> std::vec::Drain<'_, Input> {
+        if self
+            .done
+            .iter()
+            .any(|input| matches!(input, Input::Healed { .. }))
+        {
+            self.healed_at = Some(Instant::now());
+        }
         self.done.drain(..)
     }
 
@@ -62,6 +71,13 @@ impl ActiveFaults {
     /// Whether a program's supervisor has a command to report on.
     pub fn awaits_program(&self, index: usize) -> bool {
         self.commands.iter().any(|(asked, _)| *asked == index)
+    }
+
+    /// Whether a procedure is cutting a program's power, and waits for it to be down.
+    pub fn awaits_power_failure(&self, index: usize) -> bool {
+        self.commands
+            .iter()
+            .any(|(asked, id)| *asked == index && !self.active.contains_key(id))
     }
 
     fn awaits_reports(&self, id: u32) -> bool {

@@ -69,6 +69,15 @@ impl Log {
         Ok(OwnedFd::from(writer).into())
     }
 
+    /// Adds a line of the control node. A full disk must not stop the test.
+    pub fn add_line(&self, line: &str) {
+        let line = self.secrets.redact(line) + "\n";
+        let _ = OpenOptions::new()
+            .append(true)
+            .open(&self.path)
+            .and_then(|mut file| file.write_all(line.as_bytes()));
+    }
+
     pub fn path(&self) -> &Path {
         &self.path
     }

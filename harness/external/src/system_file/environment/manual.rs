@@ -71,6 +71,7 @@ impl ExternalCluster {
         let [value, old, new] = arguments;
         let request = Request {
             connection: None,
+            request_id: self.new_request_id(f),
             id: self.queries.register(QueryPurpose::Waited),
             client: FIRST_MANUAL_CLIENT + usize::from(node.0),
             node: self.layout.client_node(&self.system_file, node).to_string(),

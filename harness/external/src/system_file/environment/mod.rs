@@ -23,6 +23,8 @@ mod procedures;
 mod programs;
 mod queries;
 mod readiness;
+mod relays;
+mod resends;
 mod responses;
 mod restart;
 mod run;
@@ -46,7 +48,7 @@ use super::data_paths;
 use super::driver::message::{DriverConfig, Hello, Response};
 use super::driver::{Driver, DriverOutput, EmbeddedDriver, SendRequest};
 use super::layout::Layout;
-use super::load::Deliveries;
+use super::load::{Deliveries, Resends};
 use super::protocol::secrets::Secrets;
 use super::schema::{SystemFile, required_keys, split_command};
 use directories::Modes;
@@ -66,6 +68,7 @@ use perjury_inject::subprocess;
 use programs::Programs;
 use queries::{Querier, Queries};
 use readiness::Readiness;
+use relays::{StoreRelays, start_relay};
 
 /// The configuration of an external cluster.
 #[derive(Debug)]
@@ -78,6 +81,8 @@ pub struct ExternalConfig {
     pub workload: String,
     /// How the clients' requests vary.
     pub deliveries: Deliveries,
+    /// When idempotent operations are sent again.
+    pub resends: Resends,
     /// Where the nodes' logs go; created if it is missing.
     pub folder: PathBuf,
     /// Whether the plan has disk faults, which need a separate file system.
@@ -90,6 +95,8 @@ pub struct ExternalConfig {
     pub upgrades: bool,
     /// Whether responses will be dropped, so that clients have to connect through a relay.
     pub relay: bool,
+    /// Whether requests are failpoints, so that nodes have to reach their stores through relays.
+    pub store_relays: bool,
     /// Whether a program that crashes is restarted.
     pub restart_crashed: bool,
     /// How long replicas have to converge, and a node to pass its integrity check.
@@ -120,6 +127,8 @@ impl ExternalConfig {
             instrumentation: Instrumentation::default(),
             upgrades: false,
             relay: false,
+            store_relays: false,
+            resends: Resends::new(0, false),
             restart_crashed: false,
             recovery_limit: super::schema::DEFAULT_START_TIMEOUT,
             tried_failpoints: HitsByKind::new(),
@@ -165,6 +174,8 @@ pub struct ExternalCluster {
     clients: Option<Driver>,
     built_in_driver: Driver,
     relay: Option<Relay>,
+    store_relays: StoreRelays,
+    resends: Resends,
     /// The logs of the built-in driver and of the user's driver.
     driver_logs: [Log; 2],
     secrets: Arc<Secrets>,
@@ -227,6 +238,8 @@ impl ExternalCluster {
             instrumentation,
             upgrades,
             relay,
+            store_relays,
+            resends,
             restart_crashed,
             recovery_limit,
             tried_failpoints,
@@ -243,7 +256,7 @@ impl ExternalCluster {
             .map_err(|error| cannot("cannot start the cleanup process", error))?;
         let modes = Modes::of(&system_file);
         std::fs::create_dir_all(&folder).map_err(|error| cannot("cannot create the log directory", error))?;
-        let layout = match layout {
+        let mut layout = match layout {
             Some(layout) => layout,
             None => {
                 let root = directories::create_root(modes.root, &mut guard)
@@ -263,6 +276,11 @@ impl ExternalCluster {
             }
         }
         let failed = |why: String| StartError::new(secrets.redact(&why));
+        let mut store_relays = store_relays
+            .then(|| StoreRelays::start(&mut *net, program.as_deref(), &system_file, &mut layout))
+            .transpose()
+            .map_err(|error| cannot("cannot start the relay to a store", error))?
+            .unwrap_or_default();
         let mut programs = Programs::new(
             &system_file,
             &layout,
@@ -292,6 +310,7 @@ impl ExternalCluster {
             .transpose()
             .map_err(|error| cannot("cannot start the relay", error))?;
         let (sender, events) = mpsc::channel();
+        store_relays.forward_reports(&programs.failpoints, &sender);
         for host in (1..=nodes).filter_map(|node| net.remote_host(Node(node))) {
             let sender = sender.clone();
             host.on_loss(Box::new(move |why| {
@@ -360,6 +379,7 @@ impl ExternalCluster {
                     split_command(&system_file.render(text, &context).map_err(failed)?).map_err(failed)?;
                 let mut command = Command::new(&words[0]);
                 command.args(&words[1..]).current_dir(&system_file.folder);
+                command.envs(system_file.aws_environment(&context).unwrap_or_default());
                 output
                     .prepare_driver(&mut command, &system_file, layout.root())
                     .map_err(|error| cannot("cannot start the driver", error))?;
@@ -392,6 +412,8 @@ impl ExternalCluster {
             clients,
             built_in_driver,
             relay,
+            store_relays,
+            resends,
             procedures: Default::default(),
             rerouted: HashMap::new(),
             driver_logs: logs,
@@ -503,21 +525,6 @@ impl Drop for ExternalCluster {
         self.stop_driver();
         self.programs.kill_all();
     }
-}
-
-/// Starts the relay, and points the clients' addresses in `layout` at it.
-fn start_relay(
-    net: &mut dyn Net,
-    program: Option<&std::path::Path>,
-    layout: &mut Layout,
-) -> std::io::Result<Relay> {
-    let mut relay = Relay::start(net, program)?;
-    for process in &mut layout.processes {
-        for address in process.ports.values_mut() {
-            address.direct = relay.forward(process.node, address.direct)?;
-        }
-    }
-    Ok(relay)
 }
 
 fn addresses(

@@ -190,6 +190,7 @@ impl ExternalCluster {
         self.send_to_clients(Request {
             id,
             f: f.to_owned(),
+            request_id: self.new_request_id(f),
             key: call.key.to_string(),
             value: serde_json::json!(call.value),
             timeout_ms,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use minijinja::Value;
 use perjury_nemesis::Node;
@@ -60,6 +60,10 @@ pub(super) struct Program {
     pub starts: u64,
     /// How often in a row it crashed right after a start.
     pub failed_starts: u32,
+    /// Whether it has exited for lack of its store, and will be started again.
+    pub awaits_restart: bool,
+    /// How long it then has to run to count as ready. A crash loop would otherwise pass between two exits.
+    pub ready_after: Duration,
 }
 
 /// All programs, in the order in which they are started.
@@ -120,6 +124,8 @@ impl Programs {
                 started: Instant::now(),
                 starts: 0,
                 failed_starts: 0,
+                awaits_restart: false,
+                ready_after: Duration::ZERO,
             });
         }
         Ok(Programs {
@@ -326,6 +332,7 @@ impl Programs {
     pub fn kill(&mut self, index: usize) -> bool {
         self.all[index].save_buffers();
         self.kills.begin(index);
+        self.all[index].awaits_restart = false;
         let ran = self.all[index].supervisor.take().is_some();
         self.kills.finish(index);
         ran
@@ -404,6 +411,7 @@ impl Programs {
             .as_ref()
             .unwrap_or(&self.all[index].process.data);
         self.disk_log.note_fault(directory, &command);
+        self.all[index].awaits_restart &= !matches!(command, SupervisorCommand::Crash(_));
         if self.shared_folder.is_some() && self.command_shared_disk(index, &command) {
             return self.is_running(index);
         }

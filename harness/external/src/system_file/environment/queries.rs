@@ -252,7 +252,7 @@ impl Querier<'_> {
             let request = Request {
                 f: ASK.to_owned(),
                 node: address.map_or_else(String::new, |address| format!("{scheme}://{}", address.direct)),
-                key: unprotect(line),
+                key: self.layout.without_relays(process.node, unprotect(line)),
                 timeout_ms: limit.as_millis() as u64,
                 ..Request::default()
             };

@@ -104,6 +104,10 @@ fn start_check(querier: &mut Querier<'_>, index: usize) -> Option<Result<(), Str
     if !querier.programs.is_active(index) {
         return Some(Err("it is not running".to_owned()));
     }
+    let program = querier.programs.get(index);
+    if program.started.elapsed() < program.ready_after {
+        return Some(Err("it exited, and has only just restarted".to_owned()));
+    }
     if querier.queries.is_open(purpose) {
         return None;
     }

@@ -44,6 +44,11 @@ impl ExternalCluster {
     pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
         let data = self.finish_data_checks(finished);
         self.responses.finish(finished);
+        for what in self.programs.failpoints.unreadable() {
+            self.progress.note(format_args!(
+                "warning: no fault could hit some requests, because the relay cannot read them: {what}"
+            ));
+        }
         let version = self.query_late_version(finished);
         let earlier = self.disk_conflicts();
         let (failpoints, output) = (self.programs.failpoints.hits(), self.inspect());
@@ -155,7 +160,7 @@ impl Cluster for ExternalCluster {
         };
         let request = self.request_for(&call, attempt.timeout_ms, request);
         self.old_data.note_request(&request);
-        self.send_to_clients(request);
+        self.send_operation(request);
         inbox.await_answer(id, call, Duration::from_millis(attempt.timeout_ms) + GRACE);
     }
 
@@ -195,6 +200,7 @@ impl Cluster for ExternalCluster {
         }
         [
             deferred,
+            self.resend_due(),
             self.sample_open_files(Instant::now()),
             self.sample_output(inbox),
             self.leaders.next(),
@@ -217,7 +223,8 @@ impl Cluster for ExternalCluster {
         }
         match event {
             LoopEvent::Answered(response) if response.id < FIRST_QUERY_ID => {
-                if response.unframed_since.is_some() && (self.restart_crashed || self.programs.may_any_exit())
+                if response.unframed_since.is_some()
+                    && (self.restart_crashed || self.programs.may_any_exit() || self.may_store_fail())
                 {
                     self.held.hold(response);
                 } else {
@@ -239,6 +246,7 @@ impl Cluster for ExternalCluster {
     fn begin_phase(&mut self, phase: Phase, inbox: &mut Inbox) {
         self.old_data.is_starting = phase == Phase::Start && self.resumption.is_none();
         self.procedures.is_ending = phase > Phase::Main;
+        self.resends.is_active = phase == Phase::Main;
         self.start_data_checks(phase, inbox.instant_at(0) - Duration::from_nanos(self.start_ns()));
         if phase == Phase::Recover {
             let (mut querier, _, readiness) = self.pollers();

@@ -85,7 +85,13 @@ impl ExternalCluster {
                 self.query_leader()?;
             }
             let leader = self.known_leader();
-            let context = self.layout.client_context(&self.system_file, node, leader);
+            // A store may have a port of the same name as the service's.
+            let to = if self.system_file.has_stores() {
+                self.layout.client_node(&self.system_file, node)
+            } else {
+                node
+            };
+            let context = self.layout.client_context(&self.system_file, to, leader);
             let why = match self
                 .system_file
                 .render(&setup, &context)
@@ -93,7 +99,7 @@ impl ExternalCluster {
             {
                 Ok(lines) if *length.get_or_insert(lines.len()) != lines.len() => String::new(),
                 Ok(lines) if lines.is_empty() => break,
-                Ok(lines) => match self.send_setup(node, leader, &lines[done])? {
+                Ok(lines) => match self.send_setup(to, leader, &lines[done])? {
                     None => {
                         done += 1;
                         continue;

@@ -51,6 +51,9 @@ pub struct Layout {
     /// The values of `from_setup` that are known so far.
     #[serde(default)]
     pub from_setup: BTreeMap<String, String>,
+    /// By node and the address of a store, where that node reaches it through its relay.
+    #[serde(skip)]
+    pub relays: BTreeMap<(Node, SocketAddrV4), SocketAddrV4>,
 }
 
 /// The numbers of the ports, by the names of the node and the port.
@@ -156,6 +159,7 @@ impl Layout {
             processes,
             shared: data.join("shared"),
             from_setup: BTreeMap::new(),
+            relays: BTreeMap::new(),
             password: system_file
                 .generates_password()
                 .then(generate_password)
@@ -217,7 +221,8 @@ impl Layout {
 
     /// The context of a process's templates.
     pub fn build_context(&self, system_file: &SystemFile, process: &Process) -> Value {
-        let mut context = self.shared_context(system_file, process.group, Viewpoint::ByNodes);
+        let mut context =
+            self.shared_context(system_file, process.group, Viewpoint::ThroughRelay(process.node));
         let others = self
             .processes
             .iter()
@@ -279,7 +284,7 @@ impl Layout {
         let group = system_file
             .groups
             .iter()
-            .position(|group| asked.is_some_and(|port| group.ports.contains(port)));
+            .position(|group| group.store.is_none() && asked.is_some_and(|port| group.ports.contains(port)));
         let role = system_file
             .clients
             .role
@@ -322,7 +327,11 @@ impl Layout {
         let of = |group: usize| self.processes.iter().filter(move |one| one.group == group);
         if system_file.groups.len() > 1 {
             for (place, kind) in system_file.groups.iter().enumerate() {
-                lists.insert(kind.name.clone(), self.list(of(place), seen));
+                let store = of(place).find_map(|process| self.store_fields(system_file, process, seen));
+                lists.insert(
+                    kind.name.clone(),
+                    store.unwrap_or_else(|| self.list(of(place), seen)),
+                );
             }
         }
         lists.insert("all".into(), self.list(of(group), seen));
@@ -334,6 +343,40 @@ impl Layout {
         Value::from_object(NodeList(nodes.collect()))
     }
 
+    /// A request that was rendered for a node, for the clients' side of the network, which cannot reach that node's relay.
+    pub(crate) fn without_relays(&self, node: Node, request: String) -> String {
+        let own = self.relays.iter().filter(|((owner, _), _)| *owner == node);
+        own.fold(request, |request, ((_, store), relay)| {
+            request.replace(&relay.to_string(), &store.to_string())
+        })
+    }
+
+    fn shown(&self, address: &Address, seen: Viewpoint) -> SocketAddrV4 {
+        match seen {
+            Viewpoint::ByNodes => address.announced,
+            Viewpoint::ThroughRelay(node) => *self
+                .relays
+                .get(&(node, address.announced))
+                .unwrap_or(&address.announced),
+            Viewpoint::ByClients => address.direct,
+        }
+    }
+
+    /// The attributes of a role that is an included store.
+    fn store_fields(&self, system_file: &SystemFile, process: &Process, seen: Viewpoint) -> Option<Value> {
+        let group = &system_file.groups[process.group];
+        let address = self.shown(process.ports.get(group.main_port()?)?, seen);
+        let password = self.password.as_ref().or(system_file.settings.get("password"))?;
+        let variables = group.included_store()?.variables(address, password);
+        let mut fields = self.process_fields(process, seen);
+        fields.extend(
+            variables
+                .into_iter()
+                .map(|(name, value)| (name.to_owned(), value)),
+        );
+        Some(Value::from_pairs(fields))
+    }
+
     /// The names of a process, with all ports of its node.
     fn process_fields(&self, process: &Process, seen: Viewpoint) -> BTreeMap<String, Value> {
         let mut fields = BTreeMap::from([
@@ -342,10 +385,7 @@ impl Layout {
             ("data".to_owned(), Value::from(process.data.display().to_string())),
         ]);
         for (name, address) in self.processes_of(process.node).flat_map(|process| &process.ports) {
-            let shown = match seen {
-                Viewpoint::ByNodes => address.announced,
-                Viewpoint::ByClients => address.direct,
-            };
+            let shown = self.shown(address, seen);
             let port = Port {
                 shown,
                 listen: address.listen,
@@ -360,6 +400,8 @@ impl Layout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Viewpoint {
     ByNodes,
+    /// The same through this node's relay, if it has one.
+    ThroughRelay(Node),
     ByClients,
 }
 

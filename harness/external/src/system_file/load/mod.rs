@@ -1,6 +1,7 @@
 //! Applies the load options to the clients of a system file.
 
 pub mod fresh_keys;
+mod resends;
 mod support;
 mod variants;
 
@@ -13,6 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use super::driver::meaning::is_read;
 use super::driver::message::{Delivery, Request};
 use super::schema::SystemFile;
+pub use resends::Resends;
 pub(super) use support::missing_padding;
 pub use support::{obstacle, validate};
 

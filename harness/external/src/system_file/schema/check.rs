@@ -65,7 +65,10 @@ fn find_ports(system_file: &mut SystemFile) -> Vec<Problem> {
         for (place, group) in system_file.groups.iter().enumerate() {
             for (port, line) in check_ports(group, part) {
                 let owner = *owners.entry((group.offset, port.clone())).or_insert(place);
-                if system_file.is_kind(&port) && part == "listen" {
+                if system_file.is_kind(&port) && part == "listen" && group.included_store().is_some() {
+                    let what = format!("the store has a port named {port}; rename the role {port}");
+                    problems.push(system_file.problem_at(Some(line), what));
+                } else if system_file.is_kind(&port) && part == "listen" {
                     let what = format!(
                         "{{{{ {port}.listen }}}}: {port} is the name of a process, so it cannot also name a port\n\
                          hint: rename the port, for example to tcp"
@@ -211,6 +214,8 @@ impl Validator<'_> {
         }
         self.check_tables(&mut used);
         self.check_hunt();
+        self.check_stores();
+        self.check_idempotent();
         if let Err(problem) = system_file.check_fixed_ports(system_file.nodes()) {
             self.add_problem(None, problem);
         }
@@ -321,7 +326,7 @@ impl Validator<'_> {
                     && !all_ports().any(|port| port == second)
                     && !["name", "index"].contains(&second)
                 {
-                    self.report_missing_port(text, second);
+                    self.check_store_variable(text, first, second);
                 }
             } else if !port && !has_default(text, first) {
                 self.report_missing_port(text, first);
@@ -332,6 +337,24 @@ impl Validator<'_> {
             if !all_ports().any(|port| port == first) && !["name", "index", "data"].contains(&first) {
                 self.report_missing_port(text, first);
             }
+        }
+    }
+
+    fn check_store_variable(&mut self, text: &LocatedTemplate, role: &str, name: &str) {
+        let store = self
+            .system_file
+            .group_named(role)
+            .and_then(|index| self.system_file.groups[index].included_store());
+        match store.map(|store| store.variable_names()) {
+            None => self.report_missing_port(text, name),
+            Some(names) if names.contains(&name) => {}
+            Some(names) => self.add_problem(
+                Some(text.line),
+                format!(
+                    "the store {role} has no `{name}`; expected one of: {}",
+                    names.join(", ")
+                ),
+            ),
         }
     }
 
@@ -368,6 +391,7 @@ impl Validator<'_> {
                 Some("the operations under [client] that take it")
             }
             "json" | "text" | "status" => Some("an expression, or a later line of a script"),
+            super::REQUEST_ID => Some("the operations that `idempotent` under [client] lists"),
             "folder" => Some("a process that has `cwd` or `env`"),
             "release" => Some("a process that has `releases`"),
             "members" | "joining" => Some("a file with [membership]"),
@@ -490,7 +514,12 @@ impl SystemFile {
     /// The clients' port if there is no `url`: the one named `http` or `client`, or the only one.
     pub(crate) fn client_port(&self) -> Option<&str> {
         let groups = self.groups.iter();
-        let groups = groups.filter(|group| self.clients.role.as_ref().is_none_or(|role| *role == group.name));
+        let groups = groups.filter(|group| {
+            self.clients
+                .role
+                .as_ref()
+                .map_or(group.store.is_none(), |role| *role == group.name)
+        });
         let ports = groups.flat_map(|group| &group.ports);
         main_port(ports.map(String::as_str).collect())
     }

@@ -50,6 +50,9 @@ impl Validator<'_> {
         if key == "txn" {
             names.extend([ABORT, PAUSE_MS]);
         }
+        if self.system_file.clients.is_idempotent(key) {
+            names.push(super::REQUEST_ID);
+        }
         for text in action.templates() {
             self.check_names(text, None, &names, used);
         }

@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use super::OPERATIONS;
 use super::keys::{CLIENT, FAULT, HUNT, Key, Kind, MEMBERSHIP, NODE, OPERATION, TOP, WORKLOAD};
 use super::protocol_keys::PROTOCOL_KEYS;
+use super::stores::STORE_KEYS;
 
 fn property(kind: Kind, about: &str, example: &str) -> Value {
     let string = json!({ "type": "string" });
@@ -67,6 +68,8 @@ pub fn schema() -> Value {
         );
     }
     let process = json!({ "type": "object", "properties": properties(NODE), "required": ["start"], "additionalProperties": false });
+    let role_keys = Map::from_iter(properties(NODE).into_iter().chain(properties(STORE_KEYS)));
+    let role = json!({ "type": "object", "properties": role_keys, "oneOf": [{ "required": ["start"] }, { "required": ["store"] }], "additionalProperties": false });
     let mut top = properties(TOP);
     let node = json!({
         "description": "How to run a node. For several processes per node, use one table `[node.NAME]` for each.",
@@ -85,7 +88,7 @@ pub fn schema() -> Value {
     hunt["description"] = "What `perjury hunt` varies, leaves out and already knows.".into();
     top.extend([
         ("hunt".to_owned(), hunt),
-        ("role".to_owned(), named("Nodes of different kinds, started in the order of the file. Each takes the keys of `[node]`.", process)),
+        ("role".to_owned(), named("Nodes of different kinds, started in the order of the file. Each takes the keys of `[node]`.", role)),
         ("fault".to_owned(), named("A fault of your own, for `--nemesis NAME`.", table(FAULT, &["do"]))),
         ("workload".to_owned(), named("A checker of your own, for a built-in workload or for your own operations.", table(WORKLOAD, &["check"]))),
         ("membership".to_owned(), membership),

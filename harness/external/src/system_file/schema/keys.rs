@@ -407,6 +407,12 @@ pub(super) const CLIENT: &[Key] = &[
         example: r#""headers.etag""#,
     },
     Key {
+        name: "idempotent",
+        kind: Kind::OneOrMore,
+        about: "Operations that take effect at most once, however often they are sent. Clients resend them, with the same `{{ request_id }}`.",
+        example: r#"["add"]"#,
+    },
+    Key {
         name: "promises",
         kind: Kind::Guarantees,
         about: "A consistency model, an isolation level, and any of `exactly-once`, `fifo`, `mutex` and `fencing`. Default: linearizable, strict-serializable and mutex.",

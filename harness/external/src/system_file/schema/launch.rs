@@ -158,6 +158,7 @@ impl SystemFile {
             .env
             .iter()
             .map(|(name, text)| Ok((name.clone(), render(text)?)));
+        let defaults = self.aws_environment(context);
         Ok(Launch {
             creates_cwd: cwd
                 .as_ref()
@@ -165,7 +166,12 @@ impl SystemFile {
                 .is_some_and(|(cwd, root)| cwd.starts_with(root)),
             cwd,
             disk: None,
-            env: env.collect::<Result<_, String>>()?,
+            env: defaults
+                .into_iter()
+                .flatten()
+                .map(Ok)
+                .chain(env)
+                .collect::<Result<_, String>>()?,
         })
     }
 }

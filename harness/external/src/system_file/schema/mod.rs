@@ -16,6 +16,7 @@ mod check_client;
 mod check_tables;
 mod conditions;
 mod hunt;
+mod idempotent;
 mod json_schema;
 mod keys;
 mod launch;
@@ -25,6 +26,7 @@ mod protocol_keys;
 mod read;
 mod read_client;
 mod read_tables;
+mod stores;
 mod tables;
 mod template;
 
@@ -43,6 +45,7 @@ use perjury_workloads::Property;
 pub(crate) use check_client::{ABORT, PAUSE_MS};
 pub(super) use check_tables::is_request;
 pub use hunt::HuntTable;
+pub(crate) use idempotent::REQUEST_ID;
 pub use json_schema::schema;
 pub(crate) use operations::key_of;
 pub use operations::required_keys;
@@ -51,6 +54,7 @@ pub use perjury_workloads::operations::OPERATIONS;
 pub use placement::Placement;
 pub use protocol_keys::{Framing, ProtocolOptions, ResponseEnd};
 pub(crate) use read::find_nearest;
+pub use stores::{IncludedStore, Store};
 pub use tables::{
     CLIENT_PREFIX, DEFAULT_SCRIPT_TIMEOUT, FaultTable, LogPattern, MembershipTable, Script, WorkloadTable,
 };
@@ -195,6 +199,8 @@ pub struct ProcessGroup {
     pub corrupt: Vec<FilePattern>,
     /// The values of `{{ release }}`, oldest first.
     pub releases: Vec<LocatedTemplate>,
+    /// Set if other roles keep their state in it.
+    pub store: Option<Store>,
 }
 
 impl ProcessGroup {
@@ -255,6 +261,8 @@ pub struct ClientTable {
     pub protocol: ProtocolOptions,
     /// The operations by their names.
     pub operations: BTreeMap<String, RequestTemplate>,
+    /// The operations that clients may resend.
+    pub idempotent: Vec<String>,
     /// Whether `{{ leader }}` in a client template means the current leader, and not a setting or a port.
     pub uses_leader: bool,
     /// Whether an in-process client replaces the operations and the driver.
@@ -368,6 +376,7 @@ impl SystemFile {
     ) -> Result<Self, Problems> {
         let mut system_file = read::read(file, folder, text, needs_client)?;
         system_file.settings.clone_from(settings);
+        system_file.adapt_to_stores();
         check::check(&mut system_file, needs_client)?;
         Ok(system_file)
     }
@@ -435,7 +444,11 @@ impl SystemFile {
     pub fn serves_clients(&self, group: &ProcessGroup) -> bool {
         match &self.clients.role {
             Some(role) => group.name == *role,
-            None => self.has_roles && self.client_port().is_some_and(|port| group.ports.contains(port)),
+            None => {
+                self.has_roles
+                    && group.store.is_none()
+                    && self.client_port().is_some_and(|port| group.ports.contains(port))
+            }
         }
     }
 

@@ -29,14 +29,7 @@ pub fn read(file: &str, folder: &Path, text: &str, needs_client: bool) -> Result
     let mut reader = SystemFileReader {
         file,
         text,
-        problems: Vec::new(),
-        failover: Failover::Unknown,
-        durable_setup: false,
-        has_prefix_durability: false,
-        shared_disk: false,
-        localhost: None,
-        max_outage: None,
-        count: None,
+        ..Default::default()
     };
     let table = match DeTable::parse(text) {
         Ok(table) => table,
@@ -62,9 +55,12 @@ pub fn read(file: &str, folder: &Path, text: &str, needs_client: bool) -> Result
     }
 }
 
+#[derive(Default)]
 pub(super) struct SystemFileReader<'t> {
     file: &'t str,
     pub text: &'t str,
+    /// For included text: the line of the file that includes it.
+    included_at: Option<usize>,
     problems: Vec<Problem>,
     failover: Failover,
     durable_setup: bool,
@@ -76,8 +72,19 @@ pub(super) struct SystemFileReader<'t> {
 }
 
 impl SystemFileReader<'_> {
+    /// A reader of text that this line includes.
+    pub(super) fn for_included<'t>(&'t self, text: &'t str, line: usize) -> SystemFileReader<'t> {
+        SystemFileReader {
+            file: self.file,
+            text,
+            included_at: Some(line),
+            ..Default::default()
+        }
+    }
+
     pub(super) fn line_at(&self, offset: usize) -> usize {
-        self.text[..offset.min(self.text.len())].matches('\n').count() + 1
+        self.included_at
+            .unwrap_or_else(|| self.text[..offset.min(self.text.len())].matches('\n').count() + 1)
     }
 
     pub(super) fn add_problem(&mut self, line: Option<usize>, what: String) {
@@ -224,7 +231,7 @@ impl SystemFileReader<'_> {
                 if named(&(key, item)) {
                     let table = self.read_table(key, item)?;
                     let line = self.line_at(key.span().start);
-                    let group = self.read_group(key.get_ref().as_ref(), line, table, &mut patience);
+                    let group = self.read_group(key.get_ref().as_ref(), line, table, &mut patience, None);
                     groups.push((key.span().start, group));
                 } else if self.read_cluster_key(key, item, &mut patience) {
                 } else if &**key.get_ref() == "count" {
@@ -242,7 +249,7 @@ impl SystemFileReader<'_> {
             }
         } else {
             let line = self.line_at(key.span().start);
-            let mut group = self.read_group("node", line, table, &mut patience);
+            let mut group = self.read_group("node", line, table, &mut patience, None);
             self.count = group.as_mut().and_then(|group| group.count.take());
             groups.push((0, group));
         }
@@ -279,24 +286,38 @@ impl SystemFileReader<'_> {
         true
     }
 
+    /// Reads a process. It is started and set up like `base`, where the table does not say otherwise.
     pub(super) fn read_group(
         &mut self,
         name: &str,
         line: usize,
         table: &DeTable<'_>,
         patience: &mut Option<Duration>,
+        base: Option<ProcessGroup>,
     ) -> Option<ProcessGroup> {
         let (mut count, mut start, mut init, mut setup) = (None, None, None, None);
         let (mut ready, mut leader, mut version, mut files) = (None, None, None, Vec::new());
         let (mut integrity, mut replica_state, mut launch) = (None, None, Default::default());
         let (mut fail_on_log, mut corrupt, mut releases, mut assertions) =
             (Vec::new(), Vec::new(), Vec::new(), false);
+        if let Some(base) = base {
+            (start, init, setup, ready, files) =
+                (Some(base.start), base.init, base.setup, base.ready, base.files);
+        }
         for (key, item) in table {
             match &**key.get_ref() {
                 "count" => count = self.read_count(key, item),
                 "start" => start = self.read_template(key, item),
                 "init" => init = self.read_template(key, item),
-                "setup" => setup = self.read_template(key, item),
+                "setup" => {
+                    let first = setup.map_or(String::new(), |first| format!("{}\n", first.template.source()));
+                    setup = self.read_word(key, item).and_then(|own| {
+                        self.parse("setup", self.line_at(item.span().start), &(first + &own))
+                    });
+                }
+                "store" | "protocol" => {
+                    self.report(key, format!("`{}` belongs under [role.NAME]", key.get_ref()))
+                }
                 "ready" => ready = self.read_action(key, item),
                 "leader" => leader = self.read_action(key, item),
                 "version" => version = self.read_action(key, item),
@@ -309,6 +330,7 @@ impl SystemFileReader<'_> {
                 "file" => {
                     for (path, content) in self.read_table(key, item)? {
                         let line = self.line_at(path.span().start);
+                        files.retain(|(inherited, _)| inherited.template.source() != path.get_ref());
                         let path = self.parse("file", line, path.get_ref());
                         files.extend(path.zip(self.read_template(key, content)));
                     }
@@ -338,6 +360,7 @@ impl SystemFileReader<'_> {
             replica_state,
             ports: Default::default(),
             offset: 0,
+            store: None,
             fail_on_log,
             assertions,
             corrupt,

@@ -1,5 +1,6 @@
 //! Parses `[client]`.
 
+use super::idempotent;
 use super::keys::{self, CLIENT, OPERATION};
 use super::operations::has_condition;
 use super::protocol_keys::PROTOCOL_KEYS;
@@ -46,6 +47,10 @@ impl SystemFileReader<'_> {
                 }
                 "certificate" => clients.certificate = self.read_word(key, item),
                 "insecure" if !operations.contains(&name) => clients.insecure = self.read_flag(key, item),
+                "idempotent" if !operations.contains(&name) => {
+                    clients.idempotent =
+                        self.read_each(key, item, |_, _, word| idempotent::operation(word, workloads))
+                }
                 "promises" => promise = self.read_promises(key, item),
                 "headers" => clients.headers = self.read_headers(key, item),
                 "from_setup" => clients.from_setup = self.read_setup_values(key, item),

@@ -49,7 +49,7 @@ fn operation_name(word: &str) -> Result<String, String> {
     // These have arguments of their own, or another meaning to the built-in driver.
     if perjury_workloads::operations::find(word).is_some_and(|row| row.has_special_arguments())
         || [ACCEPTS, ASK].contains(&word)
-        || keys::names(CLIENT).contains(&word)
+        || keys::names(CLIENT).contains(&word) && word != "idempotent"
     {
         return Err(format!("the name {word:?} is reserved; choose another"));
     }
@@ -228,7 +228,7 @@ impl SystemFileReader<'_> {
             if !is_word || word.parse::<TargetClass>().is_ok() {
                 this.report(name, format!("invalid role name {word:?}; expected letters, digits and '_', and no value of --target"));
             }
-            let role = this.read_group(word, line, table, &mut start_timeout)?;
+            let role = this.read_role(word, line, table, &mut start_timeout)?;
             let (offset, count) = (nodes, role.count.unwrap_or(1));
             nodes += count;
             Some(ProcessGroup { offset, count: Some(count), ..role })

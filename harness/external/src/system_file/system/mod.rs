@@ -211,9 +211,13 @@ impl ExternalSystem {
         system_file: SystemFile,
         context: &RunContext<'_>,
     ) -> ExternalConfig {
+        let pins_clients = runner_knowledge(record, &system_file).pins_clients
+            || perjury_workloads::build(&record.workload, &Default::default())
+                .is_ok_and(|one| one.pins_clients());
         ExternalConfig {
             workload: record.workload.clone(),
             deliveries: load::Deliveries::new(record.load, record.seed),
+            resends: load::Resends::new(record.seed, pins_clients),
             restart_crashed: TestSpec::of_record(record).is_some_and(|spec| spec.restart_crashed),
             recovery_limit: Duration::from_millis(record.recovery_limit_ms),
             client: self.client.clone(),
@@ -250,6 +254,7 @@ impl ExternalSystem {
             clocks: record.plan.kinds().contains(kinds::CLOCK),
             upgrades: record.plan.kinds().contains(upgrade::KIND),
             relay: record.plan.kinds().contains(lost_response::KIND),
+            store_relays: feasible::breaks_requests(&record.plan),
             tried_failpoints: record.tried_failpoints.clone(),
             ..self.config(record, system_file, context)
         };
@@ -505,6 +510,8 @@ fn reject_impossible(spec: &TestSpec, system_file: &SystemFile, names_network: b
         missing.to_string()
     } else if spec.nodes.is_some_and(|nodes| nodes > MAX_NODES) {
         format!("--nodes is at most {MAX_NODES} for an external system")
+    } else if system_file.clients.embedded && !system_file.clients.idempotent.is_empty() {
+        "`idempotent` does not apply to a client in Rust, which can resend its requests itself".to_owned()
     } else if system_file.is_remote() && system_file.shared_disk {
         format!("`shared_disk` does not apply to {system}: its nodes are on other hosts")
     } else if system_file.is_remote() && names_network {
@@ -563,6 +570,7 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
             .filter(|_| system_file.has_roles)
             .map(|role| role.nodes(record.nodes).collect())
             .collect(),
+        has_stores: system_file.has_stores(),
         max_outage_ms: system_file.max_outage.map(|limit| limit.as_millis() as u64),
         has_prefix_durability: system_file.has_prefix_durability,
         keeps_checkpoints: record.crash_states_ms.is_some(),

@@ -82,6 +82,18 @@ pub(super) fn has_kind(nemesis: &NamedNemesis, kind: &str) -> bool {
     nemesis.parts.iter().any(|part| part.kind() == kind)
 }
 
+/// The faults of a hunt that names none. Without a store, faults at requests are not missing: they do not apply.
+fn default_faults(system_file: &SystemFile) -> impl Iterator<Item = &str> {
+    let applies = |name: &&str| system_file.has_stores() || !name.starts_with("request-");
+    let built_in = MAIN_FAULTS
+        .into_iter()
+        .chain(OTHER_FAULTS)
+        .chain(faults::external_nemeses_in_hunts().filter(applies));
+    let mut names: Vec<&str> = built_in.collect();
+    names.extend(system_file.faults.iter().map(|fault| &*fault.name));
+    names.into_iter()
+}
+
 /// Whether two nemeses can be in one run. Its faults are attributed to them by kind.
 pub(super) fn are_distinct(one: &NamedNemesis, other: &NamedNemesis) -> bool {
     one != other && !one.parts.iter().any(|part| has_kind(other, part.kind()))
@@ -190,14 +202,7 @@ impl Choices {
             ))
         };
 
-        let all = (MAIN_FAULTS
-            .into_iter()
-            .chain(OTHER_FAULTS)
-            .chain(faults::external_nemeses_in_hunts()))
-        .collect::<Vec<&str>>();
-        let all = all
-            .into_iter()
-            .chain(file.defined.iter().map(|fault| &*fault.name));
+        let all = default_faults(system_file);
         let names: Vec<&str> = all.filter(|_| is_free).chain(named.iter().copied()).collect();
         let skipped: Vec<_> = skip
             .iter()
@@ -222,8 +227,12 @@ impl Choices {
             let is_useless =
                 !named.contains(&nemesis.name) && nemesis.parts.iter().any(|part| feasible::uses_disk(*part));
             let obstacle = obstacle.or_else(|| outside_user.clone().filter(|_| is_useless));
+            let of_store = nemesis
+                .parts
+                .iter()
+                .find_map(|part| system_file.store_obstacle(*part));
             match is_skipped
-                .then(|| "`skip` under [hunt] lists it, or a part of it".to_owned())
+                .then(|| of_store.unwrap_or("`skip` under [hunt] lists it, or a part of it".to_owned()))
                 .or(obstacle)
             {
                 Some(reason) => drop(unavailable.insert(nemesis.name.to_owned(), reason)),

@@ -184,7 +184,7 @@ impl Choices {
             Schedule::Overlap | Schedule::Interruptions if !may_overlap => Vec::new(),
             Schedule::Interruptions if !self.faults.iter().any(|fault| self.is_online(fault)) => Vec::new(),
             Schedule::Interruptions => faults
-                .filter(|fault| effect_of(fault).is_some_and(|effect| !effect.is_delay()))
+                .filter(|fault| effect_of(fault).is_some_and(|effect| !effect.is_series()))
                 .collect(),
             Schedule::Plain | Schedule::Overlap => self.main_faults.clone(),
             // Saturation could look like an outage, and a longer run would have a huge history.
@@ -200,11 +200,13 @@ impl Choices {
             Schedule::CatchUp if base.time_limit.is_some_and(|limit| limit < CATCH_UP_TIME) => Vec::new(),
             Schedule::CatchUp => Vec::from_iter(self.lagging_follower),
             Schedule::Restarts => faults.filter(|fault| fault.name == "kill").collect(),
-            Schedule::FunctionKills | Schedule::Holds | Schedule::FileCrashes | Schedule::FileErrors => {
-                faults
-                    .filter(|fault| effect_of(fault).map(Schedule::of) == Some(schedule))
-                    .collect()
-            }
+            Schedule::FunctionKills
+            | Schedule::Holds
+            | Schedule::FileCrashes
+            | Schedule::FileErrors
+            | Schedule::Requests => faults
+                .filter(|fault| effect_of(fault).map(Schedule::of) == Some(schedule))
+                .collect(),
         }
     }
 
@@ -215,7 +217,7 @@ impl Choices {
         rng: &mut ChaCha8Rng,
     ) -> Vec<NamedNemesis> {
         let first = self.first_faults(schedule);
-        if schedule == Schedule::PowerFailures {
+        if matches!(schedule, Schedule::PowerFailures | Schedule::Requests) {
             // One run has them all, so that they take few runs from other faults.
             return first;
         }
@@ -324,6 +326,8 @@ impl Choices {
                 test.interval = Some(Duration::from_secs(1));
                 SATURATED_SECONDS
             }
+            // The longest delays need the time.
+            Schedule::Requests if rng.random_bool(0.2) => 2 * RUN_SECONDS,
             _ => RUN_SECONDS.max(4 * failover_s),
         };
         test.time_limit = Some(self.base.time_limit.unwrap_or(Duration::from_secs(seconds)));

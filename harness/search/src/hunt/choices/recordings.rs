@@ -45,6 +45,8 @@ impl Choices {
         self.recorded_workloads = possible.cloned().collect();
         self.crash_obstacle = if !is_only && file.hunt.skip.iter().any(|name| name == CRASH_STATES) {
             Some("`skip` under [hunt] lists them".to_owned())
+        } else if !is_only && file.has_only_store_data() {
+            Some("only the store has a disk".to_owned())
         } else {
             let workload = self.recorded_workloads.iter().chain(&self.workloads).next();
             obstacle(file, workload.map(String::as_str))
@@ -57,6 +59,7 @@ impl Choices {
                 .map(|own| &*own.name)
                 .chain(named.iter().copied());
             self.is_free
+                && !file.has_stores()
                 && nodes >= fault.least_nodes()
                 && self.fault("kill").is_some()
                 && !taken.any(|name| name == fault.name)

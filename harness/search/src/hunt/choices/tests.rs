@@ -8,13 +8,14 @@ use super::*;
 /// All faults, a custom one, four workloads and a setting.
 pub fn choices() -> Choices {
     let text = "[node]\nstart = 'kv {{ a|default(1) }}'\n[fault.wipe]\ndo = 'true'\n[hunt.settings]\na = ['1', '2', '3']";
+    choices_of(text)
+}
+
+/// The same for any file with three nodes.
+pub fn choices_of(text: &str) -> Choices {
     let system_file = SystemFile::parse_cluster("kv.toml", ".".as_ref(), text, &BTreeMap::new()).unwrap();
     let base = TestSpec::new(Target::Bundled(Bundled::default()), 0);
-    let names = MAIN_FAULTS
-        .into_iter()
-        .chain(OTHER_FAULTS)
-        .chain(faults::external_nemeses_in_hunts())
-        .chain(["wipe"]);
+    let names = default_faults(&system_file);
     let file = targets::for_planning(&system_file, &base, 3).unwrap();
     let mut faults = Nemesis::parse(&Vec::from_iter(names).join(","), Some(&file))
         .unwrap()

@@ -40,7 +40,7 @@ impl Disk {
     pub(super) fn pass_or_fail(&self, thread: u32, point: Option<Point>) -> io::Result<()> {
         match self.pass(thread, point) {
             Action::Continue => Ok(()),
-            Action::Fail | Action::DropPages => Err(intended(Errno::IO)),
+            Action::Fail | Action::DropPages | Action::Close => Err(intended(Errno::IO)),
         }
     }
 

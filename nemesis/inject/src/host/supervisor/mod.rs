@@ -450,7 +450,7 @@ impl Faults {
     }
 }
 
-pub(super) fn send_report(report: &Report) {
+pub(crate) fn send_report(report: &Report) {
     if let Ok(mut line) = serde_json::to_string(report) {
         line.push('\n');
         // A write fails only if the control node is gone.

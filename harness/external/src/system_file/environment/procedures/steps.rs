@@ -124,6 +124,15 @@ impl Steps {
         })
     }
 
+    /// Sleeps for this long, unless the fault is healed earlier.
+    pub fn sleep_until_healing(&self, time: Duration) -> Result<(), String> {
+        let began = Instant::now();
+        while began.elapsed() < time && !self.is_healing()? {
+            std::thread::sleep(time.saturating_sub(began.elapsed()).min(POLL_INTERVAL));
+        }
+        Ok(())
+    }
+
     /// Whether the main phase is over, so that a fault should not wait for anything optional.
     pub fn is_ending(&self) -> bool {
         self.call(|cluster| cluster.procedures.is_ending).unwrap_or(true)

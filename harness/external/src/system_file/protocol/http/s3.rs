@@ -5,7 +5,8 @@ use perjury_results::Timestamp;
 use reqwest::{Method, Url};
 
 use crate::system_file::protocol::Headers;
-use crate::system_file::protocol::secrets::{URL_ESCAPES, percent_decode};
+use crate::system_file::protocol::secrets::percent_decode;
+use crate::system_file::syntax::URL_ESCAPES;
 
 /// Precedes `http` or `https` in a URL whose requests are signed.
 pub(super) const SCHEME_PREFIX: &str = "s3+";

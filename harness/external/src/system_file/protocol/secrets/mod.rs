@@ -9,9 +9,9 @@ use std::sync::OnceLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 
 use crate::system_file::schema::{LocatedTemplate, RequestTemplate, SystemFile, Template};
+use crate::system_file::syntax::URL_ESCAPES;
 
 /// What replaces a credential.
 pub const REDACTED: &str = "REDACTED";
@@ -42,13 +42,6 @@ const SCHEMES: &[&str] = &["apikey", "basic", "bearer", "digest", "token"];
 const SWITCHES: &[&str] = &[
     "0", "1", "disabled", "enabled", "false", "no", "none", "null", "off", "on", "true", "yes",
 ];
-
-/// The characters that are percent-encoded in a URL.
-pub(super) const URL_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
 
 fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();

@@ -1,4 +1,4 @@
-//! Delays, crashes and I/O errors at failpoints.
+//! Delays, crashes and errors at failpoints.
 
 mod site;
 
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use perjury_inject::host::failpoints::Action;
 use perjury_inject::host::supervisor::{LostWrites, Tail};
-use perjury_nemesis::faults::failpoint::{During, Effect, Failpoint, Names, is_file_point};
+use perjury_nemesis::faults::failpoint::{During, Effect, Failpoint, Names};
 use perjury_nemesis::{Node, list_nodes};
 use perjury_runner::FaultEffect;
 
@@ -30,8 +30,8 @@ pub(super) fn procedure(
     targets: &BTreeSet<Node>,
     fault: Failpoint,
 ) -> Option<Box<dyn Procedure>> {
-    if fault.effect.is_delay() {
-        return Some(Box::new(Delays {
+    if fault.effect.is_series() {
+        return Some(Box::new(Series {
             node,
             fault,
             sweep: None,
@@ -67,7 +67,9 @@ fn not_reached(steps: &Steps, node: Node, fault: Failpoint) -> FaultEffect {
             "reached no point that matches {}",
             fault.matching.to_vec().join(" or ")
         )
-    } else if !fault.effect.is_at_function() {
+    } else if fault.effect.is_at_request() {
+        "sent no suitable request to a store".to_owned()
+    } else if fault.effect.is_at_file() {
         let folder = if steps.spans_all_nodes { "shared" } else { "data" };
         format!("reached no suitable file operation in `{{{{ {folder} }}}}`")
     } else if steps.call(|cluster| cluster.programs.failpoints.has_functions()) == Ok(false) {
@@ -79,16 +81,31 @@ fn not_reached(steps: &Steps, node: Node, fault: Failpoint) -> FaultEffect {
     FaultEffect::new(false, format!("{} {what}", steps.name(node)))
 }
 
-struct Delays {
+/// Such as `after COMMIT (3), before BEGIN (1)`.
+fn list_points(points: &[String]) -> String {
+    let distinct = BTreeSet::from_iter(points).into_iter();
+    let counted =
+        distinct.map(|point| format!("{point} ({})", points.iter().filter(|one| *one == point).count()));
+    Vec::from_iter(counted).join(", ")
+}
+
+struct Series {
     node: Node,
     fault: Failpoint,
     sweep: Option<JoinHandle<Result<Vec<String>, String>>>,
 }
 
-impl Procedure for Delays {
+impl Procedure for Series {
     fn inject(&mut self, steps: &Steps) -> Outcome {
         let mut site = Site::new(steps, self.node, self.fault)?;
-        self.sweep = Some(thread::spawn(move || site.sweep()));
+        let is_at_request = self.fault.effect.is_at_request();
+        self.sweep = Some(thread::spawn(move || {
+            if is_at_request {
+                site.sweep_requests()
+            } else {
+                site.sweep()
+            }
+        }));
         Ok(FaultEffect::default())
     }
 
@@ -101,7 +118,10 @@ impl Procedure for Delays {
         if points.is_empty() {
             return Ok(not_reached(steps, self.node, self.fault));
         }
-        let evidence = format!("holds on {}: {}", steps.name(self.node), points.len());
+        let evidence = match self.fault.effect.is_at_request() {
+            true => format!("requests of {}: {}", self.node, list_points(&points)),
+            false => format!("holds on {}: {}", steps.name(self.node), points.len()),
+        };
         Ok(FaultEffect {
             points,
             ..FaultEffect::new(true, evidence)
@@ -179,7 +199,14 @@ impl Crash {
     /// Crashes the node whose thread a trigger holds.
     fn crash(&mut self, steps: &Steps, mut armed: Armed) -> Outcome {
         let (node, hold_ms) = (self.node, self.fault.hold_ms);
-        thread::sleep(Duration::from_millis(hold_ms));
+        if self.fault.effect.is_at_request() {
+            armed.on_release = Action::Close;
+            steps.wait_until(Duration::from_millis(hold_ms), |cluster| {
+                cluster.procedures.is_ending
+            })?;
+        } else {
+            thread::sleep(Duration::from_millis(hold_ms));
+        }
         let lost = match self.fault.effect {
             Effect::FilePowerFailure => Some(steps.cut_power(node, Tail::Lost)?),
             _ => None,
@@ -189,7 +216,11 @@ impl Crash {
         self.kill(steps, &[node])?;
         let point = armed.point.take().unwrap_or_default();
         let node = steps.name(node);
-        let at = if is_file_point(&point) { "" } else { "at " };
+        let at = if self.fault.effect.is_at_function() {
+            "at "
+        } else {
+            ""
+        };
         let evidence = match hold_ms {
             0 => format!("killed {node} {at}{point}{lost}"),
             _ => format!("held {node} {at}{point} for {hold_ms} ms, then killed it{lost}"),

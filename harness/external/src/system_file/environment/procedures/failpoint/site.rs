@@ -5,13 +5,14 @@ use std::time::{Duration, Instant};
 
 use perjury_inject::host::failpoints::{Action, Trigger};
 use perjury_inject::host::supervisor::SupervisorCommand;
-use perjury_nemesis::faults::failpoint::Failpoint;
+use perjury_nemesis::faults::failpoint::{Effect, Failpoint};
 use perjury_nemesis::{Node, stream};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use regex::RegexSet;
 
 use super::Steps;
+use crate::system_file::environment::ExternalCluster;
 use crate::system_file::environment::failpoints::{Candidates, Failpoints, take};
 
 const SURVEY_LIMIT: Duration = Duration::from_secs(1);
@@ -37,6 +38,9 @@ const SURVEY_LIFETIME: Duration = Duration::from_secs(4);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The pause between two faults at requests, in which the caller can retry.
+const REQUEST_GAP: Duration = Duration::from_millis(100);
+
 pub(super) struct Site {
     steps: Steps,
     fault: Failpoint,
@@ -54,6 +58,7 @@ pub(super) struct Armed {
     /// The one at which it has fired.
     pub point: Option<String>,
     pub on_release: Action,
+    effect: Effect,
     steps: Steps,
     programs: Vec<usize>,
 }
@@ -76,6 +81,7 @@ impl Armed {
 impl Drop for Armed {
     fn drop(&mut self) {
         let (id, action, programs) = (self.id, self.on_release, std::mem::take(&mut self.programs));
+        let effect = self.effect;
         // This fails if the cluster is gone.
         let _ = self.steps.call(move |cluster| {
             cluster.programs.failpoints.forget(id);
@@ -85,11 +91,18 @@ impl Drop for Armed {
                     .get_mut(index)
                     .start_trigger
                     .take_if(|trigger| trigger.id == id);
-                cluster
-                    .programs
-                    .command_supervisor(index, SupervisorCommand::Release(id, action));
+                deliver(cluster, effect, index, SupervisorCommand::Release(id, action));
             }
         });
+    }
+}
+
+/// Sends a command to the process that has a program's points of this effect.
+fn deliver(cluster: &mut ExternalCluster, effect: Effect, index: usize, command: SupervisorCommand) {
+    if effect.is_at_request() {
+        cluster.store_relays.send(index, command);
+    } else {
+        cluster.programs.command_supervisor(index, command);
     }
 }
 
@@ -106,10 +119,10 @@ impl Site {
     }
 
     fn send(&self, command: SupervisorCommand) -> Result<(), String> {
-        let programs = self.programs.clone();
+        let (programs, effect) = (self.programs.clone(), self.fault.effect);
         self.steps.call(move |cluster| {
             for index in programs {
-                cluster.programs.command_supervisor(index, command.clone());
+                deliver(cluster, effect, index, command.clone());
             }
         })
     }
@@ -145,6 +158,7 @@ impl Site {
             points: trigger.points.clone(),
             point: None,
             on_release: Action::Continue,
+            effect: self.fault.effect,
             steps: self.steps.clone(),
             programs: self.programs.clone(),
         };
@@ -184,6 +198,11 @@ impl Site {
         if !self.fault.at.is_empty() {
             return self.await_any(self.fault.at.to_vec(), SEARCH_LIMIT);
         }
+        if self.fault.effect.is_at_request() {
+            self.survey()?;
+            let began = Instant::now();
+            return self.reach_request(Vec::new(), |_| Ok(began.elapsed() > SEARCH_LIMIT));
+        }
         if let Some(armed) = self.reach_in_action()? {
             return Ok(Some(armed));
         }
@@ -202,6 +221,57 @@ impl Site {
             }
         }
         Ok(None)
+    }
+
+    /// Waits at a request. A service may send few, so every wait in vain adds another point, from `planned` if that has any.
+    fn reach_request(
+        &mut self,
+        planned: Vec<String>,
+        gives_up: impl Fn(&Steps) -> Result<bool, String>,
+    ) -> Result<Option<Armed>, String> {
+        let (mut points, mut planned) = (Vec::new(), planned.into_iter());
+        while !gives_up(&self.steps)? && !self.steps.is_ending() {
+            let next = match self.fault.at.is_empty() {
+                true => take(
+                    &mut self
+                        .failpoints
+                        .requests(self.fault, &self.patterns, &self.programs),
+                    1,
+                    &mut self.rng,
+                )
+                .pop(),
+                false => planned.next(),
+            };
+            points.splice(..0, next);
+            if points.is_empty() {
+                std::thread::sleep(POLL_INTERVAL);
+            } else if let Some(armed) = self.await_any(points.clone(), 2 * FREQUENT_WAIT)? {
+                return Ok(Some(armed));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Injects the fault at one request after another until it is healed, and returns the point of each.
+    pub fn sweep_requests(&mut self) -> Result<Vec<String>, String> {
+        let (mut planned, mut hit) = (self.fault.at.to_vec(), Vec::new());
+        if planned.is_empty() {
+            self.survey()?;
+        }
+        while let Some(mut armed) = self.reach_request(planned.clone(), Steps::is_healing)? {
+            self.steps
+                .sleep_until_healing(Duration::from_millis(self.fault.hold_ms))?;
+            armed.on_release = match self.fault.effect {
+                Effect::RequestError => Action::Fail,
+                Effect::RequestClose => Action::Close,
+                _ => Action::Continue,
+            };
+            planned.sort_by_key(|point| Some(point) == armed.point.as_ref());
+            hit.extend(armed.point.take());
+            drop(armed);
+            std::thread::sleep(REQUEST_GAP);
+        }
+        Ok(hit)
     }
 
     /// Chooses a point, and arms it for the node's next start.

@@ -1,0 +1,274 @@
+//! Decides when an idempotent operation is sent again, and combines its responses into one.
+//!
+//! The first success is the result. The operation has definitely failed only if every attempt has. All attempts share the request
+//! timeout, so the runner sees a single request.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use perjury_nemesis::{Node, stream};
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+
+use crate::system_file::driver::message::{CONNECTION_REFUSED, Request, Response};
+
+/// Above the ids of the runner's attempts, and below those of queries.
+const FIRST_ID: u64 = 1 << 51;
+
+/// An attempt can outlast its operation, and a client has one request in flight. Attempts therefore use these further clients.
+const FIRST_CLIENT: usize = 1 << 19;
+
+const MAX_ATTEMPTS: u32 = 5;
+
+/// How long after its deadline an attempt is forgotten. A driver need not respond at all.
+const EXPIRY: Duration = Duration::from_secs(5);
+
+/// The pause after the first indeterminate result. It doubles with each attempt.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+
+/// The share of the operations that are resent almost at once. The others wait for half of their timeout.
+const IMPATIENT_SHARE: f64 = 0.15;
+const IMPATIENT_WAITS_MS: [u64; 4] = [0, 1, 5, 25];
+
+/// The idempotent operations in progress.
+#[derive(Debug)]
+pub struct Resends {
+    /// Whether new operations may be resent. Probes have to stay at their node.
+    pub is_active: bool,
+    /// Whether the guarantee holds per session, so that all attempts need their client's connection.
+    keeps_sessions: bool,
+    rng: ChaCha8Rng,
+    open: BTreeMap<u64, Operation>,
+    in_flight: BTreeMap<u64, Attempt>,
+    resent: u64,
+}
+
+#[derive(Debug)]
+struct Operation {
+    request: Request,
+    deadline: Instant,
+    attempts: u32,
+    next_at: Option<Instant>,
+    /// The latest response that leaves the outcome open.
+    indeterminate: Option<Response>,
+    /// The latest definite failure of an attempt that reached its node.
+    rejection: Option<Response>,
+}
+
+#[derive(Debug)]
+struct Attempt {
+    operation: u64,
+    client: usize,
+    deadline: Instant,
+    node: String,
+}
+
+impl Resends {
+    /// No operations yet.
+    pub fn new(seed: u64, keeps_sessions: bool) -> Self {
+        Resends {
+            is_active: false,
+            keeps_sessions,
+            rng: stream(seed, "resends"),
+            open: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
+            resent: 0,
+        }
+    }
+
+    /// Returns the first attempt of an operation.
+    pub(crate) fn begin(&mut self, request: Request, now: Instant) -> Request {
+        if !self.is_active || request.request_id.is_none() {
+            return request;
+        }
+        self.open.retain(|_, operation| now < operation.deadline + EXPIRY);
+        self.in_flight
+            .retain(|_, attempt| now < attempt.deadline + EXPIRY);
+        let wait_ms = match self.rng.random_bool(IMPATIENT_SHARE) {
+            true => *IMPATIENT_WAITS_MS.choose(&mut self.rng).expect("a wait"),
+            false => request.timeout_ms / 2,
+        };
+        let operation = Operation {
+            request: request.clone(),
+            deadline: now + Duration::from_millis(request.timeout_ms),
+            attempts: 1,
+            next_at: (!self.keeps_sessions)
+                .then(|| now + Duration::from_millis(wait_ms.min(request.timeout_ms / 2))),
+            indeterminate: None,
+            rejection: None,
+        };
+        self.open.insert(request.id, operation);
+        self.track(request.id, request)
+    }
+
+    fn track(&mut self, operation: u64, mut request: Request) -> Request {
+        if !self.keeps_sessions {
+            let busy = BTreeSet::from_iter(self.in_flight.values().map(|attempt| attempt.client));
+            request.client = (FIRST_CLIENT..usize::MAX)
+                .find(|client| !busy.contains(client))
+                .expect("a free client");
+        }
+        self.in_flight.insert(
+            request.id,
+            Attempt {
+                operation,
+                client: request.client,
+                deadline: self.open[&operation].deadline,
+                node: request.node.clone(),
+            },
+        );
+        request
+    }
+
+    /// When the next attempt is due.
+    pub(crate) fn next(&self) -> Option<Instant> {
+        self.open.values().filter_map(|operation| operation.next_at).min()
+    }
+
+    /// The attempts that are due, each to one of these nodes and with its reason.
+    pub(crate) fn take_due(&mut self, now: Instant, nodes: &[Node]) -> Vec<(Request, String)> {
+        let mut due = Vec::new();
+        for (id, operation) in &mut self.open {
+            if operation.next_at.take_if(|at| *at <= now).is_none() {
+                continue;
+            }
+            (operation.attempts, self.resent) = (operation.attempts + 1, self.resent + 1);
+            let mut request = Request {
+                id: FIRST_ID + self.resent,
+                timeout_ms: (operation.deadline.saturating_duration_since(now).as_millis() as u64).max(1),
+                ..operation.request.clone()
+            };
+            if let Some(node) = nodes.choose(&mut self.rng).filter(|_| !self.keeps_sessions) {
+                (request.node, request.connection) = (node.to_string(), None);
+            }
+            let error = operation
+                .indeterminate
+                .as_ref()
+                .map(|response| response.info.clone().unwrap_or_default());
+            due.push((
+                *id,
+                request,
+                error.unwrap_or_else(|| "no response yet".to_owned()),
+            ));
+        }
+        due.into_iter()
+            .map(|(id, request, reason)| (self.track(id, request), reason))
+            .collect()
+    }
+
+    /// Takes the response to any request. Returns the result of its operation, once that has one.
+    pub(crate) fn on_response(&mut self, mut response: Response, now: Instant) -> Option<Response> {
+        let Some(Attempt {
+            operation: id, node, ..
+        }) = self.in_flight.remove(&response.id)
+        else {
+            return Some(response);
+        };
+        let operation = self.open.get_mut(&id)?;
+        response.id = id;
+        if node != operation.request.node {
+            response.node.get_or_insert(node);
+        }
+        if response.ok || response.unreadable {
+            self.open.remove(&id);
+            return Some(response);
+        }
+        if response.fail.is_none() {
+            operation.indeterminate = Some(response.clone());
+        } else if response.fail.as_deref() != Some(CONNECTION_REFUSED) {
+            operation.rejection = Some(response.clone());
+        }
+        let pause = FIRST_PAUSE * (1 << (operation.attempts - 1));
+        // A new connection would begin another session.
+        let resends = operation.indeterminate.is_some()
+            && (!self.keeps_sessions || response.responded == Some(true))
+            && operation.attempts < MAX_ATTEMPTS
+            && now + 2 * pause < operation.deadline;
+        operation.next_at = resends.then(|| now + pause);
+        if resends || self.in_flight.values().any(|attempt| attempt.operation == id) {
+            return None;
+        }
+        let operation = self.open.remove(&id)?;
+        operation.indeterminate.or(operation.rejection).or(Some(response))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Gives each attempt of one operation a random outcome and latency. Returns the attempts, and whether two overlapped.
+    fn simulate(seed: u64, keeps_sessions: bool) -> (Vec<Request>, bool) {
+        let (mut resends, mut rng, began) = (
+            Resends::new(seed, keeps_sessions),
+            stream(seed, "test"),
+            Instant::now(),
+        );
+        resends.is_active = true;
+        let first = Request {
+            id: 7,
+            request_id: Some("a".to_owned()),
+            node: "n1".to_owned(),
+            timeout_ms: 500,
+            ..Request::default()
+        };
+        let mut sent = vec![resends.begin(first, began)];
+        let (mut running, mut responses, mut results, mut overlaps) =
+            (sent.clone(), Vec::new(), Vec::new(), false);
+        for ms in 0..600 {
+            let now = began + Duration::from_millis(ms);
+            for (request, _) in resends.take_due(now, &[Node(1), Node(2)]) {
+                assert!(results.is_empty() && ms + request.timeout_ms <= 500);
+                assert!(running.iter().all(|other| other.client != request.client));
+                overlaps |= !running.is_empty();
+                running.push(request.clone());
+                sent.push(request);
+            }
+            for request in Vec::from_iter(running.extract_if(.., |_| ms >= 500 || rng.random_ratio(1, 30))) {
+                let outcome = rng.random_range(0..3);
+                let response = Response {
+                    id: request.id,
+                    ok: outcome == 0,
+                    responded: Some(true),
+                    fail: (outcome == 1).then(String::new),
+                    info: (outcome == 2).then(String::new),
+                    ..Response::default()
+                };
+                responses.push(response.clone());
+                results.extend(resends.on_response(response, now));
+            }
+        }
+        let [result] = &results[..] else {
+            panic!("seed {seed}: {results:?}")
+        };
+        assert_eq!((result.id, result.ok), (7, responses.iter().any(|one| one.ok)));
+        assert_eq!(
+            result.fail.is_some(),
+            responses.iter().all(|one| one.fail.is_some())
+        );
+        assert!(
+            sent.iter()
+                .all(|request| request.request_id == sent[0].request_id)
+        );
+        assert!(resends.open.is_empty() && resends.in_flight.is_empty());
+        (sent, overlaps)
+    }
+
+    #[test]
+    fn an_operation_has_one_result_and_fails_only_if_every_attempt_does() {
+        for keeps_sessions in [false, true] {
+            let runs = Vec::from_iter((0..1_000).map(|seed| simulate(seed, keeps_sessions)));
+            assert_eq!(
+                runs.iter().map(|(sent, _)| sent.len()).max(),
+                Some(MAX_ATTEMPTS as usize)
+            );
+            assert_eq!(runs.iter().any(|(_, overlaps)| *overlaps), !keeps_sessions);
+            let mut sent = runs.iter().flat_map(|(sent, _)| sent);
+            assert_eq!(
+                sent.all(|one| one.node == "n1" && one.client == 0),
+                keeps_sessions
+            );
+        }
+    }
+}

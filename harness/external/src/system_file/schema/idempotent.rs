@@ -1,0 +1,80 @@
+//! `idempotent` under `[client]`: the operations that clients may resend.
+
+use perjury_workloads::Property;
+
+use super::check::Validator;
+use super::{ClientTable, WorkloadTable};
+
+/// The variable that is the same in all attempts of an operation.
+pub(crate) const REQUEST_ID: &str = "request_id";
+
+/// The built-in operations that can be resent. The other ones only read, or depend on the state of their client.
+const RESENDABLE: [&str; 8] = [
+    "write",
+    "delete",
+    "cas",
+    "append",
+    "add",
+    "increment",
+    "txn",
+    "enqueue",
+];
+
+/// Validates an entry.
+pub(super) fn operation(word: &str, workloads: &[WorkloadTable]) -> Result<String, String> {
+    let own = workloads
+        .iter()
+        .flat_map(|table| &table.operations)
+        .map(String::as_str);
+    let known = Vec::from_iter(RESENDABLE.into_iter().chain(own));
+    match known.contains(&word) {
+        true => Ok(word.to_owned()),
+        false => Err(format!(
+            "{word:?} cannot be resent; expected one of: {}",
+            known.join(", ")
+        )),
+    }
+}
+
+impl ClientTable {
+    /// Whether `idempotent` lists an operation.
+    pub fn is_idempotent(&self, operation: &str) -> bool {
+        self.idempotent.iter().any(|name| name == operation)
+    }
+}
+
+impl Validator<'_> {
+    pub(super) fn check_idempotent(&mut self) {
+        let clients = &self.system_file.clients;
+        if clients.is_idempotent("enqueue") && !self.system_file.properties.contains(&Property::ExactlyOnce) {
+            self.add_problem(
+                None,
+                "an idempotent `enqueue` needs promises = \"exactly-once\", or a duplicate would pass"
+                    .to_owned(),
+            );
+        }
+        for name in clients.idempotent.iter().filter(|_| clients.driver.is_none()) {
+            let Some(operation) = clients.operations.get(name) else {
+                if self.needs_client {
+                    self.add_problem(
+                        None,
+                        format!("`idempotent` lists {name}, which [client] does not define"),
+                    );
+                }
+                continue;
+            };
+            // Other operations have a unique value, by which a service can recognize them.
+            let is_ambiguous = ["delete", "increment"].contains(&&**name);
+            for request in operation.variants() {
+                let what = if is_ambiguous && !request.uses(REQUEST_ID) {
+                    "needs {{ request_id }} to be idempotent: without it, a resend looks like a new operation"
+                } else if request.uses("version") {
+                    "cannot be idempotent, because each attempt would read another {{ version }}"
+                } else {
+                    continue;
+                };
+                self.add_problem(Some(request.text.line), format!("`{name}` {what}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Tests faults at requests, and the resends of clients, against services whose way of retrying is known to be correct or faulty.
+
+pub mod server;
+
+use std::fs;
+
+use libtest_mimic::{Failed, Trial};
+
+use crate::case::Ending;
+use crate::files::RUNS;
+use crate::run::{self, OUTPUT};
+use server::Method;
+
+/// The seeds below this have one method each.
+pub const QUICK_SEEDS: u64 = Method::ALL.len() as u64;
+
+/// A busy machine can leave a run without a verdict.
+const MAX_TRIES: u64 = 3;
+
+const FILE: &str = r#"
+[role.db]
+protocol = "http"
+start = "PROGRAM {{ http.listen }}"
+
+[role.api]
+count = 2
+start = "PROGRAM {{ http.listen }} {{ db.http }}"
+
+[client]
+idempotent = "add"
+add = "POST /{{ key }}/{{ value }}?{{ request_id }}"
+members = ["GET /{{ key }}", "json"]
+fail = "status == 402"
+"#;
+
+pub fn trial(seed: u64) -> Trial {
+    let method = Method::of(seed);
+    Trial::test(format!("service {seed}: {method:?}"), move || match method {
+        Method::Retries => expect(seed, "-n requests -t 16s", 0, "request points"),
+        Method::Exits => expect(seed, "-n request-close -t 5s", 0, "may have lost its store"),
+        Method::IgnoresClientToken => expect(seed, "-n none -t 4s", 1, "duplicate"),
+        // Their bugs need a request that has taken effect.
+        Method::RetriesWithNewToken | Method::ReportsFailure => {
+            let faults = "-n request-error,request-close -t 6s --failpoints";
+            expect(seed, &format!("{faults} before.POST"), 0, "before POST /")?;
+            expect(seed, &format!("{faults} after.POST"), 1, "after POST /")
+        }
+    })
+}
+
+/// A worker that no client depends on never starts again after a kill. Its exits are excused, but it has not recovered.
+pub fn crash_loop() -> Result<(), Failed> {
+    let worker =
+        "[role.worker]\nstart = \"sh -c 'sleep 0.4; mkdir {{ data }}/lock && exec sleep 600' {{ db.http }}\"";
+    expect_with(
+        worker,
+        0,
+        "-n kill --target worker --interval 2s -t 5s --recovery-limit 4s",
+        1,
+        "worker1",
+    )
+}
+
+fn expect(seed: u64, options: &str, exit: i32, text: &str) -> Result<(), Failed> {
+    expect_with("", seed, options, exit, text)
+}
+
+/// Runs a test until it has the exit code, with `text` in its output or its verdict.
+fn expect_with(tables: &str, seed: u64, options: &str, exit: i32, text: &str) -> Result<(), Failed> {
+    let folder = tempfile::Builder::new().prefix("perjury-service-").tempdir()?;
+    let program = format!(
+        "'{}' {} {seed}",
+        std::env::current_exe()?.display(),
+        crate::SERVICE
+    );
+    let mut file = FILE.replace("PROGRAM", &program) + tables;
+    if Method::of(seed) == Method::RetriesWithNewToken {
+        // A client's resend would expose it without a lost response.
+        file = file
+            .replace("idempotent = \"add\"", "")
+            .replace("request_id", "value");
+    }
+    fs::write(folder.path().join("service.toml"), file)?;
+    for attempt in 0..MAX_TRIES {
+        let line = format!(
+            "test --system ./service.toml --store {RUNS} --rate 80 {options} --seed {}",
+            seed * MAX_TRIES + attempt
+        );
+        let child = run::command(folder.path())?.args(line.split(' ')).spawn()?;
+        let code = run::wait(Ending::TimeLimit, folder.path(), child)?;
+        let shows =
+            |name: &str| fs::read_to_string(folder.path().join(name)).is_ok_and(|all| all.contains(text));
+        if code == Some(exit) && (shows(OUTPUT) || shows(&format!("{RUNS}/latest/verdict.json"))) {
+            return Ok(());
+        } else if !matches!(code, Some(0 | 2)) {
+            break;
+        }
+    }
+    let output = fs::read_to_string(folder.path().join(OUTPUT))?;
+    Err(format!("expected exit code {exit} and {text:?} with {options}:\n{output}").into())
+}
