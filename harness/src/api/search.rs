@@ -86,6 +86,9 @@ impl Test {
             if chosen.rate {
                 test.rate = given.rate;
             }
+            if chosen.request_timeout {
+                test.request_timeout = given.request_timeout;
+            }
             if chosen.concurrency {
                 test.concurrency = given.concurrency;
             }

@@ -57,6 +57,7 @@ pub(super) struct Chosen {
     pub nemesis: bool,
     pub rate: bool,
     pub concurrency: bool,
+    pub request_timeout: bool,
 }
 
 /// A test whose options are valid and complete.
@@ -230,6 +231,7 @@ impl Test {
     /// How long a client waits before the outcome of its request is unknown. Default: 1 s.
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
         self.spec.request_timeout = timeout;
+        self.chosen.request_timeout = true;
         self
     }
 

@@ -91,7 +91,11 @@ pub fn try_command(args: &TryArgs) -> Outcome {
     let partitions = tries_partitions && try_partition_network(config(), &mut report)?;
     report.line(&format!(
         "\nno mistake found{skipped}; next: {}",
-        next_command(args, partitions)
+        next_command(
+            args,
+            partitions,
+            system_file.has_stores() && !system_file.is_remote()
+        )
     ))?;
     Ok(exit::VALID)
 }
@@ -111,7 +115,7 @@ fn show_commands(cluster: &ExternalCluster, report: &mut Report<'_>) -> Result<(
 }
 
 /// A test of the same cluster.
-fn next_command(args: &TryArgs, partitions: bool) -> String {
+fn next_command(args: &TryArgs, partitions: bool, requests: bool) -> String {
     let mut words = vec![
         program_invocation("test"),
         format!("--system {}", shell_quote(&args.system)),
@@ -121,9 +125,11 @@ fn next_command(args: &TryArgs, partitions: bool) -> String {
     for (name, value) in &args.settings {
         words.push(format!("--set {}", shell_quote(&format!("{name}={value}"))));
     }
-    words.push(format!(
-        "--nemesis kill,pause{}",
-        if partitions { ",partition" } else { "" }
-    ));
+    let nemesis = match (requests, partitions) {
+        (true, _) => "requests",
+        (_, true) => "kill,pause,partition",
+        _ => "kill,pause",
+    };
+    words.push(format!("--nemesis {nemesis}"));
     words.join(" ")
 }

@@ -139,7 +139,7 @@ pub enum During {
 pub struct Failpoint {
     /// What happens there.
     pub effect: Effect,
-    /// The points. A series takes them in turn, and any other effect the first that is reached. If empty, the run chooses.
+    /// The points. A series uses them all, and any other effect the first that is reached. If empty, the run chooses.
     #[serde(default, skip_serializing_if = "Names::is_empty")]
     pub at: Names,
     /// Regular expressions, of which a chosen point has to match one.
@@ -447,7 +447,7 @@ impl Failpoint {
     /// How long a plan of failpoints keeps it active.
     pub(crate) fn duration_ms(self) -> u64 {
         match self.during {
-            _ if self.effect.is_at_request() && self.effect.is_series() => 2_000 + self.hold_ms,
+            _ if self.effect.is_at_request() && self.effect.is_series() => 3_000 + self.hold_ms,
             _ if self.effect.is_delay() => 4_000,
             During::Service if self.effect.is_crash() => 500,
             _ => 1_500,

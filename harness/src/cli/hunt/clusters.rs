@@ -208,13 +208,14 @@ fn base_spec(args: &HuntArgs, defaults: &TestArgs) -> Result<(TestSpec, SystemFi
     Ok((base, system_file))
 }
 
-/// Restores those of [`CHOSEN_BY_SEED`] that the hunt was given.
+/// Restores the options that a run would choose, if the hunt was given them.
 fn fix_options(test: &mut TestSpec, args: &HuntArgs, base: &TestSpec) {
     for name in args.shared.names() {
         match name {
             "rate" => test.rate = base.rate,
             "concurrency" => test.concurrency = base.concurrency,
             "keys" => (test.keys, test.load.fresh_keys) = (base.keys, base.load.fresh_keys.or(Some(false))),
+            "request-timeout" => test.request_timeout = base.request_timeout,
             "interval" => test.interval = base.interval,
             "target" => (test.fault_target, test.fault_role) = (base.fault_target, base.fault_role.clone()),
             "overlap" => (test.overlap, test.interval) = (true, base.interval),

@@ -41,7 +41,7 @@ pub fn trial(seed: u64) -> Trial {
         Method::IgnoresClientToken => expect(seed, "-n none -t 4s", 1, "duplicate"),
         // Their bugs need a request that has taken effect.
         Method::RetriesWithNewToken | Method::ReportsFailure => {
-            let faults = "-n request-error,request-close -t 6s --failpoints";
+            let faults = "-n request-error,request-close -t 7s --failpoints";
             expect(seed, &format!("{faults} before.POST"), 0, "before POST /")?;
             expect(seed, &format!("{faults} after.POST"), 1, "after POST /")
         }

@@ -282,9 +282,10 @@ impl Failpoints {
         }
     }
 
-    /// The requests that these programs have sent since their first survey.
+    /// The requests that these programs have sent since their first survey, among the fault's own points if it has any.
     pub fn requests(&self, fault: Failpoint, patterns: &RegexSet, programs: &[usize]) -> Vec<Candidate> {
         let state = self.state();
+        let planned = fault.at.to_vec();
         let is_sent = |known: &Known| {
             known.in_service
                 && programs
@@ -294,7 +295,7 @@ impl Failpoints {
         weigh(
             state
                 .eligible(fault, patterns)
-                .filter(|(_, known)| is_sent(known))
+                .filter(|(name, known)| is_sent(known) && (planned.is_empty() || planned.contains(name)))
                 .collect(),
             fault,
             &state.earlier,

@@ -20,6 +20,9 @@ const RUN_SECONDS: u64 = 30;
 /// At [`SATURATED_RATE`], it gives about as many operations as other runs have at most.
 const SATURATED_SECONDS: u64 = 12;
 
+/// Clients have to outwait a service's own retries to see their result.
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// An option is a candidate if it has this part of the highest weight.
 const NEAR_BEST: f64 = 0.8;
 
@@ -335,6 +338,11 @@ impl Choices {
         let rates = if faults.iter().any(has_failpoint) { 2 } else { 4 };
         test.rate = [50.0, 100.0, 200.0, 400.0][rng.random_range(0..rates)];
         test.concurrency = [5, 10, 20][rng.random_range(0..3)].into();
+        if self.system_file.has_stores() {
+            test.request_timeout = test.request_timeout.max(SERVICE_TIMEOUT);
+            // With many clients, most commits of a slow service end in a conflict before a fault can matter.
+            test.concurrency = [2, 4, 4, 10][rng.random_range(0..4)].into();
+        }
         if schedule == Schedule::Saturated {
             (test.rate, test.concurrency) = (SATURATED_RATE, 10.into());
         }

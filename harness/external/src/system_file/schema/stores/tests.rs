@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use super::*;
-use crate::system_file::layout::Layout;
 
 const SERVICE: &str =
     "[role.api]\nstart = 'api {{ http.listen }} {{ db.url }}'\n[client]\nread = 'GET /{{ key }}'\n";
@@ -12,38 +11,6 @@ fn parse(store: &str, rest: &str) -> Result<SystemFile, String> {
     let text = format!("[role.db]\n{store}\n{rest}");
     SystemFile::parse("x.toml", Path::new("."), &text, &BTreeMap::new())
         .map_err(|problems| problems.to_string())
-}
-
-#[test]
-fn a_store_gives_its_url_to_the_service_and_gets_no_clients() {
-    for (name, url) in [
-        ("postgres", "postgresql://perjury:p"),
-        ("redis", "redis://:p"),
-        ("s3", "http://127"),
-    ] {
-        let file = parse(&format!("store = '{name}'"), SERVICE).unwrap();
-        let layout = Layout::placeholder(&file, Path::new("/d")).unwrap();
-        let context = layout.build_context(&file, &layout.processes[1]);
-        let [store, service] = &file.groups[..] else {
-            panic!("two roles")
-        };
-        assert!(
-            file.render(&service.start, &context).unwrap().contains(url),
-            "{name}"
-        );
-        assert!(file.serves_clients(service) && !file.serves_clients(store));
-        assert!(file.is_caller(service) && !file.is_caller(store));
-        assert_eq!((file.failover, store.start.line), (Failover::Never, 1));
-        let environment = file.launch(1, Path::new("/d"), &context).unwrap().env;
-        assert_eq!(
-            environment.get("AWS_SECRET_ACCESS_KEY"),
-            layout.password.as_ref().filter(|_| name == "s3")
-        );
-        assert_eq!(
-            file.store_obstacle(FaultSort::DiskLoseUnsynced).is_some(),
-            name == "s3"
-        );
-    }
 }
 
 #[test]

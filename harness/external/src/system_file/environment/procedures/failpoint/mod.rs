@@ -81,12 +81,13 @@ fn not_reached(steps: &Steps, node: Node, fault: Failpoint) -> FaultEffect {
     FaultEffect::new(false, format!("{} {what}", steps.name(node)))
 }
 
-/// Such as `after COMMIT (3), before BEGIN (1)`.
-fn list_points(points: &[String]) -> String {
-    let distinct = BTreeSet::from_iter(points).into_iter();
-    let counted =
-        distinct.map(|point| format!("{point} ({})", points.iter().filter(|one| *one == point).count()));
-    Vec::from_iter(counted).join(", ")
+/// Such as `7 (4 after COMMIT)`: the number of hits, and the most frequent point.
+fn count_hits(points: &[String]) -> String {
+    let counts = points
+        .iter()
+        .map(|point| (points.iter().filter(|one| *one == point).count(), point));
+    let most = counts.max().map(|(count, point)| format!(" ({count} {point})"));
+    format!("{}{}", points.len(), most.unwrap_or_default())
 }
 
 struct Series {
@@ -119,7 +120,7 @@ impl Procedure for Series {
             return Ok(not_reached(steps, self.node, self.fault));
         }
         let evidence = match self.fault.effect.is_at_request() {
-            true => format!("requests of {}: {}", self.node, list_points(&points)),
+            true => format!("requests of {}: {}", self.node, count_hits(&points)),
             false => format!("holds on {}: {}", steps.name(self.node), points.len()),
         };
         Ok(FaultEffect {

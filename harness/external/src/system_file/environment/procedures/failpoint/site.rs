@@ -38,6 +38,9 @@ const SURVEY_LIFETIME: Duration = Duration::from_secs(4);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// How long a request is waited for. With less, frequent reads would take the faults of a slow service's commits.
+const REQUEST_WAIT: Duration = Duration::from_secs(1);
+
 /// The pause between two faults at requests, in which the caller can retry.
 const REQUEST_GAP: Duration = Duration::from_millis(100);
 
@@ -201,7 +204,7 @@ impl Site {
         if self.fault.effect.is_at_request() {
             self.survey()?;
             let began = Instant::now();
-            return self.reach_request(Vec::new(), |_| Ok(began.elapsed() > SEARCH_LIMIT));
+            return self.reach_request(|_| Ok(began.elapsed() > SEARCH_LIMIT));
         }
         if let Some(armed) = self.reach_in_action()? {
             return Ok(Some(armed));
@@ -223,29 +226,23 @@ impl Site {
         Ok(None)
     }
 
-    /// Waits at a request. A service may send few, so every wait in vain adds another point, from `planned` if that has any.
+    /// Waits at a request. A service may send few, so every wait in vain adds another point.
     fn reach_request(
         &mut self,
-        planned: Vec<String>,
         gives_up: impl Fn(&Steps) -> Result<bool, String>,
     ) -> Result<Option<Armed>, String> {
-        let (mut points, mut planned) = (Vec::new(), planned.into_iter());
+        let mut points = Vec::new();
         while !gives_up(&self.steps)? && !self.steps.is_ending() {
-            let next = match self.fault.at.is_empty() {
-                true => take(
-                    &mut self
-                        .failpoints
-                        .requests(self.fault, &self.patterns, &self.programs),
-                    1,
-                    &mut self.rng,
-                )
-                .pop(),
-                false => planned.next(),
-            };
-            points.splice(..0, next);
+            let mut candidates = self
+                .failpoints
+                .requests(self.fault, &self.patterns, &self.programs);
+            points.splice(..0, take(&mut candidates, 1, &mut self.rng));
+            if points.is_empty() {
+                points = self.fault.at.to_vec();
+            }
             if points.is_empty() {
                 std::thread::sleep(POLL_INTERVAL);
-            } else if let Some(armed) = self.await_any(points.clone(), 2 * FREQUENT_WAIT)? {
+            } else if let Some(armed) = self.await_any(points.clone(), REQUEST_WAIT)? {
                 return Ok(Some(armed));
             }
         }
@@ -254,11 +251,9 @@ impl Site {
 
     /// Injects the fault at one request after another until it is healed, and returns the point of each.
     pub fn sweep_requests(&mut self) -> Result<Vec<String>, String> {
-        let (mut planned, mut hit) = (self.fault.at.to_vec(), Vec::new());
-        if planned.is_empty() {
-            self.survey()?;
-        }
-        while let Some(mut armed) = self.reach_request(planned.clone(), Steps::is_healing)? {
+        let mut hit = Vec::new();
+        self.survey()?;
+        while let Some(mut armed) = self.reach_request(Steps::is_healing)? {
             self.steps
                 .sleep_until_healing(Duration::from_millis(self.fault.hold_ms))?;
             armed.on_release = match self.fault.effect {
@@ -266,7 +261,6 @@ impl Site {
                 Effect::RequestClose => Action::Close,
                 _ => Action::Continue,
             };
-            planned.sort_by_key(|point| Some(point) == armed.point.as_ref());
             hit.extend(armed.point.take());
             drop(armed);
             std::thread::sleep(REQUEST_GAP);
