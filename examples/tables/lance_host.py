@@ -20,13 +20,12 @@ class Lance(Table):
 
     @staticmethod
     def create(data: pa.Table) -> None:
-        lance.write_dataset(
-            data,
-            FOLDER,
-            mode="overwrite",
-            storage_options=STORAGE,
-            enable_stable_row_ids=OPTIONS["row_ids"] == "stable",
-        )
+        # The request may be repeated, so it must not overwrite.
+        try:
+            Lance()
+        except ValueError:
+            is_stable = OPTIONS["row_ids"] == "stable"
+            lance.write_dataset(data, FOLDER, storage_options=STORAGE, enable_stable_row_ids=is_stable)
 
     @staticmethod
     def is_conflict(error: Exception) -> bool:

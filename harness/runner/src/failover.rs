@@ -78,6 +78,8 @@ pub(crate) struct FailoverWatch {
     nodes: u16,
     reports_leader: bool,
     has_roles: bool,
+    /// A service's conflicts in its store would look like the rejections of a follower.
+    infers_leader: bool,
     failover: Failover,
     always_available: bool,
     max_outage_ms: Option<u64>,
@@ -110,6 +112,8 @@ impl FailoverWatch {
             nodes,
             reports_leader: external.reports_leader,
             has_roles: !external.roles.is_empty(),
+            infers_leader: !external.reports_leader
+                && (!external.has_stores || external.failover != Failover::Never),
             failover: external.failover,
             always_available: external.always_available,
             max_outage_ms: external.max_outage_ms,
@@ -252,7 +256,7 @@ impl FailoverWatch {
         if !operation.call.writes() {
             return;
         }
-        if !self.reports_leader {
+        if self.infers_leader {
             // With roles, requests for the other nodes go to those that serve clients.
             self.extend_streak(now_ns, node, asked != node && !self.has_roles);
             self.writers.insert(node);

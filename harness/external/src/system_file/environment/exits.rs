@@ -37,7 +37,15 @@ impl ExternalCluster {
             && (!self.faults.is_quiet()
                 || !self.procedures.is_quiet()
                 || !self.faults.done.is_empty()
-                || self.faults.healed_at.is_some_and(|at| at.elapsed() < recovery))
+                || self.faults.last_active.is_some_and(|at| at.elapsed() < recovery))
+    }
+
+    /// Whether that may be why a program has ended.
+    pub(super) fn may_have_lost_store(&self, index: usize, report: &Report) -> bool {
+        let group = &self.system_file.groups[self.programs.get(index).process.group];
+        matches!(report, Report::Ended { code: Some(_), .. })
+            && self.may_store_fail()
+            && self.system_file.is_caller(group)
     }
 
     /// Starts a program after a pause, unless a fault kills or starts it meanwhile.
@@ -68,10 +76,7 @@ impl ExternalCluster {
         self.note_start_problem(report, &reason);
         // A power failure that is under way needs the program to stay down.
         let may_restart = self.restart_crashed && !self.faults.awaits_program(index);
-        let group = &self.system_file.groups[self.programs.get(index).process.group];
-        let may_lack_store = matches!(report, Report::Ended { code: Some(_), .. })
-            && self.may_store_fail()
-            && self.system_file.is_caller(group);
+        let may_lack_store = self.may_have_lost_store(index, report);
         let stays_down = self.faults.awaits_power_failure(index);
         self.on_listens(index);
         self.kill_program(index);

@@ -26,8 +26,8 @@ pub(super) struct ActiveFaults {
     pub done: Vec<Input>,
     /// The number of injections so far.
     pub injections: u64,
-    /// When the latest heal ended.
-    pub healed_at: Option<Instant>,
+    /// When the latest heal ended, or `perjury try` last stopped a node.
+    pub last_active: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -59,7 +59,7 @@ impl ActiveFaults {
             .iter()
             .any(|input| matches!(input, Input::Healed { .. }))
         {
-            self.healed_at = Some(Instant::now());
+            self.last_active = Some(Instant::now());
         }
         self.done.drain(..)
     }

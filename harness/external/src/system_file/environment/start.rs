@@ -317,7 +317,8 @@ impl ExternalCluster {
         line: &str,
         key: &str,
     ) -> Result<Result<Response, String>, StartError> {
-        let limit = if is_http(line) {
+        // A service may wait long for its store. An attempt that timed out could still reset the data during the test.
+        let limit = if is_http(line) && !self.system_file.has_stores() {
             REQUEST_LIMIT
         } else {
             self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
@@ -353,6 +354,10 @@ impl ExternalCluster {
                 Ok(LoopEvent::Reported { index, start, report }) => {
                     if self.programs.is_current(index, start) && self.programs.get(index).is_damaged {
                         self.programs.kill(index);
+                    } else if self.programs.is_current(index, start)
+                        && self.may_have_lost_store(index, &report)
+                    {
+                        self.on_exit(index, &report);
                     } else if self.programs.is_current(index, start) {
                         let name = &self.programs.get(index).process.name;
                         let how = self.programs.describe_exit(index, &report);

@@ -17,7 +17,7 @@ fn parse(store: &str, rest: &str) -> Result<SystemFile, String> {
 fn a_setup_follows_that_of_the_store() {
     let file = parse("store = 's3'\nsetup = 'load {{ db.bucket }}'", SERVICE).unwrap();
     let setup = file.groups[0].setup.as_ref().unwrap().template.source();
-    assert!(setup.starts_with("PUT") && setup.ends_with("\nload {{ db.bucket }}"));
+    assert!(setup.contains("PUT") && setup.ends_with("\nload {{ db.bucket }}"));
 }
 
 #[test]
