@@ -94,6 +94,7 @@ fn quick_trials() -> Vec<Trial> {
             "a_service_in_a_crash_loop_has_not_recovered",
             services::crash_loop,
         ),
+        Trial::test("a_slow_setup_of_a_service_is_awaited", services::slow_setup),
         Trial::test("a_driver_gets_large_values", load::a_driver_gets_large_values),
         Trial::test("a_campaign_has_every_habit_bug_and_workload", covers_everything),
         Trial::test(

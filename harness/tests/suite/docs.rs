@@ -162,7 +162,6 @@ fn the_system_file_reference_is_the_schema() {
             .as_str()
             .unwrap_or("These keys come before the first table.");
         page += &format!("\n## {title}\n\n{about}\n");
-
         page += "\n| Key | Meaning | Example |\n|---|---|---|\n";
         let keys = table
             .get("properties")

@@ -71,7 +71,6 @@ mod tests {
             defined: vec![wipe, compact],
             role: role.iter().copied().map(Node).collect(),
             serving: vec![Node(4), Node(5)],
-
             releases: (1..=3).map(|node| (Node(node), 3)).collect(),
             ..FileOptions::default()
         };

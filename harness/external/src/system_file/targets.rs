@@ -142,7 +142,10 @@ fn request_obstacle(system_file: &SystemFile, nodes: u16) -> Option<String> {
     if system_file.is_remote() {
         return Some("requests on other hosts cannot be relayed".to_owned());
     }
-    callers(system_file, nodes).is_empty().then(|| format!("no role of {} uses a store\nhint: add store = \"postgres\" under [role.db], and pass {{{{ db.url }}}} to your service", system_file.file))
+    let hint = "add store = \"postgres\" under [role.db], and pass {{ db.url }} to your service";
+    callers(system_file, nodes)
+        .is_empty()
+        .then(|| format!("no role of {} uses a store\nhint: {hint}", system_file.file))
 }
 
 fn pattern_problem(patterns: &[String]) -> Option<String> {

@@ -15,8 +15,8 @@ use rand_chacha::ChaCha8Rng;
 use super::choices::{Choices, MAIN_FAULTS, NODES, Part, Recipe, are_distinct, effect_of};
 use super::schedule::Schedule;
 
-/// The first runs, which find most bugs of a system that has not been tested before. Each fault of a node comes alone: a node that cannot
-/// restart would hide what partitions show.
+/// The first runs, which find most bugs of a system that has not been tested before. Each fault of a node comes alone: a
+/// node that cannot restart would hide what partitions show.
 const OPENING: [(&str, Schedule); 4] = [
     ("request-close", Schedule::Requests),
     ("partition", Schedule::Failovers),

@@ -61,6 +61,12 @@ pub fn crash_loop() -> Result<(), Failed> {
     )
 }
 
+/// If the request were given up and repeated, its first attempt could reset the data during the test.
+pub fn slow_setup() -> Result<(), Failed> {
+    let role = "[role.slow]\nstart = \"PROGRAM {{ tcp.listen }}\"\nsetup = 'POST /slow'";
+    expect_with(role, 0, "-n none -t 2s", 0, "slow: n4")
+}
+
 fn expect(seed: u64, options: &str, exit: i32, text: &str) -> Result<(), Failed> {
     expect_with("", seed, options, exit, text)
 }
@@ -73,7 +79,7 @@ fn expect_with(tables: &str, seed: u64, options: &str, exit: i32, text: &str) ->
         std::env::current_exe()?.display(),
         crate::SERVICE
     );
-    let mut file = FILE.replace("PROGRAM", &program) + tables;
+    let mut file = [FILE, tables].concat().replace("PROGRAM", &program);
     if Method::of(seed) == Method::RetriesWithNewToken {
         // A client's resend would expose it without a lost response.
         file = file

@@ -46,6 +46,9 @@ pub fn main(seed: u64, arguments: &[String]) -> io::Result<()> {
             .first()
             .and_then(|line| line.strip_suffix(" HTTP/1.1"))
             .ok_or(io::ErrorKind::UnexpectedEof)?;
+        if line == "POST /slow" {
+            std::thread::sleep(Duration::from_secs(11));
+        }
         let (status, body) = match arguments.get(1) {
             Some(store) => forward(Method::of(seed), store, line, stream.peer_addr()?.port()),
             None => (200, apply(&mut items.lock().expect("no panic"), line)),

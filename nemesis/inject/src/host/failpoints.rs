@@ -1,6 +1,7 @@
 //! Failpoints: the functions and file operations at which a supervisor can stop its program.
 //!
-//! The tracer, the disk and the relay to a store report each point that the program passes. The control node chooses among them, and arms a [`Trigger`].
+//! The tracer, the disk and the relay to a store report each point that the program passes. The control node chooses among them,
+//! and arms a [`Trigger`].
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::PathBuf;

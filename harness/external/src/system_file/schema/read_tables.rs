@@ -46,7 +46,7 @@ fn operation_name(word: &str) -> Result<String, String> {
             "invalid operation {word:?}; expected letters, digits, '-' and '_'"
         ));
     }
-    // These have arguments of their own, or another meaning to the built-in driver.
+    // These have arguments of their own, or another meaning to the built-in driver. Released files may use `idempotent`.
     if perjury_workloads::operations::find(word).is_some_and(|row| row.has_special_arguments())
         || [ACCEPTS, ASK].contains(&word)
         || keys::names(CLIENT).contains(&word) && word != "idempotent"

@@ -83,7 +83,7 @@ pub(super) fn has_kind(nemesis: &NamedNemesis, kind: &str) -> bool {
 }
 
 /// The faults of a hunt that names none. Without a store, faults at requests are not missing: they do not apply.
-fn default_faults(system_file: &SystemFile) -> impl Iterator<Item = &str> {
+fn default_faults(system_file: &SystemFile) -> Vec<&str> {
     let applies = |name: &&str| system_file.has_stores() || !name.starts_with("request-");
     let built_in = MAIN_FAULTS
         .into_iter()
@@ -91,7 +91,7 @@ fn default_faults(system_file: &SystemFile) -> impl Iterator<Item = &str> {
         .chain(faults::external_nemeses_in_hunts().filter(applies));
     let mut names: Vec<&str> = built_in.collect();
     names.extend(system_file.faults.iter().map(|fault| &*fault.name));
-    names.into_iter()
+    names
 }
 
 /// Whether two nemeses can be in one run. Its faults are attributed to them by kind.
@@ -202,7 +202,7 @@ impl Choices {
             ))
         };
 
-        let all = default_faults(system_file);
+        let all = default_faults(system_file).into_iter();
         let names: Vec<&str> = all.filter(|_| is_free).chain(named.iter().copied()).collect();
         let skipped: Vec<_> = skip
             .iter()

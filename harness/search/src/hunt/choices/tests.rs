@@ -17,7 +17,7 @@ pub fn choices_of(text: &str) -> Choices {
     let base = TestSpec::new(Target::Bundled(Bundled::default()), 0);
     let names = default_faults(&system_file);
     let file = targets::for_planning(&system_file, &base, 3).unwrap();
-    let mut faults = Nemesis::parse(&Vec::from_iter(names).join(","), Some(&file))
+    let mut faults = Nemesis::parse(&names.join(","), Some(&file))
         .unwrap()
         .entries()
         .to_vec();
