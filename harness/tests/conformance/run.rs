@@ -231,3 +231,12 @@ impl Outcome {
         Some(text + &format!("  repeat   .ci/conformance {} {seed} 1\n", perjury().display()))
     }
 }
+
+/// Runs a command line in a folder, and returns its exit code.
+pub fn run_line(folder: &Path, line: &str) -> io::Result<Option<i32>> {
+    let child = command(folder)?
+        .args(line.split(' '))
+        .args(["--store", RUNS])
+        .spawn()?;
+    wait(Ending::TimeLimit, folder, child)
+}

@@ -189,6 +189,12 @@ pub fn external_nemeses_in_hunts() -> impl Iterator<Item = &'static str> {
     })
 }
 
+/// The sorts of faults of a built-in nemesis. Any other name has none.
+pub fn parts_of(name: &str) -> &'static [FaultSort] {
+    let nemesis = crate::CATALOGUE.iter().find(|nemesis| nemesis.name == name);
+    nemesis.map_or(&[], |nemesis| nemesis.parts)
+}
+
 pub(crate) fn colour(kind: &str) -> Option<&'static str> {
     nemeses()
         .flat_map(|nemesis| nemesis.parts)

@@ -11,10 +11,9 @@ use libtest_mimic::{Completion, Failed, Trial};
 use perjury_inject::host::allowed;
 use serde_json::Value;
 
-use crate::case::Ending;
 use crate::files::RUNS;
 use crate::random::{Random, Stream};
-use crate::run::{self, OUTPUT};
+use crate::run::{self, OUTPUT, run_line};
 use methods::{Expected, METHODS, Method};
 
 /// The seeds below this have one method each, and short searches.
@@ -163,7 +162,7 @@ impl Case {
         let length = if nemesis == "none" { attempt } else { attempt + 1 };
         let line =
             format!("test --system ./store.toml --workload {workload} --nemesis {nemesis} --seed {seed}");
-        let code = perjury(
+        let code = run_line(
             folder,
             &format!("{line} -t {length}s --rate 150 --keys 3 --crash-states {seconds}s"),
         )?;
@@ -186,7 +185,7 @@ fn check_finding(folder: &Path, count: usize, mildest: &[&str]) -> io::Result<Op
     let crashes = crashes["crashes"].as_array().into_iter().flatten();
     let kinds = Vec::from_iter(crashes.filter_map(|crash| crash["kind"].as_str()));
     for command in ["check", "replay"] {
-        let code = perjury(folder, &format!("{command} {RUNS}/latest"))?;
+        let code = run_line(folder, &format!("{command} {RUNS}/latest"))?;
         if code != Some(1) {
             return Ok(Some(Mistake::Wrong(format!(
                 "`{command}` has the exit code {code:?}"
@@ -195,14 +194,6 @@ fn check_finding(folder: &Path, count: usize, mildest: &[&str]) -> io::Result<Op
     }
     let is_expected = kinds.len() >= count && mildest.contains(&kinds[kinds.len() - 1]);
     Ok((!is_expected).then(|| Mistake::Weak(format!("the crashes are {kinds:?}"))))
-}
-
-fn perjury(folder: &Path, line: &str) -> io::Result<Option<i32>> {
-    let child = run::command(folder)?
-        .args(line.split(' '))
-        .args(["--store", RUNS])
-        .spawn()?;
-    run::wait(Ending::TimeLimit, folder, child)
 }
 
 /// A file of the latest run.

@@ -6,7 +6,6 @@ use std::fs;
 
 use libtest_mimic::{Failed, Trial};
 
-use crate::case::Ending;
 use crate::files::RUNS;
 use crate::run::{self, OUTPUT};
 use server::Method;
@@ -38,7 +37,7 @@ pub fn trial(seed: u64) -> Trial {
     Trial::test(format!("service {seed}: {method:?}"), move || match method {
         Method::Retries => expect(seed, "-n requests -t 16s", 0, "request points"),
         Method::Exits => expect(seed, "-n request-close -t 5s", 0, "may have lost its store"),
-        Method::IgnoresClientToken => expect(seed, "-n none -t 4s", 1, "duplicate"),
+        Method::IgnoresClientToken => expect(seed, "-n none -t 4s", 1, "duplicated in the set"),
         // Their bugs need a request that has taken effect.
         Method::RetriesWithNewToken | Method::ReportsFailure => {
             let faults = "-n request-error,request-close -t 7s --failpoints";
@@ -57,13 +56,14 @@ pub fn crash_loop() -> Result<(), Failed> {
         0,
         "-n kill --target worker --interval 2s -t 5s --recovery-limit 4s",
         1,
-        "worker1",
+        "worker1: it",
     )
 }
 
 /// If the request were given up and repeated, its first attempt could reset the data during the test.
 pub fn slow_setup() -> Result<(), Failed> {
-    let role = "[role.slow]\nstart = \"PROGRAM {{ tcp.listen }}\"\nsetup = 'POST /slow'";
+    let role =
+        "setup = 'POST /slow'\n[role.slow]\nstart = \"PROGRAM {{ tcp.listen }}\"\nsetup = 'POST /slow'";
     expect_with(role, 0, "-n none -t 2s", 0, "slow: n4")
 }
 
@@ -89,11 +89,10 @@ fn expect_with(tables: &str, seed: u64, options: &str, exit: i32, text: &str) ->
     fs::write(folder.path().join("service.toml"), file)?;
     for attempt in 0..MAX_TRIES {
         let line = format!(
-            "test --system ./service.toml --store {RUNS} --rate 80 {options} --seed {}",
+            "test --system ./service.toml --rate 80 {options} --seed {}",
             seed * MAX_TRIES + attempt
         );
-        let child = run::command(folder.path())?.args(line.split(' ')).spawn()?;
-        let code = run::wait(Ending::TimeLimit, folder.path(), child)?;
+        let code = run::run_line(folder.path(), &line)?;
         let shows =
             |name: &str| fs::read_to_string(folder.path().join(name)).is_ok_and(|all| all.contains(text));
         if code == Some(exit) && (shows(OUTPUT) || shows(&format!("{RUNS}/latest/verdict.json"))) {

@@ -49,7 +49,7 @@ pub fn main(seed: u64, arguments: &[String]) -> io::Result<()> {
         if line == "POST /slow" {
             std::thread::sleep(Duration::from_secs(11));
         }
-        let (status, body) = match arguments.get(1) {
+        let (status, body) = match arguments.get(1).filter(|_| line != "POST /slow") {
             Some(store) => forward(Method::of(seed), store, line, stream.peer_addr()?.port()),
             None => (200, apply(&mut items.lock().expect("no panic"), line)),
         };

@@ -125,6 +125,7 @@ impl Hooks for RequestPoints {
         match trigger.map(|id| self.failpoints.wait_unless(id, || false)) {
             None | Some(Action::Continue) => Decision::Continue,
             Some(Action::Fail | Action::DropPages) => Decision::Fail,
+            // Clients handle a reset and an orderly close in different code, so both have to occur.
             Some(Action::Close) if trigger.is_some_and(|id| id.is_multiple_of(3)) => Decision::Reset,
             Some(Action::Close) => Decision::Close,
         }

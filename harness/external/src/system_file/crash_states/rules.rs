@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 
 use perjury_disk::Crash;
 use perjury_inject::host::allowed;
-use perjury_nemesis::faults::{lagging_follower, power_failure};
-use perjury_nemesis::{CATALOGUE, ExternalSort, FaultSort, kinds};
+use perjury_nemesis::faults::{lagging_follower, parts_of, power_failure};
+use perjury_nemesis::{ExternalSort, FaultSort, kinds};
 use perjury_workloads::lock::ACQUIRE;
 
 use crate::system_file::schema::{FaultTable, SystemFile, required_keys};
@@ -32,11 +32,6 @@ const CRASHES: [(Crash, &[&str]); 6] = [
     (Crash::LosePages, &["disk-torn-write", "disk-lose-pages"]),
 ];
 
-fn parts_of(name: &str) -> &'static [FaultSort] {
-    let nemesis = CATALOGUE.iter().find(|nemesis| nemesis.name == name);
-    nemesis.map_or(&[], |nemesis| nemesis.parts)
-}
-
 /// The kinds of crashes that include no fault of `skip` under `[hunt]`.
 pub fn crash_kinds(system_file: &SystemFile) -> Vec<Crash> {
     let is_built_in = |name: &&String| system_file.faults.iter().all(|table| *table.name != ***name);
@@ -61,10 +56,7 @@ pub fn obstacle(system_file: &SystemFile, workload: Option<&str>) -> Option<Stri
 }
 
 fn file_obstacle(system_file: &SystemFile, workload: Option<&str>) -> Option<String> {
-    let uses = |name| {
-        let mut templates = system_file.groups.iter().flat_map(|group| group.templates());
-        templates.any(|text| text.template.uses(name))
-    };
+    let uses = |name| system_file.groups.iter().any(|group| group.uses(name));
     let reason = if system_file.is_remote() {
         "the nodes are on other hosts"
     } else if !system_file.shared_disk && !uses("data") && uses("shared") {

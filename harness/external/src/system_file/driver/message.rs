@@ -147,6 +147,11 @@ pub const CONNECTION_REFUSED: &str = "connection-refused";
 /// The error of a request for the leader that was not sent because no leader is known.
 pub const NO_LEADER: &str = "no-leader";
 
+/// Whether an error means that the request never reached a node.
+pub(crate) fn is_unsent(error: &str) -> bool {
+    [CONNECTION_REFUSED, NO_LEADER].contains(&error)
+}
+
 /// The response to a request: one of `ok`, `fail` and `info`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "ResponseLine")]

@@ -15,7 +15,7 @@ use serde_json::Value as Json;
 
 use super::ExternalCluster;
 use crate::system_file::driver::meaning::{Offsets, Outcome, history_result, is_false, without_objects};
-use crate::system_file::driver::message::{CONNECTION_REFUSED, NO_LEADER, PRECONDITION, Request, Response};
+use crate::system_file::driver::message::{PRECONDITION, Request, Response, is_unsent};
 use crate::system_file::padding;
 use crate::system_file::protocol::abbreviate;
 use crate::system_file::schema::{key_of, required_keys};
@@ -265,9 +265,7 @@ impl ExternalCluster {
             // A rejected compare-and-set is not retried, since its comparison may have failed. Nor is an aborted transaction,
             // whose writes must never be seen.
             Outcome::Failed(why)
-                if (matches!(call.f, Function::Cas | Function::Txn) || f == LOG_TXN)
-                    && why != CONNECTION_REFUSED
-                    && why != NO_LEADER =>
+                if (matches!(call.f, Function::Cas | Function::Txn) || f == LOG_TXN) && !is_unsent(&why) =>
             {
                 Ok(failure(&why))
             }

@@ -13,15 +13,8 @@ impl ExternalCluster {
     /// A random UUID, if the operation is idempotent. It is not seeded, because a restart on an image must not repeat one.
     pub(super) fn new_request_id(&self, operation: &str) -> Option<String> {
         self.system_file.clients.is_idempotent(operation).then(|| {
-            let [high, low] = [0, 1].map(|half| format!("{:016x}", RandomState::new().hash_one(half)));
-            format!(
-                "{}-{}-4{}-8{}-{}",
-                &high[..8],
-                &high[8..12],
-                &high[13..],
-                &low[1..4],
-                &low[4..]
-            )
+            let bytes = std::array::from_fn(|at| RandomState::new().hash_one(at) as u8);
+            uuid::Builder::from_random_bytes(bytes).into_uuid().to_string()
         })
     }
 

@@ -6,15 +6,43 @@ use perjury_nemesis::Node;
 
 use super::ExternalCluster;
 use super::queries::{QueryPurpose, run_exchange};
-use super::start::REQUEST_LIMIT;
 use crate::system_file::driver::meaning::answer_context;
 use crate::system_file::driver::message::{NO_LEADER, Request, Response, SETUP};
 use crate::system_file::protocol::Exchange;
 use crate::system_file::schema::{LocatedTemplate, text_of};
+use crate::system_file::syntax::is_http;
 use perjury_engine::StartError;
 
 /// How long only the first node is tried. It may just be slow to start, and files rely on it going first.
 const HEAD_START: Duration = Duration::from_secs(3);
+
+/// The timeout of a request, once the spare time is used up.
+const REQUEST_LIMIT: Duration = Duration::from_secs(10);
+
+/// The time that a `setup` may take.
+///
+/// A request that is given up and repeated could still reset the data during the test, so slow requests get spare time. It postpones
+/// the deadline, so that a node that never responds does not take the turn of the others.
+pub(super) struct SetupTime {
+    pub deadline: Instant,
+    spare: Duration,
+}
+
+impl SetupTime {
+    pub fn new(deadline: Instant, spare: Duration) -> Self {
+        SetupTime { deadline, spare }
+    }
+
+    /// Calls `send` with the timeout of a request.
+    fn request<T>(&mut self, send: impl FnOnce(Duration) -> T) -> T {
+        let began = Instant::now();
+        let result = send(REQUEST_LIMIT + self.spare);
+        let used = began.elapsed().saturating_sub(REQUEST_LIMIT).min(self.spare);
+        self.spare -= used;
+        self.deadline += used;
+        result
+    }
+}
 
 fn lines_of(script: &str) -> Vec<String> {
     let lines = script.lines().map(str::trim).filter(|line| !line.is_empty());
@@ -27,7 +55,7 @@ impl ExternalCluster {
         &mut self,
         setup: &LocatedTemplate,
         indexes: &[usize],
-        deadline: Instant,
+        time: &mut SetupTime,
     ) -> Result<(), StartError> {
         let Some(first) = indexes.first() else {
             return Ok(());
@@ -52,7 +80,12 @@ impl ExternalCluster {
             let mut reason = String::new();
             loop {
                 let (index, lines) = &scripts[current];
-                let why = match self.run_startup_line(*index, &lines[position], "setup")? {
+                let line = &lines[position];
+                let result = match is_http(line) {
+                    true => time.request(|limit| self.run_line_within(*index, line, "setup", limit)),
+                    false => self.run_startup_line(*index, line, "setup"),
+                };
+                let why = match result? {
                     Ok(response) => {
                         self.take_setup_values(&response);
                         break;
@@ -60,9 +93,9 @@ impl ExternalCluster {
                     Err(why) => why,
                 };
                 if current == 0 || reason.is_empty() {
-                    reason = format!("could not be set up: {}: {why}", lines[position]);
+                    reason = format!("could not be set up: {line}: {why}");
                 }
-                self.wait_on(*first, deadline, |_| reason.clone())?;
+                self.wait_on(*first, time.deadline, |_| reason.clone())?;
                 if began.elapsed() >= HEAD_START {
                     current = (current + 1) % scripts.len();
                 }
@@ -72,7 +105,7 @@ impl ExternalCluster {
     }
 
     /// Runs the clients' `setup` through their protocol.
-    pub(super) fn set_up_clients(&mut self, deadline: Instant) -> Result<(), StartError> {
+    pub(super) fn set_up_clients(&mut self, mut time: SetupTime) -> Result<(), StartError> {
         let Some(setup) = self.system_file.clients.setup.clone() else {
             return Ok(());
         };
@@ -99,7 +132,7 @@ impl ExternalCluster {
             {
                 Ok(lines) if *length.get_or_insert(lines.len()) != lines.len() => String::new(),
                 Ok(lines) if lines.is_empty() => break,
-                Ok(lines) => match self.send_setup(to, leader, &lines[done])? {
+                Ok(lines) => match time.request(|limit| self.send_setup(to, leader, &lines[done], limit))? {
                     None => {
                         done += 1;
                         continue;
@@ -111,7 +144,7 @@ impl ExternalCluster {
                 Err(_) => String::new(),
             };
             reasons[usize::from(node.0) - 1] = why;
-            self.wait_on(0, deadline, |_| {
+            self.wait_on(0, time.deadline, |_| {
                 format!("could not be set up: {}", by_node(&reasons))
             })?;
             node = Node(node.0 % self.layout.nodes + 1);
@@ -125,13 +158,14 @@ impl ExternalCluster {
         node: Node,
         leader: Option<Node>,
         line: &str,
+        limit: Duration,
     ) -> Result<Option<String>, StartError> {
         let request = Request {
             node: node.to_string(),
             leader: leader.map(|leader| leader.to_string()),
             f: SETUP.to_owned(),
             key: line.to_owned(),
-            timeout_ms: REQUEST_LIMIT.as_millis() as u64,
+            timeout_ms: limit.as_millis() as u64,
             ..Request::default()
         };
         let id = self.querier().send_query(0, QueryPurpose::Waited, request);

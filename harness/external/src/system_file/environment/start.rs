@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use super::directories::{self, Modes};
 use super::queries::{QueryPurpose, is_affirmative};
+use super::setup::SetupTime;
 use super::{ExternalCluster, LoopEvent};
 use crate::system_file::driver::message::Response;
 use crate::system_file::schema::{DEFAULT_START_TIMEOUT, LocatedTemplate, unprotect};
-use crate::system_file::syntax::is_http;
 use perjury_engine::StartError;
 
 /// The pause before a retry.
@@ -18,9 +18,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long to wait before printing a `waiting:` message.
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
-
-/// The timeout of a `setup` request.
-pub(super) const REQUEST_LIMIT: Duration = Duration::from_secs(10);
 
 /// A script that moves the content of `$0` to `$1`.
 const INSTALL_FILE: &str = r#"mkdir -p "${1%/*}" && cat "$0" > "$1" && rm "$0""#;
@@ -50,7 +47,7 @@ impl ExternalCluster {
         let timeout = system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
         for (group, kind) in system_file.groups.iter().enumerate() {
             let indexes = self.programs.indexes_of_group(group);
-            let deadline = Instant::now() + timeout;
+            let mut deadline = Instant::now() + timeout;
             for index in &indexes {
                 self.write_files(*index)?;
                 if let Some(init) = &kind.init {
@@ -70,7 +67,9 @@ impl ExternalCluster {
                 self.await_listener(*index, deadline)?;
             }
             if let Some(setup) = &kind.setup {
-                self.set_up_nodes(setup, &indexes, deadline)?;
+                let mut time = SetupTime::new(deadline, timeout);
+                self.set_up_nodes(setup, &indexes, &mut time)?;
+                deadline = time.deadline;
             }
             for index in &indexes {
                 let Some(ready) = &kind.ready else { continue };
@@ -94,7 +93,7 @@ impl ExternalCluster {
                 }
             }
         }
-        self.set_up_clients(Instant::now() + timeout)?;
+        self.set_up_clients(SetupTime::new(Instant::now() + timeout, timeout))?;
         self.require_setup_values()?;
         if system_file.durable_setup {
             self.programs.write_back();
@@ -317,12 +316,18 @@ impl ExternalCluster {
         line: &str,
         key: &str,
     ) -> Result<Result<Response, String>, StartError> {
-        // A service may wait long for its store. An attempt that timed out could still reset the data during the test.
-        let limit = if is_http(line) && !self.system_file.has_stores() {
-            REQUEST_LIMIT
-        } else {
-            self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
-        };
+        let limit = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+        self.run_line_within(index, line, key, limit)
+    }
+
+    /// The same, with another timeout.
+    pub(super) fn run_line_within(
+        &mut self,
+        index: usize,
+        line: &str,
+        key: &str,
+        limit: Duration,
+    ) -> Result<Result<Response, String>, StartError> {
         let id = self
             .querier()
             .send_line(index, line, limit, QueryPurpose::Waited)

@@ -78,8 +78,10 @@ impl SystemFile {
     /// Whether clusters can run side by side. On the same remote hosts, they would slow each other down unnoticed. With the same
     /// ports or files, each would seem to violate its guarantees.
     pub fn allows_parallel_clusters(&self) -> bool {
-        let mut templates = self.groups.iter().flat_map(|group| group.templates());
-        let has_own_files = templates.any(|text| text.template.uses("data") || text.template.uses("shared"));
+        let has_own_files = self
+            .groups
+            .iter()
+            .any(|group| group.uses("data") || group.uses("shared"));
         has_own_files && !self.is_remote() && self.undeclared_port().is_none()
     }
 

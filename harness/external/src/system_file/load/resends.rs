@@ -11,7 +11,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-use crate::system_file::driver::message::{CONNECTION_REFUSED, Request, Response};
+use crate::system_file::driver::message::{Request, Response, is_unsent};
 
 /// Above the ids of the runner's attempts, and below those of queries.
 const FIRST_ID: u64 = 1 << 51;
@@ -176,7 +176,7 @@ impl Resends {
         }
         if response.fail.is_none() {
             operation.indeterminate = Some(response.clone());
-        } else if response.fail.as_deref() != Some(CONNECTION_REFUSED) {
+        } else if !response.fail.as_deref().is_some_and(is_unsent) {
             operation.rejection = Some(response.clone());
         }
         let pause = FIRST_PAUSE * (1 << (operation.attempts - 1));

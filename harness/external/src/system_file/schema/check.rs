@@ -530,6 +530,11 @@ impl ProcessGroup {
         check_templates(self)
     }
 
+    /// Whether any of its templates uses this variable.
+    pub(crate) fn uses(&self, name: &str) -> bool {
+        self.templates().any(|text| text.template.uses(name))
+    }
+
     /// The port to which queries for this kind of process are sent.
     pub(crate) fn main_port(&self) -> Option<&str> {
         main_port(self.ports.iter().map(String::as_str).collect())

@@ -8,17 +8,11 @@ use super::{ClientTable, WorkloadTable};
 /// The variable that is the same in all attempts of an operation.
 pub(crate) const REQUEST_ID: &str = "request_id";
 
-/// The built-in operations that can be resent. The other ones only read, or depend on the state of their client.
-const RESENDABLE: [&str; 8] = [
-    "write",
-    "delete",
-    "cas",
-    "append",
-    "add",
-    "increment",
-    "txn",
-    "enqueue",
-];
+/// The built-in operations whose arguments are unique, so that a service can recognize a resend by them.
+const UNIQUE: [&str; 3] = ["append", "add", "enqueue"];
+
+/// Those whose arguments can repeat. All others only read, or depend on the state of their client.
+const AMBIGUOUS: [&str; 5] = ["write", "delete", "cas", "increment", "txn"];
 
 /// Validates an entry.
 pub(super) fn operation(word: &str, workloads: &[WorkloadTable]) -> Result<String, String> {
@@ -26,7 +20,7 @@ pub(super) fn operation(word: &str, workloads: &[WorkloadTable]) -> Result<Strin
         .iter()
         .flat_map(|table| &table.operations)
         .map(String::as_str);
-    let known = Vec::from_iter(RESENDABLE.into_iter().chain(own));
+    let known = Vec::from_iter(AMBIGUOUS.into_iter().chain(UNIQUE).chain(own));
     match known.contains(&word) {
         true => Ok(word.to_owned()),
         false => Err(format!(
@@ -63,8 +57,7 @@ impl Validator<'_> {
                 }
                 continue;
             };
-            // Other operations have a unique value, by which a service can recognize them.
-            let is_ambiguous = ["delete", "increment"].contains(&&**name);
+            let is_ambiguous = AMBIGUOUS.contains(&&**name);
             for request in operation.variants() {
                 let what = if is_ambiguous && !request.uses(REQUEST_ID) {
                     "needs {{ request_id }} to be idempotent: without it, a resend looks like a new operation"

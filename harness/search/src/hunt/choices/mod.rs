@@ -84,7 +84,10 @@ pub(super) fn has_kind(nemesis: &NamedNemesis, kind: &str) -> bool {
 
 /// The faults of a hunt that names none. Without a store, faults at requests are not missing: they do not apply.
 fn default_faults(system_file: &SystemFile) -> Vec<&str> {
-    let applies = |name: &&str| system_file.has_stores() || !name.starts_with("request-");
+    let applies = |name: &&str| {
+        let mut effects = faults::parts_of(name).iter().filter_map(|part| part.failpoint());
+        system_file.has_stores() || !effects.any(|effect| effect.is_at_request())
+    };
     let built_in = MAIN_FAULTS
         .into_iter()
         .chain(OTHER_FAULTS)

@@ -5,7 +5,7 @@ use std::net::SocketAddrV4;
 use std::time::Duration;
 
 use minijinja::Value;
-use perjury_nemesis::{CATALOGUE, FaultSort};
+use perjury_nemesis::{FaultSort, faults::parts_of};
 use perjury_relay::Protocol;
 
 use perjury_runner::Failover;
@@ -233,9 +233,7 @@ impl SystemFile {
 
     /// Whether a role is given the address of a store.
     pub fn is_caller(&self, group: &ProcessGroup) -> bool {
-        let is_given = |store: &ProcessGroup| {
-            store.store.is_some() && group.templates().any(|text| text.template.uses(&store.name))
-        };
+        let is_given = |store: &ProcessGroup| store.store.is_some() && group.uses(&store.name);
         group.store.is_none() && (self.groups.iter().any(is_given) || self.included_s3().is_some())
     }
 
@@ -243,9 +241,10 @@ impl SystemFile {
     pub fn store_obstacle(&self, sort: FaultSort) -> Option<String> {
         let mut stores = self.groups.iter().filter_map(ProcessGroup::included_store);
         let store = stores.find(|store| {
-            CATALOGUE
+            store
+                .unsafe_faults
                 .iter()
-                .any(|one| store.unsafe_faults.contains(&one.name) && one.parts.contains(&sort))
+                .any(|name| parts_of(name).contains(&sort))
         })?;
         Some(format!(
             "the server of store = {:?} does not claim to survive it",
@@ -314,7 +313,7 @@ impl SystemFile {
             .groups
             .iter()
             .filter(|group| group.included_store().is_none());
-        self.has_stores() && !others.any(|group| group.templates().any(|text| text.template.uses("data")))
+        self.has_stores() && !others.any(|group| group.uses("data"))
     }
 }
 

@@ -21,6 +21,21 @@ fn a_setup_follows_that_of_the_store() {
 }
 
 #[test]
+fn an_operation_whose_arguments_can_repeat_needs_the_request_id() {
+    for (name, arguments) in [
+        ("write", "{{ key }}/{{ value }}"),
+        ("cas", "{{ key }}/{{ old }}/{{ new }}"),
+        ("txn", "{{ steps|tojson }}"),
+        ("delete", "{{ key }}"),
+        ("increment", "{{ key }}/{{ value }}"),
+    ] {
+        let client = format!("{SERVICE}idempotent = '{name}'\n{name} = 'POST /{arguments}'");
+        let problems = parse("store = 'redis'", &client).expect_err(name);
+        assert!(problems.contains("needs {{ request_id }}"), "{problems}");
+    }
+}
+
+#[test]
 fn mistakes_are_named() {
     let client = |lines| format!("{SERVICE}{lines}");
     for (store, rest, expected) in [
@@ -62,11 +77,6 @@ fn mistakes_are_named() {
             "exactly-once",
         ),
         ("store = 'redis'", client("idempotent = 'add'"), "does not define"),
-        (
-            "store = 'redis'",
-            client("idempotent = 'delete'\ndelete = 'DELETE /{{ key }}'"),
-            "needs {{ request_id }}",
-        ),
         (
             "store = 'redis'",
             client("delete = 'DELETE /{{ key }}/{{ request_id }}'"),
