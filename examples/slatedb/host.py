@@ -1,4 +1,4 @@
-"""Serves a SlateDB writer on a local folder over HTTP. Usage: host.py HOST PORT FOLDER NAME=VALUE..."""
+"""Serves a SlateDB writer over HTTP. Usage: host.py HOST PORT FOLDER|s3://BUCKET NAME=VALUE..."""
 
 import asyncio
 import importlib.metadata
@@ -11,7 +11,13 @@ from typing import Any
 import slatedb.uniffi as slate
 
 OPTIONS = dict(option.split("=") for option in sys.argv[4:])
-PATH, STORE = sys.argv[3].lstrip("/") + "/db", slate.ObjectStore.resolve("file:///")
+ON_S3 = sys.argv[3].startswith("s3://")
+if ON_S3:
+    s3 = slate.ObjectStoreBuilder.from_env(slate.ObjectStoreType.S3)
+    s3.with_url(sys.argv[3])
+    PATH, STORE = "db", s3.build()
+else:
+    PATH, STORE = sys.argv[3].lstrip("/") + "/db", slate.ObjectStore.resolve("file:///")
 ADMIN = slate.AdminBuilder(PATH, STORE).build()
 SETTINGS = {
     "flush_interval": "20ms",
@@ -27,7 +33,7 @@ SETTINGS = {
     "compactor_options.worker.compactions_poll_interval": "200ms",
     "compactor_options.worker.max_sst_size": int(OPTIONS["sst_bytes"]),
     # Boundary files need conditional overwrites, which a local folder lacks.
-    "garbage_collector_options.boundary_files_enabled": False,
+    "garbage_collector_options.boundary_files_enabled": ON_S3,
 }
 
 
@@ -122,9 +128,12 @@ class Writer:
             await ADMIN.submit_compaction(slate.CompactionSpec.TIERED(b"", sources, min(runs)))
 
     async def gc(self) -> None:
-        # Without boundary files, only data files may be collected while a writer is paused.
         old = slate.GarbageCollectorDirectoryOptions(interval_ms=None, min_age_ms=15000, dry_run=False)
         options = slate.GarbageCollectorOptions(wal_options=old, compacted_options=old, disable_boundary_files=True)
+        # Without boundary files, only data files may be collected while a writer is paused.
+        if ON_S3:
+            options.disable_boundary_files = False
+            options.manifest_options = options.compactions_options = old
         await ADMIN.run_gc_once(options)
 
     async def integrity(self) -> list[str]:
