@@ -29,6 +29,8 @@ pub(super) enum Schedule {
     PowerFailures,
     /// Faults at one request to a store after another.
     Requests,
+    /// Connections to a store that close after a request. A slow service would otherwise lose few responses to its commits.
+    LostCommits,
     /// Partitions that last until each failover. Only the opening has it.
     Failovers,
     /// A recording of a few seconds, with maintenance and restarts.
@@ -39,7 +41,7 @@ pub(super) enum Schedule {
 
 impl Schedule {
     /// Those that share the runs with live faults.
-    pub(super) const LIVE: [Schedule; 11] = [
+    pub(super) const LIVE: [Schedule; 12] = [
         Self::Plain,
         Self::Restarts,
         Self::Saturated,
@@ -51,6 +53,7 @@ impl Schedule {
         Self::Interruptions,
         Self::PowerFailures,
         Self::Requests,
+        Self::LostCommits,
     ];
 
     /// Those that share the recordings.
@@ -68,7 +71,7 @@ impl Schedule {
     pub(super) fn weight(self) -> u64 {
         match self {
             // Most other faults test the store more than the service.
-            Schedule::Requests => 20,
+            Schedule::Requests | Schedule::LostCommits => 14,
             Schedule::FunctionKills => 4,
             Schedule::Plain
             | Schedule::FileErrors

@@ -18,7 +18,7 @@ use super::schedule::Schedule;
 /// The first runs, which find most bugs of a system that has not been tested before. Each fault of a node comes alone: a
 /// node that cannot restart would hide what partitions show.
 const OPENING: [(&str, Schedule); 4] = [
-    ("request-close", Schedule::Requests),
+    ("request-close", Schedule::LostCommits),
     ("partition", Schedule::Failovers),
     ("kill", Schedule::Restarts),
     (graceful_restart::KIND, Schedule::Restarts),
@@ -98,9 +98,6 @@ impl<'a> Selection<'a> {
                 _ => self.weight(part, schedule, coverage),
             };
             if let Some(recipe) = self.choices.choose(seed, schedule, &weights) {
-                if schedule == Schedule::Requests {
-                    return recipe;
-                }
                 return Recipe {
                     faults: vec![fault.to_owned()],
                     ..recipe
@@ -250,6 +247,10 @@ impl<'a> Selection<'a> {
                     * (own + f64::from(is_operation) * 2.0 * weight(interrupted, here(fault.name)))
             }
             Part::Fault(fault, _) => weight(coverage.faults.get(fault.name), live(fault.name)),
+            // Each operation has its own code for retries, so the workloads take turns.
+            Part::Workload(name) if matches!(schedule, Schedule::Requests | Schedule::LostCommits) => {
+                0.5f64.powf(here(name))
+            }
             Part::Workload(name) => {
                 let is_cumulative = CUMULATIVE_WORKLOADS.contains(&name);
                 let share = if is_cumulative { CUMULATIVE_SHARE } else { 1.0 };
@@ -355,10 +356,25 @@ mod tests {
             choices_of("[role.db]\nstore = 'redis'\n[role.api]\ncount = 2\nstart = 'api {{ db.url }}'");
         let (mut selection, coverage) = (Selection::new(&choices), choices.scope());
         selection.plan_opening(&coverage);
-        let runs = Vec::from_iter(
-            (0..40).map(|seed| selection.select_live(seed, &coverage).schedule == Schedule::Requests),
+        let runs = Vec::from_iter((0..40).map(|seed| {
+            let recipe = selection.select_live(seed, &coverage);
+            let test = choices.test_of(&recipe).unwrap();
+            selection.count(recipe.schedule, &test);
+            test
+        }));
+        assert_eq!(
+            (&*runs[0].nemesis, &*runs[0].failpoints[0]),
+            ("request-close", "^after")
         );
-        assert!(runs[0] && runs.iter().filter(|is| **is).count() >= 12, "{runs:?}");
+        assert!(
+            runs.iter()
+                .filter(|test| test.nemesis.starts_with("request-"))
+                .count()
+                >= 16
+        );
+        let lost = runs.iter().filter(|test| !test.failpoints.is_empty());
+        let workloads = std::collections::BTreeSet::from_iter(lost.take(4).map(|test| &test.workload));
+        assert_eq!(workloads.len(), 4);
     }
 
     #[test]

@@ -202,6 +202,8 @@ impl Choices {
             Schedule::CrashStates => self.recorded_faults(),
             Schedule::CatchUp if base.time_limit.is_some_and(|limit| limit < CATCH_UP_TIME) => Vec::new(),
             Schedule::CatchUp => Vec::from_iter(self.lagging_follower),
+            Schedule::LostCommits if !self.is_free || !base.failpoints.is_empty() => Vec::new(),
+            Schedule::LostCommits => faults.filter(|fault| fault.name == "request-close").collect(),
             Schedule::Restarts => faults.filter(|fault| fault.name == "kill").collect(),
             Schedule::FunctionKills
             | Schedule::Holds
@@ -220,7 +222,10 @@ impl Choices {
         rng: &mut ChaCha8Rng,
     ) -> Vec<NamedNemesis> {
         let first = self.first_faults(schedule);
-        if matches!(schedule, Schedule::PowerFailures | Schedule::Requests) {
+        if matches!(
+            schedule,
+            Schedule::PowerFailures | Schedule::Requests | Schedule::LostCommits
+        ) {
             // One run has them all, so that they take few runs from other faults.
             return first;
         }
@@ -328,6 +333,10 @@ impl Choices {
             Schedule::Saturated => {
                 test.interval = Some(Duration::from_secs(1));
                 SATURATED_SECONDS
+            }
+            Schedule::LostCommits => {
+                test.failpoints = vec!["^after".to_owned()];
+                RUN_SECONDS
             }
             // The longest delays need the time.
             Schedule::Requests if rng.random_bool(0.2) => 2 * RUN_SECONDS,
