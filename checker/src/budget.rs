@@ -7,6 +7,7 @@
 use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The limits of a check. Clones share the clock.
@@ -27,6 +28,7 @@ pub struct Budget {
 struct MemoryLimit {
     limit: u64,
     used_bytes: Arc<dyn Fn() -> u64 + Send + Sync>,
+    was_exceeded: Arc<AtomicBool>,
 }
 
 impl Budget {
@@ -80,6 +82,7 @@ impl Budget {
         self.memory = Some(MemoryLimit {
             limit,
             used_bytes: Arc::new(held),
+            was_exceeded: Arc::default(),
         });
         self
     }
@@ -110,7 +113,23 @@ impl Budget {
             return Some(Spent::Time);
         }
         let memory = self.memory.as_ref()?;
-        ((memory.used_bytes)() > memory.limit).then_some(Spent::Bytes(memory.limit))
+        ((memory.used_bytes)() > memory.limit).then(|| {
+            memory.was_exceeded.store(true, Ordering::Relaxed);
+            Spent::Bytes(memory.limit)
+        })
+    }
+
+    /// The shared limit that may have stopped a check so far. A check that stops frees its memory, so [`Self::expired`] does not
+    /// show that afterwards.
+    #[doc(hidden)]
+    pub fn interruption(&self) -> Option<Spent> {
+        let exceeded = self
+            .memory
+            .as_ref()
+            .filter(|memory| memory.was_exceeded.load(Ordering::Relaxed));
+        exceeded
+            .map(|memory| Spent::Bytes(memory.limit))
+            .or_else(|| self.exhausted_limit())
     }
 }
 
@@ -247,7 +266,7 @@ impl<'a> BudgetMeter<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::atomic::{AtomicU64, Ordering};
+    use std::sync::atomic::AtomicU64;
 
     #[test]
     fn state_limit_is_exact() {

@@ -24,6 +24,7 @@ mod other_models;
 #[doc(hidden)]
 pub mod results;
 
+use std::cell::LazyCell;
 use std::fmt;
 
 use serde::Serialize;
@@ -37,7 +38,7 @@ use crate::recognise::{Unrecognised, recognise};
 use crate::recorded::{finals, mark_unknown};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
-use results::{Interpreted, Results, Tokens};
+use results::{Interpreted, ResultModel, Results, Tokens};
 
 /// The user's choices for a check. Those left as `None` are inferred from the history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -214,13 +215,7 @@ fn check_by_keys(
         };
         let interpreted = Interpreted::of(history, results, tokens);
         let whole = Interpretation::new(reading, &interpreted.history, keys, question, options)?;
-        let (finding, read_as) = whole.judge();
-        let check = |history: &History| Interpretation { history, ..whole }.judge().0;
-        let meaning = whole.model_options(question.nil_read.or(reading.nil_read).unwrap_or(NilRead::Unknown));
-        Ok((
-            interpreted.weigh(finding, &check, Some((whole.model, &meaning, options))),
-            read_as,
-        ))
+        Ok(whole.judge_with_results(&interpreted))
     };
     let whole = || judge(&reading.history, reading.keys);
     let Some(apart) = reading
@@ -266,6 +261,10 @@ struct Interpretation<'a> {
     options: &'a Options,
     model: ModelName,
     keys: Keys,
+    /// The model that is checked in place of `model`.
+    result_model: Option<ResultModel>,
+    /// Whether the results of updates count as observations.
+    results_observe: bool,
 }
 
 impl<'a> Interpretation<'a> {
@@ -288,6 +287,8 @@ impl<'a> Interpretation<'a> {
             options,
             model,
             keys,
+            result_model: None,
+            results_observe: false,
         })
     }
 
@@ -308,8 +309,39 @@ impl<'a> Interpretation<'a> {
 
     fn why_vacuous(&self, nil_read: NilRead) -> Option<&'static str> {
         let is_untouched = || finals::is_untouched(self.history, self.initial_sum());
-        why_vacuous(self.history, self.model, nil_read)
+        why_vacuous(self.history, self.model, nil_read, self.results_observe)
             .or_else(|| is_untouched().then_some(finals::UNTOUCHED))
+    }
+
+    /// Checks the history with and without the results of its updates.
+    fn judge_with_results(mut self, interpreted: &Interpreted) -> (Classified, ReadAs) {
+        let result_model = ResultModel::of(interpreted, self.model, &self.model_options(NilRead::Absent));
+        self.results_observe = result_model.is_some_and(|model| model.observes(interpreted));
+        let strict = LazyCell::new(|| {
+            let history = &*interpreted.with_failed_comparisons();
+            Interpretation {
+                history,
+                result_model,
+                ..self
+            }
+            .judge()
+        });
+        // Sums give the order of the increments, which a check without them has to search for.
+        let suffices = result_model.is_some_and(|model| model.covers(self.history))
+            && match strict.0.verdict {
+                Verdict::Valid => true,
+                Verdict::Invalid => interpreted.is_requested(),
+                Verdict::Unknown => false,
+            };
+        if suffices {
+            return (*strict).clone();
+        }
+        let (finding, read_as) = self.judge();
+        let check = |history: &History| Interpretation { history, ..self }.judge().0;
+        let checked = result_model
+            .filter(|_| finding.verdict != Verdict::Invalid)
+            .map(|model| (model, strict.0.clone()));
+        (interpreted.weigh_with(finding, &check, checked), read_as)
     }
 
     fn judge(&self) -> (Classified, ReadAs) {
@@ -332,12 +364,13 @@ impl<'a> Interpretation<'a> {
         }
         if finding.verdict == Verdict::Invalid
             && self.question.model.is_none()
+            && self.result_model.is_none()
             && let Some(other) = self.find_weaker_model(&finding)
         {
             finding.finding = other;
         }
         finding = allow_for_missing_values(self.reading, finding);
-        if finding.verdict == Verdict::Invalid {
+        if finding.verdict == Verdict::Invalid && self.result_model.is_none() {
             let meaning = self.model_options(nil_read.unwrap_or_default());
             if let Some(hint) =
                 hints::find_better_explanation(self.history, self.model, &meaning, &finding, self.options)
@@ -404,6 +437,9 @@ impl<'a> Interpretation<'a> {
     /// Checks against the model. An inferred FIFO queue falls back to an unordered queue.
     fn check_by_model(&self, nil_read: NilRead) -> Classified {
         let meaning = self.model_options(nil_read);
+        if let Some(model) = self.result_model {
+            return model.classify(self.history, &meaning, self.options);
+        }
         let finding = self.model.classify(self.history, &meaning, self.options);
         let weaker = match self.model {
             ModelName::FifoQueue if self.question.model.is_none() => ModelName::UnorderedQueue,
@@ -431,7 +467,12 @@ impl<'a> Interpretation<'a> {
 }
 
 /// Why the history would be valid whatever the system did, if it would.
-fn why_vacuous(history: &History, model: ModelName, nil_read: NilRead) -> Option<&'static str> {
+fn why_vacuous(
+    history: &History,
+    model: ModelName,
+    nil_read: NilRead,
+    results_observe: bool,
+) -> Option<&'static str> {
     let is_informative = |value: &Value| *value != Value::Nil || nil_read == NilRead::Absent;
     let is_read = |step: &Value| match step {
         Value::List(parts) => {
@@ -457,7 +498,7 @@ fn why_vacuous(history: &History, model: ModelName, nil_read: NilRead) -> Option
             || operation.completion.outcome == Outcome::Ok && is_value(&operation.completion.value)
     };
     let is_lock = matches!(model, ModelName::Mutex | ModelName::FencedLock | ModelName::Lease);
-    if !history.operations.iter().any(observes) {
+    if !results_observe && !history.operations.iter().any(observes) {
         Some("no read or other operation that observes the state succeeded")
     } else if !is_lock && !history.operations.iter().any(has_value) {
         Some("no value was written or read")

@@ -175,6 +175,8 @@ pub mod convergence;
 pub mod counter;
 pub mod detection;
 mod dispatch;
+#[doc(hidden)]
+pub mod etcd;
 pub mod formats;
 pub mod generate;
 pub mod history;

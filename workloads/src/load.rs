@@ -106,7 +106,7 @@ impl LoadOption {
         match self {
             Self::ValueSize => &["register", "cas", "delete", "append", "set", "txn-append", "txn-register", "queue"],
             Self::ColdKeys => &["register", "cas", "delete", "append", "set", "counter", "txn-append", "txn-register"],
-            Self::Deletes => &["cas"],
+            Self::Deletes => &["cas", "watch"],
             Self::Aborts | Self::TxnPause => &["txn-append", "txn-register", "bank", "long-fork"],
             // A lock or a message in delivery may belong to its connection.
             Self::Reconnects | Self::Pipeline => &[

@@ -95,7 +95,7 @@ pub const OPERATIONS: &[OperationTemplate] = &[
     },
     OperationTemplate {
         key: "delete",
-        about: "Deletes `{{ key }}`.",
+        about: "Deletes `{{ key }}`. For the workload `watch`, an expression may give the revision.",
         names: &[],
         required: &[],
         kind: Kind::Delete,

@@ -83,7 +83,7 @@ impl WorkloadModel {
                 "enqueue, dequeue, drain: every acknowledged message is dequeued at least once, in any order"
             }
             SetFull => "add, read: the last read has every element that was acknowledged or read before it",
-            Watch => "write, watch: events are in order, unique and without gaps",
+            Watch => "write, delete, watch: events are in real-time order, unique and without gaps",
             Lock => {
                 "acquire, release: no two holders at once, each from its grant until it invokes its release"
             }
@@ -101,7 +101,7 @@ impl WorkloadModel {
             GCounter | PnCounter => ModelName::Counter.functions(),
             SetFull => ModelName::Set.functions(),
             Kafka => logs::FUNCTIONS,
-            Watch => &["write", logs::WATCH],
+            Watch => &["write", "delete", logs::WATCH, logs::FINAL_WATCH],
             Lock | Fencing => ModelName::Mutex.functions(),
             TotalQueue => ModelName::UnorderedQueue.functions(),
             Echo => &["echo"],
@@ -123,7 +123,7 @@ impl WorkloadModel {
             .find_map(|operation| match operation.f.name() {
                 "broadcast" => Some(Broadcast),
                 "echo" => Some(Echo),
-                logs::WATCH => Some(Watch),
+                logs::WATCH | logs::FINAL_WATCH => Some(Watch),
                 _ => logs::uses_log(operation).then_some(Kafka),
             })
             .or_else(|| locks::names_holders(history).then_some(Lock))
@@ -160,7 +160,7 @@ impl WorkloadModel {
             _ => inferred_tokens(reading),
         };
         let interpreted = Interpreted::of(&reading.history, choices.results, tokens);
-        interpreted.weigh(check(&interpreted.history), &check, None)
+        interpreted.weigh(check(&interpreted.history), &check)
     }
 }
 

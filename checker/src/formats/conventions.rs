@@ -10,6 +10,7 @@
 
 use super::order::OrderedHistory;
 use super::record::normalize_name;
+use crate::history::access::find_field;
 use crate::history::{Function, Operation, Outcome, PRECONDITION_FAILED, Value};
 
 /// Pairs of field names for the expected and the new value of a compare-and-set.
@@ -146,18 +147,6 @@ fn take_version(operation: &mut Operation) {
             completion.version = u64::try_from(version).ok();
         }
     }
-}
-
-/// Looks up a field of a map, which is represented as a sorted list of pairs.
-fn find_field<'v>(map: &'v Value, wanted: &str) -> Option<&'v Value> {
-    let Value::List(pairs) = map else { return None };
-    pairs.iter().find_map(|pair| match pair {
-        Value::List(pair) => match &**pair {
-            [Value::Text(name), value] if **name == *wanted => Some(value),
-            _ => None,
-        },
-        _ => None,
-    })
 }
 
 fn find_any_field<'v>(map: &'v Value, names: &[&str]) -> Option<&'v Value> {

@@ -17,7 +17,7 @@
 //! history is unknown either way.
 //!
 //! [`open`] also translates the conventions of other recorders, and reports what it had to infer. An unused field that could
-//! change the verdict is an error. [`open_with`] accepts custom field names, and lists the fields that it did not use.
+//! change the verdict is an error. [`open_with`] accepts a mapping for other layouts, and lists the fields that it did not use.
 
 mod clock;
 mod conventions;
@@ -29,7 +29,9 @@ mod jsonl;
 mod kv_log;
 mod lines;
 mod log;
+mod mapped;
 mod maps;
+mod marks;
 mod operations;
 mod options;
 mod order;
@@ -52,7 +54,7 @@ use std::fmt;
 use std::io::{self, BufRead};
 use std::str::FromStr;
 
-use crate::history::{Event, History, Value};
+use crate::history::{Event, Function, History, Value};
 use crate::models::{ModelOptions, NilRead};
 
 use fields::Layout;
@@ -65,8 +67,12 @@ use values::Values;
 #[doc(hidden)]
 pub use jsonl::add_header;
 pub use jsonl::{mark_as_own, write_event};
+#[doc(hidden)]
+pub use mapped::{Draft, ReadContext};
 pub use options::{Notes, ReadOptions};
 pub use order::Order;
+#[doc(hidden)]
+pub use reading::open_in_context;
 pub use reading::{Keys, Reading, open, open_with};
 pub use released::{Format, read};
 pub use write::Unwritable;
@@ -195,7 +201,12 @@ impl FileFormat {
         let first = Values::default().read(&mut Scanner::new(objects.as_bytes(), Notation::Json));
         let first = first.unwrap_or_default();
         let names: Vec<&str> = values::entries(&first).map(|(name, _)| name).collect();
-        if etcd::is_operation(&first) {
+        // Other users of Porcupine have the same outer fields.
+        let request = values::entry(&first, "input");
+        let part = |name| request.and_then(|request| values::entry(request, name));
+        let is_etcd_request = part("key").or(part("value")).is_none()
+            && matches!(part("type"), Some(Value::Text(name)) if marks::known_function(name).is_none_or(|f| f == Function::Txn));
+        if etcd::is_operation(&first) && is_etcd_request && !options.describes_layout() {
             FileFormat::EtcdOperations
         } else if Layout::are_operations(&names, options) {
             FileFormat::Operations
@@ -211,17 +222,32 @@ impl FileFormat {
     /// # Errors
     /// Returns the first malformed line, or the line at which reading failed.
     pub fn read(self, input: impl BufRead) -> Result<Parsed, FormatError> {
-        reading::parse_events(self, self.read_raw(input, &ReadOptions::default())?)
+        reading::parse_events(
+            self,
+            self.read_raw(input, &ReadOptions::default(), &mut ReadContext::default())?,
+        )
     }
 
-    fn read_raw(self, input: impl BufRead, options: &ReadOptions) -> Result<RawHistory, FormatError> {
+    fn read_raw(
+        self,
+        mut input: impl BufRead,
+        options: &ReadOptions,
+        context: &mut ReadContext,
+    ) -> Result<RawHistory, FormatError> {
         if let Some(syntax) = self.event_syntax() {
+            let head = input::head_of(&mut input)?;
+            let is_mapped = options.describes_layout()
+                || self != FileFormat::Jsonl && mapped::is_needed(&head, syntax, options);
+            let input = io::Read::chain(&head[..], input);
+            if is_mapped {
+                return mapped::read(input, self, options, context);
+            }
             return record::read_events(input, syntax, options, |_| Ok(()));
         }
         match self {
-            FileFormat::KvLog => kv_log::read(input, options),
-            FileFormat::Operations => operations::read(input, options),
-            FileFormat::Csv => table::read(input, options),
+            FileFormat::KvLog if !options.describes_layout() => kv_log::read(input, options),
+            FileFormat::KvLog | FileFormat::Operations => mapped::read(input, self, options, context),
+            FileFormat::Csv => table::read(input, options, context),
             FileFormat::EtcdLog => self.reject_fields(options).and_then(|()| log::read(input)),
             FileFormat::EtcdOperations => self.reject_fields(options).and_then(|()| etcd::read(input)),
             _ => Ok(self.read_sessions(input, options)?.into_history()),
@@ -252,7 +278,11 @@ impl FileFormat {
             return Ok(());
         }
         let problem = format!("the format {self} has fixed fields");
-        Err(FormatError::new(1, problem, "remove --field and --ignore-field"))
+        Err(FormatError::new(
+            1,
+            problem,
+            "remove the mapping, or choose another --format",
+        ))
     }
 
     /// The model options that the format implies.
@@ -282,6 +312,7 @@ struct RawHistory {
     notes: Notes,
     /// The error for a field that may hold the keys, unless these are in the values.
     lost_key: Option<FormatError>,
+    mapped: mapped::Mapped,
 }
 
 impl RawHistory {

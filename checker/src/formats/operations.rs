@@ -2,40 +2,19 @@
 //!
 //! `{"client": 0, "op": "put", "key": "x", "value": "1", "call": 100, "return": 200}`
 //!
-//! Field names are compared ignoring case, `-` and `_`. An operation with an error or without an end is indeterminate. Only the
-//! status `fail` means that it definitely did not take effect.
-
-use std::io::BufRead;
+//! Its rows come from [`mapped`](super::mapped), which has reduced their status to `ok`, `fail` or `info`.
 
 use super::clock::TimeUnit;
 use super::fields::{Layout, Phase, Role, Row};
-use super::maps::{Syntax, for_each_map, syntax_error};
+use super::maps::syntax_error;
 use super::order::order_by_time;
 use super::record::{Record, version};
 use super::scan::Datum;
-use super::values::{quote, spelling};
 use super::{FormatError, RawHistory, ReadOptions};
 use crate::history::{Completion, Function, Moment, Operation, Outcome, Value};
 
 /// A placeholder process for operations without one, replaced at the end of the file.
 const ANONYMOUS: u64 = u64::MAX;
-
-/// Reads operation records from JSON.
-///
-/// # Errors
-/// Fails at the first malformed record.
-pub(super) fn read(input: impl BufRead, options: &ReadOptions) -> Result<RawHistory, FormatError> {
-    let mut reader = OperationReader::new(options);
-    let torn = for_each_map(input, Syntax::Json, |scanner, line| {
-        let mut row = Row::new();
-        reader.record.fields.scan(scanner, &mut row)?;
-        Ok(reader.add(&mut row, line)?)
-    })?;
-    Ok(RawHistory {
-        torn,
-        ..reader.finish()?
-    })
-}
 
 /// Builds a history from rows that are operations.
 pub(super) struct OperationReader<'o> {
@@ -56,17 +35,14 @@ impl<'o> OperationReader<'o> {
         let malformed = |error| syntax_error(line, error);
         let (begin, end) = self.times(row, line)?;
         let record = &mut self.record;
-        let is_status =
-            |datum: Datum| matches!(datum, Datum::Text(_)) && outcome_of(datum, Datum::Nil).is_some();
-        record.fields.find_status(row, is_status);
         let Some(f) = record.function(row.get(Role::Function)).map_err(malformed)? else {
             return Err(record.fields.missing(row, Role::Function, line));
         };
-        let ended = outcome_of(row.get(Role::Status), row.get(Role::Error)).ok_or_else(|| {
-            let status = quote(&spelling(row.get(Role::Status)));
-            let hint = "write ok, fail if it definitely did not happen, or info if that is not known";
-            FormatError::new(line, format!("unknown status {status}"), hint)
-        })?;
+        let ended = match row.get(Role::Status) {
+            Datum::Text(b"fail") => Outcome::Fail,
+            Datum::Text(b"info") => Outcome::Info,
+            _ => Outcome::Ok,
+        };
         let outcome = end.map_or(Outcome::Info, |_| ended);
         let input = row.has(Role::Value).then(|| record.value(row, Some(&f)));
         let input = input.transpose().map_err(malformed)?;
@@ -98,11 +74,10 @@ impl<'o> OperationReader<'o> {
         };
         let (version, ok) = (version(row), outcome == Outcome::Ok && !refused);
         record.fields.account(row, &f, Phase::Whole { ok }, line)?;
-        // A read without a recorded result is indeterminate.
-        let outcome = match (outcome, &result) {
-            (Outcome::Ok, _) if refused => Outcome::Fail,
-            (Outcome::Ok, None) => Outcome::Info,
-            (outcome, _) => outcome,
+        let outcome = if outcome == Outcome::Ok && refused {
+            Outcome::Fail
+        } else {
+            outcome
         };
         let moment = |time| Moment { index: 0, time };
         let operation = Operation {
@@ -195,25 +170,4 @@ impl OperationCollector {
         }
         RawHistory::of(order_by_time(self.operations, self.lines))
     }
-}
-
-/// The outcome of an operation that has an end time, or `None` if the status is not recognized.
-fn outcome_of(status: Datum, error: Datum) -> Option<Outcome> {
-    let has_error = !matches!(error, Datum::Nil | Datum::Bool(false) | Datum::Text(b""));
-    Some(match status {
-        Datum::Text(b"ok") => Outcome::Ok,
-        Datum::Text(_) => match &*spelling(status).trim().to_ascii_lowercase() {
-            "ok" | "success" | "successful" | "succeeded" | "true" | "done" | "completed" => Outcome::Ok,
-            "fail" | "failed" => Outcome::Fail,
-            "info" | "unknown" | "error" | "timeout" | "timed out" | "timed-out" | "timed_out"
-            | "pending" | "indeterminate" | "maybe" | "false" => Outcome::Info,
-            _ => return None,
-        },
-        Datum::Bool(false) => Outcome::Info,
-        // HTTP status codes.
-        Datum::Int(200..=299) => Outcome::Ok,
-        Datum::Nil | Datum::Bool(true) if has_error => Outcome::Info,
-        Datum::Nil | Datum::Bool(true) => Outcome::Ok,
-        _ => return None,
-    })
 }

@@ -6,7 +6,9 @@ use serde::Serialize;
 
 use super::FileFormat;
 use super::fields::Role;
+use super::marks::{Mark, Meaning, Signal, split_scope};
 use super::values::quote;
+use crate::history::{Function, Value};
 
 /// How to read a history.
 ///
@@ -29,6 +31,12 @@ pub struct ReadOptions {
     pub format: Option<FileFormat>,
     pub(super) mapped: Vec<(Role, String)>,
     pub(super) ignored: Vec<String>,
+    /// The fields that have a role for one function only.
+    scoped: Vec<(Function, Role, String)>,
+    pub(super) marks: Vec<Mark>,
+    pub(super) lists: Vec<String>,
+    /// The paths that the file must have, each after the option that names it.
+    pub(super) required: Vec<(String, String)>,
 }
 
 impl ReadOptions {
@@ -43,20 +51,61 @@ impl ReadOptions {
     /// Reads the field or column `name` as `role`, in preference to the role's default names. Several fields mapped to `key`
     /// form a composite key; for other roles, the first that is not null is used.
     ///
+    /// The name may be a path such as `result.value`, and the role may be limited to a function, as in `read.output`.
+    ///
     /// # Errors
     /// Fails if the role is unknown, or the field already has another role.
     pub fn map_field(&mut self, role: &str, name: &str) -> Result<(), String> {
+        let option = format!("--field {role}={name}");
+        let (scope, role) = split_scope(role)?;
         let Some(role) = Role::named(role.trim()) else {
             let roles = Role::MAPPABLE.map(Role::name).join(", ");
             return Err(format!("unknown role {}; expected one of: {roles}", quote(role)));
         };
-        match self.role_of(name) {
-            Some(known) if known != role => Err(conflict(name)),
-            _ => {
-                self.mapped.push((role, name.trim().to_owned()));
-                Ok(())
+        let path = name.trim().to_owned();
+        let known = if scope.is_some() {
+            self.scoped_role(scope.as_ref(), name)
+        } else {
+            self.role_of(name)
+        };
+        match scope {
+            _ if known.is_some_and(|known| known != role) => return Err(conflict(name)),
+            Some(_) if !role.varies_by_function() => {
+                return Err(format!("the role {} cannot differ by function", role.name()));
             }
+            Some(f) => self.scoped.push((f, role, path.clone())),
+            None => self.mapped.push((role, path.clone())),
         }
+        self.required.push((option, path));
+        Ok(())
+    }
+
+    /// Says what a field's value means, as in `absent:found=false`, `info:result=timeout` or `read:op=0`.
+    ///
+    /// The syntax is that of `perjury check --mark`.
+    ///
+    /// # Errors
+    /// Fails if the mark is malformed.
+    pub fn mark(&mut self, mark: &str) -> Result<(), String> {
+        let parsed = Mark::parse(mark)?;
+        // A recorder that omits `"swapped": false` has no such field until a comparison succeeds.
+        if parsed.meaning != Meaning::Outcome(Signal::Mismatch) {
+            self.required
+                .push((format!("--mark {mark}"), parsed.path.clone()));
+        }
+        self.marks.push(parsed);
+        Ok(())
+    }
+
+    /// Takes the records from the list at this path in the file's one object. `*` stands for any name or position.
+    pub fn select_records(&mut self, path: &str) {
+        self.lists.push(path.trim().to_owned());
+    }
+
+    /// Lets a file lack the fields that have been named so far, as a run without errors may.
+    #[doc(hidden)]
+    pub fn allow_missing_fields(&mut self) {
+        self.required.clear();
     }
 
     /// Ignores the field or column `name`, even if it would be read by default.
@@ -71,9 +120,41 @@ impl ReadOptions {
         Ok(())
     }
 
-    /// Whether any field is mapped or ignored.
+    /// Whether any part of a mapping is set.
     pub fn names_fields(&self) -> bool {
-        !self.mapped.is_empty() || !self.ignored.is_empty()
+        !self.mapped.is_empty() || !self.ignored.is_empty() || self.describes_layout()
+    }
+
+    /// Whether the mapping does more than rename the fields of events.
+    pub(super) fn describes_layout(&self) -> bool {
+        let has_paths = self.paths().any(|path| path.contains('.'));
+        let has_rules = !self.scoped.is_empty() || !self.marks.is_empty() || !self.lists.is_empty();
+        has_paths || has_rules || self.maps(Role::Status) || self.maps(Role::Duration)
+    }
+
+    /// The paths that are mapped or marked.
+    pub(super) fn paths(&self) -> impl Iterator<Item = &str> {
+        let mapped = self.mapped.iter().map(|(_, path)| &**path);
+        mapped
+            .chain(self.scoped.iter().map(|(.., path)| &**path))
+            .chain(self.marks.iter().map(|mark| &*mark.path))
+    }
+
+    pub(super) fn maps(&self, role: Role) -> bool {
+        self.mapped.iter().any(|one| one.0 == role) || self.scoped.iter().any(|one| one.1 == role)
+    }
+
+    pub(super) fn marks_invocations(&self) -> bool {
+        self.marks.iter().any(|mark| mark.meaning == Meaning::Invoke)
+    }
+
+    /// The role that the user gave to a field for this function.
+    pub(super) fn scoped_role(&self, f: Option<&Function>, name: &str) -> Option<Role> {
+        let found = self
+            .scoped
+            .iter()
+            .find(|(scope, _, path)| Some(scope) == f && same_name(path, name));
+        found.map(|(_, role, _)| *role)
     }
 
     /// The role that the user gave to a field.
@@ -108,10 +189,17 @@ pub struct Notes {
     /// Named processes, each with its number in the history.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub processes: Vec<(String, u64)>,
+    /// The value that was taken to stand for an absent key, such as `""`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub absent_value: Option<Value>,
     /// The JSON object in which a run of Perjury says how its history is checked.
     #[doc(hidden)]
     #[serde(skip)]
     pub header: Option<String>,
+    /// The requests of an etcd report, which the history has only key by key.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub etcd: Option<Box<crate::etcd::Report>>,
 }
 
 fn is_zero(count: &u64) -> bool {
@@ -137,6 +225,11 @@ impl fmt::Display for Notes {
             let numbers = processes.map(|(name, number)| format!("{} is {number}", quote(name)));
             parts.push(format!("process {}", abbreviate(numbers)));
         }
+        parts.extend(
+            self.absent_value
+                .iter()
+                .map(|value| format!("an absent key reads as {value}")),
+        );
         if !self.unused_fields.is_empty() {
             let names = self.unused_fields.iter().map(|name| quote(name));
             parts.push(format!("fields not used: {}", abbreviate(names)));

@@ -2,9 +2,11 @@
 
 use std::io::BufRead;
 
+use super::fields::Layout;
 use super::order::{Order, OrderedHistory};
 use super::{
-    FileFormat, FormatError, Notes, Parsed, RawHistory, ReadOptions, clock, conventions, input, tuples,
+    FileFormat, FormatError, Notes, Parsed, RawHistory, ReadContext, ReadOptions, clock, conventions, input,
+    tuples,
 };
 use crate::history::{Function, History, Operation, Value};
 use crate::models::{ModelOptions, NilRead};
@@ -84,34 +86,59 @@ pub fn open(input: impl BufRead, format: Option<FileFormat>) -> Result<Reading, 
 /// # Errors
 /// Fails as [`open`] does, or if a field mapping does not apply to the file.
 pub fn open_with(input: impl BufRead, options: &ReadOptions) -> Result<(Reading, Notes), FormatError> {
-    let (format, input) = input::prepare(input, options)?;
-    let mut raw = format.read_raw(input, options)?;
-    let notes = std::mem::take(&mut raw.notes);
+    open_in_context(input, options, &mut ReadContext::default())
+}
+
+/// Like [`open_with`], and says more about an error.
+#[doc(hidden)]
+pub fn open_in_context(
+    input: impl BufRead,
+    options: &ReadOptions,
+    context: &mut ReadContext,
+) -> Result<(Reading, Notes), FormatError> {
+    let (mut format, input) = input::prepare(input, options)?;
+    let mut raw = format.read_raw(input, options, context)?;
+    if format == FileFormat::Json && raw.mapped.layout == Some(Layout::Operations) {
+        format = FileFormat::Operations;
+    }
+    let (notes, doubt) = (std::mem::take(&mut raw.notes), raw.mapped.doubt.take());
+    // A missing key is reported first, since it explains many doubts.
+    let reading = interpret_orders(format, raw)?;
+    let Some(doubt) = doubt else {
+        return Ok((reading, notes));
+    };
+    let error = doubt.to_error();
+    (context.is_doubt, context.choices) = (true, doubt.choices);
+    Err(error)
+}
+
+/// Interprets each order of the events that the file leaves open.
+fn interpret_orders(format: FileFormat, mut raw: RawHistory) -> Result<Reading, FormatError> {
     let Some(loose) = raw.sequenced.with_widened_windows() else {
-        return Ok((interpret_events(format, raw)?, notes));
+        return interpret_events(format, raw);
     };
     let in_order = RawHistory {
         sequenced: std::mem::replace(&mut raw.sequenced, loose),
         notes: Notes::default(),
         lost_key: None,
+        mapped: raw.mapped.clone(),
         ..raw
     };
-    let reading = Reading {
+    Ok(Reading {
         in_order: Some(Box::new(interpret_events(format, in_order)?)),
         ..interpret_events(format, raw)?
-    };
-    Ok((reading, notes))
+    })
 }
 
 /// Interprets events that are already ordered.
 fn interpret_events(format: FileFormat, raw: RawHistory) -> Result<Reading, FormatError> {
     let options = format.options();
     let (own, certain) = (raw.is_native || format == FileFormat::KvLog, raw.certain);
-    let nil_is_absent = own || certain || format == FileFormat::EtcdOperations;
+    let nil_is_absent = own || certain || raw.mapped.nil_is_absent || format == FileFormat::EtcdOperations;
     let mut sequenced = raw.sequenced;
     let mut reading = Reading {
         format: Some(format),
-        initial: options.initial,
+        initial: raw.mapped.initial.or(options.initial),
         nil_read: nil_is_absent.then_some(NilRead::Absent),
         sorted_by: sequenced.sorted_by,
         completions_only: sequenced.instants,
@@ -121,7 +148,7 @@ fn interpret_events(format: FileFormat, raw: RawHistory) -> Result<Reading, Form
     };
     let mut lost_key = raw.lost_key;
     if !own {
-        if !certain {
+        if !certain && raw.mapped.layout.is_none() {
             conventions::distrust_errors(&mut sequenced);
         }
         match tuples::detect_keys(&mut sequenced)? {
@@ -154,7 +181,7 @@ pub(super) fn parse_events(format: FileFormat, raw: RawHistory) -> Result<Parsed
         sequenced = loose;
     }
     if !raw.is_native && !matches!(format, FileFormat::Jsonl | FileFormat::KvLog) {
-        if !raw.certain {
+        if !raw.certain && raw.mapped.layout.is_none() {
             conventions::distrust_errors(&mut sequenced);
         }
         match tuples::detect_keys(&mut sequenced)? {
@@ -167,13 +194,14 @@ pub(super) fn parse_events(format: FileFormat, raw: RawHistory) -> Result<Parsed
         }
         conventions::normalize_operations(&mut sequenced);
     }
-    if let Some(error) = lost_key {
+    if let Some(error) = lost_key.or(raw.mapped.doubt.map(|doubt| doubt.to_error())) {
         return Err(error);
     }
-    let options = format.options();
+    let mut options = format.options();
+    options.initial = raw.mapped.initial.or(options.initial);
     Ok(Parsed {
         history: sequenced.history,
-        options: match raw.is_native {
+        options: match raw.is_native || raw.mapped.nil_is_absent {
             true => ModelOptions {
                 nil_read: NilRead::Absent,
                 ..options

@@ -289,6 +289,11 @@ impl<'o> EventReader<'o> {
         {
             // `recorded::is_flagged` looks for it here.
             observed = observed.or(Some(Value::Bool(true)));
+        } else if matches!(row.get(Role::Value), Datum::Nested([b'#', b'{', ..], _))
+            && matches!(f.name(), "dequeue" | "drain")
+        {
+            // A set has no order, which its value does not show. See `recorded::is_flagged`.
+            observed = Some(Value::Bool(true));
         }
         if !of_nemesis {
             record.fields.account(row, &f, header.phase(), line)?;
@@ -340,7 +345,7 @@ fn take_flag(flagged: &mut FxHashSet<Option<Process>>, row: &mut Row, header: &H
     flagged.remove(&header.process) || here
 }
 
-fn parse_kind(datum: Datum, line: u64) -> Result<EventKind, FormatError> {
+pub(super) fn parse_kind(datum: Datum, line: u64) -> Result<EventKind, FormatError> {
     let name = spelling(datum);
     let kinds = [
         ("invoke", EventKind::Invoke),
@@ -355,7 +360,7 @@ fn parse_kind(datum: Datum, line: u64) -> Result<EventKind, FormatError> {
         FormatError::new(
             line,
             format!("the type is {}, not invoke, ok, fail or info", quote(&name)),
-            "if another field has the type, add --field type=NAME",
+            "if another field has the type, add --field type=NAME; --mark gives a meaning to other words",
         )
     })
 }

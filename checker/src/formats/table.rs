@@ -4,21 +4,25 @@
 //! are read as nil.
 
 use std::borrow::Cow;
-use std::io::{BufRead, Cursor, Read};
+use std::io::{BufRead, Chain, Cursor, Read};
 
 use csv::{ReaderBuilder, StringRecord};
 
-use super::fields::{Fields, Layout, Role, Row};
-use super::operations::OperationReader;
+use super::fields::{Layout, Role, Row};
+use super::mapped::{self, ReadContext, compound_role};
+use super::options::same_name;
 use super::record::EventReader;
 use super::scan::{Datum, Notation, ScanError, Scanner};
 use super::values::Values;
-use super::{FormatError, RawHistory, ReadOptions, input};
+use super::{FileFormat, FormatError, RawHistory, ReadOptions, input};
 
 const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
 /// The number of lines searched for the header row.
 const MAX_PREAMBLE_LINES: usize = 20;
+
+/// A row with this many known names is a header, even if a role is missing.
+const MIN_KNOWN_COLUMNS: usize = 4;
 
 /// The layout that a header row implies, or `None` if the row is not a header.
 fn layout_of(names: &[&str], options: &ReadOptions) -> Option<Layout> {
@@ -27,7 +31,15 @@ fn layout_of(names: &[&str], options: &ReadOptions) -> Option<Layout> {
     if Layout::are_operations(names, options) && !(events && (has(Role::Time) || has(Role::Index))) {
         return Some(Layout::Operations);
     }
-    events.then_some(Layout::Events)
+    let is_known = |name: &&&str| {
+        Role::named(name).or(compound_role(name)).is_some()
+            || options.paths().any(|path| same_name(path, name))
+    };
+    // The mapped reader will say which role is missing.
+    let is_header = names.iter().filter(is_known).count() >= MIN_KNOWN_COLUMNS;
+    events
+        .then_some(Layout::Events)
+        .or(is_header.then_some(Layout::Operations))
 }
 
 /// Detects the separator, or returns `None` if no header row is recognized.
@@ -45,49 +57,34 @@ pub(super) fn detect_separator(text: &str, options: &ReadOptions) -> Option<char
 ///
 /// # Errors
 /// Fails if there is no header row, or at the first malformed row.
-pub(super) fn read(mut input: impl BufRead, options: &ReadOptions) -> Result<RawHistory, FormatError> {
+pub(super) fn read(
+    mut input: impl BufRead,
+    options: &ReadOptions,
+    context: &mut ReadContext,
+) -> Result<RawHistory, FormatError> {
     let head = input::head_of(&mut input)?;
-    let nameless = || {
-        let problem = "the table has no header row";
-        let hint = "begin with client,op,key,value,start,end, or with process,type,f,key,value,time; --field ROLE=NAME \
-                    maps other names";
-        FormatError::new(1, problem, hint)
-    };
-    let separator = detect_separator(&String::from_utf8_lossy(&head), options).ok_or_else(nameless)?;
-    let reader = ReaderBuilder::new()
-        .delimiter(separator as u8)
-        .has_headers(false)
-        .flexible(true)
-        .from_reader(Cursor::new(head).chain(input));
-    let mut table = Table {
-        reader,
-        separator,
-        header: StringRecord::new(),
-    };
-    let layout = loop {
-        let more = table.reader.read_record(&mut table.header);
-        if !more.map_err(|error| to_format_error(&error))? {
-            return Err(nameless());
-        }
-        if let Some(layout) = layout_of(&table.header.iter().map(unquote).collect::<Vec<_>>(), options) {
-            break layout;
-        }
-    };
-    if layout == Layout::Operations {
-        let mut reader = OperationReader::new(options);
-        table.for_each_row(
-            &mut reader,
-            |reader| &mut reader.record.fields,
-            OperationReader::add,
-        )?;
-        return reader.finish();
+    let are_events = Table::open(&head[..], options)?.layout == Layout::Events;
+    let input = Cursor::new(head).chain(input);
+    if !are_events || options.describes_layout() {
+        return mapped::read(input, FileFormat::Csv, options, context);
     }
-    let mut reader = EventReader::new(options);
-    table.for_each_row(
-        &mut reader,
-        |reader| &mut reader.record.fields,
-        |reader, row, line| reader.parse(row, line).map(|entry| reader.events.push(entry)),
-    )?;
+    let (mut table, mut reader) = (Table::open(input, options)?, EventReader::new(options));
+    let columns = Vec::from_iter(
+        table
+            .names()
+            .iter()
+            .map(|name| reader.record.fields.number(name.as_bytes())),
+    );
+    table.for_each_row(|data, line| {
+        let mut row = Row::new();
+        for (column, datum) in columns.iter().zip(data) {
+            reader.record.fields.set(&mut row, *column, *datum);
+        }
+        row.forget_if_nil(Role::Observed);
+        reader
+            .parse(&mut row, line)
+            .map(|entry| reader.events.push(entry))
+    })?;
     reader.finish()
 }
 
@@ -96,21 +93,55 @@ fn unquote(name: &str) -> &str {
     name.trim().trim_matches('"')
 }
 
-struct Table<R> {
-    reader: csv::Reader<R>,
+pub(super) struct Table<R> {
+    reader: csv::Reader<Chain<Cursor<Vec<u8>>, R>>,
     separator: char,
     header: StringRecord,
+    layout: Layout,
 }
 
-impl<R: Read> Table<R> {
-    fn for_each_row<'o, T>(
+impl<R: BufRead> Table<R> {
+    /// Reads up to the end of the header row.
+    pub(super) fn open(mut input: R, options: &ReadOptions) -> Result<Self, FormatError> {
+        let head = input::head_of(&mut input)?;
+        let nameless = || {
+            let problem = "the table has no header row";
+            let hint = "begin with client,op,key,value,start,end, or with process,type,f,key,value,time; --field ROLE=NAME \
+                        maps other names";
+            FormatError::new(1, problem, hint)
+        };
+        let separator = detect_separator(&String::from_utf8_lossy(&head), options).ok_or_else(nameless)?;
+        let mut reader = ReaderBuilder::new()
+            .delimiter(separator as u8)
+            .has_headers(false)
+            .flexible(true)
+            .from_reader(Cursor::new(head).chain(input));
+        let mut header = StringRecord::new();
+        while reader
+            .read_record(&mut header)
+            .map_err(|error| to_format_error(&error))?
+        {
+            if let Some(layout) = layout_of(&header.iter().map(unquote).collect::<Vec<_>>(), options) {
+                return Ok(Table {
+                    reader,
+                    separator,
+                    header,
+                    layout,
+                });
+            }
+        }
+        Err(nameless())
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        self.header.iter().map(|name| unquote(name).to_owned()).collect()
+    }
+
+    pub(super) fn for_each_row(
         &mut self,
-        reader: &mut T,
-        fields: impl Fn(&mut T) -> &mut Fields<'o>,
-        take: impl Fn(&mut T, &mut Row, u64) -> Result<(), FormatError>,
+        mut take: impl FnMut(&[Datum], u64) -> Result<(), FormatError>,
     ) -> Result<(), FormatError> {
-        let names = self.header.iter().map(unquote);
-        let columns: Vec<u32> = names.map(|name| fields(reader).number(name.as_bytes())).collect();
+        let columns = self.header.len();
         let (mut record, mut values) = (StringRecord::new(), Values::default());
         while self
             .reader
@@ -130,17 +161,15 @@ impl<R: Read> Table<R> {
             if width == 0 || record == self.header {
                 continue;
             }
-            if width > columns.len() {
-                let problem = format!("this row has {width} cells, but the header has {}", columns.len());
+            if width > columns {
+                let problem = format!("this row has {width} cells, but the header has {columns}");
                 let hint = "name every column, and put quotes around cells that contain the separator";
                 return Err(FormatError::new(line, problem, hint));
             }
-            let mut row = Row::new();
-            for (column, cell) in columns.iter().zip(&cells) {
-                fields(reader).set(&mut row, *column, parse_cell(cell, &mut values));
-            }
-            row.forget_if_nil(Role::Observed);
-            take(reader, &mut row, line)?;
+            take(
+                &Vec::from_iter(cells.iter().map(|cell| parse_cell(cell, &mut values))),
+                line,
+            )?;
         }
         Ok(())
     }

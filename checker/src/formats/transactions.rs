@@ -61,10 +61,13 @@ pub fn read_with(
         let (transactions, notes) = format.read_sessions(input, options)?.into_transactions();
         return Ok((ReadTransactions { transactions, ..read }, notes));
     }
-    let syntax = format.event_syntax().ok_or_else(|| {
-        let problem = format!("a file in the format {format} cannot be read directly as transactions");
-        FormatError::new(1, problem, "read it as a history")
-    })?;
+    let syntax = format
+        .event_syntax()
+        .filter(|_| !options.describes_layout())
+        .ok_or_else(|| {
+            let problem = format!("a file in the format {format} cannot be read directly as transactions");
+            FormatError::new(1, problem, "read it as a history")
+        })?;
     let mut record = Record::new(Layout::Events, options);
     let mut collector = TransactionCollector::new(syntax.notation());
     read.torn = for_each_map(input, syntax, |scanner, line| {

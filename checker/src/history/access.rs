@@ -17,6 +17,14 @@ pub fn elements_of(list: &Value) -> &[Value] {
     }
 }
 
+/// Looks up a field of a map, which is represented as a sorted list of pairs.
+pub(crate) fn find_field<'v>(map: &'v Value, wanted: &str) -> Option<&'v Value> {
+    elements_of(map).iter().find_map(|pair| match elements_of(pair) {
+        [Value::Text(name), value] if **name == *wanted => Some(value),
+        _ => None,
+    })
+}
+
 /// The operations of each key, in the order of their invocation.
 pub(crate) fn by_key(history: &History) -> BTreeMap<Option<&Key>, Vec<&Operation>> {
     let mut keys: BTreeMap<_, Vec<_>> = BTreeMap::new();

@@ -5,7 +5,7 @@ use crate::history::access::{elements_of, is_ok};
 use crate::history::{Operation, Value};
 use crate::messaging::{locks, queues};
 use crate::models::{ModelName, ModelOptions};
-use crate::recorded::{finals, mark_unknown};
+use crate::recorded::{finals, mark_unknown, unless_interrupted};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 
@@ -20,6 +20,10 @@ fn is_over_at_once(operation: &Operation) -> bool {
     operation.f.name() == locks::RELEASE
         || !is_ok(operation)
         || operation.completion.at.is_none_or(|at| until <= at.time)
+}
+
+fn is_drain(operation: &Operation) -> bool {
+    operation.f.name() == "drain"
 }
 
 impl Interpretation<'_> {
@@ -57,17 +61,16 @@ impl Interpretation<'_> {
                 if holders.verdict == Verdict::Invalid {
                     mark_unknown(finding, &reason)
                 } else {
-                    finding
+                    unless_interrupted(finding, &self.options.budget)
                 }
             }
             _ => finding,
         }
     }
 
-    /// Whether the queue is linearizable if a drain may leave messages behind.
-    fn is_valid_with_partial_drains(&self) -> bool {
+    /// Whether the queue may be linearizable if a drain may leave messages behind.
+    fn may_be_valid_with_partial_drains(&self) -> bool {
         let mut batches = self.history.clone();
-        let is_drain = |one: &Operation| one.f.name() == "drain";
         batches
             .operations
             .retain(|one| !is_drain(one) || !elements_of(&one.completion.value).is_empty());
@@ -80,7 +83,7 @@ impl Interpretation<'_> {
             && ModelName::UnorderedQueue
                 .check(&batches, &ModelOptions::default(), self.options)
                 .verdict
-                == Verdict::Valid
+                != Verdict::Invalid
     }
 
     /// The finding to report instead of a violation of a detected model, where Jepsen or Maelstrom have a test with the
@@ -94,17 +97,21 @@ impl Interpretation<'_> {
         match self.model {
             ModelName::FifoQueue if queues::check_total(self.history, budget).verdict == Verdict::Valid => {
                 let reason = "no message is lost, but a drain left one behind. Pass --model total-queue or --model fifo-queue";
-                Some(match self.is_valid_with_partial_drains() {
+                Some(match self.may_be_valid_with_partial_drains() {
                     true => mark_unknown(finding.clone(), reason),
                     false => with_hint(
                         "No message is lost: if at-least-once delivery is enough, use --model total-queue.",
                     ),
                 })
             }
+            ModelName::FifoQueue if self.history.operations.iter().any(is_drain) => {
+                Some(unless_interrupted(finding.clone(), budget))
+            }
             ModelName::Counter => {
                 let initial = self.initial_sum();
                 if finals::check_eventual_counter(self.history, initial, budget).verdict != Verdict::Valid {
-                    return None;
+                    return finals::has_marked_reads(self.history)
+                        .then(|| unless_interrupted(finding.clone(), budget));
                 }
                 let reason = "earlier reads are stale, but the final reads are correct. Pass --model counter, or \
                  --model g-counter for eventual consistency";

@@ -54,21 +54,24 @@ pub(crate) fn map_in_parallel<T: Send>(
     }
     let turn = AtomicUsize::new(0);
     let done = Mutex::new(BTreeMap::new());
-    std::thread::scope(|scope| {
-        for _ in 0..threads.min(count) {
-            scope.spawn(|| {
-                loop {
-                    let index = turn.fetch_add(1, Ordering::Relaxed);
-                    if index >= count {
-                        return;
-                    }
-                    let result = work(index);
-                    if let Ok(mut done) = done.lock() {
-                        done.insert(index, result);
-                    }
-                }
-            });
+    let take_turns = || {
+        loop {
+            let index = turn.fetch_add(1, Ordering::Relaxed);
+            if index >= count {
+                return;
+            }
+            let result = work(index);
+            if let Ok(mut done) = done.lock() {
+                done.insert(index, result);
+            }
         }
+    };
+    std::thread::scope(|scope| {
+        for _ in 1..threads.min(count) {
+            // If there is no memory for a thread, the others do its work.
+            let _ = std::thread::Builder::new().spawn_scoped(scope, take_turns);
+        }
+        take_turns();
     });
     done.into_inner().unwrap_or_default().into_values().collect()
 }

@@ -12,7 +12,7 @@ use crate::budget::{Budget, Deadline};
 use crate::history::{History, Operation, Outcome, Value, final_phase};
 use crate::linearizability::{self, Options};
 use crate::models::Mutex;
-use crate::recorded::mark_unknown;
+use crate::recorded::{mark_unknown, unless_interrupted};
 use crate::verdict::{Verdict, Witness};
 use crate::words::{count, duration, sanitize};
 
@@ -296,7 +296,7 @@ pub fn check_inferred(history: &History, options: &Options) -> Classified {
     let exclusion = mutual_exclusion(history, budget);
     let doubt = match (exclusion.verdict, tokens.as_ref().map(|tokens| tokens.verdict)) {
         (Verdict::Invalid, _) | (_, Some(Verdict::Invalid)) if may_name_locks(history, options) => {
-            "the history is valid if the arguments name locks, and invalid if they name holders. Record the lock as the key, \
+            "the history may be valid if the arguments name locks, and is invalid if they name holders. Record the lock as the key, \
              or pass --model lock"
         }
         (Verdict::Invalid, Some(Verdict::Valid)) if final_phase::faults(history).next().is_some() => {
@@ -314,8 +314,11 @@ pub fn check_inferred(history: &History, options: &Options) -> Classified {
         (Verdict::Valid, Some(Verdict::Valid)) => {
             return exclusion.map(|mut finding| {
                 finding.sentence += " The fencing token always rose.";
-                finding
+                unless_interrupted(finding, budget)
             });
+        }
+        (Verdict::Valid, None) | (Verdict::Invalid, Some(Verdict::Unknown)) => {
+            return exclusion.map(|finding| unless_interrupted(finding, budget));
         }
         _ => {
             return tokens
@@ -353,7 +356,7 @@ fn has_two_processes_as_holders(history: &History, budget: &Budget) -> bool {
     }
 }
 
-/// Whether the history is legal if each argument is a lock.
+/// Whether the history may be legal if each argument is a lock.
 fn may_name_locks(history: &History, options: &Options) -> bool {
     if history.operations.iter().any(|one| one.key.is_some()) || !shares_arguments(history) {
         return false;
@@ -362,6 +365,5 @@ fn may_name_locks(history: &History, options: &Options) -> bool {
     for operation in &mut by_name.operations {
         operation.key = Some(operation.argument.to_string().into());
     }
-    !by_name.operations.is_empty()
-        && linearizability::classify(&by_name, &Mutex, options).verdict == Verdict::Valid
+    linearizability::classify(&by_name, &Mutex, options).verdict != Verdict::Invalid
 }

@@ -6,7 +6,7 @@ use crate::budget::Budget;
 use crate::history::{Function, Operation, Outcome, Value};
 
 /// A counter, initially 0 by default. `increment` (or `add`) adds an integer, which may be negative and defaults to 1. It
-/// returns nothing. `read` returns the sum.
+/// returns nothing. `read` returns the sum; nil stands for the initial one.
 ///
 /// ```text
 ///  process 0   [──────── increment 1 ────────]
@@ -63,6 +63,7 @@ impl Model for Counter {
             }
             (Function::Read, ..) if outcome != Outcome::Ok => Ok(None),
             (Function::Read, _, Value::Int(sum)) => Ok(Some(CounterAction::Read(*sum))),
+            (Function::Read, _, Value::Nil) => Ok(Some(CounterAction::Read(self.initial))),
             (Function::Increment | Function::Add | Function::Read, ..) => Err(Unsupported::value(operation)),
             _ => Err(Unsupported::function(self.name(), operation)),
         }

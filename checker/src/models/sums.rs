@@ -85,6 +85,9 @@ pub(crate) fn decide(initial: i128, accesses: &[Access], budget: &Budget) -> Opt
         by_amount: BTreeSet::new(),
         by_return: BTreeSet::new(),
     };
+    if let Some(index) = search.find_out_of_bounds() {
+        return Some(Decision::Illegal(search.refute_gap(index, initial)));
+    }
     let steps = MIN_STEPS + STEPS_PER_OPERATION * accesses.len() as u64;
     search.run(initial, steps.min(budget.states), &Deadline::new(budget))
 }
@@ -145,6 +148,27 @@ struct Search<'a, 'h> {
 }
 
 impl Search<'_, '_> {
+    /// The first observation by which the gaps add up to less than the increments that returned before it, or to more than
+    /// those that were invoked. The search would find that only after trying every earlier choice.
+    fn find_out_of_bounds(&self) -> Option<usize> {
+        let mut returned = self.increments.clone();
+        returned.sort_by_key(|one| one.operation.returned());
+        let (mut returned, mut invoked) = (returned.iter().peekable(), self.increments.iter().peekable());
+        let (mut low, mut high) = (self.at.sum, self.at.sum);
+        self.observations.iter().position(|next| {
+            while let Some(one) =
+                returned.next_if(|one| one.operation.returned() < next.operation.invoked.index)
+            {
+                low += i128::from(one.amount);
+            }
+            while let Some(one) = invoked.next_if(|one| one.operation.invoked.index <= next.deadline) {
+                high += i128::from(one.amount);
+            }
+            (low, high) = (low + next.to - next.from, high + next.to - next.from);
+            !(low..=high).contains(&next.to)
+        })
+    }
+
     fn run(mut self, initial: i128, steps: u64, deadline: &Deadline) -> Option<Decision> {
         // Each choice, with the position at which it was made.
         let mut path: Vec<(Position, usize)> = Vec::new();

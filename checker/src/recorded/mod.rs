@@ -2,6 +2,7 @@
 
 pub mod finals;
 
+use crate::budget::Budget;
 use crate::history::access::elements_of;
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::transactions::{omitted_read, step_names};
@@ -17,6 +18,14 @@ pub fn mark_unknown(finding: Finding, reason: &str) -> Finding {
         linearizations: Vec::new(),
         levels: Vec::new(),
         ..finding
+    }
+}
+
+/// For a finding that stands only because further checks found nothing: makes it unknown if a limit may have stopped them.
+pub(crate) fn unless_interrupted(finding: Finding, budget: &Budget) -> Finding {
+    match budget.interruption() {
+        Some(spent) => mark_unknown(finding, &spent.to_string()),
+        None => finding,
     }
 }
 
@@ -51,8 +60,9 @@ pub fn unchecked_operations(history: &History, verdict: Verdict) -> Option<Strin
     history.operations.iter().find_map(reason)
 }
 
-/// Whether the recorder flagged the operation: `:final? true` on a read, `:seek-to-beginning? true` on an `assign`.
-/// Readers keep such a flag in `observed`, which otherwise only a compare-and-set has.
+/// Whether the recorder flagged the operation: `:final? true` on a read, `:seek-to-beginning? true` on an `assign`,
+/// or a set as the result of a `dequeue` or a `drain`. Readers keep such a flag in `observed`, which is otherwise
+/// the state that an update found.
 pub fn is_flagged(operation: &Operation) -> bool {
     operation.f != Function::Cas && operation.completion.observed == Some(Value::Bool(true))
 }

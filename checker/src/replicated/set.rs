@@ -34,7 +34,7 @@ pub fn classify_set(
 ) -> Vec<Classified> {
     let extras = sets::classify(&allow_stale_reads(history, &[]), Complete::FinalReads, budget);
     if let Some(spent) = budget
-        .exhausted_limit()
+        .interruption()
         .filter(|_| extras.verdict != Verdict::Invalid)
     {
         return vec![undecided(history, "set", spent)];

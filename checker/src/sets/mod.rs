@@ -183,7 +183,10 @@ impl<'h> SetHistory<'h> {
         let mut settled = acknowledged.clone().max().unwrap_or(0);
         let last_read = self.reads.iter().rfind(|read| is_ok(read));
         if let (Complete::LastRead, Some(last)) = (complete, last_read)
-            && acknowledged.clone().any(|at| at < last.invoked.index)
+            && order
+                .iter()
+                .filter_map(|element| elements[element].proof)
+                .any(|proof| proof.returned() < last.invoked.index)
         {
             settled = last.invoked.index.saturating_sub(1);
             found.never_read += acknowledged.filter(|at| *at > settled).count();

@@ -141,6 +141,7 @@ fn build_analysis<'a>(
             Object::Lists => analysis.analyse_lists(finished, budget),
             Object::Registers => analysis.analyse_registers(facts, budget),
         }
+        analysis.decisions.cut_short = budget.interruption();
     }
     analysis
 }
@@ -193,16 +194,14 @@ impl Analysis<'_> {
         let numbers = (0..committed.len() as u32).filter(|&number| committed[number as usize]);
         let nodes = numbers.map(|number| (number, number));
         edges.edges.extend(session_edges(self.transactions, nodes));
-        let found = find_families(
+        find_families(
             self.transactions,
             placed,
             committed,
             edges.nodes,
             &edges.edges,
             budget,
-        );
-        self.decisions.cut_short = budget.exhausted_limit();
-        found
+        )
     }
 
     /// Infers a partial version order, to find counterexamples that are plain cycles. The search decides the rest.

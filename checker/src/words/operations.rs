@@ -236,8 +236,8 @@ fn describe_log_step(step: &Value) -> String {
 fn returns_value(operation: &Operation) -> bool {
     match &operation.f {
         Function::Read | Function::Txn => true,
-        // A write may return a revision.
-        Function::Write => {
+        // It may be a revision.
+        Function::Write | Function::Delete => {
             matches!(operation.completion.value, Value::Int(_))
                 && operation.completion.value != operation.argument
         }

@@ -6,6 +6,7 @@ mod checking;
 mod commitment;
 mod containers;
 mod elle;
+mod etcd;
 mod evidence;
 mod generate;
 mod holders;

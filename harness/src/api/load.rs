@@ -14,7 +14,7 @@ impl Test {
         self
     }
 
-    /// The percentage of updates that are deletes, in the workload `cas`; at most 50.
+    /// The percentage of updates that are deletes, in the workloads `cas` and `watch`; at most 50.
     pub fn deletes(mut self, percent: u32) -> Self {
         self.spec.load.deletes = Some(percent.saturating_mul(10));
         self

@@ -41,7 +41,8 @@ pub enum Operation {
     /// | `release` | the holder | |
     /// | `generate` | | an ID |
     ///
-    /// In the workload `watch`, an [`Operation::Write`] has to return its revision.
+    /// In the workload `watch`, an [`Operation::Write`] has to return its revision, and an [`Operation::Delete`] may.
+    /// The event of a delete has the value nil.
     Custom { name: String, key: String, value: Value },
 }
 

@@ -38,7 +38,17 @@ const OPTIONS: &[(&str, &[&str])] = &[
     ),
     (
         "Input",
-        &["format", "field", "ignore-field", "in-order", "nil-read"],
+        &[
+            "format",
+            "field",
+            "ignore-field",
+            "mark",
+            "records",
+            "mapping",
+            "save-mapping",
+            "in-order",
+            "nil-read",
+        ],
     ),
     (
         "Workload",

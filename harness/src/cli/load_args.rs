@@ -20,7 +20,7 @@ pub struct LoadArgs {
     /// workload `register` or `cas`, unless --keys is given.
     #[arg(long, env = "PERJURY_FRESH_KEYS", value_name = "on|off", value_parser = switch)]
     fresh_keys: Option<bool>,
-    /// Fraction of updates that are deletes. For the workload `cas`; at most 50%.
+    /// Fraction of updates that are deletes. For `cas` and `watch`; at most 50%.
     #[arg(long, env = "PERJURY_DELETES", value_name = "SHARE", value_parser = at_most_half)]
     deletes: Option<u32>,
     /// Fraction of writing transactions to roll back. At most 50%. The system file's `txn` must use `abort`.

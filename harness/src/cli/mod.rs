@@ -79,6 +79,8 @@ fn warn_of_slow_build() {
 /// The result of a command: an exit code, or why there is none.
 type Outcome = Result<u8, CommandError>;
 
+pub use check::allocator::Allocator;
+
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
     // A copy of this program under another name is not recognized as a helper process before `main`.

@@ -1,5 +1,6 @@
 //! `perjury check` end to end: files, folders, multiple inputs, reports and limits.
 
+mod etcd;
 mod fields;
 mod messaging;
 mod models;

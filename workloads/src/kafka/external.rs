@@ -4,6 +4,8 @@
 //! |---|---|---|---|---|
 //! | `kafka` | `send` | the offset | `poll` from an offset | `[[offset, message], …]` |
 //! | `watch` | `write` | the revision | `watch` from a revision | `[[revision, value], …]` |
+//!
+//! With `--deletes`, `watch` also deletes. The event of a delete has the value null.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,7 +14,8 @@ use perjury_checker::anomaly::Classified;
 use perjury_checker::messaging::logs::{
     self, Delivery, KAFKA, Terms, WATCHES, polled_records, requested_offset,
 };
-use perjury_checker::{History, Key, Operation, Value};
+use perjury_checker::{Function, History, Key, Operation, Value};
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::{COMPACTED, WATCH};
@@ -48,6 +51,12 @@ pub struct LogWorkload {
     positions: BTreeMap<(Key, usize), i64>,
     /// The offsets that are known to have a message.
     known: BTreeMap<Key, BTreeSet<i64>>,
+    /// The share of updates that are deletes, in thousandths.
+    deletes: u32,
+    /// The highest revision that a delete of each key returned. It has no event if the key was absent.
+    deleted: BTreeMap<Key, i64>,
+    /// The events of deletes that watches returned.
+    tombstones: BTreeSet<(Key, i64)>,
 }
 
 impl LogWorkload {
@@ -78,6 +87,9 @@ impl LogWorkload {
             clients: Vec::new(),
             positions: BTreeMap::new(),
             known: BTreeMap::new(),
+            deletes: options.load.deletes.filter(|_| terms.poll == WATCH).unwrap_or(0),
+            deleted: BTreeMap::new(),
+            tombstones: BTreeSet::new(),
         }
     }
 
@@ -93,6 +105,13 @@ impl LogWorkload {
 
     fn newest(&self, key: &Key) -> Option<i64> {
         self.known.get(key)?.last().copied()
+    }
+
+    /// Whether a watcher that resumes here last saw a value that has been deleted.
+    fn awaits_delete(&self, key: &Key, from: i64) -> bool {
+        self.deleted.get(key).is_some_and(|revision| *revision >= from)
+            && from > self.beginning(key)
+            && !self.tombstones.contains(&(key.clone(), from - 1))
     }
 
     fn read(&self, key: &Key, from: i64) -> Call {
@@ -116,6 +135,13 @@ impl LogWorkload {
         } else {
             chance_percent(rng, SENDS_PERCENT)
         };
+        if sends && self.deletes > 0 && rng.random_range(0..1000) < self.deletes {
+            return Call {
+                f: Function::Delete,
+                key,
+                value: Value::Nil,
+            };
+        }
         if sends {
             let first = if self.is_watch() { WATCHED_VALUES_FROM } else { 0 };
             return Call {
@@ -180,6 +206,20 @@ impl Workload for LogWorkload {
             }
             return;
         }
+        if operation.f == Function::Delete {
+            if let (true, &Value::Int(revision)) = (is_ok(operation), &operation.completion.value) {
+                let highest = self.deleted.entry(key.clone()).or_default();
+                *highest = revision.max(*highest);
+            }
+            return;
+        }
+        if self.deletes > 0 {
+            let tombstones = polled_records(operation, key)
+                .into_iter()
+                .filter(|(_, value)| **value == Value::Nil);
+            self.tombstones
+                .extend(tombstones.map(|(revision, _)| (key.clone(), revision)));
+        }
         // Final reads add nothing, so that they end even if a node invents messages.
         if let (Some(&client), Some(next)) = (
             self.clients.get(operation.id),
@@ -221,14 +261,16 @@ impl Workload for LogWorkload {
             (Some(key), Value::Int(from)) if is_ok(read) && polled_records(read, key).is_empty() => self
                 .known
                 .get(key)
-                .map_or(0, |known| known.range(from..).count() as u64),
+                .map_or(0, |known| known.range(from..).count() as u64)
+                .max(self.awaits_delete(key, *from).into()),
             _ => 0,
         }
     }
 
     fn next_final_call(&mut self, previous: &Operation) -> Option<Call> {
         let next = self.read_after(previous)?;
-        (next.value <= Value::Int(self.newest(&next.key)?)).then_some(next)
+        let Value::Int(from) = next.value else { return None };
+        (from <= self.newest(&next.key)? || self.awaits_delete(&next.key, from)).then_some(next)
     }
 
     fn accepts_final_failure(&self, call: &Operation) -> bool {
@@ -250,7 +292,9 @@ impl Workload for LogWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         let reads = if self.is_watch() { 5 } else { 10 };
-        common::minimum(&[(self.terms.send.into(), 10), (self.terms.poll.into(), reads)])
+        let mut least = vec![(self.terms.send.into(), 10), (self.terms.poll.into(), reads)];
+        least.extend((self.deletes > 0).then_some((Function::Delete, 1)));
+        common::minimum(&least)
     }
 }
 
@@ -308,6 +352,44 @@ mod tests {
         );
         for wrong in [&[20][..], &[20, 10], &[10, 10, 20], &[10, 20, 30], &[10, 21]] {
             assert_eq!(verdict(&[(1, 1, Some(wrong))]), Verdict::Invalid, "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn final_watches_wait_only_for_a_delete_that_removed_a_value() {
+        let event = |revision, value| Value::from(vec![Value::from(vec![Value::Int(revision), value])]);
+        let nothing = || Value::from(Vec::new());
+        let mut options = Options::default();
+        options.load.deletes = Some(200);
+        let (mut workload, mut builder) = (LogWorkload::watch(&options), HistoryBuilder::default());
+        let calls = [
+            ("write", Value::Int(7), Value::Int(10)),
+            ("delete", Value::Nil, Value::Int(20)),
+            ("delete", Value::Nil, Value::Int(30)),
+            (WATCH, Value::Int(1), event(10, Value::Int(7))),
+            (WATCH, Value::Int(11), nothing()),
+            (WATCH, Value::Int(11), nothing()),
+            (WATCH, Value::Int(11), event(20, Value::Nil)),
+            (WATCH, Value::Int(21), nothing()),
+        ];
+        for (time, (f, argument, result)) in (0..).step_by(20).zip(calls) {
+            builder.invoke(0, time * 1_000_000_000, f, "k", argument).unwrap();
+            builder
+                .complete(0, time * 1_000_000_000, Outcome::Ok, result)
+                .unwrap();
+        }
+        let mut history = builder.finish();
+        let steps = Vec::from_iter(history.operations.iter().map(|one| {
+            workload.on_completed(one);
+            (workload.lag_of(one), workload.next_final_call(one).is_some())
+        }));
+        assert_eq!(
+            steps[3..],
+            [(0, true), (1, false), (1, false), (0, false), (0, false)]
+        );
+        for (length, expected) in [(8, Verdict::Valid), (6, Verdict::Invalid), (5, Verdict::Unknown)] {
+            history.operations.truncate(length);
+            assert_eq!(check_watches(&history).verdict, expected, "{length}");
         }
     }
 

@@ -114,7 +114,9 @@ fn check_each_period(
             findings.retain(|one| one.verdict == Verdict::Invalid);
             return findings;
         }
-        findings.retain(|one| one.verdict == Verdict::Unknown && !NEED_FINAL_READS.contains(&&*one.property));
+        let is_expected =
+            |property: &str| NEED_FINAL_READS.contains(&property) && options.budget.interruption().is_none();
+        findings.retain(|one| one.verdict == Verdict::Unknown && !is_expected(&one.property));
         undecided.extend(findings);
     }
     let mut findings = workload.check(&weaken(history, survivors, u64::MAX), options);

@@ -22,6 +22,7 @@ use super::roles::{Hint, Layout, Role};
 use super::{Field, Row};
 use crate::formats::FormatError;
 use crate::formats::clock::TimeUnit;
+use crate::formats::mapped::contradicting_mark;
 use crate::formats::scan::{Datum, Scanner};
 use crate::formats::values::{Values, elements, quote, spelling};
 use crate::history::{Function, Value};
@@ -114,6 +115,8 @@ struct Usage {
     by_key: FxHashMap<u64, u64>,
     splits_key: Option<u64>,
     contradicts_outcome: Option<u64>,
+    /// The first line at which it is a flag such as `timeout`, with the mark that would apply it.
+    missing_mark: Option<(u64, String)>,
     last_time: f64,
     contradicts_order: Option<u64>,
 }
@@ -166,7 +169,7 @@ impl Audit {
                 let hint = match role {
                     // The argument of a read, beside its result.
                     Some(Role::Value) if need == Need::Result => Hint::Key,
-                    _ => Hint::of(name),
+                    _ => Hint::of(name.rsplit('.').next().unwrap_or(name)),
                 };
                 Usage::new(hint, line)
             });
@@ -177,6 +180,13 @@ impl Audit {
             usage.add_key(datum, row.get(Role::Key), phase, line);
             if phase.is_ok() && !row.has(Role::Status) && usage.denies_success(datum, need) {
                 usage.contradicts_outcome.get_or_insert(line);
+            }
+            if phase == (Phase::Completion { ok: true })
+                && usage.missing_mark.is_none()
+                && (!datum.is_nested() || usage.hint == Hint::Value)
+            {
+                usage.missing_mark =
+                    contradicting_mark(name, datum, need == Need::Result && valued).map(|mark| (line, mark));
             }
             if usage.hint == Hint::Time && !self.ordered {
                 usage.add_time(datum, line);
@@ -211,6 +221,15 @@ impl Audit {
     }
 
     fn lost(&self, name: &str, usage: &Usage, layout: Layout) -> Option<FormatError> {
+        if let Some((line, mark)) = &usage.missing_mark {
+            let problem = format!("the type is ok, but the field {} says otherwise", quote(name));
+            let hint = format!(
+                "if it does, add --mark {}; if it does not, add --ignore-field {}",
+                argument(mark),
+                argument(name)
+            );
+            return Some(FormatError::new(*line, problem, hint));
+        }
         let needs = self.lost_values(usage);
         let (line, what, role, more) = if needs == Need::Pair.bit() {
             let more = ", with --field expected=NAME for the value that is compared";
@@ -237,7 +256,7 @@ impl Audit {
             if layout == Layout::Events {
                 let problem = format!("the type is ok, but the field {} says otherwise", quote(name));
                 let hint = format!(
-                    "record the operation as fail or info, or add --ignore-field {}",
+                    "if it does, add --field status={0}; if it does not, add --ignore-field {0}",
                     argument(name)
                 );
                 return Some(FormatError::new(line, problem, hint));
@@ -318,6 +337,7 @@ impl Usage {
             by_key: FxHashMap::default(),
             splits_key: None,
             contradicts_outcome: None,
+            missing_mark: None,
             last_time: 0.0,
             contradicts_order: None,
         }
@@ -434,12 +454,12 @@ fn has_results(datum: Datum) -> bool {
     })
 }
 
-/// A field's name as a word of a command line.
-fn argument(name: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    match name.len() < 60 && !name.is_empty() && name.chars().all(plain) {
-        true => name.to_owned(),
-        false => quote(name),
+/// A text as one word of a shell's command line.
+pub(in crate::formats) fn argument(text: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:=@".contains(c);
+    match !text.is_empty() && text.chars().all(is_plain) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
     }
 }
 

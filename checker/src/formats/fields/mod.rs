@@ -14,8 +14,8 @@ use super::values::{quote, spelling};
 use audit::Audit;
 use roles::Rank;
 
-pub(super) use audit::{Findings, Phase};
-pub(super) use roles::{Layout, Role};
+pub(super) use audit::{Findings, Phase, argument};
+pub(super) use roles::{Hint, Layout, Role, split_words};
 
 /// The fields of one record.
 pub(super) struct Row<'a> {
@@ -83,13 +83,17 @@ impl<'a> Row<'a> {
     }
 
     #[inline(always)]
-    fn put(&mut self, role: Role, field: u32, datum: Datum<'a>) {
+    pub(super) fn put(&mut self, role: Role, field: u32, datum: Datum<'a>) {
         self.data[role as usize] = datum;
         self.source[role as usize] = field;
         self.present |= 1 << role as u32;
     }
 
-    fn skip(&mut self, field: u32, datum: Datum<'a>) {
+    pub(super) fn add_key_part(&mut self, field: u32, datum: Datum<'a>) {
+        self.key_parts.push((field, datum));
+    }
+
+    pub(super) fn skip(&mut self, field: u32, datum: Datum<'a>) {
         if !datum.is_nil() {
             self.unused.push((field, datum));
         }
@@ -180,7 +184,9 @@ impl<'o> Fields<'o> {
         let number = self.fields.len() as u32;
         self.by_name.insert(name.into(), number);
         let name = String::from_utf8_lossy(name).into_owned();
-        let (role, rank) = role_of(&name, self.layout, self.options).unzip();
+        let (role, rank) = role_of(&name, self.layout, self.options)
+            .filter(|(role, _)| *role != Role::Duration)
+            .unzip();
         self.fields.push(Field {
             name,
             role,
@@ -263,30 +269,13 @@ impl<'o> Fields<'o> {
         } else if field == holder {
             row.repeated = row.repeated.or((datum != held).then_some(field));
         } else if role == Role::Key && (rank(field), rank(holder)) == (Rank::Mapped, Rank::Mapped) {
-            row.key_parts.push((field, datum));
+            row.add_key_part(field, datum);
         } else if datum == held {
         } else if rank(field) < rank(holder) {
             row.discard(role);
             row.put(role, field, datum);
         } else {
             row.skip(field, datum);
-        }
-    }
-
-    /// In a record with two names for the function, such as `type` and `op`, takes one that holds a status as the status.
-    pub(super) fn find_status(&self, row: &mut Row, is_status: impl Fn(Datum) -> bool) {
-        let competes = |(field, _): &(u32, Datum)| self.fields[*field as usize].role == Some(Role::Function);
-        let Some(at) = row.unused.iter().position(competes) else {
-            return;
-        };
-        if is_status(row.get(Role::Function)) {
-            let first = (row.source[Role::Function as usize], row.get(Role::Function));
-            let (field, datum) = std::mem::replace(&mut row.unused[at], first);
-            row.put(Role::Function, field, datum);
-        }
-        if !row.has(Role::Status) && is_status(row.unused[at].1) {
-            let (field, datum) = row.unused.remove(at);
-            row.put(Role::Status, field, datum);
         }
     }
 
@@ -339,23 +328,32 @@ impl<'o> Fields<'o> {
     pub(super) fn finish(self) -> Result<Findings, FormatError> {
         for (role, name) in &self.options.mapped {
             let option = format!("--field {}={name}", role.name());
-            if !self.layout.has(*role) {
+            if !self.layout.has(*role) && *role != Role::Status {
                 let problem = format!("{option} does not apply to this file");
                 let hint = "events have type, time and index; records of whole operations have start, end and status";
                 return Err(FormatError::new(1, problem, hint));
             }
-            let fields = &self.fields[1..];
-            if !fields.iter().any(|field| same_name(name, &field.name)) {
-                let names: Vec<String> = fields.iter().take(20).map(|field| quote(&field.name)).collect();
-                let hint = format!("the file has the fields {}", names.join(", "));
-                return Err(FormatError::new(
-                    1,
-                    format!("{option}: the file has no such field"),
-                    hint,
-                ));
-            }
         }
+        self.require_paths()?;
         self.audit.finish(&self.fields, self.layout)
+    }
+
+    /// # Errors
+    /// If an option names a field that no record has.
+    pub(super) fn require_paths(&self) -> Result<(), FormatError> {
+        let fields = &self.fields[1..];
+        let is_missing =
+            |(_, path): &&(String, String)| !fields.iter().any(|field| same_name(path, &field.name));
+        let Some((option, _)) = self.options.required.iter().find(is_missing) else {
+            return Ok(());
+        };
+        let names: Vec<String> = fields.iter().take(20).map(|field| quote(&field.name)).collect();
+        let hint = format!("the file has the fields {}", names.join(", "));
+        Err(FormatError::new(
+            1,
+            format!("{option}: the file has no such field"),
+            hint,
+        ))
     }
 }
 

@@ -28,13 +28,15 @@ pub(in crate::formats) enum Role {
     Mark,
     /// Declared irrelevant by the user.
     Ignored,
+    /// The time from the start to the end. A row has the end instead.
+    Duration,
 }
 
 impl Role {
     pub const COUNT: usize = Role::Ignored as usize + 1;
 
     /// The roles that the user can give to a field.
-    pub const MAPPABLE: [Role; 16] = [
+    pub const MAPPABLE: [Role; 17] = [
         Role::Process,
         Role::Type,
         Role::Function,
@@ -46,6 +48,7 @@ impl Role {
         Role::Index,
         Role::Start,
         Role::End,
+        Role::Duration,
         Role::Status,
         Role::Error,
         Role::Node,
@@ -66,6 +69,7 @@ impl Role {
             Role::Index => "index",
             Role::Start => "start",
             Role::End => "end",
+            Role::Duration => "duration",
             Role::Status => "status",
             Role::Error => "error",
             Role::Node => "node",
@@ -76,6 +80,15 @@ impl Role {
             Role::Mark => "perjury",
             Role::Ignored => "ignored",
         }
+    }
+
+    /// Whether each function can have it in another field. The other roles are needed to find the function and the layout.
+    pub fn varies_by_function(self) -> bool {
+        use Role::{Error, Expected, Key, Observed, Output, Status, Value, Version};
+        matches!(
+            self,
+            Key | Value | Output | Expected | Status | Error | Observed | Version
+        )
     }
 
     /// The role that a user means by a name.
@@ -97,7 +110,7 @@ pub(in crate::formats) enum Layout {
 
 /// The precedence among fields with the same role. The lowest wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank {
+pub(in crate::formats) enum Rank {
     Mapped,
     Usual,
     Fallback,
@@ -105,7 +118,7 @@ pub(super) enum Rank {
 
 impl Layout {
     /// The default role of a field name.
-    pub(super) fn usual_role(self, name: &str) -> Option<(Role, Rank)> {
+    pub(in crate::formats) fn usual_role(self, name: &str) -> Option<(Role, Rank)> {
         if self == Layout::Operations {
             return operation_role(name).map(|role| (role, Rank::Usual));
         }
@@ -124,9 +137,9 @@ impl Layout {
         }
     }
 
-    pub(super) fn has(self, role: Role) -> bool {
+    pub(in crate::formats) fn has(self, role: Role) -> bool {
         match self {
-            Layout::Events => !matches!(role, Role::Start | Role::End | Role::Status),
+            Layout::Events => !matches!(role, Role::Start | Role::End | Role::Duration | Role::Status),
             Layout::Operations => !matches!(role, Role::Type | Role::Time | Role::Index),
         }
     }
@@ -166,7 +179,7 @@ fn operation_role(name: &str) -> Option<Role> {
 
 /// What the name of a field without a role suggests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Hint {
+pub(in crate::formats) enum Hint {
     Key,
     /// A key, or the part of one that says where it is: a table, a bucket.
     Namespace,
@@ -180,7 +193,8 @@ pub(super) enum Hint {
     None,
 }
 
-const NAMESPACE_WORDS: &str = "bucket collection column database db keyspace namespace ns table tenant";
+const NAMESPACE_WORDS: &str =
+    "bucket col collection column database db keyspace namespace ns shard table tenant";
 const KEY_WORDS: &str = "account addr address cell counter doc document entity file item k key keys list lock \
                          obj object path pk queue reg register resource row set slot topic var variable";
 const VALUE_WORDS: &str = "amount arg args argument body content contents data delta element elem fence got \
@@ -199,7 +213,7 @@ const METADATA_WORDS: &str = "attempt attempts az bytes client code comment comm
                               worker zone";
 
 impl Hint {
-    pub(super) fn of(name: &str) -> Hint {
+    pub(in crate::formats) fn of(name: &str) -> Hint {
         let words = split_words(name);
         let among = |word: &String, list: &str| list.split(' ').any(|known| known == word);
         let any = |list| words.iter().any(|word| among(word, list));
@@ -224,7 +238,7 @@ impl Hint {
 }
 
 /// The words of `snake_case`, `kebab-case` and `camelCase`, in lower case.
-fn split_words(name: &str) -> Vec<String> {
+pub(in crate::formats) fn split_words(name: &str) -> Vec<String> {
     let mut spaced = String::new();
     let mut after_lower = false;
     for c in name.chars() {

@@ -8,7 +8,7 @@
 //! | 0, null, -1 | other updates, `acquire` | an acknowledgement | refused |
 //! | an integer, also in a string | `acquire` | a fencing token | a status code, or the holder |
 //! | a boolean, 0 or 1 | `delete` | whether the key existed | an acknowledgement |
-//! | an integer | `increment` | the sum before or after it | a revision |
+//! | an integer, also in `observed` | `increment` | the sum before or after it | a revision |
 //!
 //! A verdict that depends on the choice between the last two columns is unknown, unless [`Results`] settles it.
 
@@ -22,12 +22,11 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use crate::anomaly::Classified;
 use crate::history::access::{elements_of, is_ok};
 use crate::history::{Function, History, Operation, Outcome, PRECONDITION_FAILED, Value};
-use crate::linearizability::Options;
 use crate::messaging::locks::{self, ACQUIRE, RELEASE};
-use crate::models::{ModelName, ModelOptions};
 use crate::recorded::mark_unknown;
 use crate::verdict::Verdict;
 use crate::words::join_with_and;
+pub(super) use models::ResultModel;
 
 /// The user's choice for the results of updates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +105,13 @@ fn has_result(operation: &Operation) -> bool {
         }
 }
 
+/// Whether an increment has its sum in `observed`, as recorders write it whose completions repeat the amount.
+fn has_observed_sum(operation: &Operation) -> bool {
+    matches!(operation.f, Function::Increment | Function::Add)
+        && is_ok(operation)
+        && matches!(operation.completion.observed, Some(Value::Int(_)))
+}
+
 fn is_grant(operation: &Operation) -> bool {
     operation.f.name() == ACQUIRE && is_ok(operation)
 }
@@ -166,6 +172,16 @@ impl<'h> Interpreted<'h> {
                 _ => _ = written.insert(&operation.argument),
             }
         }
+        // The reader of whole operations has already turned these refusals into failures.
+        let is_refusal = |position: &usize| {
+            let Operation { f, completion, .. } = &operations[*position];
+            *f == Function::Cas
+                && completion.outcome == Outcome::Fail
+                && completion.error.is_none()
+                && is_false(&completion.value)
+        };
+        self.refused_swaps
+            .extend((0..operations.len()).filter(is_refusal));
         for (position, operation) in operations.iter().enumerate().filter(|(_, one)| is_ok(one)) {
             let (f, result) = (operation.f.name(), &operation.completion.value);
             let is_zero = *result == Value::Int(0) || *result == Value::from("0");
@@ -208,18 +224,72 @@ impl<'h> Interpreted<'h> {
         }
     }
 
-    /// Completes `finding`, which `check` returned for [`Self::history`]. `model` is given if it is a named one.
-    pub fn weigh(
+    /// Whether the user said that results have their usual meaning.
+    pub(super) fn is_requested(&self) -> bool {
+        self.choice == Some(Results::Use)
+    }
+
+    /// The updates whose results are more than acknowledgements.
+    fn reporting(&self) -> impl Iterator<Item = &Operation> {
+        self.history.operations.iter().filter(|one| {
+            let is_sum = one.f == Function::Increment && matches!(one.completion.value, Value::Int(_));
+            has_result(one) || has_observed_sum(one) || self.is_requested() && is_sum && is_ok(one)
+        })
+    }
+
+    /// The history in which each refused compare-and-set found another value.
+    pub(super) fn with_failed_comparisons(&self) -> Cow<'_, History> {
+        let mut compared = Cow::Borrowed(&*self.history);
+        for &position in &self.refused_swaps {
+            compared.to_mut().operations[position].completion.error = Some(PRECONDITION_FAILED.into());
+        }
+        compared
+    }
+
+    /// Completes `finding`, which `check` returned for [`Self::history`].
+    pub fn weigh(&self, finding: Classified, check: &dyn Fn(&History) -> Classified) -> Classified {
+        self.weigh_with(finding, check, None)
+    }
+
+    /// Like [`Self::weigh`], given the finding of a model that checks results.
+    pub(super) fn weigh_with(
         &self,
         finding: Classified,
         check: &dyn Fn(&History) -> Classified,
-        model: Option<(ModelName, &ModelOptions, &Options)>,
+        checked: Option<(ResultModel, Classified)>,
     ) -> Classified {
-        match (finding.verdict, self.choice) {
-            (Verdict::Invalid, None) => self.look_for_excuse(finding, check),
-            (Verdict::Valid, None | Some(Results::Use)) => self.check_results(finding, check, model),
+        match (finding.verdict, self.choice, checked) {
+            (Verdict::Invalid, None, _) => self.look_for_excuse(finding, check),
+            (Verdict::Valid, None | Some(Results::Use), checked) => {
+                self.check_results(finding, check, checked)
+            }
+            (Verdict::Unknown, _, Some((model, strict))) if strict.verdict == Verdict::Invalid => {
+                self.reconcile(finding, model.meaning(), strict)
+            }
             _ => finding,
         }
+    }
+
+    /// The finding if the history is not valid with results that have this meaning.
+    fn reconcile(&self, plain: Classified, meaning: &str, strict: Classified) -> Classified {
+        let sentence = strict
+            .sentence
+            .trim_start_matches("Verdict unknown: ")
+            .trim_end_matches('.');
+        let without = if plain.verdict == Verdict::Valid {
+            "valid"
+        } else {
+            "undecided"
+        };
+        let detail = match strict.verdict {
+            Verdict::Invalid if self.is_requested() => return strict,
+            Verdict::Invalid => {
+                format!("Pass --results use or --results ignore. If {meaning}, this is a violation")
+            }
+            _ => format!("Pass --results ignore to accept that. It is undecided if {meaning}"),
+        };
+        let reason = format!("the history is {without} without the results of updates. {detail}: {sentence}");
+        mark_unknown(plain.finding, &reason).into()
     }
 
     fn look_for_excuse(&self, finding: Classified, check: &dyn Fn(&History) -> Classified) -> Classified {
@@ -286,35 +356,27 @@ impl<'h> Interpreted<'h> {
         &self,
         mut finding: Classified,
         check: &dyn Fn(&History) -> Classified,
-        model: Option<(ModelName, &ModelOptions, &Options)>,
+        checked: Option<(ResultModel, Classified)>,
     ) -> Classified {
-        let is_declared_sum = |one: &Operation| {
-            let is_sum = one.f == Function::Increment && matches!(one.completion.value, Value::Int(_));
-            self.choice == Some(Results::Use) && is_sum && is_ok(one)
-        };
-        let reported = self
-            .history
-            .operations
-            .iter()
-            .filter(|one| has_result(one) || is_declared_sum(one));
         let is_used = |one: &&Operation| match (one.f.name(), &one.completion.value) {
             (ACQUIRE | "renew", Value::Int(_)) => self.tokens != Tokens::Unchecked,
             ("cas" | RELEASE, result) => *result == Value::Int(1),
             _ => false,
         };
-        let mut unused: BTreeSet<&str> = reported
+        let mut unused: BTreeSet<&str> = self
+            .reporting()
             .filter(|one| !is_used(one))
             .map(|one| one.f.name())
             .collect();
         let mut stricter = Vec::new();
+        if let Some((model, checked)) = checked {
+            unused.retain(|f| !model.functions().contains(f));
+            stricter.push((model.meaning(), checked));
+        }
         if !self.refused_swaps.is_empty() {
-            let mut compared = self.history.clone().into_owned();
-            for &position in &self.refused_swaps {
-                compared.operations[position].completion.error = Some(PRECONDITION_FAILED.into());
-            }
             stricter.push((
                 "a compare-and-set is refused only if the value differs",
-                check(&compared),
+                check(&self.with_failed_comparisons()),
             ));
         }
         if self.has_echoed_holders && self.tokens == Tokens::InferredFromOneField {
@@ -324,30 +386,12 @@ impl<'h> Interpreted<'h> {
                     .then_some(("the value of an acquire is its token", tokens)),
             );
         }
-        if let Some((model, meaning, options)) = model {
-            let is_requested = self.choice.is_some();
-            let checked = models::check(&self.history, &unused, model, meaning, options, is_requested);
-            if let Some((functions, meaning, checked)) =
-                checked.filter(|(.., one)| is_requested || one.verdict != Verdict::Unknown)
-            {
-                unused.retain(|f| !functions.contains(f));
-                stricter.push((meaning, checked));
-            }
-        }
         match stricter
             .into_iter()
             .filter(|(_, one)| one.verdict != Verdict::Valid)
             .max_by_key(|(_, one)| one.verdict)
         {
-            Some((meaning, strict)) if self.choice.is_none() && strict.verdict == Verdict::Invalid => {
-                let reason = format!(
-                    "the history is valid without the results of updates. Pass --results use or --results ignore. If {meaning}, \
-                     this is a violation: {}",
-                    strict.sentence.trim_end_matches('.')
-                );
-                mark_unknown(finding.finding, &reason).into()
-            }
-            Some((_, strict)) => strict,
+            Some((meaning, strict)) => self.reconcile(finding, meaning, strict),
             None => {
                 if !unused.is_empty() {
                     let names: Vec<String> = unused.iter().map(|f| format!("`{f}`")).collect();

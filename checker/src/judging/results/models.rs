@@ -1,82 +1,128 @@
 //! Models in which increments return the sum, and deletes return whether the key existed.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
 use rustc_hash::FxHashSet;
 
+use super::{Interpreted, Results, has_observed_sum};
 use crate::anomaly::Classified;
 use crate::budget::Budget;
 use crate::history::access::is_ok;
-use crate::history::{Function, History, Operation, Outcome, Value};
+use crate::history::{Function, History, Operation, Value};
 use crate::linearizability::{Options, classify};
 use crate::models::sums::{self, Access};
-use crate::models::{Cell, CellAction, Decision, Model, ModelName, ModelOptions, Unsupported};
+use crate::models::{
+    Cell, CellAction, Counter, CounterAction, Decision, Model, ModelName, ModelOptions, NilRead, Unsupported,
+};
 use crate::verdict::Verdict;
 
-/// The search limits, unless the user requested this check.
-const MAX_STATES: u64 = 20_000_000;
-const MAX_BYTES: u64 = 256 << 20;
-const TIME_LIMIT: Duration = Duration::from_secs(10);
+/// The counterpart of a named model that also checks results.
+#[derive(Clone, Copy)]
+pub(crate) enum ResultModel {
+    Sums(Sums),
+    Deletes,
+}
 
-/// Checks the results of the `reported` functions, if the model has a way to. Returns the functions that were checked, what
-/// their results were taken to mean, and the finding.
-pub(super) fn check(
-    history: &History,
-    reported: &BTreeSet<&str>,
-    model: ModelName,
-    meaning: &ModelOptions,
-    options: &Options,
-    is_requested: bool,
-) -> Option<(&'static [&'static str], &'static str, Classified)> {
-    let options = &Options {
-        budget: match is_requested {
-            true => options.budget.clone(),
-            false => options.budget.side_budget(MAX_STATES, MAX_BYTES, TIME_LIMIT),
-        },
-        levels: false,
-        linearizations: false,
-        ..options.clone()
-    };
-    let initial = meaning.initial.clone().unwrap_or_default();
-    match model {
-        ModelName::Counter | ModelName::LinearizableCounter
-            if reported.contains("increment") || reported.contains("add") =>
-        {
-            let sums = |returns_new_sum| Sums {
-                initial: if let Value::Int(sum) = initial { sum } else { 0 },
-                returns_new_sum,
-                has_reads: model == ModelName::LinearizableCounter,
-            };
-            let mut finding = classify(history, &sums(true), options);
-            if finding.verdict != Verdict::Valid {
-                finding = std::cmp::min_by_key(finding, classify(history, &sums(false), options), |one| {
-                    one.verdict
-                });
-            }
-            Some((
-                &["increment", "add"],
-                "an increment returns the sum before or after it",
-                finding,
-            ))
+impl ResultModel {
+    /// The counterpart of `named`, if the history has results for it to check.
+    pub(crate) fn of(interpreted: &Interpreted, named: ModelName, meaning: &ModelOptions) -> Option<Self> {
+        let operations = || interpreted.history.operations.iter();
+        let model = match named {
+            _ if interpreted.choice == Some(Results::Ignore) => return None,
+            ModelName::Counter | ModelName::LinearizableCounter => ResultModel::Sums(Sums {
+                initial: match meaning.initial {
+                    Some(Value::Int(sum)) => sum,
+                    None | Some(Value::Nil) => 0,
+                    Some(_) => return None,
+                },
+                returns_new_sum: true,
+                has_reads: named == ModelName::LinearizableCounter,
+                is_in_observed: operations().any(has_observed_sum),
+                nil_read: meaning.nil_read,
+            }),
+            ModelName::KeyValue | ModelName::VersionedRegister => ResultModel::Deletes,
+            _ => return None,
+        };
+        // A result of another type, such as the revision of a delete, has another meaning.
+        let fits = |one: &Operation| match model {
+            ResultModel::Sums(sums) => sums.action(one).is_ok(),
+            ResultModel::Deletes => existed(one).is_ok(),
+        };
+        let has_results = interpreted
+            .reporting()
+            .any(|one| model.functions().contains(&one.f.name()));
+        (has_results && (interpreted.is_requested() || operations().all(fits))).then_some(model)
+    }
+
+    /// The functions whose results it checks.
+    pub(super) fn functions(self) -> &'static [&'static str] {
+        match self {
+            ResultModel::Sums(_) => &["increment", "add"],
+            ResultModel::Deletes => &["delete"],
         }
-        ModelName::KeyValue | ModelName::VersionedRegister if reported.contains("delete") => {
-            let cell = Cell::key_value().initial(initial).nil_read(meaning.nil_read);
-            Some((
-                &["delete"],
-                "a delete returns whether the key existed",
-                classify(history, &Deletes::new(cell, history), options),
-            ))
+    }
+
+    pub(super) fn meaning(self) -> &'static str {
+        match self {
+            ResultModel::Sums(_) => "an increment returns the sum before or after it",
+            ResultModel::Deletes => "a delete returns whether the key existed",
         }
-        _ => None,
+    }
+
+    /// Whether the results show the state. One that never varies may be an acknowledgement.
+    pub(crate) fn observes(self, interpreted: &Interpreted) -> bool {
+        let mut results = interpreted
+            .history
+            .operations
+            .iter()
+            .filter(|one| is_ok(one) && self.functions().contains(&one.f.name()))
+            .map(|one| (&one.completion.value, &one.completion.observed));
+        let first = results.next();
+        interpreted.is_requested() || results.any(|result| Some(result) != first)
+    }
+
+    /// Whether it checks everything that the named model would check of this history.
+    pub(crate) fn covers(self, history: &History) -> bool {
+        let is_read = |one: &Operation| one.f == Function::Read && is_ok(one);
+        matches!(self, ResultModel::Sums(sums) if sums.has_reads || !history.operations.iter().any(is_read))
+    }
+
+    pub(crate) fn classify(self, history: &History, meaning: &ModelOptions, options: &Options) -> Classified {
+        let options = &Options {
+            levels: false,
+            linearizations: options.linearizations && self.covers(history),
+            ..options.clone()
+        };
+        let nil_read = meaning.nil_read;
+        let ResultModel::Sums(sums) = self else {
+            let cell = Cell::key_value().initial(meaning.initial.clone().unwrap_or_default());
+            return classify(history, &Deletes::new(cell.nil_read(nil_read), history), options);
+        };
+        let check = |returns_new_sum| {
+            classify(
+                history,
+                &Sums {
+                    returns_new_sum,
+                    nil_read,
+                    ..sums
+                },
+                options,
+            )
+        };
+        match check(true) {
+            finding if finding.verdict == Verdict::Valid => finding,
+            finding => std::cmp::min_by_key(finding, check(false), |one| one.verdict),
+        }
     }
 }
 
-struct Sums {
+#[derive(Clone, Copy)]
+pub(crate) struct Sums {
     initial: i64,
     returns_new_sum: bool,
     /// Whether reads are linearizable too.
     has_reads: bool,
+    /// Whether the sums are in `observed` instead of the results.
+    is_in_observed: bool,
+    nil_read: NilRead,
 }
 
 impl Model for Sums {
@@ -93,23 +139,26 @@ impl Model for Sums {
     }
 
     fn action(&self, operation: &Operation) -> Result<Option<Self::Action>, Unsupported> {
-        let result = match operation.completion.value {
-            Value::Int(sum) if is_ok(operation) => Some(i128::from(sum)),
-            Value::Nil | Value::Bool(true) => None,
-            _ if is_ok(operation) => return Err(Unsupported::value(operation)),
-            _ => None,
+        let completion = &operation.completion;
+        let amount = match Counter::new(self.initial).action(operation)? {
+            Some(CounterAction::Increment(amount)) => amount,
+            Some(CounterAction::Read(sum)) if self.has_reads => {
+                let is_recorded = completion.value != Value::Nil || self.nil_read == NilRead::Absent;
+                return Ok(is_recorded.then_some((Some(sum.into()), 0)));
+            }
+            _ => return Ok(None),
         };
-        let amount = if let Value::Int(amount) = operation.argument {
-            amount
-        } else {
-            1
+        let result = match self.is_in_observed {
+            true => completion.observed.as_ref(),
+            false => Some(&completion.value),
         };
-        Ok(match operation.f {
-            Function::Read => result.filter(|_| self.has_reads).map(|sum| (Some(sum), 0)),
-            _ if operation.completion.outcome == Outcome::Fail => None,
-            _ if self.returns_new_sum => Some((result.map(|sum| sum - i128::from(amount)), amount)),
-            _ => Some((result, amount)),
-        })
+        let found = match result.filter(|_| is_ok(operation)) {
+            Some(Value::Int(sum)) if self.returns_new_sum => Some(i128::from(*sum) - i128::from(amount)),
+            Some(Value::Int(sum)) => Some(i128::from(*sum)),
+            None | Some(Value::Nil | Value::Bool(true)) => None,
+            Some(_) => return Err(Unsupported::value(operation)),
+        };
+        Ok(Some((found, amount)))
     }
 
     fn step(&self, sum: &i128, (found, amount): &Self::Action) -> Option<i128> {
@@ -141,6 +190,17 @@ impl Model for Sums {
             accesses.extend(action.map(|(found, amount)| Access::new(operation, found, amount)));
         }
         sums::decide(self.init(), &accesses, budget)
+    }
+}
+
+/// Whether the key existed, if the operation is a delete that reports it.
+fn existed(operation: &Operation) -> Result<Option<bool>, Unsupported> {
+    match operation.completion.value {
+        _ if operation.f != Function::Delete || !is_ok(operation) => Ok(None),
+        Value::Bool(existed) => Ok(Some(existed)),
+        Value::Int(count @ (0 | 1)) => Ok(Some(count == 1)),
+        Value::Nil => Ok(None),
+        _ => Err(Unsupported::value(operation)),
     }
 }
 
@@ -184,13 +244,7 @@ impl Model for Deletes {
     }
 
     fn action(&self, operation: &Operation) -> Result<Option<Self::Action>, Unsupported> {
-        let existed = match operation.completion.value {
-            _ if operation.f != Function::Delete || !is_ok(operation) => None,
-            Value::Bool(existed) => Some(existed),
-            Value::Int(count @ (0 | 1)) => Some(count == 1),
-            Value::Nil => None,
-            _ => return Err(Unsupported::value(operation)),
-        };
+        let existed = existed(operation)?;
         let is_unobserved = |value: &Value| self.observed.as_ref().is_some_and(|all| !all.contains(value));
         Ok(self.cell.action(operation)?.map(|action| match &action {
             CellAction::Write(value) if !is_ok(operation) && is_unobserved(value) => {

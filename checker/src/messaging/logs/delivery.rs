@@ -26,6 +26,12 @@ pub(super) struct Open {
 }
 
 impl Open {
+    /// Keeps the first reason.
+    pub(super) fn note(&mut self, key: &str, reason: impl FnOnce() -> String) {
+        self.reason
+            .get_or_insert_with(|| format!("Verdict unknown: in {}, {}.", key_name(key), reason()));
+    }
+
     pub(super) fn describe(self, analysis: &Analysis) -> Option<String> {
         let Terms { poll, message, .. } = analysis.terms;
         let unseen = self.example.map(|example| {
@@ -71,6 +77,13 @@ impl<'h> ObservedLog<'h> {
             Delivery::Once => {
                 let is_compacted = !self.operations.rejections.is_empty();
                 self.count_unseen(open, is_compacted);
+                let unseen = self
+                    .tombstones
+                    .iter()
+                    .find(|one| !self.polled.contains(&one.offset));
+                if let Some(delete) = unseen.filter(|_| !is_compacted) {
+                    open.note(self.key, || format!("{delete}, and no watch returned it"));
+                }
                 is_compacted.then(|| self.find_unread(0)).flatten()
             }
         };

@@ -8,15 +8,20 @@
 //! - every poll returns a prefix of the log from the offset at which it starts, and only messages that were sent by then;
 //! - no transactions read from each other in a cycle.
 //!
+//! Watches also have deletes, and their revisions respect real time across clients.
+//!
 //! Offsets may be sparse, and polls may lag. A message that no poll returns therefore proves nothing unless a poll skips it.
 //! [`Delivery`] says which messages have to be returned for a valid verdict.
 
 mod atomicity;
 mod commits;
 mod cycle;
+mod deletes;
 mod delivery;
+mod jepsen_watches;
 mod offsets;
 mod parse;
+mod real_time;
 mod terms;
 
 use std::collections::BTreeMap;
@@ -29,8 +34,8 @@ use super::{PrefixMax, healed_ns, is_ok};
 use crate::anomaly::{AnomalyKind, Classified, undecided};
 use crate::budget::{Budget, Deadline, Spent};
 use crate::history::final_phase::FinalPhase;
-use crate::history::{History, Key, Operation, Value};
-use crate::recorded::mark_unknown;
+use crate::history::{Function, History, Key, Operation, Value};
+use crate::recorded::{mark_unknown, restore_operations};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words::{count, sanitize};
 use offsets::ObservedLog;
@@ -51,6 +56,8 @@ pub const COMMITTED: &str = "committed";
 pub const LOG_TXN: &str = "log_txn";
 /// The function that listens for the changes of a key.
 pub const WATCH: &str = "watch";
+/// The last watch of each client in Jepsen's etcd suite.
+pub const FINAL_WATCH: &str = "final-watch";
 /// The error of a watch from a revision that the system no longer has.
 pub const COMPACTED: &str = "compacted";
 
@@ -84,6 +91,11 @@ pub enum Delivery {
 
 /// Checks a history that any tool recorded.
 pub fn check_recorded(history: &History, terms: &'static Terms, budget: &Budget) -> Classified {
+    if terms.poll == WATCH
+        && let Some(finding) = jepsen_watches::check(history, budget)
+    {
+        return finding;
+    }
     let operations = || history.operations.iter();
     // Perjury's own runs of Maelstrom nodes, from before histories had a header.
     let is_sampled = operations().all(|one| one.node.is_some())
@@ -127,8 +139,35 @@ pub fn check_recorded(history: &History, terms: &'static Terms, budget: &Budget)
 
 /// Checks all logs. The finding has the earliest counterexample of each kind of anomaly.
 pub fn check(history: &History, terms: &'static Terms, delivery: Delivery, budget: &Budget) -> Classified {
-    analyse(history, terms, delivery, budget, |logs| logs.check_logs())
-        .unwrap_or_else(|reason| undecided(history, terms.property, reason))
+    let attempt = |history: &History| {
+        analyse(history, terms, delivery, budget, |analysis| {
+            let finding = analysis.check_logs()?;
+            let is_doubtful = finding.verdict == Verdict::Invalid
+                && deletes::has_doubtful_revisions(&analysis.logs, delivery);
+            Ok((finding, is_doubtful))
+        })
+        .unwrap_or_else(|reason| (undecided(history, terms.property, reason), false))
+    };
+    let (finding, is_doubtful) = attempt(history);
+    if !is_doubtful {
+        return finding;
+    }
+    let mut unplaced = history.clone();
+    for one in &mut unplaced.operations {
+        if one.f == Function::Delete && matches!(one.completion.value, Value::Int(1..)) {
+            one.completion.value = Value::Nil;
+        }
+    }
+    let (other, _) = attempt(&unplaced);
+    if other.verdict == Verdict::Invalid {
+        return other.map(|finding| restore_operations(finding, history, |id| id));
+    }
+    let reason = format!(
+        "the events do not confirm that deletes return their revisions. If they do not, record null as the result. If they do, \
+         this is a violation: {}",
+        finding.sentence.trim_end_matches('.')
+    );
+    mark_unknown(finding.finding, &reason).into()
 }
 
 /// Checks the logs, and in a second finding that no transaction stays visible in part for `settle`.
@@ -154,7 +193,12 @@ fn analyse<T>(
 ) -> Result<T, String> {
     let deadline = Deadline::new(budget);
     let logs = Logs::of(history, terms, &deadline)?;
+    deletes::require_null_events(&logs)?;
     let sends = logs.by_key.values().flat_map(|log| &log.sends);
+    let deletes = logs.by_key.values().flat_map(|log| &log.deletes);
+    let updates = sends
+        .map(|send| send.source)
+        .chain(deletes.map(|delete| delete.source));
     let unrecorded = logs
         .unrecorded_polls
         .iter()
@@ -164,7 +208,7 @@ fn analyse<T>(
         terms,
         delivery,
         healed_ns: healed_ns(history),
-        final_phase: FinalPhase::of(history, sends.map(|send| send.source)),
+        final_phase: FinalPhase::of(history, updates),
         committed: logs.visible_transactions(),
         unrecorded_polls: PrefixMax::by(unrecorded, |returned| *returned),
         logs,
@@ -200,9 +244,13 @@ impl Analysis<'_> {
         };
         let (mut polled, mut open) = (0, delivery::Open::default());
         for (key, log) in &self.logs.by_key {
-            let log = ObservedLog::rebuild(self, key, log, &mut anomalies)?;
+            let mut log = ObservedLog::rebuild(self, key, log, &mut anomalies)?;
+            log.add_tombstones(&mut anomalies, &mut open);
             log.check_sends(&mut anomalies);
             log.check_polls(&mut anomalies)?;
+            if terms.poll == WATCH {
+                log.check_real_time(&mut anomalies, &mut open)?;
+            }
             log.check_commits(&mut anomalies)?;
             log.check_delivery(&mut anomalies, &mut open);
             polled += log.polled.len();
@@ -227,11 +275,12 @@ impl Analysis<'_> {
             (None, None) => (
                 Verdict::Valid,
                 format!(
-                    "{} {} from {}: each at one {}, in order, with none skipped.",
+                    "{} {} from {}: each at one {}, in order, with none skipped.{}",
                     terms.polled,
                     count(polled, terms.message),
                     count(self.logs.by_key.len(), terms.log),
                     terms.offset,
+                    deletes::describe_unchecked(&self.logs),
                 ),
             ),
         };

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::parse::{Log, Poll, Send, Start};
-use super::{Analysis, Anomalies, Terms, node, recorded_at};
+use super::{Analysis, Anomalies, Terms, WATCH, node, recorded_at};
 use crate::anomaly::AnomalyKind;
 use crate::budget::Spent;
 use crate::history::{Key, Operation, Outcome, Value};
-use crate::messaging::PrefixMax;
+use crate::messaging::{PrefixMax, is_ok};
 use crate::words::short_value;
 
 /// A response that places a message at an offset.
@@ -20,7 +20,14 @@ pub(super) struct Record<'h> {
     pub source: &'h Operation,
     /// Whether `source` sent the message, as opposed to polling it.
     pub is_acknowledgement: bool,
-    terms: &'static Terms,
+    pub terms: &'static Terms,
+}
+
+impl Record<'_> {
+    /// Whether it is the event of a delete.
+    pub(super) fn is_tombstone(&self) -> bool {
+        *self.message == Value::Nil && self.terms.poll == WATCH
+    }
 }
 
 impl std::fmt::Display for Record<'_> {
@@ -32,7 +39,10 @@ impl std::fmt::Display for Record<'_> {
         };
         let Terms { message, offset, .. } = self.terms;
         let (node, name) = (node(self.source), short_value(self.message));
-        write!(f, "{node} {verb} {message} {name} at {offset} {}", self.offset)
+        match self.is_tombstone() {
+            true => write!(f, "{node} {verb} a delete at {offset} {}", self.offset),
+            false => write!(f, "{node} {verb} {message} {name} at {offset} {}", self.offset),
+        }
     }
 }
 
@@ -55,6 +65,8 @@ pub(super) struct ObservedLog<'h> {
     /// The earliest record of each offset.
     pub records: BTreeMap<i64, Record<'h>>,
     pub polled: BTreeSet<i64>,
+    /// The acknowledgements of the deletes that have an event.
+    pub tombstones: Vec<Record<'h>>,
     messages: FxHashMap<&'h Value, Message<'h>>,
 }
 
@@ -71,6 +83,7 @@ impl<'h> ObservedLog<'h> {
             operations,
             records: BTreeMap::new(),
             polled: BTreeSet::new(),
+            tombstones: Vec::new(),
             messages: FxHashMap::default(),
         };
         for send in &operations.sends {
@@ -104,7 +117,7 @@ impl<'h> ObservedLog<'h> {
                 });
                 is_new = conflicting.insert((record.offset, record.message));
             }
-            if is_new {
+            if is_new && !record.is_tombstone() {
                 log.add_copy(record, anomalies);
             }
         }
@@ -184,6 +197,19 @@ impl<'h> ObservedLog<'h> {
     pub(super) fn acknowledgements(&self) -> impl Iterator<Item = Record<'h>> {
         self.committed_sends()
             .filter_map(|send| self.acknowledgement(send))
+            .chain(self.tombstones.iter().copied())
+    }
+
+    /// The sends of a message that did not fail, in the order of invocation.
+    pub(super) fn sends_of(&self, message: &'h Value) -> &[&'h Operation] {
+        self.messages
+            .get(message)
+            .map_or(&[][..], |message| &message.sends)
+    }
+
+    /// The number of offsets at which a message was seen.
+    pub(super) fn copies_of(&self, message: &'h Value) -> usize {
+        self.messages.get(message).map_or(0, |message| message.copies)
     }
 
     /// A message that was sent more than once, if it matters which of its sends stored it.
@@ -192,7 +218,10 @@ impl<'h> ObservedLog<'h> {
             let message = &self.messages[send.message];
             let implies_more =
                 send.source.completion.outcome == Outcome::Info && (send.offset.is_some() || !send.is_alone);
-            message.sends.len() > 1 && message.copies > usize::from(!implies_more)
+            // Real time constrains the revision of such a write, and another attempt may have stored the known copy.
+            let lacks_revision =
+                self.analysis.terms.poll == WATCH && is_ok(send.source) && send.offset.is_none();
+            message.sends.len() > 1 && message.copies > usize::from(!implies_more && !lacks_revision)
         });
         ambiguous.map(|send| send.message)
     }
@@ -288,11 +317,8 @@ impl<'h> ObservedLog<'h> {
     }
 
     /// The position at which a message was first sent.
-    fn sent_at(&self, record: &Record) -> u64 {
-        let first = self
-            .messages
-            .get(record.message)
-            .and_then(|message| message.sends.first());
+    fn sent_at(&self, record: &Record<'h>) -> u64 {
+        let first = self.sends_of(record.message).first();
         first.map_or(0, |send| send.invoked.index)
     }
 

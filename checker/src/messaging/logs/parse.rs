@@ -3,6 +3,7 @@
 //! | function | argument | result |
 //! |---|---|---|
 //! | `send`, `write` | the message | its offset |
+//! | `delete` | | its revision, if known |
 //! | `poll`, `watch` | the first offset | `[[offset, message], …]` |
 //! | `poll` | `[[key, first offset], …]` | `[[key, [[offset, message], …]], …]` |
 //! | `log_txn` | steps: `["send", key, message]`, `["poll", key, offset]` | the result of each step |
@@ -20,9 +21,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{COMMIT, COMMITTED, COMPACTED, LOG_TXN, POLL, SEND, Terms};
+use super::{COMMIT, COMMITTED, COMPACTED, LOG_TXN, POLL, SEND, Terms, WATCH};
 use crate::budget::Deadline;
-use crate::history::{History, Key, Operation, Outcome, Value};
+use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::messaging::{elements_of, is_ok};
 use crate::recorded::{is_flagged, rebalanced_keys};
 use crate::words::{sanitize, short_value};
@@ -35,6 +36,11 @@ pub(super) struct Send<'h> {
     pub offset: Option<i64>,
     /// Whether it is the only step of its operation.
     pub is_alone: bool,
+    pub source: &'h Operation,
+}
+
+pub(super) struct Delete<'h> {
+    pub revision: Option<i64>,
     pub source: &'h Operation,
 }
 
@@ -58,6 +64,7 @@ pub(super) struct Poll<'h> {
 #[derive(Default)]
 pub(super) struct Log<'h> {
     pub sends: Vec<Send<'h>>,
+    pub deletes: Vec<Delete<'h>>,
     pub polls: Vec<Poll<'h>>,
     /// The polls that were rejected as compacted, each with the offset that it requested.
     pub rejections: Vec<(&'h Operation, i64)>,
@@ -89,6 +96,8 @@ pub(super) struct Logs<'h> {
     consumers: FxHashMap<u64, Consumer>,
     /// Whether the history has no invocations, so that an argument is a copy of the result.
     has_copied_arguments: bool,
+    /// Whether deletes return revisions, as opposed to the number of keys that they removed.
+    deletes_return_revisions: bool,
 }
 
 #[derive(Default)]
@@ -113,6 +122,9 @@ impl<'h> Logs<'h> {
             has_copied_arguments: acknowledged
                 .find(sends)
                 .is_some_and(|one| one.argument == one.completion.value),
+            deletes_return_revisions: history.operations.iter().any(|one| {
+                one.f == Function::Delete && is_ok(one) && matches!(one.completion.value, Value::Int(2..))
+            }),
             ..Logs::default()
         };
         for operation in &history.operations {
@@ -191,6 +203,18 @@ impl<'h> Logs<'h> {
                 for (key, records) in logs {
                     self.add_step(operation, terms, POLL, &key, &Value::Nil, Some(records))?;
                 }
+            }
+            ("delete", Value::Nil) if terms.poll == WATCH => {
+                let revision = match (result, operation.completion.version) {
+                    (Some(_), Some(version @ 1..)) => Some(version.try_into().ok()?),
+                    (Some(Value::Int(revision @ 1..)), _) if self.deletes_return_revisions => Some(*revision),
+                    (None | Some(Value::Nil | Value::Bool(_) | Value::Int(_)), _) => None,
+                    _ => return None,
+                };
+                self.log(&key).deletes.push(Delete {
+                    revision,
+                    source: operation,
+                });
             }
             (COMMIT, Value::Int(offset)) => self.log(&key).commits.push((operation, *offset)),
             (COMMITTED, _) => match result {

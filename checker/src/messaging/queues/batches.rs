@@ -1,10 +1,10 @@
 //! Prepares a queue for the linearizability search, which knows only dequeues of single messages.
 
-use super::parse::{Queue, parse};
+use super::parse::{Queue, Removal, parse};
 use crate::anomaly::{AnomalyKind, Classified, undecided};
 use crate::history::{Completion, Function, History, Operation, Outcome, Value};
 use crate::messaging::counterexample::{finding, witness};
-use crate::recorded::{mark_unknown, restore_operations};
+use crate::recorded::{is_flagged, mark_unknown, restore_operations};
 use crate::verdict::{Verdict, Witness};
 use crate::words::short_value;
 
@@ -69,9 +69,16 @@ pub(crate) fn check_linearizable(
 }
 
 impl Queue<'_> {
+    /// The removals whose messages have an order, which those of a set do not.
+    fn ordered_removals(&self) -> impl Iterator<Item = &Removal<'_>> {
+        self.removals
+            .iter()
+            .filter(|removal| !is_flagged(removal.operation))
+    }
+
     /// A batch that lists a message after one that was enqueued later.
     pub(super) fn find_reordered_batch(&self) -> Option<Witness> {
-        self.removals.iter().find_map(|removal| {
+        self.ordered_removals().find_map(|removal| {
             let mut latest: Option<&Operation> = None;
             for message in removal.messages {
                 let Some(&[enqueue]) = self.enqueues.get(message).map(Vec::as_slice) else {
@@ -92,7 +99,9 @@ impl Queue<'_> {
 
     /// Whether [`Self::find_reordered_batch`] cannot tell which enqueue some message of a batch came from.
     fn has_batch_with_retried_message(&self) -> bool {
-        let batches = self.removals.iter().filter(|removal| removal.messages.len() > 1);
+        let batches = self
+            .ordered_removals()
+            .filter(|removal| removal.messages.len() > 1);
         let mut messages = batches.flat_map(|batch| batch.messages);
         messages.any(|message| self.enqueues.get(message).is_some_and(|all| all.len() > 1))
     }

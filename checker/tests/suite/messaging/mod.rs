@@ -1,10 +1,14 @@
 //! The checkers of logs, watches, queues, locks, sets and counters, against oracles and against long generated histories.
 //!
-//! `PERJURY_ORACLE_HISTORIES` sets the number of small histories for each checker. `--nocapture` shows the verdicts.
+//! `PERJURY_ORACLE_HISTORIES` sets the number of small histories for each checker, and `PERJURY_ORACLE_CHECK` selects one.
+//! `--nocapture` shows the verdicts.
 
 mod checks;
+mod examples;
+mod limits;
 mod oracles;
 mod systems;
+mod watch_oracle;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -22,7 +26,8 @@ use crate::size::size;
 
 fn is_legal(name: &str, history: &History) -> bool {
     match name {
-        "logs" | "consumers" | "watch" => oracles::logs(history),
+        "logs" | "consumers" => oracles::logs(history),
+        "watch" => watch_oracle::is_legal(history),
         "total-queue" | "exactly-once" => oracles::queue(history, name == "exactly-once"),
         "fifo-queue" | "unordered-queue" => oracles::linearizable_queue(history, name == "fifo-queue"),
         "linearizable-counter" => oracles::linearizable_counter(history),
@@ -53,7 +58,8 @@ fn no_verdict_contradicts_the_definition() {
     let count: u64 =
         std::env::var("PERJURY_ORACLE_HISTORIES").map_or(size(360, 5_000), |count| count.parse().unwrap());
     let mut failures = Vec::new();
-    for (name, kind, check) in CHECKS {
+    let is_selected = |name: &str| std::env::var("PERJURY_ORACLE_CHECK").map_or(true, |only| only == name);
+    for (name, kind, check) in CHECKS.into_iter().filter(|(name, ..)| is_selected(name)) {
         let (mut verdicts, mut causes) = (BTreeMap::new(), BTreeMap::new());
         for seed in 0..count {
             let load = Load {

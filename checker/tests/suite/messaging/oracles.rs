@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::{History, Operation, Outcome, Value};
 
-fn items(value: &Value) -> &[Value] {
+pub fn items(value: &Value) -> &[Value] {
     if let Value::List(items) = value {
         items
     } else {
@@ -12,7 +12,7 @@ fn items(value: &Value) -> &[Value] {
     }
 }
 
-fn int(value: &Value) -> Option<i64> {
+pub fn int(value: &Value) -> Option<i64> {
     if let Value::Int(number) = value {
         Some(*number)
     } else {
@@ -20,7 +20,7 @@ fn int(value: &Value) -> Option<i64> {
     }
 }
 
-fn outcome(operation: &Operation) -> Outcome {
+pub fn outcome(operation: &Operation) -> Outcome {
     operation.completion.outcome
 }
 
@@ -28,7 +28,7 @@ fn ended(operation: &Operation) -> u64 {
     operation.completion.at.unwrap().index
 }
 
-fn each_key(history: &History, is_legal: impl Fn(&[&Operation]) -> bool) -> bool {
+pub fn each_key(history: &History, is_legal: impl Fn(&[&Operation]) -> bool) -> bool {
     let keys: BTreeSet<_> = history.operations.iter().map(|one| &one.key).collect();
     keys.into_iter().all(|key| {
         is_legal(
@@ -50,7 +50,7 @@ fn named<'h>(operations: &[&'h Operation], f: &str, outcomes: &[Outcome]) -> Vec
 }
 
 /// Whether some order of all successful operations and any of the others respects real time and is legal.
-fn has_order<S>(left: &[&Operation], state: S, step: &dyn Fn(&S, &Operation) -> Option<S>) -> bool {
+pub fn has_order<S>(left: &[&Operation], state: S, step: &dyn Fn(&S, &Operation) -> Option<S>) -> bool {
     left.iter().all(|one| outcome(one) != Outcome::Ok)
         || left.iter().any(|next| {
             let is_earlier = |one: &&Operation| one.returned() < next.invoked.index;
@@ -355,7 +355,7 @@ impl<'h> Steps<'h> {
 
     fn add_named(&mut self, by: &'h Operation, f: &str, key: &str, argument: &Value, result: &Value) {
         let (key, is_ok) = (key.parse().unwrap(), outcome(by) == Outcome::Ok);
-        if matches!(f, "send" | "write") {
+        if f == "send" {
             let (message, offset) = (int(argument).unwrap(), int(result).filter(|_| is_ok));
             self.sends.push(Send {
                 by,

@@ -9,6 +9,9 @@ use rand_chacha::ChaCha8Rng;
 
 pub type Rng = ChaCha8Rng;
 
+/// The entry of a delete in a watched key's log.
+const TOMBSTONE: i64 = 0;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Perjury's sends, polls and transactions.
@@ -283,6 +286,7 @@ impl World {
             }
             Kind::Log if writes => ("send", self.value()),
             Kind::Log => ("poll", self.recent_offset(key)),
+            Kind::Watch if self.rng.random_bool(0.25) => ("delete", Value::Nil),
             Kind::Watch if writes => ("write", self.value()),
             Kind::Watch => ("watch", self.recent_offset(key)),
             Kind::Consumers if !self.clients[client].has_assignment || self.rng.random_bool(0.05) => (
@@ -353,7 +357,7 @@ impl World {
     fn append(&mut self, key: usize, message: &Value, outcome: Outcome) -> i64 {
         let (is_lost, has_gap) = (self.misbehaves(outcome), self.rng.random_bool(0.1));
         let (is_duplicated, is_misreported) = (self.has_random_bug(), self.has_random_bug());
-        let is_deduplicated = self.load.retries && self.rng.random_bool(0.7);
+        let is_deduplicated = self.load.retries && self.rng.random_bool(0.7) && *message != Value::Nil;
         let entries = &mut self.keys[key].entries;
         let mut known = entries.iter().filter(|_| is_deduplicated);
         if is_deduplicated && let Some(offset) = known.position(|entry| *entry == Some(int(message))) {
@@ -364,6 +368,33 @@ impl World {
         let offset = entries.len() as i64 - 1;
         entries.extend(is_duplicated.then_some(Some(int(message))));
         (offset - i64::from(is_misreported)).max(0)
+    }
+
+    /// Writes or, for nil, deletes a watched key. Some responses lack the revision.
+    fn change(&mut self, key: usize, value: &Value, outcome: Outcome) -> Value {
+        let (falls, is_silent) = (self.has_random_bug(), self.rng.random_bool(0.7));
+        let entries = &mut self.keys[key].entries;
+        // From a delete, 0 and 1 would be counts.
+        entries.resize(entries.len().max(5), None);
+        let is_absent = entries
+            .iter()
+            .flatten()
+            .next_back()
+            .is_none_or(|last| *last == TOMBSTONE);
+        let revision = match entries.iter().rposition(Option::is_none) {
+            Some(gap @ 2..) if falls => {
+                entries[gap] = Some(int(value));
+                gap as i64
+            }
+            _ if *value == Value::Nil && is_absent && is_silent => entries.len() as i64 - 1,
+            // A lost delete of an absent key would be legal, so the planted anomaly is a lost write.
+            _ if *value == Value::Nil => self.append(key, value, Outcome::Info),
+            _ => self.append(key, value, outcome),
+        };
+        match self.rng.random_bool(if *value == Value::Nil { 0.4 } else { 0.1 }) {
+            true => Value::Nil,
+            false => revision.into(),
+        }
     }
 
     /// Up to three records below `end`, and the offset after them.
@@ -384,9 +415,10 @@ impl World {
         if self.has_random_bug() && !records.is_empty() {
             records[0].1 += 1;
         }
-        let records = records
-            .into_iter()
-            .map(|(offset, message)| list([offset.into(), message.into()]));
+        let records = records.into_iter().map(|(offset, message)| match message {
+            TOMBSTONE => list([offset.into(), Value::Nil]),
+            _ => list([offset.into(), message.into()]),
+        });
         (records.collect::<Vec<_>>().into(), next)
     }
 
@@ -453,6 +485,7 @@ impl World {
                 self.keys[key].entries = vec![Some(int(argument))];
                 Value::Nil
             }
+            "write" | "delete" if self.load.kind == Kind::Watch => self.change(key, argument, outcome),
             "delete" => Value::Bool(self.keys[key].entries.pop().is_some() != self.has_random_bug()),
             "read" if self.load.kind == Kind::KeyValue => match self.misbehaves(outcome) {
                 true => Value::Int(101),
@@ -463,7 +496,7 @@ impl World {
                     .flatten()
                     .map_or(Value::Nil, Value::Int),
             },
-            "send" | "write" => self.append(key, argument, outcome).into(),
+            "send" => self.append(key, argument, outcome).into(),
             "poll" | "watch" => self.fetch(key, int(argument), self.keys[key].entries.len()).0,
             "assign" | "subscribe" => {
                 let consumer = &mut self.clients[client];

@@ -1,6 +1,8 @@
 //! Tests that histories from many kinds of recorders get the right verdict without options.
 
 mod fields;
+mod layouts;
+mod random_layouts;
 mod sessions;
 mod times;
 

@@ -50,7 +50,7 @@ pub(super) fn vary(test: &mut TestSpec, system_file: &SystemFile, rng: &mut ChaC
     }
     for option in options {
         if rng.random_bool(probability(option, test.crash_states.is_some()))
-            && is_harmless(option, system_file)
+            && is_harmless(option, system_file, &workload)
             && test.load.field(option).is_none()
             && load::obstacle(option, test, system_file, &workload).is_none()
         {
@@ -69,14 +69,14 @@ pub(super) fn vary(test: &mut TestSpec, system_file: &SystemFile, rng: &mut ChaC
 }
 
 /// Whether a correct system and client pass with an option that the user did not ask for.
-fn is_harmless(option: LoadOption, system_file: &SystemFile) -> bool {
+fn is_harmless(option: LoadOption, system_file: &SystemFile, workload: &str) -> bool {
     let clients = &system_file.clients;
     match option {
         LoadOption::ColdKeys => true,
         // The other options delay or discard writes, which could look like an outage.
         _ if system_file.max_outage.is_some() => false,
-        // A driver's compare-and-set may use versions that repeat after a delete.
-        LoadOption::Deletes => !clients.has_driver(),
+        // A driver's compare-and-set may use versions that repeat after a delete, and a `watch` may return only writes.
+        LoadOption::Deletes => !clients.has_driver() && workload != "watch",
         LoadOption::ValueSize | LoadOption::Pipeline => !clients.embedded,
         _ => true,
     }

@@ -8,6 +8,7 @@ use perjury_checker::formats::Keys;
 use perjury_checker::judging::results::Results;
 use perjury_checker::models::NilRead;
 
+use super::mapping::MappingArgs;
 use super::memory;
 use super::transactions::TransactionCheck;
 use crate::cli::parse::duration;
@@ -28,15 +29,15 @@ pub struct CheckArgs {
     /// Input format. Detected by default. See `perjury list formats`.
     #[arg(long, short, env = "PERJURY_FORMAT")]
     pub format: Option<String>,
-    /// Map a field or column to a role. For example value=val. Can be repeated. Roles: process, type, f, key, value, output,
-    /// expected, time, index, start, end, status, error, node, observed, version.
-    #[arg(long, value_name = "ROLE=NAME")]
-    pub field: Vec<String>,
-    /// Ignore a field or column. Can be repeated.
-    #[arg(long, value_name = "NAME")]
-    pub ignore_field: Vec<String>,
+    #[command(flatten)]
+    pub mapping: MappingArgs,
     /// Initial value, as JSON. A bare word is a string. The default depends on the model and the format.
-    #[arg(long, env = "PERJURY_INITIAL", value_name = "VALUE")]
+    #[arg(
+        long,
+        env = "PERJURY_INITIAL",
+        value_name = "VALUE",
+        allow_negative_numbers = true
+    )]
     pub initial: Option<String>,
     /// Meaning of a read that returned null. By default both meanings are tried, unless the file settles it.
     #[arg(long, env = "PERJURY_NIL_READ", value_enum)]

@@ -2,7 +2,7 @@
 
 use std::io::{self, Read};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 /// How often the system is asked, in milliseconds.
@@ -16,6 +16,7 @@ pub struct MemoryMonitor {
     began: Instant,
     /// When the system was asked last, in milliseconds, and what it said.
     last_sample: Arc<(AtomicU64, AtomicU64)>,
+    was_spent: Arc<AtomicBool>,
 }
 
 impl MemoryMonitor {
@@ -25,6 +26,7 @@ impl MemoryMonitor {
             limit: limit.unwrap_or_else(|| free_bytes().map_or(u64::MAX, |free| free / 2)),
             began: Instant::now(),
             last_sample: Arc::default(),
+            was_spent: Arc::default(),
         }
     }
 
@@ -42,7 +44,14 @@ impl MemoryMonitor {
 
     /// Whether it holds more than it may.
     pub fn is_spent(&self) -> bool {
-        self.used_bytes() > self.limit
+        let is_spent = self.used_bytes() > self.limit;
+        self.was_spent.store(is_spent, Ordering::Relaxed);
+        is_spent
+    }
+
+    /// The last result of [`Self::is_spent`]. A reader that gave up has freed its memory since.
+    pub fn was_spent(&self) -> bool {
+        self.was_spent.load(Ordering::Relaxed)
     }
 }
 

@@ -1,6 +1,9 @@
 //! `perjury check FILE…`: checks external histories and stored runs.
 
+pub mod allocator;
 pub mod args;
+mod etcd;
+mod mapping;
 pub mod memory;
 pub mod model;
 mod output;
@@ -14,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use perjury_checker::anomaly::{self, Anomaly, Classified};
 use perjury_checker::budget::Budget;
-use perjury_checker::formats::{FileFormat, Notes, ReadOptions, Reading};
+use perjury_checker::formats::{FileFormat, Notes, ReadContext, ReadOptions, Reading};
 use perjury_checker::judging::results::Results;
 use perjury_checker::judging::{self, Question, ReadAs};
 use perjury_checker::recorded::{abridge_finding, finals};
@@ -30,6 +33,7 @@ use perjury_workloads::{Gap, GapKind};
 
 use super::{CommandError, Outcome, ci, environments, generals};
 use args::CheckArgs;
+use mapping::Mapping;
 use memory::MemoryMonitor;
 use model::Model;
 use source::{CheckError, HistorySource};
@@ -46,6 +50,7 @@ pub fn check(args: &CheckArgs) -> Outcome {
                 .to_owned(),
         ));
     }
+    allocator::end_as_unknown(args.output.json);
     if let [file] = &args.files[..] {
         return how.check(file);
     }
@@ -91,6 +96,7 @@ struct CheckSettings<'a> {
     model: Option<Model>,
     question: Question,
     transactions: transactions::TransactionOptions,
+    mapping: Mapping,
     read_options: ReadOptions,
     memory: MemoryMonitor,
 }
@@ -115,12 +121,16 @@ struct FileResult {
     took: Duration,
     /// A legal order of transactions, line by line.
     order: Vec<String>,
+    /// Whether no model was applied, and what the user can do about that.
+    is_unchecked: bool,
+    advice: String,
 }
 
 impl<'a> CheckSettings<'a> {
     fn new(args: &'a CheckArgs) -> Result<Self, CommandError> {
         let model = args.model.as_deref().map(Model::parse).transpose()?;
         let initial = args.initial.as_deref().map(parse_value).transpose()?;
+        let (mapping, read_options) = args.mapping.load(args.format.as_deref())?;
         Ok(CheckSettings {
             args,
             model,
@@ -134,14 +144,31 @@ impl<'a> CheckSettings<'a> {
                 nil_read: args.nil_read.map(Into::into),
                 keys: args.keys.map(Into::into),
             },
-            read_options: source::read_options(args)?,
+            mapping,
+            read_options,
             memory: MemoryMonitor::new(args.memory_limit),
         })
     }
 
     fn check(&self, file: &Path) -> Outcome {
-        let checked = match self.check_path(file) {
+        let is_out_of_memory = || self.memory.is_spent();
+        let mut context = ReadContext {
+            lacks_initial: self.args.initial.is_none(),
+            is_out_of_memory: Some(&is_out_of_memory),
+            ..ReadContext::default()
+        };
+        let checked = self.check_path(file, &mut context);
+        let mapping = self.mapping.completed(&context);
+        if let Some(path) = &self.args.mapping.save_mapping {
+            mapping.save(path)?;
+        }
+        let mut checked = match checked {
             Ok(checked) => checked,
+            Err(CheckError::Format { error, .. }) if context.is_doubt => undecided(
+                Reading::default(),
+                &format!("line {}: {}", error.line, error.problem),
+            ),
+            Err(CheckError::Format { file, error }) => return Err(mapping.rejection(&file, &error, &context)),
             Err(CheckError::Command(error)) => return Err(abridge_error(error)),
             Err(CheckError::Hinted { problem, hint }) => {
                 return Err(CommandError::Usage(format!(
@@ -149,8 +176,13 @@ impl<'a> CheckSettings<'a> {
                     abridge(&problem)
                 )));
             }
-            Err(CheckError::TooLarge) => too_large(&self.memory),
+            Err(CheckError::TooLarge) => {
+                return self.report(file, too_large(&self.memory)).map_err(abridge_error);
+            }
         };
+        if checked.is_unchecked {
+            checked.advice = mapping.advice(&context);
+        }
         self.report(file, checked).map_err(abridge_error)
     }
 
@@ -167,6 +199,9 @@ impl<'a> CheckSettings<'a> {
         output::print_result(&mut out, file, &checked, self.args)?;
         out.flush()?;
         drop(out);
+        if !checked.advice.is_empty() {
+            say!("{}", checked.advice);
+        }
         let verdict = checked.verdict.take().unwrap_or_else(|| {
             let run = Observations::default();
             let history = Checked {
@@ -176,6 +211,7 @@ impl<'a> CheckSettings<'a> {
             decide(&run, history).to_record(&run, "", checked.took)
         });
         let code = verdict.exit_code;
+        allocator::note_exit_code(code);
         let is_asked_for = self.args.store.is_some() || self.args.report.is_some();
         if is_asked_for || ci::is_enabled() {
             match record::store_result(self.args, file, self.with_history(file, checked), verdict) {
@@ -197,7 +233,12 @@ impl<'a> CheckSettings<'a> {
     /// Adds the history that reports show. It is read after the verdict, which therefore never depends on a report.
     fn with_history(&self, file: &Path, mut checked: FileResult) -> FileResult {
         if checked.is_streamed {
-            match source::read_files(&[file.to_owned()], &self.read_options, &self.memory) {
+            match source::read_files(
+                &[file.to_owned()],
+                &self.read_options,
+                &mut ReadContext::default(),
+                &self.memory,
+            ) {
                 Ok((reading, _)) => checked.reading = reading,
                 Err(_) => say!(
                     "{}: the report omits the history, which could not be read in full",
@@ -208,7 +249,7 @@ impl<'a> CheckSettings<'a> {
         checked
     }
 
-    fn check_path(&self, file: &Path) -> Result<FileResult, CheckError> {
+    fn check_path(&self, file: &Path, context: &mut ReadContext) -> Result<FileResult, CheckError> {
         let source = match source::messaging_run_of(file).filter(|_| self.model.is_none()) {
             Some(run) => HistorySource::Run(run),
             None => HistorySource::at_path(file)?,
@@ -222,7 +263,18 @@ impl<'a> CheckSettings<'a> {
         {
             return Ok(checked);
         }
-        let (mut reading, notes) = source::read_files(&files, &self.read_options, &self.memory)?;
+        let (mut reading, mut notes) = source::read_files(&files, &self.read_options, context, &self.memory)?;
+        if let (Some(line), Some(FileFormat::Operations)) = (reading.torn, reading.format) {
+            // Unlike an event, a whole operation is written after others may have seen its effect.
+            let why = format!(
+                "the file is truncated at line {line}, so operations are missing; to check the others, remove the partial record and close the list"
+            );
+            context.draft = None;
+            return Ok(undecided(Reading::default(), &why));
+        }
+        if let Some(report) = notes.etcd.take() {
+            return self.check_etcd(file, *report, reading, notes);
+        }
         if let Some(in_order) = reading.in_order.take_if(|_| self.args.in_order) {
             reading = *in_order;
         }
@@ -376,12 +428,15 @@ impl<'a> CheckSettings<'a> {
         let is_as_promised =
             !record.is_recorded() && self.model.is_none() && self.args.transactions.isolation.is_none();
         self.reject_options_of_files(&record, is_as_promised, has_history)?;
-        let (reading, notes) = match has_history {
+        let (mut reading, notes) = match has_history {
             true => source::read_run(&run, &self.memory)?,
             false => Default::default(),
         };
         if !is_as_promised {
-            let checked = self.check_file(reading, notes)?;
+            let checked = match record::restore_conventions(&record, &mut reading) {
+                Some(why) if self.model.is_none() => undecided(reading, &why),
+                _ => self.check_file(reading, notes)?,
+            };
             let run = Some(run);
             return Ok(FileResult { run, ..checked });
         }
@@ -444,7 +499,7 @@ impl<'a> CheckSettings<'a> {
         {
             "--format does not apply to a stored run: its history is always jsonl".to_owned()
         } else if self.read_options.names_fields() {
-            "--field and --ignore-field do not apply to a stored run: its fields are fixed".to_owned()
+            "--field and other mappings do not apply to a stored run: its fields are fixed".to_owned()
         } else if let Some(option) = model::model_options(self.args).find(|_| is_as_promised) {
             format!("{option} needs --model: without it, a run is checked against its system's guarantees")
         } else {
@@ -516,6 +571,7 @@ fn undecided(reading: Reading, why: &str) -> FileResult {
     );
     FileResult {
         findings: vec![finding.with_evidence(reading.history.operations.len() as u64, Vec::new())],
+        is_unchecked: true,
         reading,
         ..FileResult::default()
     }

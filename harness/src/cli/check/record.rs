@@ -1,14 +1,22 @@
 //! The files that `check` writes: a stored run, a report, and CI output.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use perjury_checker::formats::{FileFormat, Reading};
+use perjury_checker::models::NilRead;
 use perjury_checker::words::sanitize;
 use perjury_results::{Evidence, TestRecord, Timestamp, VerdictRecord, report, run_id};
 
 use super::args::CheckArgs;
-use super::{FileResult, printable};
+use super::{FileResult, parse_value, printable};
 use crate::cli::{CommandError, ci, repeat};
+
+/// The settings of a stored history.
+const INITIAL: &str = "initial";
+const NIL_READ: &str = "nil-read";
+const SPLIT_BY_KEY: &str = "split-by-key";
 
 /// Keeps a judged history, as far as that was asked for.
 pub fn store_result(
@@ -31,7 +39,10 @@ pub fn store_result(
                 ..test
             }
         }
-        None => record(args, file),
+        None => TestRecord {
+            settings: conventions(args, &reading),
+            ..record(args, file)
+        },
     };
     let verdict = verdict.with_id(&test.id);
     let evidence = match &run {
@@ -78,6 +89,35 @@ pub fn store_result(
     Ok(())
 }
 
+/// What a stored history does not say about its file, and a later check needs.
+fn conventions(args: &CheckArgs, reading: &Reading) -> BTreeMap<String, String> {
+    let initial = args
+        .initial
+        .clone()
+        .or_else(|| serde_json::to_string(reading.initial.as_ref()?).ok());
+    let is_absent = args.nil_read.map(Into::into).or(reading.nil_read) == Some(NilRead::Absent);
+    let is_split = reading.format == Some(FileFormat::EtcdOperations);
+    let all = [
+        (INITIAL, initial),
+        (NIL_READ, is_absent.then(|| "absent".to_owned())),
+        (SPLIT_BY_KEY, is_split.then(|| "true".to_owned())),
+    ];
+    all.into_iter()
+        .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+        .collect()
+}
+
+/// Applies those conventions to a stored history. Returns why it cannot have its file's verdict, if it cannot.
+pub fn restore_conventions(test: &TestRecord, reading: &mut Reading) -> Option<String> {
+    let settings = test.is_recorded().then_some(&test.settings)?;
+    reading.initial = settings.get(INITIAL).and_then(|text| parse_value(text).ok());
+    reading.nil_read = settings
+        .get(NIL_READ)
+        .map(|_| NilRead::Absent)
+        .or(reading.nil_read);
+    settings.contains_key(SPLIT_BY_KEY).then(|| format!("this run has its etcd report only key by key; pass --model versioned-register, or check the report again: {}", test.command))
+}
+
 /// What there is to say of a history from elsewhere: little.
 fn record(args: &CheckArgs, file: &Path) -> TestRecord {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
@@ -102,11 +142,8 @@ fn rerun_command(args: &CheckArgs, file: &Path) -> String {
     };
     add("model", args.model.clone());
     add("format", args.format.clone());
-    for mapping in &args.field {
-        add("field", Some(mapping.clone()));
-    }
-    for name in &args.ignore_field {
-        add("ignore-field", Some(name.clone()));
+    for (name, value) in args.mapping.options() {
+        add(name, Some(value));
     }
     add("initial", args.initial.clone());
     add("total", args.transactions.total.clone());

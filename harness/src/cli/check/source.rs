@@ -4,11 +4,11 @@ use std::fs::File;
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use perjury_checker::formats::{self, FileFormat, FormatError, Notes, ReadOptions, Reading};
+use perjury_checker::formats::{self, FileFormat, FormatError, Notes, ReadContext, ReadOptions, Reading};
 use perjury_results::{RunFolder, RunStore};
 use perjury_workloads::{Guarantees, guarantees_of};
+use serde::de::IgnoredAny;
 
-use super::args::CheckArgs;
 use super::memory::{MemoryLimitedInput, MemoryMonitor};
 use crate::cli::{CommandError, export, store};
 
@@ -95,30 +95,14 @@ fn clients_of_etcd(path: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// The format and the fields that the command line names.
-pub fn read_options(args: &CheckArgs) -> Result<ReadOptions, CommandError> {
-    let format = args.format.as_deref().map(str::parse::<FileFormat>).transpose();
-    let mut options = ReadOptions::new(format.map_err(|error| CommandError::Usage(error.to_string()))?);
-    for mapping in &args.field {
-        let mapped = match mapping.split_once('=') {
-            Some((role, name)) => options.map_field(role, name),
-            None => Err("expected ROLE=NAME, as in value=val".to_owned()),
-        };
-        mapped.map_err(|why| CommandError::Usage(format!("--field {mapping}: {why}")))?;
-    }
-    for name in &args.ignore_field {
-        let ignored = options.ignore_field(name);
-        ignored.map_err(|why| CommandError::Usage(format!("--ignore-field {name}: {why}")))?;
-    }
-    Ok(options)
-}
-
 /// Why a history was not checked.
 pub enum CheckError {
     /// It is wrong, or not there.
     Command(CommandError),
     /// A usage error with a likely fix.
     Hinted { problem: String, hint: String },
+    /// A file cannot be read, or not in one way only.
+    Format { file: String, error: FormatError },
     /// It is too large.
     TooLarge,
 }
@@ -164,6 +148,7 @@ pub fn read_run(run: &RunFolder, memory: &MemoryMonitor) -> Result<(Reading, Not
 pub fn read_files(
     files: &[PathBuf],
     options: &ReadOptions,
+    context: &mut ReadContext,
     memory: &MemoryMonitor,
 ) -> Result<(Reading, Notes), CheckError> {
     let own = |file: &PathBuf| {
@@ -178,8 +163,61 @@ pub fn read_files(
     {
         return read_run(&run, memory);
     }
-    let files: Vec<&PathBuf> = files.iter().collect();
-    read(&files, memory, |input| formats::open_with(input, options))
+    for file in files {
+        if (files.len() > 1 || file.ends_with("operations.json") && is_of_etcd_client(file))
+            && let Some(error) = find_truncation(file)
+        {
+            context.is_doubt = true;
+            let file = file.display().to_string();
+            return Err(CheckError::Format { file, error });
+        }
+    }
+    let all: Vec<&PathBuf> = files.iter().collect();
+    let merged = read(&all, memory, |input| {
+        formats::open_in_context(input, options, context)
+    });
+    // The error has a line of the merged input. Reading each client alone finds its file.
+    if files.len() > 1
+        && let Err(CheckError::Format { error: first, .. }) = &merged
+    {
+        for file in files {
+            let alone = read(&[file], memory, |input| {
+                formats::open(input, Some(FileFormat::EtcdOperations))
+            });
+            if let Err(CheckError::Format { file, error }) = alone
+                && error.problem == first.problem
+            {
+                return Err(CheckError::Format { file, error });
+            }
+        }
+    }
+    merged
+}
+
+/// Whether a file is in the directory of one client of an etcd report.
+pub fn is_of_etcd_client(file: &Path) -> bool {
+    let absolute = file.canonicalize().unwrap_or_default();
+    let parent = absolute.parent().and_then(Path::file_name).unwrap_or_default();
+    parent.to_string_lossy().starts_with("client-")
+}
+
+/// Detects a client's file that ends within a record or is empty. etcd creates a file only if it has records for it.
+pub fn find_truncation(file: &Path) -> Option<FormatError> {
+    let input = BufReader::with_capacity(PIECE_BYTES, File::open(file).ok()?);
+    let mut records = serde_json::Deserializer::from_reader(input)
+        .into_iter::<IgnoredAny>()
+        .peekable();
+    let (line, state) = if records.peek().is_none() {
+        (1, "empty")
+    } else {
+        let error = records.find_map(Result::err).filter(serde_json::Error::is_eof)?;
+        (error.line() as u64, "truncated")
+    };
+    Some(FormatError {
+        line,
+        problem: format!("{} is {state}, so records are missing", super::printable(file)),
+        mend: "restore the file".to_owned(),
+    })
 }
 
 /// Opens a file, or standard input.
@@ -213,14 +251,13 @@ pub fn read<T>(
     };
     let read = reader(BufReader::with_capacity(PIECE_BYTES, watched));
     read.map_err(|error| {
-        if memory.is_spent() {
+        if memory.was_spent() {
             return CheckError::TooLarge;
         }
-        let FormatError { line, problem, mend } = error;
         let file = files
             .first()
             .map(|file| file.display().to_string())
             .unwrap_or_default();
-        CheckError::Command(CommandError::Usage(format!("{file}:{line}: {problem} ({mend})")))
+        CheckError::Format { file, error }
     })
 }

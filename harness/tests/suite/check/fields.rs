@@ -72,3 +72,80 @@ fn history_without_real_time_is_checked_by_session_order_even_when_stored() {
         check(&format!("{name} --model multi-register"), 254, "rw-register");
     }
 }
+
+#[test]
+fn a_mapping_is_suggested_saved_and_reused() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let record = |at: u32, fields: &str| format!(r#"{{"call":{at},"return":{},{fields}}}"#, at + 1);
+    let put = record(1, r#""input":{"op":"put","value":1}"#);
+    let lost = record(3, r#""input":{"op":"put","value":2},"lost":true"#);
+    let get = record(5, r#""input":{"op":"get"},"output":{"value":1}"#);
+    for (name, text) in [
+        ("h.json", format!(r#"{{"ops":[{put},{lost},{get}]}}"#)),
+        ("calm.json", format!(r#"{{"ops":[{put},{get}]}}"#)),
+        ("torn.jsonl", format!("{get}\n{}", &put[..20])),
+        (
+            "negative.jsonl",
+            get.replace(":1}", ":-1}") + &put.replace(":2,", ":9,"),
+        ),
+        (
+            "empty.jsonl",
+            (get.replace(":1}", r#":""}"#) + &put.replace(":2,", ":9,")).replace(":1}", r#":"a"}"#),
+        ),
+        ("bad.toml", "\nfields = []".to_owned()),
+    ] {
+        std::fs::write(folder.path().join(name), text).expect("a file");
+    }
+    for (arguments, code, words) in [
+        (
+            "h.json",
+            2,
+            &[
+                "add --mark info:lost=true",
+                "input.op=\"put\" (f)",
+                "records = [\"ops\"]",
+            ][..],
+        ),
+        (
+            "h.json --mark info:lost=true --save-mapping m.toml",
+            0,
+            &["mapping: m.toml"],
+        ),
+        ("h.json calm.json --mapping m.toml", 0, &["format operations"]),
+        ("h.json --ignore-field lost", 1, &["stale read"]),
+        ("h.json --mark info:lots", 254, &["no such field"]),
+        ("h.json --mark late:lost", 254, &["unknown meaning"]),
+        ("h.json --records log", 254, &["no such list"]),
+        ("h.json --mapping bad.toml", 254, &["bad.toml: line 2", "`field`"]),
+        ("empty.jsonl --store runs", 0, &["an absent key reads as"]),
+        ("runs/latest", 0, &[]),
+        ("torn.jsonl", 2, &["truncated at line 2"]),
+        ("negative.jsonl", 2, &["add --initial -1"]),
+        ("negative.jsonl --initial -1", 0, &[]),
+    ] {
+        assert_exit(
+            &mut perjury(folder.path(), &format!("check {arguments}")),
+            code,
+            words,
+        );
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn running_out_of_memory_while_reading_is_unknown() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let padding = "x".repeat(1_000);
+    let record = format!(r#"{{"op":"put","value":"{padding}","call":1,"return":2}}"#);
+    for (limit, option, words) in [
+        ("true", "--memory-limit 150M", "--memory-limit"),
+        ("ulimit -v 600000", "", "refused more memory"),
+    ] {
+        let script = format!("{limit}; yes '{record}' | head -n 1000000 | \"$0\" check - {option}");
+        let mut shell = std::process::Command::new("sh");
+        shell
+            .args(["-c", &script, env!("CARGO_BIN_EXE_perjury")])
+            .current_dir(folder.path());
+        assert_exit(shell.env_remove("GITHUB_STEP_SUMMARY"), 2, &[words]);
+    }
+}

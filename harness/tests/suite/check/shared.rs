@@ -16,6 +16,12 @@ fn every_messaging_case_has_its_exit_code() {
     check_cases("messaging");
 }
 
+#[test]
+#[ignore = "needs PERJURY_HISTORIES; .ci/run runs it where that folder exists"]
+fn every_layout_case_has_its_exit_code() {
+    check_cases("layouts");
+}
+
 fn check_cases(name: &str) {
     let root = std::env::var_os("PERJURY_HISTORIES").expect("PERJURY_HISTORIES is set");
     let folder = PathBuf::from(root).join(name);

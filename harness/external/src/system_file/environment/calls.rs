@@ -46,7 +46,7 @@ impl ResponseState {
     /// The result of a named workload's operation, as the history has it.
     fn result(&mut self, workload: &str, call: &Call, returned: &Json) -> Result<Json, Unreadable> {
         let (f, argument) = (key_of(workload, &call.f), to_json(&call.value));
-        if f == "write" && workload != WATCH {
+        if matches!(f, "write" | "delete") && workload != WATCH {
             return Ok(Json::Null);
         }
         let result = history_result(f, &argument, returned)?;

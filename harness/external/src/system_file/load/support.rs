@@ -76,7 +76,7 @@ pub fn obstacle(
                 .any(|pattern| pattern.as_str().contains(r"(\d+)"))
                 .then(|| format!("`read` in {file} accepts only digits\nhint: in `response`, write (\\d+\\w*)"))
         }),
-        LoadOption::Deletes => obstacle_to_deletes(system_file),
+        LoadOption::Deletes => obstacle_to_deletes(system_file, workload),
         LoadOption::Aborts => transactions.any(|txn| !system_file.takes_argument(txn, ABORT)).then(|| {
             format!("`txn` in {file} does not use `abort`\nhint: end it with {{{{ 'ROLLBACK' if abort else 'COMMIT' }}}}")
         }),
@@ -205,7 +205,7 @@ fn obstacle_to_pipeline(spec: &TestSpec, system_file: &SystemFile, workload: &st
     Some(reason.to_owned())
 }
 
-fn obstacle_to_deletes(system_file: &SystemFile) -> Option<String> {
+fn obstacle_to_deletes(system_file: &SystemFile, workload: &str) -> Option<String> {
     let clients = &system_file.clients;
     if !clients.operations.contains_key("delete") {
         return Some(format!("{} does not define `delete`", system_file.file));
@@ -215,7 +215,7 @@ fn obstacle_to_deletes(system_file: &SystemFile) -> Option<String> {
         .version
         .as_ref()
         .is_some_and(|version| version.source().contains("etag"));
-    (!is_etag && requests(system_file, "cas").any(|cas| cas.uses("version"))).then(|| {
+    (workload == "cas" && !is_etag && requests(system_file, "cas").any(|cas| cas.uses("version"))).then(|| {
         "`cas` compares a version other than an ETag, and versions may repeat after a delete\nhint: use --workload delete".to_owned()
     })
 }
@@ -278,6 +278,7 @@ mod tests {
             (ValueSize, "bank", "txn = 'P {{ steps|pad }}'", false),
             (Deletes, "cas", "cas = 'P {{ old }} {{ new }}'", false),
             (Deletes, "cas", &format!("{versioned} 'json.v'"), false),
+            (Deletes, "watch", &format!("{versioned} 'json.v'"), true),
             (Deletes, "cas", &format!("{versioned} 'headers.etag'"), true),
             (Aborts, "bank", "txn = 'P {{ steps }} {{ abort }}'", true),
             (

@@ -299,7 +299,7 @@ impl<'a> Rules<'a> {
             _ if is_negative => Outcome::Indeterminate(summary()),
             Kind::Acquire => Outcome::Ok(result),
             // It may be a revision.
-            _ if f == "write" => Outcome::Ok(normalize(result).as_i64().into()),
+            _ if matches!(f, "write" | "delete") => Outcome::Ok(normalize(result).as_i64().into()),
             _ => Outcome::Ok(Json::Null),
         })
     }

@@ -19,7 +19,7 @@ const MAX_EXACT_FLOAT: f64 = 9e15;
 const EXACT_DIGITS: usize = 15;
 
 /// The result of a successful operation of a named workload, as the history has it. `f` is its key in a system file; `write`
-/// is that of the workload `watch`. Messages without offsets are numbered from the requested offset.
+/// and `delete` are those of the workload `watch`. Messages without offsets are numbered from the requested offset.
 ///
 /// # Errors
 /// If it does not have the form that the workload needs. The response is then unreadable.
@@ -45,6 +45,7 @@ pub fn history_result(f: &str, argument: &Json, result: &Json) -> Result<Json, S
         ("send" | "write", position) if position.is_i64() => Ok(position),
         ("send", _) => wrong("an offset"),
         ("write", _) => wrong("a revision"),
+        ("delete", revision) => Ok(revision.as_i64().into()),
         (LOG_TXN, _) if result.is_array() && elements(result).len() == steps.len() => steps
             .iter()
             .zip(elements(result))
@@ -211,6 +212,9 @@ mod tests {
             ("poll", json!([["5", "7"]]), Some(json!([[5, 7]]))),
             ("poll", json!([[5, 7], 8]), None),
             ("poll", json!([{"offset": 5}]), None),
+            ("delete", json!("7"), Some(json!(7))),
+            ("delete", json!(true), Some(Json::Null)),
+            ("watch", json!([["7", ""]]), Some(json!([[7, null]]))),
             ("watch", json!([7]), None),
             ("watch", Json::Null, Some(json!([]))),
             ("send", json!("0"), Some(json!(0))),

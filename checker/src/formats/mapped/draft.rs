@@ -1,0 +1,99 @@
+//! Shows the user how a file was read.
+
+use super::outcome::Record;
+use super::paths::Paths;
+use super::plan::{Plan, Use};
+use super::source::Source;
+use super::survey::Survey;
+use crate::formats::fields::Role;
+use crate::formats::marks::{Signal, known_function};
+use crate::formats::scan::Datum;
+use crate::formats::values::{quote, spelling};
+
+/// How a few records were read, and the parts of the mapping that were inferred.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Draft {
+    /// One line for each record. They hold the file's text.
+    pub records: Vec<String>,
+    /// Values for `--records`.
+    pub lists: Vec<String>,
+    /// Values for `--field`.
+    pub fields: Vec<String>,
+}
+
+impl Draft {
+    pub(super) fn new(source: &Source, paths: &Paths, survey: &Survey, plans: &[Plan]) -> Self {
+        let mut draft = Draft::default();
+        if paths.options.lists.is_empty() {
+            draft
+                .lists
+                .extend(source.lists.iter().map(|(path, _)| path.clone()));
+        }
+        for role in Role::MAPPABLE {
+            for (class, plan) in survey.classes.iter().zip(plans) {
+                // A choice between candidates is left to the user, since a mapping would settle it.
+                let mut candidates = Vec::from_iter(plan.paths_of(role));
+                candidates.extend(
+                    plan.paths_of(Role::Value)
+                        .filter(|_| role == Role::Output && class.reads()),
+                );
+                let [path] = candidates[..] else { continue };
+                let is_this = |plan: &Plan| plan.uses[path] == Use::Role(role);
+                if plan.is_given[path]
+                    || plan.is_wrapper[path]
+                    || !is_this(plan)
+                    || class.counts[path].nonzero == 0
+                {
+                    continue;
+                }
+                let field = format!("{}={}", role.name(), paths.all[path].text);
+                let field = match class.f.as_ref().and_then(|f| known_function(f.name())) {
+                    _ if !role.varies_by_function() || plans.iter().all(is_this) && role != Role::Output => {
+                        field
+                    }
+                    Some(f) => format!("{f}.{field}"),
+                    None => continue,
+                };
+                if !draft.fields.contains(&field) {
+                    draft.fields.push(field);
+                }
+            }
+        }
+        draft
+    }
+
+    pub(super) fn add(&mut self, record: &Record, signal: Signal) {
+        const MAX_FIELDS: usize = 16;
+        let cells = record
+            .cells
+            .iter()
+            .filter(|(path, datum)| !(record.plan.is_wrapper[*path] && datum.is_nested()));
+        let fields = cells.filter_map(|&(number, datum)| {
+            let path = &record.paths.all[number];
+            let used = match record.plan.uses[number] {
+                Use::Skipped => return None,
+                Use::Role(role) => role.name(),
+                Use::Unused if path.marks.is_empty() => "not used",
+                _ => "outcome",
+            };
+            let value = match datum {
+                Datum::Nil | Datum::Bool(_) | Datum::Int(_) => spelling(datum).into_owned(),
+                _ => quote(&spelling(datum)),
+            };
+            Some(match used == path.text {
+                true => format!("{used}={value}"),
+                false => format!("{}={value} ({used})", path.text),
+            })
+        });
+        let f = record.class.f.as_ref().map_or("no function", |f| f.name());
+        let outcome = if record.class.is_invocation {
+            "invoke".to_owned()
+        } else {
+            format!("{signal:?}").to_lowercase()
+        };
+        let fields = Vec::from_iter(fields.take(MAX_FIELDS)).join(", ");
+        self.records
+            .push(format!("line {}: {f}, {outcome}: {fields}", record.line));
+    }
+}

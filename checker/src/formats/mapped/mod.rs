@@ -1,0 +1,366 @@
+//! Reads records in any layout: whole operations, and events that are not in Jepsen's form.
+//!
+//! What a missing or empty field means depends on the other records, so the text is held in memory and read twice. The [`survey`]
+//! leads to a [`plan`] for each function, by which the second pass builds [`rows`]. Whatever could be read in several ways is a
+//! [`Doubt`], and a file with a doubt gets no verdict.
+
+mod doubt;
+mod draft;
+mod empty_values;
+mod names;
+mod outcome;
+mod paths;
+mod plan;
+mod rows;
+mod source;
+mod survey;
+mod unused;
+
+use std::io::{self, BufRead};
+
+use super::fields::{Fields, Layout, Role, Row};
+use super::maps::{Syntax, for_each_map};
+use super::operations::OperationReader;
+use super::record::{EventReader, parse_kind};
+use super::scan::{Datum, ScanError};
+use super::values::{quote, spelling};
+use super::{FileFormat, FormatError, RawHistory, ReadOptions};
+use crate::history::{Function, Value};
+use doubt::Doubt;
+use names::Flag;
+use outcome::Record;
+use paths::{Paths, ROOT, datum_at};
+use plan::{Plan, Use};
+use source::Source;
+use survey::{Classifier, Kind, Survey};
+use unused::UnusedFields;
+
+pub use draft::Draft;
+pub(super) use names::compound_role;
+
+/// The number of functions of which the draft shows a record.
+const SHOWN_CLASSES: usize = 4;
+
+/// What the command line and the reader exchange besides the history.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct ReadContext<'c> {
+    /// Whether the user gave no initial value, so that a read of 0 needs an explanation.
+    pub lacks_initial: bool,
+    /// Ends the reading with an error once it returns true.
+    pub is_out_of_memory: Option<&'c dyn Fn() -> bool>,
+    /// Set if the layout was inferred or mapped.
+    pub draft: Option<Draft>,
+    /// Whether the error is a doubt: the file can be read, but in more than one way.
+    pub is_doubt: bool,
+    /// The answers to the error, each with its options.
+    pub choices: Vec<(&'static str, String)>,
+}
+
+/// What this reader adds to a history.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Mapped {
+    /// The layout, if this reader was used. It has then already decided which comparisons failed.
+    pub layout: Option<Layout>,
+    pub nil_is_absent: bool,
+    pub initial: Option<Value>,
+    pub doubt: Option<Doubt>,
+}
+
+/// Whether a text begins with maps that are not events in Jepsen's form.
+pub(super) fn is_needed(head: &[u8], syntax: Syntax, options: &ReadOptions) -> bool {
+    let (mut fields, mut is_needed, mut is_first) = (Fields::new(Layout::Events, options), false, true);
+    // The head may end anywhere, so an error only ends the search.
+    let _ = for_each_map(head, syntax, |scanner, line| {
+        let mut row = Row::new();
+        let scanned = fields.scan(scanner, &mut row);
+        if is_first {
+            let has_steps = matches!(row.get(Role::Value), Datum::Nested([b'[' | b'(', ..], _));
+            let has_function = row.has(Role::Function) || has_steps || scanned.is_err();
+            let is_event = parse_kind(row.get(Role::Type), line).is_ok() && has_function;
+            is_needed = !is_event && !matches!(scanned, Err(ScanError::Malformed(_)));
+        }
+        scanned?;
+        is_first = false;
+        is_needed |= names::is_completion(row.get(Role::Type));
+        Ok(())
+    });
+    is_needed
+}
+
+/// The mark that would apply a flag such as `timeout`, if this field of an `ok` event is one or has one.
+pub(super) fn contradicting_mark(field: &str, datum: Datum, has_result: bool) -> Option<String> {
+    let mark = |parent: &str, name: &str, datum: Datum| {
+        let Datum::Bool(truth) = datum else { return None };
+        let meaning = match (names::flag(&names::normalize(name))?, truth) {
+            (Flag::Indeterminate, true) => "info",
+            (Flag::Found, false) | (Flag::Absent, true) if has_result => "absent",
+            _ => return None,
+        };
+        Some(format!("{meaning}:{}={truth}", paths::join(parent, name)))
+    };
+    mark("", field, datum).or_else(|| {
+        source::entries(datum)
+            .into_iter()
+            .find_map(|(name, datum)| mark(field, &name, datum))
+    })
+}
+
+enum Reader<'o> {
+    Events(Box<EventReader<'o>>),
+    Operations(Box<OperationReader<'o>>),
+}
+
+impl<'o> Reader<'o> {
+    fn fields(&mut self) -> &mut Fields<'o> {
+        match self {
+            Reader::Events(reader) => &mut reader.record.fields,
+            Reader::Operations(reader) => &mut reader.record.fields,
+        }
+    }
+
+    fn add(&mut self, row: &mut Row, line: u64) -> Result<(), FormatError> {
+        match self {
+            Reader::Events(reader) => reader.parse(row, line).map(|event| reader.events.push(event)),
+            Reader::Operations(reader) => reader.add(row, line),
+        }
+    }
+}
+
+/// # Errors
+/// The first record that is malformed or lacks a role, or a mapping that does not apply.
+pub(super) fn read(
+    mut input: impl BufRead,
+    format: FileFormat,
+    options: &ReadOptions,
+    context: &mut ReadContext,
+) -> Result<RawHistory, FormatError> {
+    let mut text = Vec::new();
+    input
+        .read_to_end(&mut text)
+        .map_err(|error| FormatError::input(1, &error))?;
+    let syntax = match format {
+        FileFormat::Csv => None,
+        FileFormat::Edn | FileFormat::KvLog => Some(Syntax::Edn),
+        _ => Some(Syntax::Json),
+    };
+    let (source, mut paths) = (Source::find(&text, syntax, options)?, Paths::new(options));
+    let classifier = Classifier::new(
+        &source,
+        &mut paths,
+        options.format == Some(FileFormat::Operations),
+    );
+    let survey = Survey::of(&source, &mut paths, classifier.clone())?;
+    let plans = Plan::all(&paths, &survey, &classifier);
+    context.draft = Some(Draft::new(&source, &paths, &survey, &plans));
+    let mut reader = match classifier.layout {
+        Layout::Events => Reader::Events(Box::new(EventReader::new(options))),
+        Layout::Operations => Reader::Operations(Box::new(OperationReader::new(options))),
+    };
+    let numbers = paths.all[1..]
+        .iter()
+        .map(|path| reader.fields().number(path.text.as_bytes()));
+    let mut pass = Pass {
+        fields: std::iter::once(0).chain(numbers).collect(),
+        acknowledgements: survey
+            .classes
+            .iter()
+            .map(|class| outcome::acknowledgements(&paths, &survey, class))
+            .collect(),
+        unused: UnusedFields::new(&survey, &plans),
+        survey: &survey,
+        plans: &plans,
+        doubt: source.doubt.clone(),
+        possible_miss: None,
+        records: 0,
+        skipped: 0,
+        shown: 0,
+        classifier,
+        reader,
+    };
+    pass.reader.fields().require_paths()?;
+    let torn = source.for_each(&mut paths, &mut |paths, cells, line| {
+        pass.add(paths, cells, line, context)
+    })?;
+    let mut raw = pass.finish(&paths, context.lacks_initial)?;
+    raw.torn = torn;
+    raw.notes.unused_fields.extend(source.unused);
+    Ok(raw)
+}
+
+/// The second pass over the records.
+struct Pass<'p> {
+    classifier: Classifier,
+    survey: &'p Survey,
+    plans: &'p [Plan],
+    acknowledgements: Vec<Vec<usize>>,
+    reader: Reader<'p>,
+    /// The reader's number for each path.
+    fields: Vec<u32>,
+    unused: UnusedFields<'p>,
+    doubt: Option<Doubt>,
+    possible_miss: Option<Doubt>,
+    records: u64,
+    skipped: u64,
+    /// The number of classes that the draft shows.
+    shown: usize,
+}
+
+impl Pass<'_> {
+    fn add(
+        &mut self,
+        paths: &Paths,
+        cells: &[paths::Cell],
+        line: u64,
+        context: &mut ReadContext,
+    ) -> Result<(), FormatError> {
+        self.records += 1;
+        if self.records.is_multiple_of(1_024) && context.is_out_of_memory.is_some_and(|is_out| is_out()) {
+            return Err(FormatError::input(line, &io::ErrorKind::OutOfMemory.into()));
+        }
+        let class = match self.classifier.classify(paths, cells) {
+            Kind::Client { f, is_invocation, .. } => self
+                .survey
+                .position(f.as_ref(), is_invocation)
+                .expect("a surveyed class"),
+            Kind::Skipped => {
+                self.skipped += 1;
+                return Ok(());
+            }
+            Kind::Nemesis => {
+                let mut row = Row::new();
+                for &(path, datum) in cells.iter().filter(|cell| paths.all[cell.0].parent == ROOT) {
+                    self.reader.fields().set(&mut row, self.fields[path], datum);
+                }
+                return self.reader.add(&mut row, line);
+            }
+        };
+        let record = Record {
+            survey: self.survey,
+            class: &self.survey.classes[class],
+            plan: &self.plans[class],
+            acknowledgements: &self.acknowledgements[class],
+            paths,
+            cells,
+            line,
+        };
+        let (layout, end) = (self.classifier.layout, record.computed_end());
+        let mut result = record.translate(layout, &self.fields, end.as_deref())?;
+        if let Some(draft) = context
+            .draft
+            .as_mut()
+            .filter(|_| class == self.shown && class < SHOWN_CLASSES)
+        {
+            draft.add(&record, result.signal);
+            self.shown += 1;
+        }
+        if let Some(doubt) = unknown_function(&record, layout).or(result.evidence.unknown_status.take()) {
+            context.choices.clone_from(&doubt.choices);
+            return Err(doubt.to_error());
+        }
+        self.doubt = self.doubt.take().or(result.evidence.doubt.take());
+        self.possible_miss = self.possible_miss.take().or(result.evidence.possible_miss.take());
+        self.unused.add(class, &result, line);
+        if self.records == 1 + self.skipped && layout == Layout::Operations {
+            let times =
+                [Role::Start, Role::End, Role::Duration].map(|role| record.plan.paths_of(role).next());
+            let units = Vec::from_iter(
+                times
+                    .iter()
+                    .flatten()
+                    .filter_map(|path| names::unit(&paths.all[*path].name)),
+            );
+            if units.iter().any(|unit| *unit != units[0]) {
+                return Err(FormatError::new(
+                    line,
+                    "the names of the times have different units",
+                    "record them in one unit",
+                ));
+            }
+            let has = |role| self.plans.iter().any(|plan| plan.paths_of(role).next().is_some());
+            if has(Role::Start) && !has(Role::End) && !has(Role::Duration) && self.survey.classes.len() > 1 {
+                return Err(self.reader.fields().missing(&result.row, Role::End, line));
+            }
+            // The first operation may start at 0, which some recorders omit.
+            let is_early = matches!(result.row.get(Role::End), Datum::Int(..1_000_000_000));
+            if has(Role::Start) && !result.row.has(Role::Start) && is_early {
+                result.row.put(Role::Start, 0, Datum::Int(0));
+            }
+        }
+        self.reader.add(&mut result.row, line)
+    }
+
+    fn finish(self, paths: &Paths, lacks_initial: bool) -> Result<RawHistory, FormatError> {
+        let mut raw = match self.reader {
+            Reader::Events(reader) => reader.finish()?,
+            Reader::Operations(reader) => reader.finish()?,
+        };
+        let (layout, survey) = (self.classifier.layout, self.survey);
+        let reads = survey.position(Some(&Function::Read), false);
+        let writes = survey.position(Some(&Function::Write), layout == Layout::Events);
+        let text = |path: Option<usize>| path.map_or("value", |path| &paths.all[path].text);
+        let result = reads.and_then(|at| self.plans[at].result(&survey.classes[at]));
+        let conventions = empty_values::Conventions {
+            options: paths.options,
+            result_path: text(result),
+            has_outcome_words: result.is_some_and(|path| {
+                let mut classes = survey.classes.iter().zip(self.plans);
+                classes.any(|(class, plan)| {
+                    !class.reads()
+                        && plan.uses[path] == Use::Role(Role::Output)
+                        && class.counts[path].signals > 0
+                })
+            }),
+            value_path: text(writes.and_then(|at| self.plans[at].paths_of(Role::Value).next())),
+            has_flag: reads.is_some_and(|at| {
+                self.plans[at]
+                    .uses
+                    .iter()
+                    .any(|used| matches!(used, Use::Flag(Flag::Found | Flag::Absent)))
+            }),
+            lacks_initial,
+        };
+        let (has_misses, about_values) = empty_values::resolve(&mut raw, &conventions);
+        let doubt = self.doubt.or_else(|| self.unused.doubt(paths));
+        raw.mapped.doubt = doubt
+            .or(self.possible_miss.filter(|_| !has_misses))
+            .or(about_values);
+        raw.mapped.layout = Some(layout);
+        raw.notes.unused_records += self.skipped;
+
+        Ok(raw)
+    }
+}
+
+/// The error for a record whose function is a code, or is missing although other records have one.
+fn unknown_function(record: &Record, layout: Layout) -> Option<Doubt> {
+    if record.class.f.is_some() || layout == Layout::Events && !record.class.is_invocation {
+        return None;
+    }
+    let is_source = |path: &usize| {
+        let mut counts = record.survey.classes.iter().map(|class| class.counts[*path]);
+        counts.any(|counts| counts.has_function && counts.maps == 0)
+    };
+    let path = (1..record.paths.all.len())
+        .find(is_source)
+        .or(record.plan.paths_of(Role::Function).next())?;
+    let (name, value) = (
+        &record.paths.all[path].text,
+        spelling(datum_at(record.cells, path)),
+    );
+    let problem = format!(
+        "the field {} is {}, which names no function",
+        quote(name),
+        quote(&value)
+    );
+    let answers = [
+        ("this is a read", "read"),
+        ("this is a write", "write"),
+        ("this is an append", "append"),
+        ("this is a compare-and-set", "cas"),
+        ("this is a delete", "delete"),
+        ("this is no operation", "skip"),
+    ];
+    let or = |doubt: Doubt, (answer, meaning)| doubt.or_mark(answer, meaning, name, &value);
+    Some(answers.into_iter().fold(Doubt::new(record.line, problem), or))
+}

@@ -1,0 +1,152 @@
+//! The names and words that need no mapping. Case and punctuation do not count.
+
+use crate::formats::fields::{Hint, Role, split_words};
+use crate::formats::marks::Signal;
+use crate::formats::scan::Datum;
+use crate::formats::values::spelling;
+
+/// What a boolean field says if it is true.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Flag {
+    Found,
+    Absent,
+    Indeterminate,
+    Swapped,
+}
+
+pub(super) fn normalize(name: &str) -> String {
+    name.chars()
+        .filter(|c| c.is_alphanumeric())
+        .map(|c| c.to_ascii_lowercase())
+        .collect()
+}
+
+fn is_among(word: &str, list: &str) -> bool {
+    list.split(' ').any(|known| known == word)
+}
+
+/// Whether any word of a name is in a list.
+pub(super) fn has_word(name: &str, list: &str) -> bool {
+    split_words(name).iter().any(|word| is_among(word, list))
+}
+
+/// The role of a name that has none of its own, such as `op_type` or `call_unix_us`.
+pub(in crate::formats) fn compound_role(name: &str) -> Option<Role> {
+    const TIME: &str = "at micros millis mono ms nano nanos ns t tick time timestamp ts unix us";
+    let words = split_words(name);
+    let rest = String::from_iter(
+        words
+            .iter()
+            .map(String::as_str)
+            .filter(|word| !is_among(word, TIME)),
+    );
+    Some(match &*normalize(name) {
+        "optype" | "opkind" | "opname" | "operationtype" | "cmd" => Role::Function,
+        "inputvalue" | "inputval" | "writevalue" | "putvalue" | "newvalue" => Role::Value,
+        "outputvalue" | "outputval" | "readvalue" | "resultvalue" | "returnvalue" => Role::Output,
+        "expected" | "expect" | "expectedval" | "expectedvalue" => Role::Expected,
+        "errormessage" | "errormsg" | "errmsg" => Role::Error,
+        _ if rest.is_empty() && has_word(name, "time timestamp ts") => Role::Time,
+        _ if rest == "ret" && words.len() > 1 => Role::End,
+        _ => return Role::named(&rest).filter(|role| matches!(role, Role::Start | Role::End)),
+    })
+}
+
+pub(super) fn flag(name: &str) -> Option<Flag> {
+    Some(match name.strip_prefix("is").unwrap_or(name) {
+        "found" | "exists" | "present" | "hasvalue" => Flag::Found,
+        "notfound" | "missing" | "absent" | "nil" => Flag::Absent,
+        "unknown" | "timeout" | "timedout" | "indeterminate" | "ambiguous" | "uncertain" | "pending" => {
+            Flag::Indeterminate
+        }
+        "swapped" | "casok" | "casapplied" => Flag::Swapped,
+        _ => return None,
+    })
+}
+
+/// A datum as a normalized word, unless it is too long for one or has digits.
+fn word_of(datum: Datum) -> Option<String> {
+    let is_word = matches!(datum, Datum::Text(text) | Datum::Escaped(text)
+        if text.len() <= 24 && (text.contains(&b'\\') || !text.iter().any(u8::is_ascii_digit)));
+    is_word.then(|| normalize(&spelling(datum)))
+}
+
+/// The outcome that a status, a tag or a result names.
+pub(super) fn signal(datum: Datum) -> Option<Signal> {
+    Some(match &*word_of(datum)? {
+        "ok" | "success" | "successful" | "succeeded" | "done" | "completed" | "value" | "found" | "some"
+        | "written" | "stored" | "deleted" | "swapped" | "readok" | "writeok" | "getok" | "putok"
+        | "deleteok" | "casok" => Signal::Ok,
+        "fail" | "failed" => Signal::Fail,
+        "info" | "unknown" | "error" | "err" | "timeout" | "timedout" | "pending" | "indeterminate"
+        | "maybe" | "ambiguous" => Signal::Info,
+        "notfound" | "keynotfound" | "nokey" | "errnokey" | "nosuchkey" | "absent" | "missing" | "nil" => {
+            Signal::Absent
+        }
+        "mismatch" | "casmismatch" => Signal::Mismatch,
+        _ => return None,
+    })
+}
+
+pub(super) fn is_invocation(field: &str, datum: Datum) -> bool {
+    // Porcupine's events have the kind false for a call.
+    field == "kind" && datum == Datum::Bool(false)
+        || word_of(datum).is_some_and(|word| is_among(&word, "invoke invocation call start begin request"))
+}
+
+pub(super) fn is_completion(datum: Datum) -> bool {
+    word_of(datum).is_some_and(|word| is_among(&word, "return ret complete completion end finish response"))
+}
+
+pub(super) fn suggests_absence(text: &str) -> bool {
+    text.contains("404")
+        || has_word(
+            text,
+            "absent empty enoent exist exists found key miss missing nil none nothing notfound null undefined",
+        )
+}
+
+/// Whether an error is about the connection or the cluster, and not about the data.
+pub(super) fn suggests_outage(text: &str) -> bool {
+    const WORDS: &str = "broken busy canceled cancelled closed connect connection deadline dial eof leader network quorum refused \
+                         reset retries timed timeout transport unavailable unreachable";
+    has_word(text, WORDS)
+}
+
+/// The unit of time in a name such as `start_ms`.
+pub(super) fn unit(name: &str) -> Option<usize> {
+    ["ms millis", "us micros", "ns nano nanos"]
+        .iter()
+        .position(|words| has_word(name, words))
+}
+
+/// Whether a name suggests a status code.
+pub(super) fn is_code(name: &str) -> bool {
+    has_word(name, "code errno errors exception rc reason sqlstate")
+}
+
+pub(super) fn suggests_failure(text: &str) -> bool {
+    has_word(
+        text,
+        "canceled cancelled deadline err error fail failed failure refused timed timeout unavailable unknown",
+    )
+}
+
+/// Whether a name says that its field does not hold an outcome or a value.
+pub(super) fn is_harmless(name: &str, is_flag: bool) -> bool {
+    const CIRCUMSTANCES: &str = "cached fault gateway hops id label member nemesis partition peer redirected redirects remarks retried round scenario \
+                                 served step target tries via view workload";
+    if is_code(name) || suggests_failure(name) && (is_flag || !has_word(name, "deadline timeout")) {
+        return false;
+    }
+    match Hint::of(name.trim_end_matches('?')) {
+        // A flag such as `request_lost` is more than its first word.
+        Hint::Metadata if is_flag => split_words(name)
+            .last()
+            .is_some_and(|word| Hint::of(word) == Hint::Metadata),
+        Hint::Metadata => name.is_ascii(),
+        Hint::Time | Hint::Key | Hint::Namespace => !is_flag,
+        Hint::Value | Hint::Outcome => false,
+        Hint::None => has_word(name, CIRCUMSTANCES),
+    }
+}

@@ -1,0 +1,290 @@
+//! Turns a record into the row that the readers of events and operations take.
+
+use super::doubt::Doubt;
+use super::empty_values::{ABSENT, OMITTED};
+use super::outcome::{Evidence, Record};
+use super::paths::{Cell, datum_at};
+use super::plan::Use;
+use super::source::entries;
+use crate::formats::FormatError;
+use crate::formats::fields::{Layout, Role, Row};
+use crate::formats::marks::{Signal, is_zero};
+use crate::formats::scan::Datum;
+use crate::formats::values::{quote, spelling, whole_number};
+use crate::history::{Function, PRECONDITION_FAILED};
+
+/// A record as it was understood.
+pub(super) struct Translation<'r> {
+    pub row: Row<'r>,
+    pub signal: Signal,
+    pub evidence: Evidence,
+    pub unused: Vec<Cell<'r>>,
+    /// Whether it is a read whose result could also be that of a failed one.
+    pub is_empty_read: bool,
+}
+
+impl<'r> Record<'r> {
+    fn first(&self, role: Role) -> Datum<'r> {
+        let mut data = self.plan.paths_of(role).map(|path| datum_at(self.cells, path));
+        time(data.find(|datum| !datum.is_nil()).unwrap_or(Datum::Nil))
+    }
+
+    /// The end of an operation that has a duration.
+    pub fn computed_end(&self) -> Option<String> {
+        let duration = Some(self.first(Role::Duration)).filter(|duration| !duration.is_nil())?;
+        let parts = [self.first(Role::Start), duration];
+        Some(
+            match (
+                parts.map(whole_number),
+                parts.map(|part| spelling(part).parse::<f64>()),
+            ) {
+                ([Some(start), Some(duration)], _) => start.saturating_add(duration).to_string(),
+                (_, [Ok(start), Ok(duration)]) => (start + duration).to_string(),
+                // The reader reports this as a malformed time.
+                _ => parts.map(spelling).join(" + "),
+            },
+        )
+    }
+
+    /// The end, unless it stands for an operation that never returned.
+    fn end(&self) -> Datum<'r> {
+        let is_huge = |time| whole_number(time).is_some_and(|time| time >= i128::from(i64::MAX / 2));
+        match self.first(Role::End) {
+            Datum::Int(0) if !is_zero(self.first(Role::Start)) => Datum::Nil,
+            Datum::Int(-1) | Datum::Text(b"" | b"0001-01-01T00:00:00Z") | Datum::Symbol(b"Infinity") => {
+                Datum::Nil
+            }
+            end if is_huge(end) && !is_huge(self.first(Role::Start)) => Datum::Nil,
+            end => end,
+        }
+    }
+
+    /// `fields` has the reader's number for each path.
+    pub fn translate(
+        &self,
+        layout: Layout,
+        fields: &[u32],
+        computed_end: Option<&'r str>,
+    ) -> Result<Translation<'r>, FormatError> {
+        let mut evidence = Evidence::default();
+        let end = computed_end.map_or_else(|| self.end(), |end| Datum::Text(end.as_bytes()));
+        let signal = match self.class.is_invocation {
+            true => Signal::Ok,
+            false => self.outcome(layout == Layout::Events || !end.is_nil(), &mut evidence),
+        };
+        let mut result = Translation {
+            row: Row::new(),
+            signal,
+            evidence,
+            unused: Vec::new(),
+            is_empty_read: false,
+        };
+        for &path in &self.plan.order {
+            let mut data = self.cells.iter().filter(|cell| cell.0 == path).map(|cell| cell.1);
+            let Some(datum) = data.next() else { continue };
+            if data.any(|other| other != datum) && self.plan.uses[path] != Use::Unused {
+                let problem = format!(
+                    "the field {} has two different values",
+                    quote(&self.paths.all[path].text)
+                );
+                return Err(FormatError::new(
+                    self.line,
+                    problem,
+                    "remove or rename one of them",
+                ));
+            }
+            let is_wrapper = self.plan.is_wrapper[path] && datum.is_nested();
+            if !is_wrapper && !result.evidence.words.contains(&path) {
+                self.place(path, fields, datum, &mut result);
+            }
+        }
+        self.complete_values(layout, &mut result);
+        let row = &mut result.row;
+        if let Some(f) = &self.class.f {
+            row.put(Role::Function, 0, Datum::Text(f.name().as_bytes()));
+        }
+        let status = Datum::Text(match signal {
+            _ if self.class.is_invocation => b"invoke",
+            Signal::Ok | Signal::Absent => b"ok",
+            Signal::Fail | Signal::Mismatch => b"fail",
+            Signal::Info => b"info",
+        });
+        match signal {
+            Signal::Ok | Signal::Absent => row.put(Role::Error, 0, Datum::Nil),
+            Signal::Mismatch => row.put(Role::Error, 0, Datum::Text(PRECONDITION_FAILED.as_bytes())),
+            // Its result is a zero value that was never set.
+            Signal::Fail if row.get(Role::Output) == Datum::Bool(false) && is_zero(row.get(Role::Error)) => {
+                row.put(Role::Output, 0, Datum::Nil)
+            }
+            // Another recorder's error does not prove that the value differed.
+            _ if row.get(Role::Error) == Datum::Text(PRECONDITION_FAILED.as_bytes())
+                && !row.has(Role::Observed) =>
+            {
+                row.put(Role::Error, 0, Datum::Text(b"precondition failed"));
+            }
+            _ => {}
+        }
+        if layout == Layout::Operations {
+            row.put(Role::End, 0, end);
+            // Without a status, the audit looks for one among the unused fields.
+            if status != Datum::Text(b"ok") || row.has(Role::Status) {
+                row.put(Role::Status, 0, status);
+            }
+        } else if row.has(Role::Type) || self.paths.options.marks_invocations() {
+            row.put(Role::Type, 0, status);
+        }
+        for (path, datum) in result
+            .unused
+            .iter()
+            .filter(|cell| self.paths.all[cell.0].marks.is_empty())
+        {
+            result.row.skip(fields[*path], *datum);
+        }
+        Ok(result)
+    }
+
+    fn place(&self, path: usize, fields: &[u32], datum: Datum<'r>, result: &mut Translation<'r>) {
+        let (row, class, field) = (&mut result.row, self.class, fields[path]);
+        let role = match self.plan.uses[path] {
+            Use::Role(role) if !matches!(role, Role::Function | Role::Duration) => role,
+            Use::Unused if !datum.is_nil() => return result.unused.push((path, datum)),
+            _ => return,
+        };
+        let held = row.get(role);
+        match role {
+            // An empty cell of a table, or a field that was not set.
+            Role::Observed if datum.is_nil() => {}
+            Role::Output
+                if (class.writes() || class.is_cas()) && !matches!(datum, Datum::Int(_) | Datum::Bool(_)) =>
+            {
+                let is_echo = self
+                    .plan
+                    .paths_of(Role::Value)
+                    .any(|path| datum_at(self.cells, path) == datum);
+                if class.f == Some(Function::Increment) && whole_number(datum).is_some() {
+                    row.put(role, field, datum);
+                } else if !is_echo && !is_zero(datum) {
+                    result.unused.push((path, datum));
+                }
+            }
+            Role::Start | Role::Time if held.is_nil() => row.put(role, field, time(datum)),
+            _ if held.is_nil() => row.put(role, field, datum),
+            Role::Key if self.plan.is_given[path] && !datum.is_nil() => row.add_key_part(field, datum),
+            Role::Status | Role::Error => {}
+            _ if is_zero(datum) || datum == held => {}
+            Role::Key | Role::Value | Role::Output | Role::Expected
+                if !self.plan.paths_of(role).any(|path| self.plan.is_given[path]) =>
+            {
+                let first = self
+                    .plan
+                    .paths_of(role)
+                    .find(|path| datum_at(self.cells, *path) == held);
+                result.evidence.doubt = Some(self.conflict(role, [first.unwrap_or(path), path]));
+            }
+            _ => result.unused.push((path, datum)),
+        }
+    }
+
+    fn conflict(&self, role: Role, paths: [usize; 2]) -> Doubt {
+        let [first, second] = paths.map(|path| &self.paths.all[path].text);
+        let problem = format!(
+            "the fields {} and {} differ, and either may be the {}",
+            quote(first),
+            quote(second),
+            role.name()
+        );
+        let role = self
+            .class
+            .f
+            .as_ref()
+            .map_or(role.name().to_owned(), |f| format!("{f}.{}", role.name()));
+        Doubt::new(self.line, problem)
+            .or_field("it is the first", &role, first)
+            .or_field("it is the second", &role, second)
+    }
+
+    /// Marks the values that are absent or omitted, since only the whole history shows what they stand for.
+    fn complete_values(&self, layout: Layout, result: &mut Translation<'r>) {
+        let (row, class, plan) = (&mut result.row, self.class, self.plan);
+        let omitted = Datum::Text(OMITTED.as_bytes());
+        if !class.reads() {
+            let has_argument = layout == Layout::Operations || class.is_invocation;
+            let stores = matches!(class.f, Some(Function::Write | Function::Cas | Function::Append));
+            for role in [Role::Value, Role::Expected]
+                .into_iter()
+                .filter(|_| has_argument && stores)
+            {
+                let is_mapped =
+                    || class.is_cas() && !row.get(Role::Value).is_nested() && self.paths.options.maps(role);
+                if !row.has(role) && (plan.paths_of(role).next().is_some() || is_mapped()) {
+                    row.put(role, 0, omitted);
+                }
+            }
+            let omits_false = |path: usize| class.counts[path].is_flag() && self.survey.omits_zero(path);
+            if result.signal == Signal::Absent
+                || !row.has(Role::Output) && plan.paths_of(Role::Output).any(omits_false)
+            {
+                row.put(Role::Output, 0, Datum::Bool(false));
+            }
+            return;
+        }
+        if class.is_invocation || !matches!(result.signal, Signal::Ok | Signal::Absent) {
+            return;
+        }
+        let (output, value, key) = (row.get(Role::Output), row.get(Role::Value), row.get(Role::Key));
+        let source = plan.result(class);
+        if let (Some(source), Some(other)) = (source, plan.paths_of(Role::Value).next())
+            && !plan.is_given[source]
+            && ![output, value].into_iter().any(is_zero)
+            && ![output, key].contains(&value)
+            && !key.is_nil()
+        {
+            result.evidence.doubt = Some(self.conflict(Role::Output, [source, other]));
+        }
+        let is_output = row.has(Role::Output)
+            || source.is_some_and(|path| {
+                plan.uses[path] == Use::Role(Role::Output)
+                    && plan.has_values(class, path)
+                    && (key.is_nil() || key == value)
+            });
+        let role = if is_output { Role::Output } else { Role::Value };
+        result.is_empty_read = is_zero(row.get(role)) || row.get(role) == Datum::Int(-1);
+        if result.signal == Signal::Absent {
+            let is_marked = plan
+                .paths_of(role)
+                .any(|path| result.evidence.marked.contains(&path));
+            if let Some(path) = source.filter(|_| !result.is_empty_read && !is_marked) {
+                let (name, value) = (&self.paths.all[path].text, spelling(row.get(role)));
+                let problem = format!(
+                    "this read found nothing, but the field {} has a value",
+                    quote(name)
+                );
+                result.evidence.doubt = Some(Doubt::new(self.line, problem).or_mark(
+                    "it stands for nothing",
+                    "absent",
+                    name,
+                    &value,
+                ));
+            }
+            row.put(role, 0, Datum::Text(ABSENT.as_bytes()));
+            result.is_empty_read = true;
+        } else if !row.has(role) && source.is_some() {
+            row.put(role, 0, omitted);
+        }
+    }
+}
+
+/// A time, which may be an object with seconds and nanoseconds, as serde writes it.
+fn time(datum: Datum) -> Datum {
+    let parts = entries(datum);
+    let part = |prefix| whole_number(parts.iter().find(|(name, _)| name.starts_with(prefix))?.1);
+    let total = || {
+        i64::try_from(
+            part("secs")?
+                .checked_mul(1_000_000_000)?
+                .checked_add(part("nanos")?)?,
+        )
+        .ok()
+    };
+    total().map_or(datum, Datum::Int)
+}

@@ -1,0 +1,330 @@
+//! Decides whether an unused field could hold outcomes or results, whatever its name.
+//!
+//! Such a field has few different values, and these differ between operations that count as successful. IDs, times and node names do
+//! not look like that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::doubt::Doubt;
+use super::names;
+use super::paths::Paths;
+use super::plan::{Plan, Use};
+use super::rows::Translation;
+use super::survey::{Class, FEW, Survey};
+use crate::formats::fields::{Hint, Role};
+use crate::formats::marks::{Signal, is_zero};
+use crate::formats::scan::Datum;
+use crate::formats::values::{quote, spelling};
+use crate::history::Function;
+
+/// A field with more values is no status code.
+const MAX_CODES: usize = 12;
+
+/// The data of one field in the successful records of one class.
+#[derive(Default)]
+struct Sample {
+    /// The first few values, each with its count and its first line.
+    values: BTreeMap<String, (u64, u64)>,
+    present: u64,
+    /// The records in which a mark explains the field.
+    marked: u64,
+    numbers: u64,
+    /// Single words with a digit, such as `n1` or `0.25`.
+    identifiers: u64,
+    /// The first text that mentions a failure, with its line.
+    failure: Option<(String, u64)>,
+    /// The first value in an unsuccessful record that may say more about it, with its line.
+    in_failure: Option<(String, u64)>,
+    /// The first few values in reads that returned a value.
+    beside_result: BTreeSet<String>,
+}
+
+#[derive(Default)]
+struct ClassSample {
+    successes: u64,
+    line: u64,
+    has_empty_read: bool,
+    fields: BTreeMap<usize, Sample>,
+}
+
+pub(super) struct UnusedFields<'s> {
+    survey: &'s Survey,
+    plans: &'s [Plan],
+    classes: Vec<ClassSample>,
+}
+
+impl<'s> UnusedFields<'s> {
+    pub fn new(survey: &'s Survey, plans: &'s [Plan]) -> Self {
+        UnusedFields {
+            survey,
+            plans,
+            classes: plans.iter().map(|_| ClassSample::default()).collect(),
+        }
+    }
+
+    pub fn add(&mut self, class: usize, record: &Translation, line: u64) {
+        let (reads, class) = (self.survey.classes[class].reads(), &mut self.classes[class]);
+        if matches!(record.signal, Signal::Fail | Signal::Info) {
+            let says_more = |datum: Datum| match reads {
+                true => datum == Datum::Int(404) || names::signal(datum) == Some(Signal::Absent),
+                false => datum == Datum::Bool(true),
+            };
+            for &(path, datum) in record.unused.iter().filter(|cell| says_more(cell.1)) {
+                class
+                    .fields
+                    .entry(path)
+                    .or_default()
+                    .in_failure
+                    .get_or_insert_with(|| (spelling(datum).into_owned(), line));
+            }
+            return;
+        }
+        (class.successes, class.line) = (class.successes + 1, line);
+        class.has_empty_read |= record.is_empty_read;
+        for path in BTreeSet::from_iter(&record.evidence.marked) {
+            class.fields.entry(*path).or_default().marked += 1;
+        }
+        for &(path, datum) in record
+            .unused
+            .iter()
+            .filter(|cell| !record.evidence.marked.contains(&cell.0))
+        {
+            let (sample, text) = (class.fields.entry(path).or_default(), spelling(datum));
+            let is_number = text.parse::<i64>().is_ok();
+            let is_identifier =
+                !is_number && text.contains(|c: char| c.is_ascii_digit()) && !text.contains(' ');
+            if reads && !record.is_empty_read && sample.beside_result.len() <= MAX_CODES {
+                sample.beside_result.insert(text.to_string());
+            }
+            sample.present += 1;
+            sample.numbers += u64::from(is_number);
+            sample.identifiers += u64::from(is_identifier);
+            if let Some((count, _)) = sample.values.get_mut(&*text) {
+                *count += 1;
+                continue;
+            }
+            if !is_number
+                && !is_identifier
+                && !is_zero(datum)
+                && sample.failure.is_none()
+                && names::suggests_failure(&text)
+            {
+                sample.failure = Some((text.to_string(), line));
+            }
+            if sample.values.len() <= MAX_CODES {
+                sample.values.insert(text.into_owned(), (1, line));
+            }
+        }
+    }
+
+    /// The first field that could change the verdict.
+    pub fn doubt(&self, paths: &Paths) -> Option<Doubt> {
+        let all = BTreeSet::from_iter(self.classes.iter().flat_map(|class| class.fields.keys().copied()));
+        let pairs = || {
+            all.iter()
+                .flat_map(|path| (0..self.classes.len()).map(move |class| (class, *path)))
+        };
+        let data = pairs().find_map(|(class, path)| self.lost_data(paths, class, path));
+        data.or_else(|| pairs().find_map(|(class, path)| self.lost_outcome(paths, class, path)))
+    }
+
+    fn samples(&self, path: usize) -> impl Iterator<Item = &Sample> + Clone {
+        self.classes
+            .iter()
+            .filter_map(move |class| class.fields.get(&path))
+    }
+
+    /// A key or a value that the records of one function have under another name.
+    fn lost_data(&self, paths: &Paths, at: usize, number: usize) -> Option<Doubt> {
+        let (class, plan, path) = (&self.survey.classes[at], &self.plans[at], &paths.all[number]);
+        let (f, counts) = (class.f.as_ref()?, class.counts[number]);
+        let line = self.classes[at]
+            .fields
+            .get(&number)?
+            .values
+            .values()
+            .map(|(_, line)| *line)
+            .min()?;
+        let has_key = |plan: &Plan| plan.paths_of(Role::Key).next().is_some();
+        let has_value = |role| {
+            plan.paths_of(role)
+                .any(|path| plan.has_values(class, path) || plan.is_given[path])
+        };
+        let starts = class.is_invocation || self.survey.position(Some(f), true).is_none();
+        let is_everywhere = self
+            .survey
+            .classes
+            .iter()
+            .all(|other| other.counts[number].nonzero + 1 >= other.records.max(2));
+        let is_harmless = names::is_harmless(&path.name, false);
+        let role = match f {
+            _ if counts.nonzero == 0 || counts.is_flag() || !path.marks.is_empty() => return None,
+            _ if is_everywhere && Hint::of(&path.name) != Hint::Value || is_harmless => return None,
+            Function::Txn | Function::Other(_) => return None,
+            _ if starts && !has_key(plan) && self.plans.iter().any(has_key) => "key",
+            Function::Read if !class.is_invocation && !has_value(Role::Output) && !has_value(Role::Value) => {
+                "output"
+            }
+            Function::Read | Function::Delete => return None,
+            _ if starts && !has_value(Role::Value) => "value",
+            _ => return None,
+        };
+        let problem = format!(
+            "the field {} is not used, but may hold the {role} of this {f}",
+            quote(&path.text)
+        );
+        Some(
+            Doubt::new(line, problem)
+                .or_field("it does", &format!("{f}.{role}"), &path.text)
+                .or_ignore(&path.text),
+        )
+    }
+
+    fn lost_outcome(&self, paths: &Paths, at: usize, number: usize) -> Option<Doubt> {
+        let (class, seen, path) = (&self.survey.classes[at], &self.classes[at], &paths.all[number]);
+        let (f, empty) = (
+            class.f.as_ref().filter(|_| !class.is_invocation)?,
+            Sample::default(),
+        );
+        let sample = seen.fields.get(&number).unwrap_or(&empty);
+        let is_flag = self
+            .survey
+            .classes
+            .iter()
+            .any(|class| class.counts[number].is_flag());
+        let is_output = self.plans[at].uses[number] == Use::Role(Role::Output);
+        let has_other_role = matches!(
+            path.role,
+            Some(Role::Process | Role::Node | Role::Start | Role::End)
+        );
+        let is_never_true = || {
+            self.samples(number)
+                .all(|sample| !sample.values.contains_key("true"))
+        };
+        let rarest = sample
+            .values
+            .iter()
+            .min_by_key(|(value, (count, _))| (*count, matches!(&***value, "false" | "0" | "")));
+        let rarest = rarest.map(|(value, (_, line))| (value.clone(), *line));
+        let is_numeric_flag = names::flag(&path.word).is_some()
+            && sample.values.keys().all(|value| value == "0" || value == "1");
+        let is_harmless =
+            has_other_role || !is_output && names::is_harmless(&path.name, is_flag || is_numeric_flag);
+        let is_beside_result = |value: &String| {
+            self.samples(number)
+                .any(|other| other.beside_result.contains(value))
+        };
+        let is_circumstance = !is_output
+            && !is_flag
+            && Hint::of(&path.name) != Hint::Value
+            && (self.is_identifier(number) && !names::is_code(&path.name)
+                || sample.present == seen.successes && sample.values.keys().all(is_beside_result));
+        let in_failure = sample
+            .in_failure
+            .clone()
+            .filter(|_| !is_harmless && path.marks.is_empty() && is_never_true());
+        let (value, line) = if let Some(first) =
+            in_failure.filter(|_| is_flag || names::is_code(&path.name) || !self.is_identifier(number))
+        {
+            first
+        } else if class.reads() && !seen.has_empty_read && !is_flag {
+            // A read that returned a value has not failed.
+            return None;
+        } else if is_harmless {
+            sample.failure.clone().filter(|_| {
+                names::has_word(
+                    &path.name,
+                    "comment debug description detail details note notes remark remarks",
+                )
+            })?
+        } else if let Some(failure) = &sample.failure {
+            failure.clone()
+        } else if is_circumstance {
+            return None;
+        } else if sample.values.len() > 1
+            || is_output && sample.present > 0 && class.counts[number].successes > 0
+        {
+            rarest?
+        } else if sample.present > 0 && sample.present + sample.marked < seen.successes {
+            let (value, line) = rarest.filter(|_| path.marks.is_empty() || !is_flag)?;
+            let problem = format!(
+                "the field {} is not used, but only some operations have it, so it may hold their outcome",
+                quote(&path.text)
+            );
+            let doubt = Doubt::new(line, problem).or_outcomes(f, &path.text, &value);
+            let doubt = doubt.or_mark(
+                "the outcome is unknown without it",
+                &format!("{f}.info"),
+                &path.text,
+                "null",
+            );
+            return Some(if self.plans[at].is_given[number] {
+                doubt
+            } else {
+                doubt.or_ignore(&path.text)
+            });
+        } else if path.marks.is_empty() && self.differs_from_other_functions(at, number, is_flag) {
+            rarest.unwrap_or(("null".to_owned(), seen.line))
+        } else {
+            return None;
+        };
+        let problem = format!(
+            "the field {} is not used, but {} may be the outcome of this {f}",
+            quote(&path.text),
+            quote(&value)
+        );
+        let doubt = Doubt::new(line, problem).or_outcomes(f, &path.text, &value);
+        Some(
+            match is_output
+                || self
+                    .plans
+                    .iter()
+                    .any(|plan| matches!(plan.uses[number], Use::Role(_) | Use::Flag(_)))
+            {
+                // Other functions need the field.
+                true => doubt.or_mark("it does not matter", &format!("{f}.ok"), &path.text, "*"),
+                false => doubt.or_ignore(&path.text),
+            },
+        )
+    }
+
+    fn is_identifier(&self, path: usize) -> bool {
+        let samples = self.samples(path);
+        let sum = |count: fn(&Sample) -> u64| samples.clone().map(count).sum::<u64>();
+        let (present, distinct) = (
+            sum(|one| one.present),
+            BTreeSet::from_iter(samples.clone().flat_map(|one| one.values.keys())),
+        );
+        let is_complete = self.classes.iter().all(|class| {
+            class
+                .fields
+                .get(&path)
+                .is_none_or(|one| one.present == class.successes)
+        });
+        let is_varied =
+            distinct.len() > MAX_CODES || is_complete && present > 2 && distinct.len() as u64 == present;
+        let digits = sum(|one| one.numbers + one.identifiers);
+        is_varied && digits * 10 >= present * 9
+            || is_complete && present > 1 && sum(|one| one.identifiers) == present
+    }
+
+    /// Whether a field that is the same in all of a few records has another value for another function.
+    fn differs_from_other_functions(&self, at: usize, path: usize, is_flag: bool) -> bool {
+        let values = |at: usize| {
+            self.classes[at]
+                .fields
+                .get(&path)
+                .map_or(Vec::new(), |one| Vec::from_iter(one.values.keys()))
+        };
+        let is_used = |at: usize| values(at).is_empty() && self.survey.classes[at].counts[path].named > 0;
+        let is_comparable = |class: &Class| !class.is_invocation && (is_flag || !class.reads());
+        let mut others = (0..self.classes.len()).filter(|other| {
+            self.classes[*other].successes > 0 && is_comparable(&self.survey.classes[*other])
+        });
+        (1..FEW).contains(&self.classes[at].successes)
+            && (is_flag && !is_used(at)
+                || !values(at).is_empty()
+                    && (self.survey.classes[at].counts[path].nonzero > 0 || self.samples(path).count() > 1))
+            && others.any(|other| values(other) != values(at) && !(is_flag && is_used(other)))
+    }
+}
