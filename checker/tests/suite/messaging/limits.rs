@@ -125,7 +125,7 @@ fn sums(count: u64) -> Reading {
                 *client = Some((process, amount, Some(sum)));
             }
             Some((process, _, Some(result))) => {
-                _ = history.complete(process, time, Outcome::Ok, result).unwrap()
+                history.complete(process, time, Outcome::Ok, result).unwrap();
             }
         }
     }

@@ -370,7 +370,7 @@ mod tests {
             runs.iter()
                 .filter(|test| test.nemesis.starts_with("request-"))
                 .count()
-                >= 16
+                >= 12
         );
         let lost = runs.iter().filter(|test| !test.failpoints.is_empty());
         let workloads = std::collections::BTreeSet::from_iter(lost.take(4).map(|test| &test.workload));

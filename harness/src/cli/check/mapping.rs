@@ -141,6 +141,15 @@ impl Mapping {
     }
 
     pub fn save(&self, path: &Path) -> Result<(), CommandError> {
+        // `--save-mapping *.json` would otherwise replace a history.
+        if path.is_file()
+            && !std::fs::read_to_string(path).is_ok_and(|text| toml::from_str::<Mapping>(&text).is_ok())
+        {
+            return Err(CommandError::Usage(format!(
+                "--save-mapping: {} exists and is not a mapping",
+                printable(path)
+            )));
+        }
         std::fs::write(path, self.to_toml())
             .map_err(|error| CommandError::Usage(format!("{}: {error}", printable(path))))?;
         say!("mapping: {}", printable(path));

@@ -159,7 +159,9 @@ impl<'a> CheckSettings<'a> {
         };
         let checked = self.check_path(file, &mut context);
         let mapping = self.mapping.completed(&context);
-        if let Some(path) = &self.args.mapping.save_mapping {
+        if let (Some(path), Ok(_) | Err(CheckError::Format { .. })) =
+            (&self.args.mapping.save_mapping, &checked)
+        {
             mapping.save(path)?;
         }
         let mut checked = match checked {

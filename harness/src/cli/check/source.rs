@@ -161,7 +161,15 @@ pub fn read_files(
         && !options.names_fields()
         && options.format.is_none_or(|format| format == FileFormat::Jsonl)
     {
-        return read_run(&run, memory);
+        let (mut reading, notes) = read_run(&run, memory)?;
+        let test = run.read_test().ok();
+        return match test.and_then(|test| super::record::restore_conventions(&test, &mut reading)) {
+            Some(why) => Err(CheckError::Hinted {
+                problem: why,
+                hint: "for --model, pass the run's directory".to_owned(),
+            }),
+            None => Ok((reading, notes)),
+        };
     }
     for file in files {
         if (files.len() > 1 || file.ends_with("operations.json") && is_of_etcd_client(file))

@@ -119,6 +119,8 @@ fn a_mapping_is_suggested_saved_and_reused() {
         ("h.json --mapping bad.toml", 254, &["bad.toml: line 2", "`field`"]),
         ("empty.jsonl --store runs", 0, &["an absent key reads as"]),
         ("runs/latest", 0, &[]),
+        ("runs/latest/history.jsonl", 0, &[]),
+        ("calm.json --save-mapping h.json", 254, &["is not a mapping"]),
         ("torn.jsonl", 2, &["truncated at line 2"]),
         ("negative.jsonl", 2, &["add --initial -1"]),
         ("negative.jsonl --initial -1", 0, &[]),
