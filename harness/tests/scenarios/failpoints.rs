@@ -131,17 +131,18 @@ fn undo_during_a_slow_restart() -> Row {
 /// Two SQLite processes on one disk. Checkpoints only at commits avoid the WAL-reset bug that many installed versions have.
 #[rustfmt::skip]
 fn shared_disk() -> [Row; 4] {
-    let row = |name: &str, expected, options: &str| {
+    let row = |name: &str, expected, seconds, options: &str| {
         let arguments = format!("--system sqlite.toml --nodes 2 --rate 50 --set checkpointers=0 {options}");
-        Row::new(&format!("failpoints::shared-disk::{name}"), expected, 5, &arguments).needs(Python)
+        Row::new(&format!("failpoints::shared-disk::{name}"), expected, seconds, &arguments).needs(Python)
     };
     let after_wal_write = json!({"failpoint": {"effect": "file-power-failure", "at": ["after write db-wal"]}});
     let power_failure = |nodes| fault("kill", nodes, json!({"crash": "lose-unsynced"}));
     [
-        row("unsynced", Invalid("lost write|incompatible order"), "--recovery-limit 3s").nemesis("disk-lose-unsynced")
+        row("unsynced", Invalid("lost write|incompatible order"), 5, "--recovery-limit 3s").nemesis("disk-lose-unsynced")
             .plan(once(power_failure("n1,n2"))).prints("unsynced bytes .* db-wal"),
-        row("synced", VALID, "--set sync=FULL").nemesis("disk-lose-unsynced,file-power-failure --interval 2s").plan(plan([(3000, 3500, power_failure("n1,n2"))])),
-        row("synced-at-a-failpoint", VALID, "--set sync=FULL --request-timeout 5s").plan(plan([(1500, 4500, external("n1,n2", after_wal_write))])),
+        row("synced", VALID, 5, "--set sync=FULL").nemesis("disk-lose-unsynced,file-power-failure --interval 2s").plan(plan([(3000, 3500, power_failure("n1,n2"))])),
+        // On a busy machine, the adds that coverage needs take several seconds, and none follows the fault.
+        row("synced-at-a-failpoint", VALID, 14, "--set sync=FULL --request-timeout 5s").plan(plan([(9000, 13000, external("n1,n2", after_wal_write))])),
         ledger("shared-disk::unused", Unknown(GapKind::FaultWithoutEffect), 3, "").plan(once(power_failure("n1")))
             .edits("ledger.toml", "count = 1", "count = 1\nshared_disk = true").prints("`shared_disk`"),
     ]
