@@ -99,6 +99,9 @@ pub struct Observations {
 pub struct TestFacts {
     /// The number of nodes.
     pub nodes: u16,
+    /// The nodes that serve no clients, such as a service's store. Their share of the requests goes to other nodes.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub backends: BTreeSet<Node>,
     /// Whether a system file describes the system.
     pub is_external: bool,
     /// The time that the cluster has to recover, in milliseconds.

@@ -1,6 +1,8 @@
 //! The rules of the verdict. A failure counts unless one of [`EXCUSES`] covers it, and a run without a failure is valid only if
 //! it meets [`REQUIREMENTS`]. The manual's tables are generated from both.
 
+use std::collections::BTreeSet;
+
 use perjury_nemesis::{Node, list_nodes};
 use perjury_workloads::GapKind;
 
@@ -222,12 +224,20 @@ static EXCUSES: [Excuse; 21] = [
     Excuse {
         kind: ExcuseKind::LeaderReads,
         covers: &[FinalReads],
-        when: "All nodes but one reject the request, and they never all served it at the same time.",
+        when: "All but one of the nodes that serve clients reject the request, and they never all served it at the same time.",
         effect: NOT_SHOWN,
         applies: |it| {
-            let requests = &it.run.requests;
+            let (requests, backends) = (&it.run.requests, &it.run.test.backends);
+            let recipient = |one: &Exchange| {
+                if backends.contains(&one.node) {
+                    one.responder
+                } else {
+                    Some(one.node)
+                }
+            };
+            let rejecting = BTreeSet::from_iter(it.last_attempts().filter_map(recipient));
             reason(
-                it.last_attempts().count() + 1 == usize::from(it.run.test.nodes)
+                rejecting.union(backends).count() + 1 == usize::from(it.run.test.nodes)
                     && it.all_attempts(|one| {
                         one.is_likely_rejection() && !requests.was_served_everywhere(one)
                     }),

@@ -462,3 +462,11 @@ fn an_incomplete_restart_is_a_gap_unless_it_failed() {
     assert_eq!(failed.outcome, RunOutcome::Invalid);
     assert!(failed.coverage.missing.is_empty() && failed.coverage.gap_kinds.is_empty());
 }
+
+#[test]
+fn a_store_is_not_taken_for_the_leader_of_its_service() {
+    let store: Change = |run| (run.test.nodes, run.test.backends) = (3, [Node(3)].into());
+    assert_eq!(verdict(&[reads, store]).outcome, RunOutcome::Invalid);
+    let leader: Change = |run| run.test.nodes = 4;
+    assert_eq!(verdict(&[reads, store, leader]).outcome, RunOutcome::Unknown);
+}

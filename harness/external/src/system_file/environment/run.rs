@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use perjury_checker::Value;
 use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
 use perjury_inject::host::supervisor::Report;
-use perjury_nemesis::ResolvedFault;
+use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{
     Attempt, ClusterView, DRIVER_TIMEOUT, FinishedTest, HarnessError, HarnessErrorKind, Input, Notice, Phase,
 };
@@ -44,6 +44,8 @@ impl ExternalCluster {
     pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
         let data = self.finish_data_checks(finished);
         self.responses.finish(finished);
+        let is_backend = |node: &Node| self.layout.client_node(&self.system_file, *node) != *node;
+        finished.test.backends = (1..=finished.test.nodes).map(Node).filter(is_backend).collect();
         for what in self.programs.failpoints.unreadable() {
             self.progress.note(format_args!(
                 "warning: no fault could hit some requests, because the relay cannot read them: {what}"
