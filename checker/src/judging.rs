@@ -19,6 +19,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod absent_keys;
 mod hints;
 mod other_models;
 #[doc(hidden)]
@@ -352,6 +353,7 @@ impl<'a> Interpretation<'a> {
             None if nil_reads == 0 => (self.check_by_model(NilRead::Absent), None),
             None => self.check_both_meanings(nil_reads),
         };
+        finding = self.allow_for_absent_keys(finding);
         let waives_reads = nil_reads > 0 && self.question.nil_read == Some(NilRead::Unknown);
         if finding.verdict == Verdict::Valid
             && !waives_reads

@@ -54,7 +54,7 @@ use std::fmt;
 use std::io::{self, BufRead};
 use std::str::FromStr;
 
-use crate::history::{Event, Function, History, Value};
+use crate::history::{Event, History, Value};
 use crate::models::{ModelOptions, NilRead};
 
 use fields::Layout;
@@ -67,6 +67,7 @@ use values::Values;
 #[doc(hidden)]
 pub use jsonl::add_header;
 pub use jsonl::{mark_as_own, write_event};
+pub(crate) use mapped::reports_absent_key;
 #[doc(hidden)]
 pub use mapped::{Draft, ReadContext};
 pub use options::{Notes, ReadOptions};
@@ -201,12 +202,7 @@ impl FileFormat {
         let first = Values::default().read(&mut Scanner::new(objects.as_bytes(), Notation::Json));
         let first = first.unwrap_or_default();
         let names: Vec<&str> = values::entries(&first).map(|(name, _)| name).collect();
-        // Other users of Porcupine have the same outer fields.
-        let request = values::entry(&first, "input");
-        let part = |name| request.and_then(|request| values::entry(request, name));
-        let is_etcd_request = part("key").or(part("value")).is_none()
-            && matches!(part("type"), Some(Value::Text(name)) if marks::known_function(name).is_none_or(|f| f == Function::Txn));
-        if etcd::is_operation(&first) && is_etcd_request && !options.describes_layout() {
+        if etcd::is_operation(&first) && !options.describes_layout() {
             FileFormat::EtcdOperations
         } else if Layout::are_operations(&names, options) {
             FileFormat::Operations

@@ -9,7 +9,7 @@ use std::io::{BufRead, Chain, Cursor, Read};
 use csv::{ReaderBuilder, StringRecord};
 
 use super::fields::{Layout, Role, Row};
-use super::mapped::{self, ReadContext, compound_role};
+use super::mapped::{self, ReadContext, suggests_role};
 use super::options::same_name;
 use super::record::EventReader;
 use super::scan::{Datum, Notation, ScanError, Scanner};
@@ -31,10 +31,7 @@ fn layout_of(names: &[&str], options: &ReadOptions) -> Option<Layout> {
     if Layout::are_operations(names, options) && !(events && (has(Role::Time) || has(Role::Index))) {
         return Some(Layout::Operations);
     }
-    let is_known = |name: &&&str| {
-        Role::named(name).or(compound_role(name)).is_some()
-            || options.paths().any(|path| same_name(path, name))
-    };
+    let is_known = |name: &&&str| suggests_role(name) || options.paths().any(|path| same_name(path, name));
     // The mapped reader will say which role is missing.
     let is_header = names.iter().filter(is_known).count() >= MIN_KNOWN_COLUMNS;
     events

@@ -8,17 +8,21 @@ mod records;
 use std::io::BufRead;
 
 use super::maps::{Syntax, for_each_map};
+use super::marks::known_function;
 use super::operations::OperationCollector;
 use super::values::{Values, entry};
 use super::{FileFormat, FormatError, RawHistory, ReadOptions, input};
 use crate::etcd::Report;
-use crate::history::Value;
+use crate::history::{Function, Value};
 
 use records::Parser;
 
 /// Whether a map is an operation in etcd's format.
 pub(super) fn is_operation(pairs: &Value) -> bool {
-    entry(pairs, "input").is_some_and(|request| entry(request, "type").is_some())
+    // Other users of Porcupine have the same outer fields.
+    let part = |name| entry(entry(pairs, "input")?, name);
+    part("key").or(part("value")).is_none()
+        && matches!(part("type"), Some(Value::Text(name)) if known_function(name).is_none_or(|f| f == Function::Txn))
         && ["call", "output", "return"]
             .iter()
             .all(|name| entry(pairs, name).is_some())

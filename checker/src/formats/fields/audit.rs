@@ -18,7 +18,7 @@ use std::hash::BuildHasher;
 
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
-use super::roles::{Hint, Layout, Role};
+use super::roles::{Hint, Layout, Role, may_qualify_key};
 use super::{Field, Row};
 use crate::formats::FormatError;
 use crate::formats::clock::TimeUnit;
@@ -169,6 +169,9 @@ impl Audit {
                 let hint = match role {
                     // The argument of a read, beside its result.
                     Some(Role::Value) if need == Need::Result => Hint::Key,
+                    _ if row.has(Role::Key) && !matches!(datum, Datum::Bool(_)) && may_qualify_key(name) => {
+                        Hint::Namespace
+                    }
                     _ => Hint::of(name.rsplit('.').next().unwrap_or(name)),
                 };
                 Usage::new(hint, line)
@@ -454,7 +457,7 @@ fn has_results(datum: Datum) -> bool {
     })
 }
 
-/// A text as one word of a shell's command line.
+/// Quotes a string for a shell. Unlike `shlex`, this leaves `role=path` unquoted.
 pub(in crate::formats) fn argument(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:=@".contains(c);
     match !text.is_empty() && text.chars().all(is_plain) {

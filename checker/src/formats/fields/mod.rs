@@ -257,14 +257,11 @@ impl<'o> Fields<'o> {
     fn choose<'a>(&self, row: &mut Row<'a>, role: Role, field: u32, datum: Datum<'a>) {
         let (held, holder) = (row.get(role), row.source[role as usize]);
         let rank = |field: u32| self.fields[field as usize].rank;
-        // A null `end` or `status` means something, whatever a later field of that role says.
-        let vacant = !row.has(role)
-            || held.is_nil() && (rank(field) == Rank::Mapped || !matches!(role, Role::End | Role::Status));
         if datum.is_nil() || role == Role::Ignored {
         } else if role == Role::Value && rank(field) == Rank::Fallback && !datum.is_nested() {
             // A `txn` that is not a list is an id.
             row.skip(field, datum);
-        } else if vacant {
+        } else if held.is_nil() {
             row.put(role, field, datum);
         } else if field == holder {
             row.repeated = row.repeated.or((datum != held).then_some(field));

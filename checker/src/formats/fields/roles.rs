@@ -237,6 +237,24 @@ impl Hint {
     }
 }
 
+/// Whether a field beside the key may be a part of it. Without a key, these names have other uses too.
+pub(super) fn may_qualify_key(name: &str) -> bool {
+    const WORDS: [&str; 8] = [
+        "cf",
+        "family",
+        "org",
+        "partition",
+        "prefix",
+        "realm",
+        "scope",
+        "space",
+    ];
+    let noun = split_words(name)
+        .into_iter()
+        .rfind(|word| word != "id" && word != "name");
+    noun.is_some_and(|noun| WORDS.contains(&&*noun))
+}
+
 /// The words of `snake_case`, `kebab-case` and `camelCase`, in lower case.
 pub(in crate::formats) fn split_words(name: &str) -> Vec<String> {
     let mut spaced = String::new();

@@ -6,8 +6,11 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::doubt::Doubt;
-use super::names;
-use crate::formats::fields::argument;
+use super::names::{self, Flag};
+use super::paths::Paths;
+use super::plan::{Plan, Use};
+use super::survey::Survey;
+use crate::formats::fields::{Role, argument};
 use crate::formats::marks::{Meaning, Signal};
 use crate::formats::options::same_name;
 use crate::formats::scan::Datum;
@@ -289,5 +292,51 @@ fn unclear_result(raw: &RawHistory, file: &Conventions, states_absence: bool) ->
                 .or_outcomes(&read.f, path, &text),
             _ => doubt.or_outcomes(&read.f, path, &text),
         })
+    })
+}
+
+/// A recorder that omits false flags shows no `swapped` at all until a comparison succeeds.
+pub(super) fn omitted_mismatch(
+    raw: &RawHistory,
+    paths: &Paths,
+    survey: &Survey,
+    plans: &[Plan],
+) -> Option<Doubt> {
+    let at = survey.position(Some(&Function::Cas), false)?;
+    let (class, operations) = (&survey.classes[at], &raw.sequenced.history.operations);
+    let omits_false = |path: usize| {
+        survey.omits_zero(path)
+            && survey
+                .classes
+                .iter()
+                .any(|other| other.counts[path].is_flag() && other.counts[path].named < other.records)
+    };
+    let is_stated = class.counts.iter().any(|counts| counts.bools == class.records)
+        || plans[at].uses.contains(&Use::Flag(Flag::Swapped))
+        || plans[at].paths_of(Role::Output).next().is_some();
+    let path = &paths.all[plans[at].paths_of(Role::Value).next()?];
+    let is_marked = !path.marks.is_empty()
+        || paths
+            .options
+            .marks
+            .iter()
+            .any(|mark| mark.meaning == Meaning::Outcome(Signal::Mismatch));
+    if is_stated || is_marked || !(1..paths.all.len()).any(omits_false) {
+        return None;
+    }
+    let read = FxHashSet::from_iter(operations.iter().filter_map(|one| Some((&one.key, result(one)?))));
+    let mut swaps = operations
+        .iter()
+        .filter(|one| one.f == Function::Cas && one.completion.outcome != Outcome::Info);
+    let first = swaps.clone().next()?;
+    let shows_outcome = |one: &Operation| {
+        one.completion.outcome == Outcome::Fail
+            || written(one).is_some_and(|new| read.contains(&(&one.key, new)))
+    };
+    (!swaps.any(shows_outcome)).then(|| {
+        let problem = "the file omits false flags, and no compare-and-set has a flag such as \"swapped\"";
+        Doubt::new(raw.sequenced.invocation_line(first.id), problem.to_owned())
+            .or_mark("all comparisons failed", "mismatch", "swapped", "false")
+            .or_mark("they succeeded", "cas.ok", &path.text, "*")
     })
 }

@@ -14,6 +14,7 @@ mod plan;
 mod rows;
 mod source;
 mod survey;
+mod times;
 mod unused;
 
 use std::io::{self, BufRead};
@@ -33,10 +34,12 @@ use paths::{Paths, ROOT, datum_at};
 use plan::{Plan, Use};
 use source::Source;
 use survey::{Classifier, Kind, Survey};
+use times::ZeroEnds;
 use unused::UnusedFields;
 
 pub use draft::Draft;
-pub(super) use names::compound_role;
+pub(crate) use names::reports_absent_key;
+pub(super) use names::suggests_role;
 
 /// The number of functions of which the draft shows a record.
 const SHOWN_CLASSES: usize = 4;
@@ -67,7 +70,7 @@ pub(super) struct Mapped {
     pub doubt: Option<Doubt>,
 }
 
-/// Whether a text begins with maps that are not events in Jepsen's form.
+/// Whether a file begins with maps that are not events in Jepsen's form.
 pub(super) fn is_needed(head: &[u8], syntax: Syntax, options: &ReadOptions) -> bool {
     let (mut fields, mut is_needed, mut is_first) = (Fields::new(Layout::Events, options), false, true);
     // The head may end anywhere, so an error only ends the search.
@@ -172,6 +175,7 @@ pub(super) fn read(
         plans: &plans,
         doubt: source.doubt.clone(),
         possible_miss: None,
+        zero_ends: ZeroEnds::default(),
         records: 0,
         skipped: 0,
         shown: 0,
@@ -200,6 +204,7 @@ struct Pass<'p> {
     unused: UnusedFields<'p>,
     doubt: Option<Doubt>,
     possible_miss: Option<Doubt>,
+    zero_ends: ZeroEnds,
     records: u64,
     skipped: u64,
     /// The number of classes that the draft shows.
@@ -262,21 +267,7 @@ impl Pass<'_> {
         self.possible_miss = self.possible_miss.take().or(result.evidence.possible_miss.take());
         self.unused.add(class, &result, line);
         if self.records == 1 + self.skipped && layout == Layout::Operations {
-            let times =
-                [Role::Start, Role::End, Role::Duration].map(|role| record.plan.paths_of(role).next());
-            let units = Vec::from_iter(
-                times
-                    .iter()
-                    .flatten()
-                    .filter_map(|path| names::unit(&paths.all[*path].name)),
-            );
-            if units.iter().any(|unit| *unit != units[0]) {
-                return Err(FormatError::new(
-                    line,
-                    "the names of the times have different units",
-                    "record them in one unit",
-                ));
-            }
+            record.require_one_unit()?;
             let has = |role| self.plans.iter().any(|plan| plan.paths_of(role).next().is_some());
             if has(Role::Start) && !has(Role::End) && !has(Role::Duration) && self.survey.classes.len() > 1 {
                 return Err(self.reader.fields().missing(&result.row, Role::End, line));
@@ -287,6 +278,7 @@ impl Pass<'_> {
                 result.row.put(Role::Start, 0, Datum::Int(0));
             }
         }
+        self.zero_ends.add(&record, &result);
         self.reader.add(&mut result.row, line)
     }
 
@@ -324,7 +316,9 @@ impl Pass<'_> {
         let doubt = self.doubt.or_else(|| self.unused.doubt(paths));
         raw.mapped.doubt = doubt
             .or(self.possible_miss.filter(|_| !has_misses))
-            .or(about_values);
+            .or(about_values)
+            .or(self.zero_ends.doubt())
+            .or_else(|| empty_values::omitted_mismatch(&raw, paths, survey, self.plans));
         raw.mapped.layout = Some(layout);
         raw.notes.unused_records += self.skipped;
 

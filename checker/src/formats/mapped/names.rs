@@ -31,7 +31,7 @@ pub(super) fn has_word(name: &str, list: &str) -> bool {
 }
 
 /// The role of a name that has none of its own, such as `op_type` or `call_unix_us`.
-pub(in crate::formats) fn compound_role(name: &str) -> Option<Role> {
+pub(super) fn compound_role(name: &str) -> Option<Role> {
     const TIME: &str = "at micros millis mono ms nano nanos ns t tick time timestamp ts unix us";
     let words = split_words(name);
     let rest = String::from_iter(
@@ -50,6 +50,10 @@ pub(in crate::formats) fn compound_role(name: &str) -> Option<Role> {
         _ if rest == "ret" && words.len() > 1 => Role::End,
         _ => return Role::named(&rest).filter(|role| matches!(role, Role::Start | Role::End)),
     })
+}
+
+pub(in crate::formats) fn suggests_role(name: &str) -> bool {
+    Role::named(name).is_some() || compound_role(name).is_some()
 }
 
 pub(super) fn flag(name: &str) -> Option<Flag> {
@@ -104,6 +108,25 @@ pub(super) fn suggests_absence(text: &str) -> bool {
             text,
             "absent empty enoent exist exists found key miss missing nil none nothing notfound null undefined",
         )
+}
+
+/// Whether an error says that a key is absent, and not a table, a leader or anything else.
+pub(crate) fn reports_absent_key(error: &str) -> bool {
+    const PHRASES: [&str; 6] = [
+        "notfound",
+        "nokey",
+        "nosuchkey",
+        "notexist",
+        "enoent",
+        "missingkey",
+    ];
+    const WORDS: &str = "does enoent err error exception exist exists found http no not notfound status";
+    let plain = normalize(error);
+    (plain == "404" || PHRASES.iter().any(|phrase| plain.contains(phrase)))
+        && (has_word(error, "document item key object")
+            || split_words(error).iter().all(|word| is_among(word, WORDS)))
+        && !suggests_outage(error)
+        && !has_word(error, "bucket column database partition range region shard table")
 }
 
 /// Whether an error is about the connection or the cluster, and not about the data.

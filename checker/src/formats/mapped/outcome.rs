@@ -49,6 +49,12 @@ pub(super) struct Evidence {
     is_affirmed: bool,
 }
 
+impl Evidence {
+    pub fn reports_success(&self) -> bool {
+        self.is_affirmed || self.stated.contains(&Signal::Ok)
+    }
+}
+
 impl Record<'_> {
     /// A doubt about what a field's datum means for the outcome.
     pub fn doubt(&self, path: usize, problem: &str) -> Doubt {

@@ -227,8 +227,8 @@ impl<'p> Planner<'p> {
                 }
                 Some(flag @ (Flag::Found | Flag::Absent)) if class.reads() => Use::Flag(flag),
                 Some(Flag::Swapped) if class.is_cas() => Use::Flag(Flag::Swapped),
+                Some(Flag::Found) if self.is_result_of_delete(number) => Use::Role(Role::Output),
                 Some(_) if counts.nonzero == 0 => Use::Skipped,
-                Some(Flag::Found) if class.f == Some(Function::Delete) => Use::Role(Role::Output),
                 Some(_) => Use::Unused,
             });
         }
@@ -241,6 +241,17 @@ impl<'p> Planner<'p> {
             };
         }
         None
+    }
+
+    /// A field that is always false in deletes is a filler only if it is one in writes too.
+    fn is_result_of_delete(&self, path: usize) -> bool {
+        let is_filler = |other: &Class| {
+            other.f == Some(Function::Write)
+                && other.counts[path].present > 0
+                && other.counts[path].nonzero == 0
+        };
+        self.class.f == Some(Function::Delete)
+            && (self.class.counts[path].nonzero > 0 || !self.survey.classes.iter().any(is_filler))
     }
 
     fn is_wrapper(&self, number: usize, used: Use, documents: &FxHashSet<&str>) -> bool {
@@ -334,8 +345,9 @@ impl<'p> Planner<'p> {
             .filter(|path| class.counts[*path].nonzero == 0)
         {
             let is_used_elsewhere = |other: &Class| !other.writes() && other.counts[path].present > 0;
-            let is_result =
-                class.is_cas() && class.counts[path].is_flag() || !class.is_cas() && !class.writes();
+            let is_result = class.is_cas() && class.counts[path].is_flag()
+                || !class.is_cas() && !class.writes()
+                || self.is_result_of_delete(path);
             let parents = match self.paths.all[path].parent {
                 ROOT => class.records,
                 parent => class.counts[parent].maps,

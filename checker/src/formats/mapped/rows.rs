@@ -5,7 +5,7 @@ use super::empty_values::{ABSENT, OMITTED};
 use super::outcome::{Evidence, Record};
 use super::paths::{Cell, datum_at};
 use super::plan::Use;
-use super::source::entries;
+use super::times::time;
 use crate::formats::FormatError;
 use crate::formats::fields::{Layout, Role, Row};
 use crate::formats::marks::{Signal, is_zero};
@@ -24,41 +24,6 @@ pub(super) struct Translation<'r> {
 }
 
 impl<'r> Record<'r> {
-    fn first(&self, role: Role) -> Datum<'r> {
-        let mut data = self.plan.paths_of(role).map(|path| datum_at(self.cells, path));
-        time(data.find(|datum| !datum.is_nil()).unwrap_or(Datum::Nil))
-    }
-
-    /// The end of an operation that has a duration.
-    pub fn computed_end(&self) -> Option<String> {
-        let duration = Some(self.first(Role::Duration)).filter(|duration| !duration.is_nil())?;
-        let parts = [self.first(Role::Start), duration];
-        Some(
-            match (
-                parts.map(whole_number),
-                parts.map(|part| spelling(part).parse::<f64>()),
-            ) {
-                ([Some(start), Some(duration)], _) => start.saturating_add(duration).to_string(),
-                (_, [Ok(start), Ok(duration)]) => (start + duration).to_string(),
-                // The reader reports this as a malformed time.
-                _ => parts.map(spelling).join(" + "),
-            },
-        )
-    }
-
-    /// The end, unless it stands for an operation that never returned.
-    fn end(&self) -> Datum<'r> {
-        let is_huge = |time| whole_number(time).is_some_and(|time| time >= i128::from(i64::MAX / 2));
-        match self.first(Role::End) {
-            Datum::Int(0) if !is_zero(self.first(Role::Start)) => Datum::Nil,
-            Datum::Int(-1) | Datum::Text(b"" | b"0001-01-01T00:00:00Z") | Datum::Symbol(b"Infinity") => {
-                Datum::Nil
-            }
-            end if is_huge(end) && !is_huge(self.first(Role::Start)) => Datum::Nil,
-            end => end,
-        }
-    }
-
     /// `fields` has the reader's number for each path.
     pub fn translate(
         &self,
@@ -112,6 +77,15 @@ impl<'r> Record<'r> {
         match signal {
             Signal::Ok | Signal::Absent => row.put(Role::Error, 0, Datum::Nil),
             Signal::Mismatch => row.put(Role::Error, 0, Datum::Text(PRECONDITION_FAILED.as_bytes())),
+            // A mark has overruled this error, which a check would otherwise take for an absent key.
+            _ if self.class.reads()
+                && self
+                    .plan
+                    .paths_of(Role::Error)
+                    .any(|path| result.evidence.marked.contains(&path)) =>
+            {
+                row.put(Role::Error, 0, Datum::Nil)
+            }
             // Its result is a zero value that was never set.
             Signal::Fail if row.get(Role::Output) == Datum::Bool(false) && is_zero(row.get(Role::Error)) => {
                 row.put(Role::Output, 0, Datum::Nil)
@@ -272,19 +246,4 @@ impl<'r> Record<'r> {
             row.put(role, 0, omitted);
         }
     }
-}
-
-/// A time, which may be an object with seconds and nanoseconds, as serde writes it.
-fn time(datum: Datum) -> Datum {
-    let parts = entries(datum);
-    let part = |prefix| whole_number(parts.iter().find(|(name, _)| name.starts_with(prefix))?.1);
-    let total = || {
-        i64::try_from(
-            part("secs")?
-                .checked_mul(1_000_000_000)?
-                .checked_add(part("nanos")?)?,
-        )
-        .ok()
-    };
-    total().map_or(datum, Datum::Int)
 }

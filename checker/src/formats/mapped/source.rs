@@ -1,7 +1,7 @@
 //! Finds the records of a file: a sequence of maps, the rows of a table, or lists inside one object.
 
 use super::doubt::Doubt;
-use super::names::{compound_role, has_word};
+use super::names::{has_word, suggests_role};
 use super::paths::{Cell, Paths, ROOT, for_each_entry, join};
 use crate::formats::fields::{Role, argument};
 use crate::formats::maps::{Syntax, count_lines, for_each_map, syntax_error};
@@ -84,17 +84,17 @@ impl<'t> Source<'t> {
         };
         let names = first_names(*first).unwrap_or_default();
         for (path, datum) in others.into_iter().filter(|(_, datum)| !is_empty(*datum)) {
-            let is_similar = |other: Vec<String>| {
+            let is_similar = |other: &[String]| {
                 let has_data = other
                     .iter()
                     .any(|name| matches!(Role::named(name), Some(Role::Key | Role::Value)));
                 has_data || other.iter().all(|name| names.contains(name)) || count_roles(&names) < 3
             };
-            if first_names(datum).is_some_and(is_similar) {
-                let both = format!("--records {} --records {}", argument(chosen), argument(&path));
+            if let Some(list) = find_list(&path, datum, 0, &is_similar) {
+                let both = format!("--records {} --records {}", argument(chosen), argument(&list));
                 let doubt = Doubt::new(
                     1,
-                    format!("the list {} is not used, but may hold operations", quote(&path)),
+                    format!("the list {} is not used, but may hold operations", quote(&list)),
                 );
                 source
                     .doubt
@@ -258,11 +258,28 @@ fn first_names(datum: Datum) -> Option<Vec<String>> {
     Some(Vec::from_iter(names)).filter(|names| !names.is_empty())
 }
 
+/// The path of a list, in or below this datum, that has a map with such names. Positions appear as `*`.
+fn find_list(path: &str, datum: Datum, depth: usize, fits: &dyn Fn(&[String]) -> bool) -> Option<String> {
+    let (Datum::Nested(text @ [b'{' | b'[' | b'(', ..], notation), ..=MAX_DEPTH) = (datum, depth) else {
+        return None;
+    };
+    let mut found = None;
+    let _ = for_each_entry(&mut Scanner::new(text, notation), |name, inner| {
+        if found.is_none() && inner.is_nested() {
+            let names = Vec::from_iter(entries(inner).into_iter().map(|(name, _)| name));
+            let name = String::from_utf8_lossy(if is_list(datum) { b"*" } else { name });
+            found = match is_list(datum) && !names.is_empty() && fits(&names) {
+                true => Some(path.to_owned()),
+                false => find_list(&join(path, &name), inner, depth + 1, fits),
+            };
+        }
+        Ok(())
+    });
+    found
+}
+
 fn count_roles(names: &[String]) -> usize {
-    names
-        .iter()
-        .filter(|name| Role::named(name).or(compound_role(name)).is_some())
-        .count()
+    names.iter().filter(|name| suggests_role(name)).count()
 }
 
 fn is_list(datum: Datum) -> bool {

@@ -81,7 +81,7 @@ impl Delete<'_> {
 }
 
 impl<'h> Log<'h> {
-    /// An event at a revision that no write returned, with a delete's revision, an unwritten value or a repeated one.
+    /// An event at a revision that no write returned, with a delete's revision, an unwritten value or one that may be repeated.
     fn find_possible_delete_event(&self) -> Option<(i64, &'h Value)> {
         let first = self
             .deletes
@@ -103,10 +103,23 @@ impl<'h> Log<'h> {
             .iter()
             .filter(|poll| first.source.invoked.index < recorded_at(poll.source));
         let mut events = later.flat_map(|poll| poll.records.iter().copied());
+        // The write of the first event's value may precede all watches.
+        let is_watched_from_start = self
+            .polls
+            .iter()
+            .any(|poll| matches!(poll.start, Start::At(..=1)));
+        let earliest = self
+            .events()
+            .map(|(at, _)| at)
+            .min()
+            .filter(|_| !is_watched_from_start);
         // The last one, because an old value follows its write.
         events.rfind(|&(at, value)| {
             !written.contains(&Some(at))
-                && (deleted.contains(&Some(at)) || !values.contains(value) || revisions[value].len() > 1)
+                && (deleted.contains(&Some(at))
+                    || !values.contains(value)
+                    || revisions[value].len() > 1
+                    || Some(at) == earliest)
         })
     }
 

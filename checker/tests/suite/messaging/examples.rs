@@ -81,6 +81,8 @@ fn a_delete_needs_an_event_if_the_key_had_a_value() {
         ("0 delete nil > nil; 1 watch 1 > [[2 10] [4 10]]", Unknown, "[revision, null]"),
         ("0 delete nil > 200; 1 watch 3 > [[4 10]]", Unknown, "[revision, null]"),
         ("0 delete nil ? nil; 1 watch 1 > [[2 10] [4 :deleted]]", Unknown, "[revision, null]"),
+        ("0 write 11 > nil; 0 delete nil > nil; 0 write 12 > 9; 1 watch 5 > [[6 11] [9 12]]", Unknown, "[revision, null]"),
+        ("0 write 11 > nil; 0 delete nil > nil; 0 write 12 > 9; 1 watch 1 > [[2 10] [6 11] [9 12]]", Invalid, "Missed event"),
         ("0 delete nil ! nil; 1 watch 1 > [[2 10] [4 10]]", Invalid, "Duplicate"),
         ("1 watch 1 > [[2 10] [4 10]]; 0 delete nil ? nil", Invalid, "Duplicate"),
     ]);

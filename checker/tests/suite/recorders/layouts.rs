@@ -3,6 +3,7 @@
 use Verdict::{Invalid, Unknown, Valid};
 use perjury_checker::formats::{ReadContext, ReadOptions, open_in_context};
 use perjury_checker::judging::{Question, judge};
+use perjury_checker::models::NilRead;
 use perjury_checker::{Options, Verdict};
 
 pub struct Checked {
@@ -27,6 +28,8 @@ pub fn check(file: &str, line: &str) -> Checked {
             ("--mark", mark) => options.mark(mark).expect(line),
             ("--records", path) => options.select_records(path),
             ("--initial", value) => question.initial = serde_json::from_str(value).ok(),
+            ("--nil-read", "absent") => question.nil_read = Some(NilRead::Absent),
+            ("--nil-read", "unknown") => question.nil_read = Some(NilRead::Unknown),
             ("--saved", _) => options.allow_missing_fields(),
             _ => panic!("{line}"),
         }
@@ -87,6 +90,24 @@ fn common_layouts_need_no_mapping_and_the_inferred_one_changes_nothing() {
         ("PUT / GET, found:true / op:get, key:x, found:false", Invalid),
         ("PUT / GET, found:true / op:get, key:x", Invalid),
         ("PUT / GET / op:get, key:x", Unknown),
+        ("PUT / GET, found:true / op:del, key:x, found:false", Unknown),
+        (
+            "PUT / op:get, key:x, output:a / op:del, key:x, output:false",
+            Unknown,
+        ),
+        (
+            "PUT, found:false / GET, found:true / op:del, key:x, found:false",
+            Valid,
+        ),
+        (
+            "PUT, partition:1 / op:put, key:x, value:b, partition:2 / GET, partition:1",
+            Unknown,
+        ),
+        (
+            "PUT, partition:false / op:put, key:x, value:b, partition:true / GET, partition:true",
+            Invalid,
+        ),
+        ("PUT / op:cas, key:x, expected:c, value:b / GET", Invalid),
         (
             "op:cas, key:x, expected:'', value:b, swapped:false / PUT / GET, found:true",
             Valid,
@@ -272,6 +293,35 @@ fn a_doubt_names_its_field_and_every_suggested_option_settles_it() {
             Valid,
         ),
         (
+            expand("PUT / op:cas, key:x, expected:c, value:b / GET, found:true / op:get, key:y"),
+            "swapped",
+            "--mark mismatch:swapped=false",
+            Valid,
+        ),
+        (
+            expand("PUT / GET / op:get, key:y, value:''")
+                + &json("{call:0, return:0, op:put, key:y, value:b}"),
+            "return",
+            "--mark write.info:return=0",
+            Valid,
+        ),
+        (
+            format!(
+                r#"{{"ops":[{}],"log":[{{"level":1}},{}]}}"#,
+                list("GET"),
+                list("PUT")
+            ),
+            "log",
+            "--ignore-field log",
+            Invalid,
+        ),
+        (
+            format!(r#"{{"ops":[{}],"late":[[],[{}]]}}"#, list("GET"), list("PUT")),
+            "late.*",
+            "--records ops --records 'late.*'",
+            Valid,
+        ),
+        (
             expand("PUT / op:0, key:x, value:b"),
             "op",
             "--mark read:op=0",
@@ -385,5 +435,58 @@ fn a_flag_that_contradicts_an_event_is_not_ignored() {
         check(&nested, "")
             .text
             .contains("--mark info:output.timeout=true")
+    );
+}
+
+#[test]
+fn an_event_that_fails_with_not_found_may_be_a_read_of_an_absent_key() {
+    let stored = super::ok(0, "write", "[7 1]", "[7 1]") + &super::ok(1, "read", "[7 nil]", "[7 1]");
+    let failed = |error| super::edn(2, "read", "[7 nil]", "fail", &format!("[7 nil] :error {error}"));
+    for error in [
+        ":not-found",
+        "[:key-does-not-exist \"7\"]",
+        "\"404 Not Found\"",
+        "\"NoSuchKey\"",
+    ] {
+        assert_eq!(check(&(failed(error) + &stored), "").verdict, Valid, "{error}");
+        assert_eq!(
+            check(&(failed(error) + &stored), "--initial 0").verdict,
+            Valid,
+            "{error}"
+        );
+        let lost = stored.clone() + &failed(error);
+        assert_eq!(check(&lost, "").verdict, Unknown, "{error}");
+        for (option, verdict) in [("--nil-read absent", Invalid), ("--nil-read unknown", Valid)] {
+            assert!(check(&lost, "").text.contains(option), "{error}");
+            assert_eq!(check(&lost, option).verdict, verdict, "{error}");
+        }
+    }
+    for error in [":timeout", ":table-not-found", "\"leader not found for key 7\""] {
+        assert_eq!(
+            check(&(stored.clone() + &failed(error)), "--nil-read absent").verdict,
+            Valid,
+            "{error}"
+        );
+    }
+    let operations = expand("PUT / GET / op:get, key:x, error:NotFound");
+    assert_eq!(check(&operations, "--mark info:error=NotFound").verdict, Valid);
+}
+
+#[test]
+fn an_event_that_reads_an_empty_string_may_have_found_nothing() {
+    let (write, read) = (
+        super::ok(0, "write", "\"a\"", "\"a\""),
+        super::ok(1, "read", "nil", "\"\""),
+    );
+    let file = read.clone() + &write;
+    assert_eq!(check(&file, "").verdict, Unknown);
+    for (option, verdict) in [("--initial '\"\"'", Valid), ("--initial null", Invalid)] {
+        assert!(check(&file, "").text.contains(option));
+        assert_eq!(check(&file, option).verdict, verdict);
+    }
+    assert_eq!(check(&(write.clone() + &read), "").verdict, Invalid);
+    assert_eq!(
+        check(&(write + &super::ok(0, "delete", "nil", "nil") + &read), "").verdict,
+        Unknown
     );
 }

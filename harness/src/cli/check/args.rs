@@ -39,7 +39,7 @@ pub struct CheckArgs {
         allow_negative_numbers = true
     )]
     pub initial: Option<String>,
-    /// Meaning of a read that returned null. By default both meanings are tried, unless the file settles it.
+    /// Meaning of a read that returned null or failed with "not found". By default both meanings are tried, unless the file settles it.
     #[arg(long, env = "PERJURY_NIL_READ", value_enum)]
     pub nil_read: Option<NilReadArg>,
     /// Meaning of the results of updates, such as false, 0, a sum or a token. By default, a verdict that depends on a guess about

@@ -4,18 +4,21 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use clap::ValueEnum;
 use perjury_checker::formats::{FileFormat, Reading};
 use perjury_checker::models::NilRead;
 use perjury_checker::words::sanitize;
 use perjury_results::{Evidence, TestRecord, Timestamp, VerdictRecord, report, run_id};
 
 use super::args::CheckArgs;
-use super::{FileResult, parse_value, printable};
+use super::{CheckSettings, FileResult, parse_value, printable};
 use crate::cli::{CommandError, ci, repeat};
 
 /// The settings of a stored history.
 const INITIAL: &str = "initial";
 const NIL_READ: &str = "nil-read";
+const GIVEN_NIL_READ: &str = "--nil-read";
+const GIVEN_RESULTS: &str = "--results";
 const SPLIT_BY_KEY: &str = "split-by-key";
 
 /// Keeps a judged history, as far as that was asked for.
@@ -95,10 +98,12 @@ fn conventions(args: &CheckArgs, reading: &Reading) -> BTreeMap<String, String> 
         .initial
         .clone()
         .or_else(|| serde_json::to_string(reading.initial.as_ref()?).ok());
-    let is_absent = args.nil_read.map(Into::into).or(reading.nil_read) == Some(NilRead::Absent);
+    let is_absent = reading.nil_read == Some(NilRead::Absent);
     let is_split = reading.format == Some(FileFormat::EtcdOperations);
     let all = [
         (INITIAL, initial),
+        (GIVEN_NIL_READ, args.nil_read.and_then(name_of)),
+        (GIVEN_RESULTS, args.results.and_then(name_of)),
         (NIL_READ, is_absent.then(|| "absent".to_owned())),
         (SPLIT_BY_KEY, is_split.then(|| "true".to_owned())),
     ];
@@ -116,6 +121,24 @@ pub fn restore_conventions(test: &TestRecord, reading: &mut Reading) -> Option<S
         .map(|_| NilRead::Absent)
         .or(reading.nil_read);
     settings.contains_key(SPLIT_BY_KEY).then(|| format!("this run has its etcd report only key by key; pass --model versioned-register, or check the report again: {}", test.command))
+}
+
+/// The options of this check, and for the rest those with which the history was stored.
+pub fn restore_options<'a>(
+    args: &'a CheckArgs,
+    test: &TestRecord,
+) -> Result<CheckSettings<'a>, CommandError> {
+    fn stored<T: ValueEnum>(test: &TestRecord, name: &str) -> Option<T> {
+        T::from_str(test.settings.get(name)?, false).ok()
+    }
+    let mut settings = CheckSettings::new(args)?;
+    settings.question.nil_read = args.nil_read.or(stored(test, GIVEN_NIL_READ)).map(Into::into);
+    settings.results = args.results.or(stored(test, GIVEN_RESULTS)).map(Into::into);
+    Ok(settings)
+}
+
+fn name_of(choice: impl ValueEnum) -> Option<String> {
+    Some(choice.to_possible_value()?.get_name().to_owned())
 }
 
 /// What there is to say of a history from elsewhere: little.
@@ -147,15 +170,9 @@ fn rerun_command(args: &CheckArgs, file: &Path) -> String {
     }
     add("initial", args.initial.clone());
     add("total", args.transactions.total.clone());
-    add(
-        "nil-read",
-        args.nil_read.map(|meaning| format!("{meaning:?}").to_lowercase()),
-    );
-    add(
-        "results",
-        args.results.map(|meaning| format!("{meaning:?}").to_lowercase()),
-    );
-    add("keys", args.keys.map(|keys| format!("{keys:?}").to_lowercase()));
+    add("nil-read", args.nil_read.and_then(name_of));
+    add("results", args.results.and_then(name_of));
+    add("keys", args.keys.and_then(name_of));
     if args.check_limit != Duration::from_secs(60) {
         add("check-limit", Some(repeat::duration_arg(args.check_limit)));
     }

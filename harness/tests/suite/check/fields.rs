@@ -92,6 +92,10 @@ fn a_mapping_is_suggested_saved_and_reused() {
             "empty.jsonl",
             (get.replace(":1}", r#":""}"#) + &put.replace(":2,", ":9,")).replace(":1}", r#":"a"}"#),
         ),
+        (
+            "delete.jsonl",
+            put.clone() + &get + &record(7, r#""input":{"op":"delete"},"output":{"found":false}"#),
+        ),
         ("bad.toml", "\nfields = []".to_owned()),
     ] {
         std::fs::write(folder.path().join(name), text).expect("a file");
@@ -120,6 +124,9 @@ fn a_mapping_is_suggested_saved_and_reused() {
         ("empty.jsonl --store runs", 0, &["an absent key reads as"]),
         ("runs/latest", 0, &[]),
         ("runs/latest/history.jsonl", 0, &[]),
+        ("delete.jsonl --results use --store runs", 1, &[]),
+        ("runs/latest", 1, &[]),
+        ("runs/latest --results ignore", 0, &[]),
         ("calm.json --save-mapping h.json", 254, &["is not a mapping"]),
         ("torn.jsonl", 2, &["truncated at line 2"]),
         ("negative.jsonl", 2, &["add --initial -1"]),
