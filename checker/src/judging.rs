@@ -184,6 +184,9 @@ pub fn check_reading(reading: &Reading, check: impl Fn(&Reading) -> Classified) 
     if let Some(in_order) = &reading.in_order {
         finding = finding.map(|loose| reconcile_orders(reading, loose, check(in_order).finding));
     }
+    if finding.verdict == Verdict::Valid {
+        finding = absent_keys::check_missing_object(reading, check).unwrap_or(finding);
+    }
     allow_for_missing_values(reading, finding)
 }
 
@@ -441,6 +444,9 @@ impl<'a> Interpretation<'a> {
         let meaning = self.model_options(nil_read);
         if let Some(model) = self.result_model {
             return model.classify(self.history, &meaning, self.options);
+        }
+        if let Some(finding) = self.check_concatenation(nil_read) {
+            return finding;
         }
         let finding = self.model.classify(self.history, &meaning, self.options);
         let weaker = match self.model {

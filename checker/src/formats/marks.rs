@@ -100,6 +100,10 @@ impl Mark {
         })
     }
 
+    pub fn names_value(&self) -> bool {
+        !self.is_negated && self.value.as_ref().is_some_and(|value| value != "*")
+    }
+
     pub fn applies_to(&self, f: Option<&Function>) -> bool {
         self.scope.is_none() || self.scope.as_ref() == f
     }

@@ -29,6 +29,9 @@ use crate::history::{Function, Value};
 pub struct ReadOptions {
     /// The format, or `None` to detect it.
     pub format: Option<FileFormat>,
+    /// Whether Perjury saved the file after interpreting it, so that `precondition-failed` is certain.
+    #[doc(hidden)]
+    pub is_stored: bool,
     pub(super) mapped: Vec<(Role, String)>,
     pub(super) ignored: Vec<String>,
     /// The fields that have a role for one function only.

@@ -98,6 +98,7 @@ pub fn open_in_context(
 ) -> Result<(Reading, Notes), FormatError> {
     let (mut format, input) = input::prepare(input, options)?;
     let mut raw = format.read_raw(input, options, context)?;
+    raw.certain |= options.is_stored;
     if format == FileFormat::Json && raw.mapped.layout == Some(Layout::Operations) {
         format = FileFormat::Operations;
     }

@@ -295,6 +295,9 @@ impl<'o> EventReader<'o> {
             // A set has no order, which its value does not show. See `recorded::is_flagged`.
             observed = Some(Value::Bool(true));
         }
+        if matches!(header.kind, EventKind::Fail | EventKind::Info) && f == Function::Read {
+            record.fields.find_absent_key(row);
+        }
         if !of_nemesis {
             record.fields.account(row, &f, header.phase(), line)?;
         }

@@ -33,3 +33,15 @@ pub(crate) fn by_key(history: &History) -> BTreeMap<Option<&Key>, Vec<&Operation
     }
     keys
 }
+
+/// For each key, the position of the first event that acknowledges one of these operations.
+pub(crate) fn first_acknowledgements<'h>(
+    operations: impl Iterator<Item = &'h Operation>,
+) -> BTreeMap<&'h Option<Key>, u64> {
+    let mut first = BTreeMap::new();
+    for one in operations.filter(|one| is_ok(one)) {
+        let at = first.entry(&one.key).or_insert(u64::MAX);
+        *at = one.returned().min(*at);
+    }
+    first
+}

@@ -18,7 +18,7 @@ use std::hash::BuildHasher;
 
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
-use super::roles::{Hint, Layout, Role, may_qualify_key};
+use super::roles::{Hint, Layout, Role, may_qualify_key, split_words};
 use super::{Field, Row};
 use crate::formats::FormatError;
 use crate::formats::clock::TimeUnit;
@@ -132,6 +132,9 @@ pub(super) struct Audit {
     valued: Needs,
     /// Whether some operations name their keys in their steps or arguments.
     multi_key: bool,
+    /// The fields that may be a part of the key, and that a recorder may omit for their default.
+    namespaces: Vec<u32>,
+    key_name: String,
 }
 
 /// The result of an audit.
@@ -156,6 +159,15 @@ impl Audit {
             _ => !row.get(Role::Value).is_nil() || !row.get(Role::Output).is_nil(),
         };
         self.valued |= Needs::from(valued) << need as u8;
+        for field in &self.namespaces {
+            if matches!(phase, Phase::Invocation | Phase::Whole { ok: true })
+                && row.has(Role::Key)
+                && row.unused.iter().all(|(other, _)| other != field)
+                && let Some(usage) = self.usage.get_mut(field)
+            {
+                usage.add_key(Datum::Nil, row.get(Role::Key), phase, line);
+            }
+        }
         if row.unused.is_empty() {
             return;
         }
@@ -166,16 +178,28 @@ impl Audit {
         for &(field, datum) in &row.unused {
             let Field { name, role, .. } = &fields[field as usize];
             let usage = self.usage.entry(field).or_insert_with(|| {
+                let last = name.rsplit('.').next().unwrap_or(name);
                 let hint = match role {
                     // The argument of a read, beside its result.
                     Some(Role::Value) if need == Need::Result => Hint::Key,
-                    _ if row.has(Role::Key) && !matches!(datum, Datum::Bool(_)) && may_qualify_key(name) => {
-                        Hint::Namespace
-                    }
-                    _ => Hint::of(name.rsplit('.').next().unwrap_or(name)),
+                    _ if row.has(Role::Key) && may_qualify_key(last, &spelling(datum)) => Hint::Namespace,
+                    _ => Hint::of(last),
                 };
+                if hint == Hint::Namespace && row.has(Role::Key) {
+                    // A shard is often known only from the response.
+                    self.namespaces.extend(
+                        (phase.starts()
+                            && !last.to_lowercase().contains("shard")
+                            && split_words(last).len() == 1)
+                            .then_some(field),
+                    );
+                }
                 Usage::new(hint, line)
             });
+            if row.has(Role::Key) && self.key_name.is_empty() {
+                self.key_name
+                    .clone_from(&fields[row.source[Role::Key as usize] as usize].name);
+            }
             usage.records += 1;
             usage.starts += u64::from(phase.starts());
             usage.in_invocations |= phase == Phase::Invocation;
@@ -249,12 +273,11 @@ impl Audit {
         } else if needs != 0 {
             (usage.gap_line, "the operation's value", Role::Value, "")
         } else if let Some(line) = usage.splits_key {
-            (
-                line,
-                "a part of the key",
-                Role::Key,
-                ", with --field key=key for the other part",
-            )
+            let more = format!(
+                ", with --field key={} for the other part",
+                argument(&self.key_name)
+            );
+            return Some(reject(line, name, "a part of the key", Role::Key, &more));
         } else if let Some(line) = usage.contradicts_outcome {
             if layout == Layout::Events {
                 let problem = format!("the type is ok, but the field {} says otherwise", quote(name));

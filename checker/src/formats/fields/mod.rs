@@ -8,6 +8,7 @@ mod roles;
 use rustc_hash::FxHashMap;
 
 use super::FormatError;
+use super::mapped::{is_code, reports_absent_key};
 use super::options::{ReadOptions, same_name};
 use super::scan::{Datum, Notation, ScanError, Scanner, UNCLOSED_MAP};
 use super::values::{quote, spelling};
@@ -273,6 +274,21 @@ impl<'o> Fields<'o> {
             row.put(role, field, datum);
         } else {
             row.skip(field, datum);
+        }
+    }
+
+    /// Takes the error of a failed read from a field such as `status`, if that reports an absent key.
+    pub(super) fn find_absent_key(&self, row: &mut Row) {
+        let reports = |(field, datum): &(u32, Datum)| {
+            let name = &self.fields[*field as usize].name;
+            let has_outcome = matches!(Role::named(name), Some(Role::Status | Role::Error)) || is_code(name);
+            has_outcome && reports_absent_key(&spelling(*datum), None)
+        };
+        if row.get(Role::Error).is_nil()
+            && let Some(position) = row.unused.iter().position(reports)
+        {
+            let (field, datum) = row.unused.remove(position);
+            row.put(Role::Error, field, datum);
         }
     }
 

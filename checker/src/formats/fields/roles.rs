@@ -206,11 +206,11 @@ const TIME_WORDS: &str = "at clock date datetime idx index micros millis nanos p
 const DURATION_WORDS: &str = "delay dur duration elapsed lag latency rtt timeout took wait";
 const METADATA_WORDS: &str = "attempt attempts az bytes client code comment comments conn connection consistency \
                               coordinator count dc debug description detail details endpoint epoch err error errors \
-                              etag exception final goroutine host hostname ip isolation leader len length level \
+                              etag exception final gateway goroutine host hostname ip isolation leader len length level \
                               logger meta metadata ms node nodes note notes phase pid port process proxy reason \
-                              region remark replica req request retries retry rev revision role run seed server \
+                              region remark replica req request retries retry rev revision role run seed served server \
                               session size span stacktrace term test thread tid trace unnamed url us uuid version \
-                              worker zone";
+                              via worker zone";
 
 impl Hint {
     pub(in crate::formats) fn of(name: &str) -> Hint {
@@ -238,21 +238,12 @@ impl Hint {
 }
 
 /// Whether a field beside the key may be a part of it. Without a key, these names have other uses too.
-pub(super) fn may_qualify_key(name: &str) -> bool {
-    const WORDS: [&str; 8] = [
-        "cf",
-        "family",
-        "org",
-        "partition",
-        "prefix",
-        "realm",
-        "scope",
-        "space",
-    ];
-    let noun = split_words(name)
-        .into_iter()
-        .rfind(|word| word != "id" && word != "name");
-    noun.is_some_and(|noun| WORDS.contains(&&*noun))
+pub(super) fn may_qualify_key(name: &str, value: &str) -> bool {
+    match split_words(name).concat().trim_end_matches("id") {
+        // A word such as `majority` names a fault.
+        "partition" => value.contains(|c: char| c.is_ascii_digit()) && !value.contains([',', '|', ' ']),
+        name => ["cf", "columnfamily", "family", "field", "org", "realm"].contains(&name),
+    }
 }
 
 /// The words of `snake_case`, `kebab-case` and `camelCase`, in lower case.

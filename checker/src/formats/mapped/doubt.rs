@@ -59,6 +59,11 @@ impl Doubt {
         let scope = if is_scoped { format!("{f}.") } else { String::new() };
         let outcomes = [
             (*f == Function::Read, "the key was absent", "absent"),
+            (
+                matches!(f.name(), "dequeue" | "pop"),
+                "there was no element",
+                "absent",
+            ),
             (*f == Function::Cas, "the comparison failed", "mismatch"),
             (true, "the outcome is unknown", "info"),
             (*f != Function::Read, "it definitely had no effect", "fail"),

@@ -3,7 +3,7 @@
 //! A recorder in Go writes `""` or 0 for an absent key, or omits the field, and it may do the same for a real zero. If a file cannot
 //! distinguish the two, the history does not either: keys start at the zero value, and a delete writes it.
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashSet;
 
 use super::doubt::Doubt;
 use super::names::{self, Flag};
@@ -16,6 +16,7 @@ use crate::formats::options::same_name;
 use crate::formats::scan::Datum;
 use crate::formats::values::{elements, entries, quote, to_text};
 use crate::formats::{RawHistory, ReadOptions};
+use crate::history::access::first_acknowledgements;
 use crate::history::{Function, Operation, Outcome, Value};
 
 /// Stand-ins for the result of a read that found nothing, and for a value that the record lacks. [`resolve`] replaces them.
@@ -171,6 +172,7 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
             doubt.or_outcomes(&read.f, file.result_path, "null")
         })
     };
+    let doubt = doubt.or_else(|| unclear_dequeue(raw, file));
     let zero_if = |condition: bool| if condition { zero.clone() } else { Value::Nil };
     let expects_nothing = !merges
         && !writes_zero
@@ -234,16 +236,12 @@ fn unclear_result(raw: &RawHistory, file: &Conventions, states_absence: bool) ->
     );
     let may_be_outcome = |text: &str| {
         names::suggests_failure(text)
+            || text
+                .split_once(':')
+                .is_some_and(|(tag, _)| names::signal(Datum::Text(tag.as_bytes())).is_some())
             || file.has_outcome_words && !text.contains(|c: char| c.is_ascii_digit())
     };
-    let mut filled_at = FxHashMap::default();
-    for write in operations
-        .iter()
-        .filter(|one| written(one).is_some() && one.completion.outcome == Outcome::Ok)
-    {
-        let at = filled_at.entry(&write.key).or_insert(u64::MAX);
-        *at = write.completion.at.map_or(*at, |end| end.index.min(*at));
-    }
+    let filled_at = first_acknowledgements(operations.iter().filter(|one| written(one).is_some()));
     operations.iter().find_map(|read| {
         let value = result(read).filter(|value| !is_empty(value))?;
         let is_unwritten = !values.contains(value) && !is(value, "");
@@ -325,6 +323,13 @@ pub(super) fn omitted_mismatch(
         return None;
     }
     let read = FxHashSet::from_iter(operations.iter().filter_map(|one| Some((&one.key, result(one)?))));
+    let put = FxHashSet::from_iter(
+        operations
+            .iter()
+            .filter(|one| one.f == Function::Write)
+            .map(|one| (&one.key, &one.argument)),
+    );
+    let read = &read - &put;
     let mut swaps = operations
         .iter()
         .filter(|one| one.f == Function::Cas && one.completion.outcome != Outcome::Info);
@@ -339,4 +344,56 @@ pub(super) fn omitted_mismatch(
             .or_mark("all comparisons failed", "mismatch", "swapped", "false")
             .or_mark("they succeeded", "cas.ok", &path.text, "*")
     })
+}
+
+/// The first dequeue whose result may be the recorder's way to say "empty", if the file has no other.
+fn unclear_dequeue(raw: &RawHistory, file: &Conventions) -> Option<Doubt> {
+    let operations = raw.sequenced.history.operations.iter();
+    let is_dequeue = |one: &&Operation| matches!(one.f.name(), "dequeue" | "pop");
+    let mut dequeues = operations
+        .clone()
+        .filter(is_dequeue)
+        .filter(|one| one.completion.outcome == Outcome::Ok)
+        .peekable();
+    if dequeues.peek().is_none() || dequeues.clone().any(|one| is_empty(&one.completion.value)) {
+        return None;
+    }
+    let added = FxHashSet::from_iter(operations.filter(|one| !is_dequeue(one)).map(|one| &one.argument));
+    let first = dequeues.find(|one| {
+        let value = &one.completion.value;
+        !added.contains(value)
+            && file.mark(&one.f, file.result_path, value).is_none()
+            && (matches!(value, Value::Int(0 | -1))
+                || matches!(value, Value::Text(text) if names::suggests_absence(text)))
+    })?;
+    let (f, text) = (&first.f, to_text(&first.completion.value));
+    let problem = format!(
+        "the field {} of this {f} is {}, which may not be an element",
+        quote(file.result_path),
+        quote(&text)
+    );
+    Some(Doubt::new(raw.sequenced.invocation_line(first.id), problem).or_outcomes(f, file.result_path, &text))
+}
+
+/// Takes a field such as `initial` as the initial value, if reads return it and never find a key absent.
+pub(super) fn confirm_initial(raw: &RawHistory, path: &str, value: Value) -> (Option<Value>, Option<Doubt>) {
+    let mut results = raw.sequenced.history.operations.iter().filter_map(result);
+    if results.clone().any(|result| *result == value) && !results.any(is_empty) {
+        return (Some(value), None);
+    }
+    let doubt = Doubt::new(
+        1,
+        format!(
+            "the field {} is not used, but may hold the initial value",
+            quote(path)
+        ),
+    );
+    let option = format!(
+        "--initial {}",
+        argument(&serde_json::to_string(&value).unwrap_or_default())
+    );
+    (
+        None,
+        (value != Value::Int(0) && !is(&value, "")).then(|| doubt.or("it does", option).or_ignore(path)),
+    )
 }

@@ -39,7 +39,7 @@ use unused::UnusedFields;
 
 pub use draft::Draft;
 pub(crate) use names::reports_absent_key;
-pub(super) use names::suggests_role;
+pub(super) use names::{is_code, suggests_role};
 
 /// The number of functions of which the draft shows a record.
 const SHOWN_CLASSES: usize = 4;
@@ -186,7 +186,7 @@ pub(super) fn read(
     let torn = source.for_each(&mut paths, &mut |paths, cells, line| {
         pass.add(paths, cells, line, context)
     })?;
-    let mut raw = pass.finish(&paths, context.lacks_initial)?;
+    let mut raw = pass.finish(&paths, source.initial, context.lacks_initial)?;
     raw.torn = torn;
     raw.notes.unused_fields.extend(source.unused);
     Ok(raw)
@@ -259,7 +259,13 @@ impl Pass<'_> {
             draft.add(&record, result.signal);
             self.shown += 1;
         }
-        if let Some(doubt) = unknown_function(&record, layout).or(result.evidence.unknown_status.take()) {
+        // The reader rejects an operation without a function.
+        let unknown_status = result
+            .evidence
+            .unknown_status
+            .take()
+            .filter(|_| record.class.f.is_some() || layout == Layout::Events);
+        if let Some(doubt) = unknown_function(&record, layout).or(unknown_status) {
             context.choices.clone_from(&doubt.choices);
             return Err(doubt.to_error());
         }
@@ -282,13 +288,27 @@ impl Pass<'_> {
         self.reader.add(&mut result.row, line)
     }
 
-    fn finish(self, paths: &Paths, lacks_initial: bool) -> Result<RawHistory, FormatError> {
+    fn finish(
+        self,
+        paths: &Paths,
+        initial: Option<(String, Value)>,
+        lacks_initial: bool,
+    ) -> Result<RawHistory, FormatError> {
         let mut raw = match self.reader {
             Reader::Events(reader) => reader.finish()?,
             Reader::Operations(reader) => reader.finish()?,
         };
         let (layout, survey) = (self.classifier.layout, self.survey);
-        let reads = survey.position(Some(&Function::Read), false);
+        let (initial, about_initial) = initial.map_or((None, None), |(path, value)| {
+            empty_values::confirm_initial(&raw, &path, value)
+        });
+        let dequeues = || {
+            survey
+                .classes
+                .iter()
+                .position(|class| class.reads() && !class.is_invocation)
+        };
+        let reads = survey.position(Some(&Function::Read), false).or_else(dequeues);
         let writes = survey.position(Some(&Function::Write), layout == Layout::Events);
         let text = |path: Option<usize>| path.map_or("value", |path| &paths.all[path].text);
         let result = reads.and_then(|at| self.plans[at].result(&survey.classes[at]));
@@ -310,10 +330,15 @@ impl Pass<'_> {
                     .iter()
                     .any(|used| matches!(used, Use::Flag(Flag::Found | Flag::Absent)))
             }),
-            lacks_initial,
+            lacks_initial: lacks_initial && initial.is_none(),
         };
         let (has_misses, about_values) = empty_values::resolve(&mut raw, &conventions);
-        let doubt = self.doubt.or_else(|| self.unused.doubt(paths));
+        raw.mapped.initial = initial.or(raw.mapped.initial);
+        raw.notes.unused_fields.extend(self.unused.results(paths));
+        let doubt = self
+            .doubt
+            .or(about_initial.filter(|_| lacks_initial))
+            .or_else(|| self.unused.doubt(paths));
         raw.mapped.doubt = doubt
             .or(self.possible_miss.filter(|_| !has_misses))
             .or(about_values)

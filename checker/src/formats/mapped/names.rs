@@ -45,6 +45,7 @@ pub(super) fn compound_role(name: &str) -> Option<Role> {
         "inputvalue" | "inputval" | "writevalue" | "putvalue" | "newvalue" => Role::Value,
         "outputvalue" | "outputval" | "readvalue" | "resultvalue" | "returnvalue" => Role::Output,
         "expected" | "expect" | "expectedval" | "expectedvalue" => Role::Expected,
+        "proc" => Role::Process,
         "errormessage" | "errormsg" | "errmsg" => Role::Error,
         _ if rest.is_empty() && has_word(name, "time timestamp ts") => Role::Time,
         _ if rest == "ret" && words.len() > 1 => Role::End,
@@ -58,7 +59,7 @@ pub(in crate::formats) fn suggests_role(name: &str) -> bool {
 
 pub(super) fn flag(name: &str) -> Option<Flag> {
     Some(match name.strip_prefix("is").unwrap_or(name) {
-        "found" | "exists" | "present" | "hasvalue" => Flag::Found,
+        "found" | "exists" | "existed" | "present" | "hasvalue" => Flag::Found,
         "notfound" | "missing" | "absent" | "nil" => Flag::Absent,
         "unknown" | "timeout" | "timedout" | "indeterminate" | "ambiguous" | "uncertain" | "pending" => {
             Flag::Indeterminate
@@ -111,22 +112,38 @@ pub(super) fn suggests_absence(text: &str) -> bool {
 }
 
 /// Whether an error says that a key is absent, and not a table, a leader or anything else.
-pub(crate) fn reports_absent_key(error: &str) -> bool {
-    const PHRASES: [&str; 6] = [
-        "notfound",
-        "nokey",
-        "nosuchkey",
-        "notexist",
-        "enoent",
-        "missingkey",
-    ];
-    const WORDS: &str = "does enoent err error exception exist exists found http no not notfound status";
-    let plain = normalize(error);
-    (plain == "404" || PHRASES.iter().any(|phrase| plain.contains(phrase)))
-        && (has_word(error, "document item key object")
-            || split_words(error).iter().all(|word| is_among(word, WORDS)))
+pub(crate) fn reports_absent_key(error: &str, key: Option<&str>) -> bool {
+    const PHRASES: &str =
+        "cachemiss enoent keyerror missingkey nokey nonode norows nosuchkey notexist notfound";
+    const WORDS: &str = "cache code desc does enoent err error exception exist exists found http miss no nonode not notfound status type was";
+    let key = split_words(key.unwrap_or_default());
+    let reports = |clause: &str| {
+        let plain = normalize(clause);
+        let is_about_key = || {
+            plain.contains("nonode") && split_words(clause).len() == 2
+                || has_word(clause, "document item key object record row rows")
+                || split_words(clause)
+                    .iter()
+                    .all(|word| is_among(word, WORDS) || key.contains(word))
+        };
+        // Elsewhere, 404 may be a key or a port.
+        (is_among(&plain, "http404 status404") || PHRASES.split(' ').any(|phrase| plain.contains(phrase)))
+            && is_about_key()
+    };
+    (matches!(error, "404" | "redis: nil") || error.split(|c| ":=,;()[]{}\"".contains(c)).any(reports))
         && !suggests_outage(error)
-        && !has_word(error, "bucket column database partition range region shard table")
+        && !has_word(
+            error,
+            "bucket column database host lease page partition range region session shard table transaction",
+        )
+}
+
+/// Whether the result of an operation on a lock says that another client has it.
+pub(super) fn suggests_refusal(text: &str) -> bool {
+    has_word(
+        text,
+        "already busy conflict denied held not refused rejected taken",
+    )
 }
 
 /// Whether an error is about the connection or the cluster, and not about the data.
@@ -144,7 +161,7 @@ pub(super) fn unit(name: &str) -> Option<usize> {
 }
 
 /// Whether a name suggests a status code.
-pub(super) fn is_code(name: &str) -> bool {
+pub(in crate::formats) fn is_code(name: &str) -> bool {
     has_word(name, "code errno errors exception rc reason sqlstate")
 }
 
@@ -157,8 +174,8 @@ pub(super) fn suggests_failure(text: &str) -> bool {
 
 /// Whether a name says that its field does not hold an outcome or a value.
 pub(super) fn is_harmless(name: &str, is_flag: bool) -> bool {
-    const CIRCUMSTANCES: &str = "cached fault gateway hops id label member nemesis partition peer redirected redirects remarks retried round scenario \
-                                 served step target tries via view workload";
+    const CIRCUMSTANCES: &str = "cached fault hops id label member nemesis partition peer redirected redirects remarks retried round scenario \
+                                 step target tries view workload";
     if is_code(name) || suggests_failure(name) && (is_flag || !has_word(name, "deadline timeout")) {
         return false;
     }

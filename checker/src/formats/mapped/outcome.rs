@@ -115,12 +115,17 @@ impl Record<'_> {
             }
             let is_data = path
                 .is_some_and(|path| matches!(self.plan.uses[path], Use::Role(Role::Value | Role::Output)));
+            let is_error = path.is_some_and(|path| self.plan.uses[path] == Use::Role(Role::Error));
             let is_code = !is_data && !is_zero(datum) && datum != Datum::Bool(true);
             match signal {
                 Signal::Ok => {}
                 Signal::Absent if !is_code && !self.class.reads() => continue,
                 Signal::Mismatch if !is_code && !self.class.is_cas() => continue,
                 Signal::Absent | Signal::Mismatch if !is_code => evidence.conditional = Some(*signal),
+                // One particular error is an exception to a mark for all errors.
+                Signal::Absent | Signal::Mismatch if is_error && mark.names_value() => {
+                    evidence.decisive = Some(*signal)
+                }
                 _ if path.is_some_and(|path| evidence.marked.contains(&path)) => {}
                 _ => evidence.decisive = evidence.decisive.or(Some(*signal)),
             }
@@ -152,7 +157,10 @@ impl Record<'_> {
                     "nil" | "none" | "noerror" | "ok" | "success"
                 );
                 evidence.error = evidence.error.or((!is_none).then_some(path));
-                if !is_none && names::signal(datum) == Some(Signal::Absent) {
+                let signal = names::signal(datum).filter(|_| !is_none);
+                if self.class.is_cas() && matches!(signal, Some(Signal::Absent | Signal::Mismatch)) {
+                    evidence.stated.push(Signal::Mismatch);
+                } else if signal == Some(Signal::Absent) {
                     evidence.decisive = evidence.decisive.or(self.class.reads().then_some(Signal::Absent));
                     evidence
                         .stated
@@ -167,6 +175,12 @@ impl Record<'_> {
     /// Reads an outcome such as `timeout` from a field that can also hold values.
     fn read_word(&self, path: usize, datum: Datum, evidence: &mut Evidence) {
         let Some(signal) = names::signal(datum) else {
+            if self.class.is_any(&["acquire", "release", "renew"])
+                && matches!(datum, Datum::Text(_))
+                && names::suggests_refusal(&spelling(datum))
+            {
+                evidence.doubt = Some(self.doubt(path, "which may be a refusal"));
+            }
             return;
         };
         let (class, is_output) = (self.class, self.plan.uses[path] == Use::Role(Role::Output));

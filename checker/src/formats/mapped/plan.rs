@@ -201,7 +201,14 @@ impl<'p> Planner<'p> {
             Some(role) => Use::Role(role),
             None if class.is_cas() && path.word == "from" => Use::Role(Role::Expected),
             None if class.is_cas() && path.word == "to" => Use::Role(Role::Value),
-            None if class.reads() && path.word == "observed" => Use::Role(Role::Output),
+            None if class.f == Some(Function::Delete) && path.word == "existed" => Use::Role(Role::Output),
+            None if class.reads()
+                && matches!(&*path.word, "observed" | "read")
+                && !counts.has_function
+                && !counts.is_flag() =>
+            {
+                Use::Role(Role::Output)
+            }
             None if counts.has_function && !path.marks.is_empty() => Use::Role(Role::Function),
             None if counts.nonzero == 0 && is_named_elsewhere() => Use::Skipped,
             None => Use::Unused,
@@ -227,7 +234,9 @@ impl<'p> Planner<'p> {
                 }
                 Some(flag @ (Flag::Found | Flag::Absent)) if class.reads() => Use::Flag(flag),
                 Some(Flag::Swapped) if class.is_cas() => Use::Flag(Flag::Swapped),
-                Some(Flag::Found) if self.is_result_of_delete(number) => Use::Role(Role::Output),
+                Some(Flag::Found) if class.f == Some(Function::Delete) && !self.is_filler(number) => {
+                    Use::Role(Role::Output)
+                }
                 Some(_) if counts.nonzero == 0 => Use::Skipped,
                 Some(_) => Use::Unused,
             });
@@ -243,15 +252,15 @@ impl<'p> Planner<'p> {
         None
     }
 
-    /// A field that is always false in deletes is a filler only if it is one in writes too.
-    fn is_result_of_delete(&self, path: usize) -> bool {
-        let is_filler = |other: &Class| {
-            other.f == Some(Function::Write)
-                && other.counts[path].present > 0
-                && other.counts[path].nonzero == 0
-        };
-        self.class.f == Some(Function::Delete)
-            && (self.class.counts[path].nonzero > 0 || !self.survey.classes.iter().any(is_filler))
+    /// A result that is always false or 0 is a filler only if it is one in writes too.
+    fn is_filler(&self, path: usize) -> bool {
+        let is_zero = |class: &Class| class.counts[path].present > 0 && class.counts[path].nonzero == 0;
+        is_zero(self.class)
+            && self
+                .survey
+                .classes
+                .iter()
+                .any(|other| other.f == Some(Function::Write) && is_zero(other))
     }
 
     fn is_wrapper(&self, number: usize, used: Use, documents: &FxHashSet<&str>) -> bool {
@@ -347,7 +356,9 @@ impl<'p> Planner<'p> {
             let is_used_elsewhere = |other: &Class| !other.writes() && other.counts[path].present > 0;
             let is_result = class.is_cas() && class.counts[path].is_flag()
                 || !class.is_cas() && !class.writes()
-                || self.is_result_of_delete(path);
+                || class.is_any(&["cas", "delete"])
+                    && class.counts[path].integers + class.counts[path].bools > 0
+                    && !self.is_filler(path);
             let parents = match self.paths.all[path].parent {
                 ROOT => class.records,
                 parent => class.counts[parent].maps,

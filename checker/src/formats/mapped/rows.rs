@@ -65,6 +65,9 @@ impl<'r> Record<'r> {
         }
         self.complete_values(layout, &mut result);
         let row = &mut result.row;
+        if result.is_empty_read && row.get(Role::Version) == Datum::Int(0) {
+            row.put(Role::Version, 0, Datum::Nil);
+        }
         if let Some(f) = &self.class.f {
             row.put(Role::Function, 0, Datum::Text(f.name().as_bytes()));
         }
@@ -107,11 +110,9 @@ impl<'r> Record<'r> {
         } else if row.has(Role::Type) || self.paths.options.marks_invocations() {
             row.put(Role::Type, 0, status);
         }
-        for (path, datum) in result
-            .unused
-            .iter()
-            .filter(|cell| self.paths.all[cell.0].marks.is_empty())
-        {
+        for (path, datum) in result.unused.iter().filter(|cell| {
+            self.paths.all[cell.0].marks.is_empty() && self.plan.uses[cell.0] != Use::Role(Role::Output)
+        }) {
             result.row.skip(fields[*path], *datum);
         }
         Ok(result)
@@ -192,6 +193,18 @@ impl<'r> Record<'r> {
                     || class.is_cas() && !row.get(Role::Value).is_nested() && self.paths.options.maps(role);
                 if !row.has(role) && (plan.paths_of(role).next().is_some() || is_mapped()) {
                     row.put(role, 0, omitted);
+                }
+            }
+            let omits_zero = |path: &usize| class.counts[*path].integers > 0 && self.survey.omits_zero(*path);
+            if layout == Layout::Operations
+                && class.is_any(&["add", "enqueue", "push"])
+                && result.signal == Signal::Ok
+                && !row.has(Role::Value)
+                && let Some(path) = plan.paths_of(Role::Value).find(omits_zero)
+            {
+                row.put(Role::Value, 0, Datum::Int(0));
+                if !result.evidence.marked.contains(&path) {
+                    result.evidence.doubt = Some(self.doubt(path, "which counts as 0 if it succeeded"));
                 }
             }
             let omits_false = |path: usize| class.counts[path].is_flag() && self.survey.omits_zero(path);

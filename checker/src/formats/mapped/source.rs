@@ -1,7 +1,7 @@
 //! Finds the records of a file: a sequence of maps, the rows of a table, or lists inside one object.
 
 use super::doubt::Doubt;
-use super::names::{has_word, suggests_role};
+use super::names::{has_word, normalize, suggests_role};
 use super::paths::{Cell, Paths, ROOT, for_each_entry, join};
 use crate::formats::fields::{Role, argument};
 use crate::formats::maps::{Syntax, count_lines, for_each_map, syntax_error};
@@ -9,8 +9,9 @@ use crate::formats::marks::is_zero;
 use crate::formats::options::same_name;
 use crate::formats::scan::{Datum, ScanError, Scanner};
 use crate::formats::table::Table;
-use crate::formats::values::quote;
+use crate::formats::values::{Values, quote};
 use crate::formats::{FormatError, ReadOptions};
+use crate::history::Value;
 
 /// The field that names a record's list, if there are several lists.
 const GROUP: &[u8] = b"@list";
@@ -19,7 +20,8 @@ const GROUP: &[u8] = b"@list";
 const MAX_DEPTH: usize = 3;
 
 /// Words in the name of a field beside the list that suggest more operations, or an initial state.
-const RELEVANT: &str = "dropped incomplete init initial inflight pending preload preloaded truncated";
+pub(super) const RELEVANT: &str =
+    "dropped incomplete init initial inflight pending preload preloaded truncated";
 
 pub(super) struct Source<'t> {
     text: &'t [u8],
@@ -29,6 +31,8 @@ pub(super) struct Source<'t> {
     pub lists: Vec<(String, &'t [u8])>,
     /// The other fields of that object.
     pub unused: Vec<String>,
+    /// The one that is named like an initial value, if it is a number or a string.
+    pub initial: Option<(String, Value)>,
     pub doubt: Option<Doubt>,
 }
 
@@ -39,6 +43,7 @@ impl<'t> Source<'t> {
             syntax,
             lists: Vec::new(),
             unused: Vec::new(),
+            initial: None,
             doubt: None,
         };
         let mut fields = Vec::new();
@@ -83,11 +88,19 @@ impl<'t> Source<'t> {
             return Ok(source);
         };
         let names = first_names(*first).unwrap_or_default();
-        for (path, datum) in others.into_iter().filter(|(_, datum)| !is_empty(*datum)) {
+        source.initial = others
+            .iter()
+            .find_map(|(path, datum)| Some((path.clone(), initial_value(path, *datum)?)));
+        let is_initial = |path: &String| source.initial.as_ref().is_some_and(|(name, _)| name == path);
+        for (path, datum) in others
+            .into_iter()
+            .filter(|(path, datum)| !is_empty(*datum) && !is_initial(path))
+        {
             let is_similar = |other: &[String]| {
                 let has_data = other
                     .iter()
-                    .any(|name| matches!(Role::named(name), Some(Role::Key | Role::Value)));
+                    .any(|name| matches!(Role::named(name), Some(Role::Key | Role::Value)))
+                    && count_roles(other) > 1;
                 has_data || other.iter().all(|name| names.contains(name)) || count_roles(&names) < 3
             };
             if let Some(list) = find_list(&path, datum, 0, &is_similar) {
@@ -276,6 +289,13 @@ fn find_list(path: &str, datum: Datum, depth: usize, fits: &dyn Fn(&[String]) ->
         Ok(())
     });
     found
+}
+
+fn initial_value(path: &str, datum: Datum) -> Option<Value> {
+    let name = normalize(path.rsplit('.').next()?);
+    let is_named = matches!(name.trim_end_matches("value"), "init" | "initial");
+    (is_named && matches!(datum, Datum::Int(_) | Datum::Text(_)))
+        .then(|| Values::default().value(datum).ok())?
 }
 
 fn count_roles(names: &[String]) -> usize {

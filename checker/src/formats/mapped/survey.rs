@@ -4,7 +4,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::names;
 use super::paths::{Cell, Paths, ROOT, Side, datum_at, for_each_entry};
-use super::source::Source;
+use super::source::{RELEVANT, Source};
 use crate::formats::FormatError;
 use crate::formats::fields::{Layout, Role};
 use crate::formats::marks::{Meaning, Signal, is_zero, known_function};
@@ -29,6 +29,7 @@ pub(super) struct Counts {
     pub present: u64,
     pub nonzero: u64,
     pub bools: u64,
+    pub integers: u64,
     pub maps: u64,
     /// Words for any outcome, and for success.
     pub signals: u64,
@@ -57,9 +58,11 @@ pub(super) struct Class {
 impl Class {
     /// Whether its result is a value of the store.
     pub fn reads(&self) -> bool {
-        self.f
-            .as_ref()
-            .is_some_and(|f| matches!(f.name(), "read" | "dequeue" | "pop"))
+        self.is_any(&["read", "dequeue", "pop"])
+    }
+
+    pub fn is_any(&self, names: &[&str]) -> bool {
+        self.f.as_ref().is_some_and(|f| names.contains(&f.name()))
     }
 
     pub fn is_cas(&self) -> bool {
@@ -68,8 +71,7 @@ impl Class {
 
     /// Whether it is an update that needs no result.
     pub fn writes(&self) -> bool {
-        let names = ["write", "append", "add", "delete", "enqueue", "push", "increment"];
-        self.f.as_ref().is_some_and(|f| names.contains(&f.name()))
+        self.is_any(&["write", "append", "add", "delete", "enqueue", "push", "increment"])
     }
 }
 
@@ -94,6 +96,7 @@ pub(super) struct Classifier {
     functions: FxHashMap<Box<[u8]>, (Function, bool)>,
     /// The function that each process invoked last.
     invoked: FxHashMap<String, Function>,
+    is_first: bool,
 }
 
 impl Classifier {
@@ -140,10 +143,14 @@ impl Classifier {
                 .filter(|_| are_events && mark.is_none())),
             functions: FxHashMap::default(),
             invoked: FxHashMap::default(),
+            is_first: true,
         }
     }
 
     pub fn classify(&mut self, paths: &Paths, cells: &[Cell]) -> Kind {
+        if std::mem::take(&mut self.is_first) && is_header(paths, cells) {
+            return Kind::Skipped;
+        }
         let marks = paths.options.marks.iter().enumerate();
         let marks = marks.filter(|(at, mark)| mark.matches(paths.marked(cells, *at)));
         let is_invocation = self
@@ -221,6 +228,20 @@ impl Classifier {
             .min_by_key(|(rank, ..)| *rank)
             .map(|(_, path, f)| (path, f))
     }
+}
+
+/// Whether a record only describes the run, while other records have a function.
+fn is_header(paths: &Paths, cells: &[Cell]) -> bool {
+    let is_plain = |(number, datum): &Cell| {
+        let path = &paths.all[*number];
+        let has_records = matches!(datum, Datum::Nested(text @ [b'[' | b'(', ..], _) if text.contains(&b'{'));
+        path.given.or(path.role).is_none()
+            && path.marks.is_empty()
+            && path.function.is_none()
+            && !has_records
+            && !names::has_word(&path.name, RELEVANT)
+    };
+    cells.iter().all(is_plain) && paths.all.iter().any(|path| path.has_role(Role::Function))
 }
 
 fn is_alone(paths: &Paths, cells: &[Cell], path: usize) -> bool {
@@ -314,6 +335,7 @@ impl Survey {
             counts.present += u64::from(!datum.is_nil());
             counts.nonzero += u64::from(!is_zero(datum));
             counts.bools += u64::from(matches!(datum, Datum::Bool(_)));
+            counts.integers += u64::from(matches!(datum, Datum::Int(_)));
             counts.maps += u64::from(matches!(datum, Datum::Nested([b'{', ..], _)));
             counts.signals += u64::from(signal.is_some());
             let is_http_success = path.has_role(Role::Status) && matches!(datum, Datum::Int(200..=299));

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::doubt::Doubt;
 use super::names;
-use super::paths::Paths;
+use super::paths::{Paths, Side};
 use super::plan::{Plan, Use};
 use super::rows::Translation;
 use super::survey::{Class, FEW, Survey};
@@ -51,6 +51,8 @@ pub(super) struct UnusedFields<'s> {
     survey: &'s Survey,
     plans: &'s [Plan],
     classes: Vec<ClassSample>,
+    /// The classes and paths of unused results.
+    results: BTreeSet<(usize, usize)>,
 }
 
 impl<'s> UnusedFields<'s> {
@@ -58,11 +60,19 @@ impl<'s> UnusedFields<'s> {
         UnusedFields {
             survey,
             plans,
+            results: BTreeSet::new(),
             classes: plans.iter().map(|_| ClassSample::default()).collect(),
         }
     }
 
     pub fn add(&mut self, class: usize, record: &Translation, line: u64) {
+        let results = record
+            .unused
+            .iter()
+            .filter(|cell| self.plans[class].uses[cell.0] == Use::Role(Role::Output));
+        if record.signal != Signal::Info && record.signal != Signal::Fail {
+            self.results.extend(results.map(|cell| (class, cell.0)));
+        }
         let (reads, class) = (self.survey.classes[class].reads(), &mut self.classes[class]);
         if matches!(record.signal, Signal::Fail | Signal::Info) {
             let says_more = |datum: Datum| match reads {
@@ -128,6 +138,41 @@ impl<'s> UnusedFields<'s> {
         data.or_else(|| pairs().find_map(|(class, path)| self.lost_outcome(paths, class, path)))
     }
 
+    /// The results of updates that no model checks, such as `output of delete`.
+    pub fn results(&self, paths: &Paths) -> Vec<String> {
+        let name = |(at, path): &(usize, usize)| {
+            Some(format!(
+                "{} of {}",
+                paths.all[*path].text,
+                self.survey.classes[*at].f.as_ref()?
+            ))
+        };
+        self.results.iter().filter_map(name).collect()
+    }
+
+    /// Adds the options that map a field as a result, or set it aside without affecting other functions.
+    fn with_uses(&self, doubt: Doubt, f: &Function, at: usize, number: usize, path: &str) -> Doubt {
+        let counts = self.survey.classes[at].counts[number];
+        let doubt = match f {
+            _ if self.plans[at].is_given[number] => doubt,
+            Function::Cas if self.results.contains(&(at, number)) => {
+                doubt.or_field("it is the value that was found", "cas.observed", path)
+            }
+            Function::Delete if counts.bools + counts.integers > 0 => {
+                doubt.or_field("it says whether the key existed", "delete.output", path)
+            }
+            _ => doubt,
+        };
+        match self
+            .plans
+            .iter()
+            .any(|plan| matches!(plan.uses[number], Use::Role(_) | Use::Flag(_)))
+        {
+            true => doubt.or_mark("it does not matter", &format!("{f}.ok"), path, "*"),
+            false => doubt.or_ignore(path),
+        }
+    }
+
     fn samples(&self, path: usize) -> impl Iterator<Item = &Sample> + Clone {
         self.classes
             .iter()
@@ -156,7 +201,17 @@ impl<'s> UnusedFields<'s> {
             .classes
             .iter()
             .all(|other| other.counts[number].nonzero + 1 >= other.records.max(2));
-        let is_harmless = names::is_harmless(&path.name, false);
+        let is_amount = *f == Function::Increment && matches!(&*path.word, "count" | "step");
+        let is_harmless = names::is_harmless(&path.name, false) && !is_amount;
+        let is_condition = names::has_word(&path.name, "etag rev revision version")
+            && (path.side == Side::Request || names::has_word(&path.name, "expect expected if"));
+        if is_condition && class.writes() && counts.nonzero > 0 && path.marks.is_empty() {
+            let problem = format!(
+                "the field {} may make this {f} conditional on a version, which no model checks",
+                quote(&path.text)
+            );
+            return Some(Doubt::new(line, problem).or_ignore(&path.text));
+        }
         let role = match f {
             _ if counts.nonzero == 0 || counts.is_flag() || !path.marks.is_empty() => return None,
             _ if is_everywhere && Hint::of(&path.name) != Hint::Value || is_harmless => return None,
@@ -239,6 +294,12 @@ impl<'s> UnusedFields<'s> {
             })?
         } else if let Some(failure) = &sample.failure {
             failure.clone()
+        } else if is_output && sample.values.len() > 1 && sample.identifiers == sample.present {
+            let problem = format!(
+                "the field {} holds a result of this {f}, which is not checked",
+                quote(&path.text)
+            );
+            return Some(self.with_uses(Doubt::new(rarest?.1, problem), f, at, number, &path.text));
         } else if is_circumstance {
             return None;
         } else if sample.values.len() > 1
@@ -258,11 +319,7 @@ impl<'s> UnusedFields<'s> {
                 &path.text,
                 "null",
             );
-            return Some(if self.plans[at].is_given[number] {
-                doubt
-            } else {
-                doubt.or_ignore(&path.text)
-            });
+            return Some(self.with_uses(doubt, f, at, number, &path.text));
         } else if path.marks.is_empty() && self.differs_from_other_functions(at, number, is_flag) {
             rarest.unwrap_or(("null".to_owned(), seen.line))
         } else {
@@ -274,18 +331,7 @@ impl<'s> UnusedFields<'s> {
             quote(&value)
         );
         let doubt = Doubt::new(line, problem).or_outcomes(f, &path.text, &value);
-        Some(
-            match is_output
-                || self
-                    .plans
-                    .iter()
-                    .any(|plan| matches!(plan.uses[number], Use::Role(_) | Use::Flag(_)))
-            {
-                // Other functions need the field.
-                true => doubt.or_mark("it does not matter", &format!("{f}.ok"), &path.text, "*"),
-                false => doubt.or_ignore(&path.text),
-            },
-        )
+        Some(self.with_uses(doubt, f, at, number, &path.text))
     }
 
     fn is_identifier(&self, path: usize) -> bool {

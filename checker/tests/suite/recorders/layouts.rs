@@ -79,7 +79,7 @@ fn json(text: &str) -> String {
 const PUT: &str = "op:put, key:x, value:a";
 const GET: &str = "op:get, key:x, value:a";
 
-fn expand(text: &str) -> String {
+pub fn expand(text: &str) -> String {
     operations(&text.replace("PUT", PUT).replace("GET", GET))
 }
 
@@ -90,6 +90,24 @@ fn common_layouts_need_no_mapping_and_the_inferred_one_changes_nothing() {
         ("PUT / GET, found:true / op:get, key:x, found:false", Invalid),
         ("PUT / GET, found:true / op:get, key:x", Invalid),
         ("PUT / GET / op:get, key:x", Unknown),
+        ("PUT, partition:none / GET, partition:majority", Valid),
+        ("PUT / op:put, key:x, value:b, db:1 / GET", Unknown),
+        (
+            "PUT / op:cas, key:x, expected:a, value:b, error:mismatch / GET",
+            Invalid,
+        ),
+        (
+            "op:put, value:5 / op:cas, value:[7, 8], output:0 / op:get, output:5",
+            Unknown,
+        ),
+        (
+            "PUT / op:get, key:x, read:a / op:del, key:x, existed:1 / op:del, key:x, existed:0",
+            Valid,
+        ),
+        (
+            "op:get, key:x, value:null / PUT / op:append, key:x, value:b / op:get, key:x, value:ab",
+            Valid,
+        ),
         ("PUT / GET, found:true / op:del, key:x, found:false", Unknown),
         (
             "PUT / op:get, key:x, output:a / op:del, key:x, output:false",
@@ -322,6 +340,58 @@ fn a_doubt_names_its_field_and_every_suggested_option_settles_it() {
             Valid,
         ),
         (
+            expand(
+                "op:lock, client:0, result:ok / op:lock, client:1, result:busy / op:unlock, client:0, result:ok",
+            ),
+            "result",
+            "--mark fail:result=busy",
+            Valid,
+        ),
+        (
+            expand("op:dequeue, output:-1 / op:enqueue, value:1 / op:dequeue, output:1"),
+            "output",
+            "--mark absent:output=-1",
+            Valid,
+        ),
+        (
+            expand("op:add / op:add, value:1 / op:read, output:[0, 1]"),
+            "value",
+            "--mark add.ok:value=null",
+            Valid,
+        ),
+        (
+            expand("op:incr, count:2 / op:incr, count:3 / op:get, output:5"),
+            "count",
+            "--field increment.value=count",
+            Valid,
+        ),
+        (
+            expand("input:{PUT, version:1} / input:{op:get, key:x}, output:a"),
+            "input.version",
+            "--ignore-field input.version",
+            Valid,
+        ),
+        (
+            expand("PUT / op:get, key:x, output:a / op:del, key:x, output:a / op:del, key:x"),
+            "output",
+            "--mark 'delete.ok:output=*'",
+            Valid,
+        ),
+        (
+            expand(
+                "op:put, value:v1 / op:cas, from:v2, to:v3, swapped:false, output:v1 / op:cas, from:v2, to:v3, swapped:false, output:v4",
+            ),
+            "output",
+            "--field cas.observed=output",
+            Invalid,
+        ),
+        (
+            format!(r#"{{"init":"b","ops":[{}]}}"#, list("PUT / GET")),
+            "init",
+            r#"--initial '"b"'"#,
+            Valid,
+        ),
+        (
             expand("PUT / op:0, key:x, value:b"),
             "op",
             "--mark read:op=0",
@@ -398,7 +468,15 @@ fn other_shapes_are_read_or_can_be_described() {
         ),
         (
             "{seed:1}\n{op:put, value:1, start:1, end:2}\n{op:get, value:SEEN, start:5, end:6}",
+            "",
+        ),
+        (
+            "{op:put, value:1, start:1, end:2}\n{seed:1}\n{op:get, value:SEEN, start:5, end:6}",
             "--mark skip:seed",
+        ),
+        (
+            "{initial:0, env:[{name:a, value:b}], ops:[{op:get, value:0, start:1, end:2}, {op:put, value:1, start:3, end:4}, {op:get, value:SEEN, start:5, end:6}]}",
+            "",
         ),
         (
             "{op:put, value:1, start:{secs:0, nanos:7}, end:{secs:0, nanos:9}}\n{op:get, value:SEEN, start:{secs:1, nanos:0}, end:{secs:1, nanos:2}}",
@@ -439,54 +517,15 @@ fn a_flag_that_contradicts_an_event_is_not_ignored() {
 }
 
 #[test]
-fn an_event_that_fails_with_not_found_may_be_a_read_of_an_absent_key() {
-    let stored = super::ok(0, "write", "[7 1]", "[7 1]") + &super::ok(1, "read", "[7 nil]", "[7 1]");
-    let failed = |error| super::edn(2, "read", "[7 nil]", "fail", &format!("[7 nil] :error {error}"));
-    for error in [
-        ":not-found",
-        "[:key-does-not-exist \"7\"]",
-        "\"404 Not Found\"",
-        "\"NoSuchKey\"",
-    ] {
-        assert_eq!(check(&(failed(error) + &stored), "").verdict, Valid, "{error}");
-        assert_eq!(
-            check(&(failed(error) + &stored), "--initial 0").verdict,
-            Valid,
-            "{error}"
-        );
-        let lost = stored.clone() + &failed(error);
-        assert_eq!(check(&lost, "").verdict, Unknown, "{error}");
-        for (option, verdict) in [("--nil-read absent", Invalid), ("--nil-read unknown", Valid)] {
-            assert!(check(&lost, "").text.contains(option), "{error}");
-            assert_eq!(check(&lost, option).verdict, verdict, "{error}");
-        }
-    }
-    for error in [":timeout", ":table-not-found", "\"leader not found for key 7\""] {
-        assert_eq!(
-            check(&(stored.clone() + &failed(error)), "--nil-read absent").verdict,
-            Valid,
-            "{error}"
-        );
-    }
-    let operations = expand("PUT / GET / op:get, key:x, error:NotFound");
-    assert_eq!(check(&operations, "--mark info:error=NotFound").verdict, Valid);
-}
-
-#[test]
-fn an_event_that_reads_an_empty_string_may_have_found_nothing() {
-    let (write, read) = (
-        super::ok(0, "write", "\"a\"", "\"a\""),
-        super::ok(1, "read", "nil", "\"\""),
+fn the_options_for_a_nested_part_of_the_key_work() {
+    let file = expand(
+        "input:{PUT, cf:1} / input:{op:put, key:x, value:b, cf:2} / input:{op:get, key:x, cf:1}, output:a",
     );
-    let file = read.clone() + &write;
-    assert_eq!(check(&file, "").verdict, Unknown);
-    for (option, verdict) in [("--initial '\"\"'", Valid), ("--initial null", Invalid)] {
-        assert!(check(&file, "").text.contains(option));
-        assert_eq!(check(&file, option).verdict, verdict);
-    }
-    assert_eq!(check(&(write.clone() + &read), "").verdict, Invalid);
-    assert_eq!(
-        check(&(write + &super::ok(0, "delete", "nil", "nil") + &read), "").verdict,
-        Unknown
+    let options = ["--field key=input.cf", "--field key=input.key"];
+    assert!(
+        options
+            .iter()
+            .all(|option| check(&file, "").text.contains(option))
     );
+    assert_eq!(check(&file, &options.join(" ")).verdict, Valid);
 }

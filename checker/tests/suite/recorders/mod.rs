@@ -1,5 +1,6 @@
 //! Tests that histories from many kinds of recorders get the right verdict without options.
 
+mod absent_keys;
 mod fields;
 mod layouts;
 mod random_layouts;

@@ -14,7 +14,7 @@ use super::transactions::TransactionCheck;
 use crate::cli::parse::duration;
 
 /// The options of `check`.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct CheckArgs {
     /// Histories or runs to check. Each is a history file, the directory or archive of a Perjury or Jepsen run, a run ID,
     /// `latest`, or `-` for standard input. The exit code is that of the worst verdict.
@@ -59,7 +59,8 @@ pub struct CheckArgs {
     /// Memory limit, such as 500M or 2G. Default: half of the free memory. Properties that need more are reported as unknown.
     #[arg(long, env = "PERJURY_MEMORY_LIMIT", value_name = "SIZE", value_parser = memory::parse_size)]
     pub memory_limit: Option<u64>,
-    /// Store each history as a run in this directory. Each run includes a report and junit.xml.
+    /// Store each history as a run in this directory. Each run includes a report and junit.xml, and keeps the model and its
+    /// options for a later check.
     #[arg(long, value_name = "DIR")]
     pub store: Option<PathBuf>,
     /// Write an HTML report to this file.

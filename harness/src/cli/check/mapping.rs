@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::printable;
 use crate::cli::CommandError;
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct MappingArgs {
     #[command(flatten)]
     given: Mapping,

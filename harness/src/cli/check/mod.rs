@@ -9,6 +9,7 @@ pub mod model;
 mod output;
 mod record;
 pub mod source;
+mod stored;
 mod transactions;
 
 use std::io::{BufWriter, Write};
@@ -254,7 +255,9 @@ impl<'a> CheckSettings<'a> {
     }
 
     fn check_path(&self, file: &Path, context: &mut ReadContext) -> Result<FileResult, CheckError> {
-        let source = match source::messaging_run_of(file).filter(|_| self.model.is_none()) {
+        let is_plain = self.read_options == ReadOptions::default() && !self.args.in_order;
+        let run = source::messaging_run_of(file).filter(|_| self.model.is_none());
+        let source = match run.or_else(|| source::recorded_run_of(file).filter(|_| is_plain)) {
             Some(run) => HistorySource::Run(run),
             None => HistorySource::at_path(file)?,
         };
@@ -437,9 +440,10 @@ impl<'a> CheckSettings<'a> {
             false => Default::default(),
         };
         if !is_as_promised {
-            let checked = match record::restore_conventions(&record, &mut reading) {
+            let args = stored::restore_options(&record, self.args.clone());
+            let checked = match stored::restore_conventions(&record, &mut reading) {
                 Some(why) if self.model.is_none() => undecided(reading, &why),
-                _ => record::restore_options(self.args, &record)?.check_file(reading, notes)?,
+                _ => CheckSettings::new(&args)?.check_file(reading, notes)?,
             };
             let run = Some(run);
             return Ok(FileResult { run, ..checked });

@@ -1,25 +1,16 @@
 //! The files that `check` writes: a stored run, a report, and CI output.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use clap::ValueEnum;
-use perjury_checker::formats::{FileFormat, Reading};
-use perjury_checker::models::NilRead;
 use perjury_checker::words::sanitize;
 use perjury_results::{Evidence, TestRecord, Timestamp, VerdictRecord, report, run_id};
+use perjury_runner::exit;
 
 use super::args::CheckArgs;
-use super::{CheckSettings, FileResult, parse_value, printable};
+use super::stored::{self, name_of};
+use super::{FileResult, printable};
 use crate::cli::{CommandError, ci, repeat};
-
-/// The settings of a stored history.
-const INITIAL: &str = "initial";
-const NIL_READ: &str = "nil-read";
-const GIVEN_NIL_READ: &str = "--nil-read";
-const GIVEN_RESULTS: &str = "--results";
-const SPLIT_BY_KEY: &str = "split-by-key";
 
 /// Keeps a judged history, as far as that was asked for.
 pub fn store_result(
@@ -43,7 +34,7 @@ pub fn store_result(
             }
         }
         None => TestRecord {
-            settings: conventions(args, &reading),
+            settings: stored::settings(args, &reading, verdict.exit_code == exit::UNKNOWN),
             ..record(args, file)
         },
     };
@@ -90,55 +81,6 @@ pub fn store_result(
         say!("saved in {}", printable(folder.path()));
     }
     Ok(())
-}
-
-/// What a stored history does not say about its file, and a later check needs.
-fn conventions(args: &CheckArgs, reading: &Reading) -> BTreeMap<String, String> {
-    let initial = args
-        .initial
-        .clone()
-        .or_else(|| serde_json::to_string(reading.initial.as_ref()?).ok());
-    let is_absent = reading.nil_read == Some(NilRead::Absent);
-    let is_split = reading.format == Some(FileFormat::EtcdOperations);
-    let all = [
-        (INITIAL, initial),
-        (GIVEN_NIL_READ, args.nil_read.and_then(name_of)),
-        (GIVEN_RESULTS, args.results.and_then(name_of)),
-        (NIL_READ, is_absent.then(|| "absent".to_owned())),
-        (SPLIT_BY_KEY, is_split.then(|| "true".to_owned())),
-    ];
-    all.into_iter()
-        .filter_map(|(name, value)| Some((name.to_owned(), value?)))
-        .collect()
-}
-
-/// Applies those conventions to a stored history. Returns why it cannot have its file's verdict, if it cannot.
-pub fn restore_conventions(test: &TestRecord, reading: &mut Reading) -> Option<String> {
-    let settings = test.is_recorded().then_some(&test.settings)?;
-    reading.initial = settings.get(INITIAL).and_then(|text| parse_value(text).ok());
-    reading.nil_read = settings
-        .get(NIL_READ)
-        .map(|_| NilRead::Absent)
-        .or(reading.nil_read);
-    settings.contains_key(SPLIT_BY_KEY).then(|| format!("this run has its etcd report only key by key; pass --model versioned-register, or check the report again: {}", test.command))
-}
-
-/// The options of this check, and for the rest those with which the history was stored.
-pub fn restore_options<'a>(
-    args: &'a CheckArgs,
-    test: &TestRecord,
-) -> Result<CheckSettings<'a>, CommandError> {
-    fn stored<T: ValueEnum>(test: &TestRecord, name: &str) -> Option<T> {
-        T::from_str(test.settings.get(name)?, false).ok()
-    }
-    let mut settings = CheckSettings::new(args)?;
-    settings.question.nil_read = args.nil_read.or(stored(test, GIVEN_NIL_READ)).map(Into::into);
-    settings.results = args.results.or(stored(test, GIVEN_RESULTS)).map(Into::into);
-    Ok(settings)
-}
-
-fn name_of(choice: impl ValueEnum) -> Option<String> {
-    Some(choice.to_possible_value()?.get_name().to_owned())
 }
 
 /// What there is to say of a history from elsewhere: little.

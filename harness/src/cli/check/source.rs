@@ -5,7 +5,7 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use perjury_checker::formats::{self, FileFormat, FormatError, Notes, ReadContext, ReadOptions, Reading};
-use perjury_results::{RunFolder, RunStore};
+use perjury_results::{RunFolder, RunStore, TestRecord};
 use perjury_workloads::{Guarantees, guarantees_of};
 use serde::de::IgnoredAny;
 
@@ -77,9 +77,19 @@ impl HistorySource {
 /// The run that has this file as its history, if it has a messaging workload. The model that would be inferred from such
 /// operations may guarantee more than the system does.
 pub fn messaging_run_of(file: &Path) -> Option<RunFolder> {
+    let (run, record) = run_of(file)?;
+    (!record.is_recorded() && guarantees_of(&record.workload) == Guarantees::MESSAGING).then_some(run)
+}
+
+/// The run that has this file as its history, if `check --store` saved it.
+pub fn recorded_run_of(file: &Path) -> Option<RunFolder> {
+    run_of(file).and_then(|(run, record)| record.is_recorded().then_some(run))
+}
+
+fn run_of(file: &Path) -> Option<(RunFolder, TestRecord)> {
     let run = RunFolder::at(file.parent()?);
     let record = (run.history() == file).then(|| run.read_test())?.ok()?;
-    (!record.is_recorded() && guarantees_of(&record.workload) == Guarantees::MESSAGING).then_some(run)
+    Some((run, record))
 }
 
 /// `client-1/operations.json` and so on, in order.
@@ -120,7 +130,8 @@ pub fn read_run(run: &RunFolder, memory: &MemoryMonitor) -> Result<(Reading, Not
     let mut start = [0; HEADER_START.len()];
     let has_header = open_input(&file)?.read_exact(&mut start).is_ok() && start == *HEADER_START;
     if is_recorded || has_header {
-        let options = ReadOptions::new(Some(FileFormat::Jsonl));
+        let mut options = ReadOptions::new(Some(FileFormat::Jsonl));
+        options.is_stored = true;
         let (reading, notes) = read(&[&file], memory, |input| formats::open_with(input, &options))?;
         let reading = match has_header {
             true => Reading {
@@ -163,7 +174,7 @@ pub fn read_files(
     {
         let (mut reading, notes) = read_run(&run, memory)?;
         let test = run.read_test().ok();
-        return match test.and_then(|test| super::record::restore_conventions(&test, &mut reading)) {
+        return match test.and_then(|test| super::stored::restore_conventions(&test, &mut reading)) {
             Some(why) => Err(CheckError::Hinted {
                 problem: why,
                 hint: "for --model, pass the run's directory".to_owned(),

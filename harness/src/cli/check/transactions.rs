@@ -21,7 +21,7 @@ use super::source::{CheckError, open_input, read};
 use crate::cli::CommandError;
 
 /// The options of `check` for transactional histories.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct TransactionCheck {
     /// Isolation level to check. Default: strict-serializable, or strong-session-serializable for a history without real time.
     #[arg(long, env = "PERJURY_ISOLATION", value_name = "LEVEL")]

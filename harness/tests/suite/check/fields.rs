@@ -94,7 +94,7 @@ fn a_mapping_is_suggested_saved_and_reused() {
         ),
         (
             "delete.jsonl",
-            put.clone() + &get + &record(7, r#""input":{"op":"delete"},"output":{"found":false}"#),
+            put.clone() + &get + &record(7, r#""input":{"op":"delete"},"found":false"#),
         ),
         ("bad.toml", "\nfields = []".to_owned()),
     ] {
@@ -156,5 +156,63 @@ fn running_out_of_memory_while_reading_is_unknown() {
             .args(["-c", &script, env!("CARGO_BIN_EXE_perjury")])
             .current_dir(folder.path());
         assert_exit(shell.env_remove("GITHUB_STEP_SUMMARY"), 2, &[words]);
+    }
+}
+
+#[test]
+fn a_stored_history_keeps_its_verdict() {
+    let operations = |first: &str, second: &str| {
+        format!(r#"{{"call":1,"return":2,{first}}} {{"call":3,"return":4,{second}}}"#)
+    };
+    let stale = |seen| {
+        operations(
+            r#""op":"txn","value":[["w","x",1],["r","x",1]]"#,
+            &format!(r#""op":"txn","value":[["r","x",{seen}]]"#),
+        )
+    };
+    let mismatch = operations(
+        r#""op":"put","value":1"#,
+        r#""op":"cas","value":[1,2],"swapped":false"#,
+    );
+    let unordered = "{:process 0 :type :ok :f :read :value 1}\n{:process 1 :type :ok :f :write :value 1}\n";
+    for (text, options, code) in [
+        (mismatch, "", 1),
+        (stale("null"), " --isolation serializable", 0),
+        (stale("0"), " --isolation serializable --initial 0", 0),
+        (unordered.to_owned(), "", 2),
+    ] {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        std::fs::write(folder.path().join("h"), text).expect("a file");
+        for arguments in [
+            &format!("h --store runs{options}"),
+            "runs/latest",
+            "runs/latest/history.jsonl",
+        ] {
+            assert_exit(
+                &mut perjury(folder.path(), &format!("check {arguments}")),
+                code,
+                &[],
+            );
+        }
+    }
+}
+
+#[test]
+fn a_set_that_is_not_found_at_the_end_does_not_pass() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let events = [
+        "invoke :f :add :value 1",
+        "ok :f :add :value 1",
+        "invoke :f :read",
+        "ok :f :read :value [1]",
+        "invoke :f :read",
+        "fail :f :read :error ERROR",
+    ];
+    let text = events
+        .map(|event| format!("{{:process 0 :type :{event}}}\n"))
+        .concat();
+    for (error, code) in [(":timeout", 0), (":not-found", 2)] {
+        std::fs::write(folder.path().join("h"), text.replace("ERROR", error)).expect("a file");
+        assert_exit(&mut perjury(folder.path(), "check h --model set-full"), code, &[]);
     }
 }

@@ -1,0 +1,98 @@
+//! The settings with which `check --store` saves a history, so that a later check gives the same verdict.
+
+use std::collections::BTreeMap;
+
+use clap::ValueEnum;
+use perjury_checker::formats::{FileFormat, Reading};
+use perjury_checker::models::NilRead;
+use perjury_results::TestRecord;
+
+use super::args::CheckArgs;
+use super::parse_value;
+
+/// The conventions of the file. Options are stored under their flags.
+const INITIAL: &str = "initial";
+const NIL_READ: &str = "nil-read";
+const SPLIT_BY_KEY: &str = "split-by-key";
+const AMBIGUOUS_ORDER: &str = "ambiguous-order";
+
+pub fn name_of(choice: impl ValueEnum) -> Option<String> {
+    Some(choice.to_possible_value()?.get_name().to_owned())
+}
+
+pub fn settings(args: &CheckArgs, reading: &Reading, is_unknown: bool) -> BTreeMap<String, String> {
+    let flag = |is_set: bool| is_set.then(|| "true".to_owned());
+    let implied = || serde_json::to_string(reading.initial.as_ref()?).ok();
+    let all = [
+        (INITIAL, args.initial.clone().or_else(implied)),
+        (
+            NIL_READ,
+            (reading.nil_read == Some(NilRead::Absent)).then(|| "absent".to_owned()),
+        ),
+        (
+            SPLIT_BY_KEY,
+            flag(reading.format == Some(FileFormat::EtcdOperations)),
+        ),
+        (AMBIGUOUS_ORDER, flag(is_unknown && reading.in_order.is_some())),
+        ("--model", args.model.clone()),
+        ("--initial", args.initial.clone()),
+        ("--nil-read", args.nil_read.and_then(name_of)),
+        ("--results", args.results.and_then(name_of)),
+        // Otherwise the stored history has its keys in their own field.
+        (
+            "--keys",
+            args.keys.filter(|_| reading.apart.is_some()).and_then(name_of),
+        ),
+        ("--isolation", args.transactions.isolation.clone()),
+        ("--total", args.transactions.total.clone()),
+        ("--overdrafts", flag(args.transactions.overdrafts)),
+    ];
+    all.into_iter()
+        .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+        .collect()
+}
+
+/// Applies the file's conventions to a stored history. Returns why it cannot have its file's verdict, if it cannot.
+pub fn restore_conventions(test: &TestRecord, reading: &mut Reading) -> Option<String> {
+    let settings = test.is_recorded().then_some(&test.settings)?;
+    reading.initial = settings.get(INITIAL).and_then(|text| parse_value(text).ok());
+    reading.nil_read = settings
+        .get(NIL_READ)
+        .map(|_| NilRead::Absent)
+        .or(reading.nil_read);
+    let losses = [
+        (
+            SPLIT_BY_KEY,
+            "this run has its etcd report only key by key; pass --model versioned-register, or check the report again",
+        ),
+        (
+            AMBIGUOUS_ORDER,
+            "this run has only one of the orders that its file allows; check the file again",
+        ),
+    ];
+    let (_, loss) = losses.iter().find(|(name, _)| settings.contains_key(*name))?;
+    Some(format!("{loss}: {}", test.command))
+}
+
+/// Adds the stored options that were not given again. Another model may not take them.
+pub fn restore_options(test: &TestRecord, mut args: CheckArgs) -> CheckArgs {
+    fn choice<T: ValueEnum>(name: Option<String>) -> Option<T> {
+        T::from_str(&name?, false).ok()
+    }
+    let stored = |flag| test.settings.get(flag).cloned();
+    if !test.is_recorded() || args.model.is_some() && args.model != stored("--model") {
+        return args;
+    }
+    // --isolation selects a model that has levels.
+    args.model = args
+        .model
+        .or(stored("--model").filter(|_| args.transactions.isolation.is_none()));
+    args.initial = args.initial.or(stored("--initial"));
+    args.nil_read = args.nil_read.or(choice(stored("--nil-read")));
+    args.results = args.results.or(choice(stored("--results")));
+    args.keys = args.keys.or(choice(stored("--keys")));
+    args.transactions.isolation = args.transactions.isolation.or(stored("--isolation"));
+    args.transactions.total = args.transactions.total.or(stored("--total"));
+    args.transactions.overdrafts |= stored("--overdrafts").is_some();
+    args
+}
